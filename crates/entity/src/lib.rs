@@ -71,8 +71,7 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// Applies one event to the state. Pure and total: an event is a fact and cannot be refused.
     fn evolve(state: &mut Self::State, event: &Self::Event);
 
-    /// The list rows of an entity that has events. Pure. Every replica writes the rows that changed, in the same log
-    /// entry as the change of state.
+    /// The list rows of an entity that has events. Pure. A list shows all changes that its replica has applied.
     fn rows(_state: &Self::State) -> Vec<Row> {
         Vec::new()
     }

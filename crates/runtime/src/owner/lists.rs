@@ -41,7 +41,7 @@ impl ShardHost {
         let (mut whole, mut bytes) = (ListPart::default(), 0);
         for _ in 0..ROWS_MAX / ROWS_PER_LOOK {
             let room = Room { rows: ROWS_PER_LOOK, bytes: BYTES_MAX.saturating_sub(bytes), is_empty: bytes == 0 };
-            let part = self.machine().look(|state| state.list(&asked, room))?;
+            let part = self.machine().look_mut(|state| state.list(&asked, room))?;
             bytes += part.entries.iter().map(|entry| entry.state.bytes()).sum::<usize>();
             let found = part.entries.len();
             whole.entries.extend(part.entries);

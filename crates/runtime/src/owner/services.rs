@@ -101,7 +101,7 @@ impl OwnedShard {
         let start = if after.is_some() { [start, vec![0]].concat() } else { start };
         // Ids are ASCII.
         let end = [keys::place(&list, u64::MAX, ""), vec![0xff]].concat();
-        let rows = self.0.machine.look(|state| state.overlay.scan(&start, &end, limit)).map_err(unreadable)?;
+        let rows = self.0.machine.look_mut(|state| state.scan_rows(&start, &end, limit)).map_err(unreadable)?;
         let places = rows.iter().filter_map(|(key, _)| keys::parse_place(&list, key));
         Ok(places.map(|(order, id)| Place { order, id: id.to_owned() }).collect())
     }

@@ -18,7 +18,7 @@ use crate::{
     request::{CausalChain, Cause, StoredEvent},
 };
 use bytes::Bytes;
-use quorate_entity::{Effect, EntityKey, GroupId, Task, TimedTask, Versioned, codec, wire};
+use quorate_entity::{Effect, EntityKey, GroupId, Row, Task, TimedTask, Versioned, codec, wire};
 use quorate_storage::{Error, Storage};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
@@ -111,9 +111,9 @@ impl EntityRecord {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct EventRecord {
+pub struct EventRecord<E = Versioned> {
     at_ms: u64,
-    event: Versioned,
+    event: E,
 }
 
 impl EventRecord {
@@ -129,6 +129,8 @@ pub struct Entity {
     forgotten: u64,
     pub at_ms: u64,
     pub state: Option<State>,
+    /// Its list rows in the overlay, if it has changed since they were written. It is dirty then, so it stays cached.
+    pub(super) outdated_rows: Option<Vec<Row>>,
     dirty: bool,
     used: bool,
 }
@@ -170,6 +172,8 @@ pub struct AppliedState {
     /// Versions of the stored list rows. Written with a checkpoint if they changed.
     pub lists: lists::Versions,
     pub lists_changed: bool,
+    /// The entities that wait for [`AppliedState::update_rows`].
+    pub(super) with_outdated_rows: Vec<EntityKey>,
     pub registry: Arc<Registry>,
     pub restores: Restores,
     pub entities: HashMap<EntityKey, Entity>,
@@ -200,6 +204,7 @@ impl AppliedState {
             next_timer: None,
             lists: lists::Versions::new(),
             lists_changed: false,
+            with_outdated_rows: Vec::new(),
             applied_entries,
             place: LogPlace::default(),
             restores: Restores::default(),
@@ -415,15 +420,16 @@ impl AppliedState {
         let mut version = start;
         for event in &change.events {
             version += 1;
-            let record = EventRecord { at_ms: change.at_ms, event: event.clone() };
+            let record = EventRecord { at_ms: change.at_ms, event };
             self.overlay.replicated().put_new(keys::history(&change.key, version), encode(&record)?);
         }
         let Some(entity) = self.entities.get_mut(&change.key) else { return Ok(version) };
-        let rows = |entity: &Entity| match (&entity_type, &entity.state) {
-            (Some(entity_type), Some(state)) => Some(lists::of(entity_type, &change.key, entity.version, state)),
-            _ => None,
-        };
-        let before = rows(entity);
+        if let (Some(entity_type), Some(state), None) = (&entity_type, &entity.state, &entity.outdated_rows)
+            && !change.events.is_empty()
+        {
+            entity.outdated_rows = Some(lists::of(entity_type, &change.key, entity.version, state));
+            self.with_outdated_rows.push(change.key.clone());
+        }
         for event in &change.events {
             let folded = match (&entity_type, &mut entity.state) {
                 (Some(entity_type), Some(state)) => catch_unwind(AssertUnwindSafe(|| entity_type.evolve(state, event))),
@@ -441,10 +447,8 @@ impl AppliedState {
             entity.at_ms = entity.at_ms.max(change.at_ms);
             entity.dirty = true;
         }
-        match (before, rows(entity)) {
-            _ if change.events.is_empty() => {}
-            (Some(before), Some(after)) => self.move_rows(&change.key, &before, &after),
-            _ => self.rows_are_lost(&change.key.entity_type),
+        if entity.state.is_none() && !change.events.is_empty() {
+            self.rows_are_lost(&change.key.entity_type);
         }
         Ok(version)
     }
@@ -454,9 +458,9 @@ impl AppliedState {
         self.forget_history(key, u64::MAX)?;
         let entity_type = self.registry.entity_type(&key.entity_type).cloned();
         let entity = self.entities.remove(key);
-        match (entity_type, entity.and_then(|entity| Some((entity.version, entity.state?)))) {
-            (Some(entity_type), Some((version, state))) => {
-                let rows = lists::of(&entity_type, key, version, &state);
+        match (entity_type, entity) {
+            (Some(entity_type), Some(Entity { version, state: Some(state), outdated_rows, .. })) => {
+                let rows = outdated_rows.unwrap_or_else(|| lists::of(&entity_type, key, version, &state));
                 self.move_rows(key, &rows, &[]);
             }
             _ => self.rows_are_lost(&key.entity_type),
@@ -720,7 +724,15 @@ impl AppliedState {
         let (version, forgotten, at_ms, stored) =
             record.map_or((0, 0, 0, None), |r| (r.version, r.forgotten, r.at_ms, r.state));
         let Some(entity_type) = self.registry.entity_type(&key.entity_type) else {
-            return Ok(Entity { version, forgotten, at_ms, state: None, dirty: false, used: true });
+            return Ok(Entity {
+                version,
+                forgotten,
+                at_ms,
+                state: None,
+                outdated_rows: None,
+                dirty: false,
+                used: true,
+            });
         };
         let state = match (version, stored) {
             (0, _) => Some(entity_type.empty()),
@@ -734,7 +746,7 @@ impl AppliedState {
             },
             (_, None) => self.refold(key, version)?,
         };
-        Ok(Entity { version, forgotten, at_ms, state, dirty: false, used: true })
+        Ok(Entity { version, forgotten, at_ms, state, outdated_rows: None, dirty: false, used: true })
     }
 
     /// Folds the whole history again, after a change of the state's encoding.
@@ -823,6 +835,7 @@ impl AppliedState {
     /// cannot be encoded is left out; it is folded from its history when the entity is next loaded.
     pub fn settle(&mut self) -> Result<(), Error> {
         self.write_effects()?;
+        self.update_rows();
         let mut records = Vec::new();
         let mut unstored = Vec::new();
         for (key, entity) in self.entities.iter_mut().filter(|(_, e)| e.dirty) {

@@ -177,7 +177,9 @@ fn all_below(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
 
 /// The common prefix of all rows of one list.
 pub fn list(entity_type: &str, list: &str, of: &str) -> Vec<u8> {
-    let mut key = of_type(b'l', entity_type);
+    let mut key = Vec::with_capacity(5 + entity_type.len() + list.len() + of.len().min(OF_BYTES_MAX));
+    key.push(b'l');
+    push_short(&mut key, entity_type);
     push_short(&mut key, list);
     match u16::try_from(of.len()) {
         Ok(length) if usize::from(length) <= OF_BYTES_MAX => {

@@ -1,7 +1,7 @@
 //! Lists of the entities of one shard. The shard's owner answers, or any replica if the caller accepts old data.
 //!
 //! ```text
-//! apply: rows before ─▶ evolve ─▶ rows after ─▶ the difference, in the same batch      (rows)
+//! apply: rows before ─▶ evolve, any number of times ─▶ rows after ─▶ the difference    (rows)
 //! ask:   router ─▶ host ─▶ a few rows at a time, with the states behind them           (here)
 //! ```
 //!

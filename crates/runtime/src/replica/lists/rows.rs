@@ -1,5 +1,5 @@
-//! The rows of a shard's lists. They are written with the change that moves an entity, and rebuilt if another version
-//! wrote them.
+//! The rows of a shard's lists. They are updated before a list is read and before a checkpoint, and rebuilt if another
+//! version wrote them.
 
 use super::{ListEntry, ListPart, ListQuery, Room};
 use crate::{
@@ -41,6 +41,27 @@ pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, stat
 }
 
 impl AppliedState {
+    /// Writes the rows of the entities that have changed. Orders and tasks change several times within milliseconds, and
+    /// usually nobody reads the rows of the states in between.
+    pub fn update_rows(&mut self) {
+        for key in std::mem::take(&mut self.with_outdated_rows) {
+            // An erased entity has no rows any more.
+            if let Some(entity) = self.entities.get_mut(&key)
+                && let (Some(before), Some(state)) = (entity.outdated_rows.take(), &entity.state)
+                && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
+            {
+                let after = of(entity_type, &key, entity.version, state);
+                self.move_rows(&key, &before, &after);
+            }
+        }
+    }
+
+    /// Up to `limit` list rows with `start <= key < end`. They show all applied changes.
+    pub fn scan_rows(&mut self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
+        self.update_rows();
+        self.overlay.scan(start, end, limit)
+    }
+
     /// Replaces an entity's rows. Most changes of an entity change none of them.
     pub fn move_rows(&mut self, key: &EntityKey, before: &[Row], after: &[Row]) {
         for row in before.iter().filter(|row| !after.contains(row)) {
@@ -58,12 +79,12 @@ impl AppliedState {
     }
 
     /// Reads the next rows of a list, with the states of their entities.
-    pub fn list(&self, asked: &ListQuery, room: Room) -> Result<ListPart, Error> {
+    pub fn list(&mut self, asked: &ListQuery, room: Room) -> Result<ListPart, Error> {
         let prefixes = asked.lists.iter().map(|(list, of)| keys::list(&asked.entity_type, list, of));
         let prefixes: Vec<_> = prefixes.collect();
         let Some((walked, others)) = prefixes.split_first() else { return Ok(ListPart::default()) };
         let (start, end) = range(walked, asked);
-        let rows = self.overlay.scan(&start, &end, room.rows)?;
+        let rows = self.scan_rows(&start, &end, room.rows)?;
         let applied_index = self.meta.progress.position.map_or(0, |position| position.index);
         let (mut entries, mut bytes, mut looked_at) = (Vec::new(), 0, asked.after.clone());
         for (at, (key, _)) in rows.iter().enumerate() {

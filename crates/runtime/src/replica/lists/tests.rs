@@ -10,7 +10,7 @@ use crate::{
     request::{CausalChain, Cause},
 };
 use proptest::{collection::vec, prelude::*};
-use quorate_entity::{Context, Decision, Entity, EntityKey, Row, encode_event};
+use quorate_entity::{Context, Decision, Effect, Entity, EntityKey, Row, encode_event};
 use quorate_storage::{MemoryStorage, Storage};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -60,6 +60,10 @@ fn disk() -> Arc<dyn Storage> {
 }
 
 fn paint(state: &mut AppliedState, id: &str, event: Paint) {
+    paint_with(state, id, event, Vec::new());
+}
+
+fn paint_with(state: &mut AppliedState, id: &str, event: Paint, effects: Vec<Effect>) {
     let key = EntityKey::new("balloon", id).expect("a valid id");
     let base_version = state.entity(&key).expect("readable").version;
     let events = vec![encode_event::<Balloon<1>>(&event).expect("encodes")];
@@ -68,7 +72,7 @@ fn paint(state: &mut AppliedState, id: &str, event: Paint) {
         base_version,
         at_ms: 1,
         events,
-        effects: Vec::new(),
+        effects,
         cause: Cause::Client,
         chain: CausalChain::default(),
         answer: None,
@@ -83,7 +87,7 @@ fn query(lists: &[(&str, &str)], limit: u32) -> ListQuery {
 }
 
 /// Reads a whole list, a few rows at a time.
-fn walk(state: &AppliedState, mut asked: ListQuery, rows: usize) -> Vec<String> {
+fn walk(state: &mut AppliedState, mut asked: ListQuery, rows: usize) -> Vec<String> {
     let mut found = Vec::new();
     loop {
         let room = Room { rows, bytes: usize::MAX, is_empty: true };
@@ -109,15 +113,15 @@ fn a_list_is_in_order_and_an_entity_moves_from_list_to_list() {
     for (id, age) in [("c", 1), ("b", 2), ("a", 2), ("d", 300)] {
         paint(&mut state, id, (age, 7));
     }
-    assert_eq!(walk(&state, query(&[("colour", "7")], 2), 3), ["c", "a", "b", "d"]);
+    assert_eq!(walk(&mut state, query(&[("colour", "7")], 2), 3), ["c", "a", "b", "d"]);
     paint(&mut state, "a", (2, 8));
-    assert_eq!(walk(&state, query(&[("colour", "7")], 100), 100), ["c", "b", "d"]);
-    assert_eq!(walk(&state, query(&[("colour", "8")], 100), 100), ["a"]);
-    assert_eq!(walk(&state, query(&[("all", ""), ("colour", "7")], 1), 1), ["c", "b", "d"], "those in both");
+    assert_eq!(walk(&mut state, query(&[("colour", "7")], 100), 100), ["c", "b", "d"]);
+    assert_eq!(walk(&mut state, query(&[("colour", "8")], 100), 100), ["a"]);
+    assert_eq!(walk(&mut state, query(&[("all", ""), ("colour", "7")], 1), 1), ["c", "b", "d"], "those in both");
     let between = ListQuery { orders: (2, 299), ..query(&[("all", "")], 100) };
-    assert_eq!(walk(&state, between, 100), ["a", "b"]);
+    assert_eq!(walk(&mut state, between, 100), ["a", "b"]);
     let nothing = ListQuery { orders: (3, 2), ..query(&[("all", "")], 100) };
-    assert!(walk(&state, nothing, 100).is_empty() && walk(&state, query(&[("hue", "7")], 1), 1).is_empty());
+    assert!(walk(&mut state, nothing, 100).is_empty() && walk(&mut state, query(&[("hue", "7")], 1), 1).is_empty());
 }
 
 #[test]
@@ -126,8 +130,21 @@ fn rows_that_do_not_change_are_not_written_again() {
     paint(&mut state, "a", (2, 7));
     checkpoint(&mut state);
     paint(&mut state, "a", (2, 7));
+    state.update_rows();
     let written = state.overlay.begin_flush();
     assert!(!written.iter().any(|(key, _)| key[6] == b'l'), "{written:?}");
+}
+
+#[test]
+fn a_checkpoint_has_the_rows_of_the_last_state_although_no_list_was_read() {
+    let disk = disk();
+    let mut state = open(&disk, registry::<1>());
+    (0..3).for_each(|colour| paint(&mut state, "a", (2, colour)));
+    assert_eq!(rows(&state), 0, "nobody needs them yet");
+    checkpoint(&mut state);
+    let mut state = open(&disk, registry::<1>());
+    assert_eq!(rows(&state), 2);
+    assert_eq!(walk(&mut state, query(&[("colour", "2")], 100), 100), ["a"]);
 }
 
 #[test]
@@ -151,11 +168,11 @@ fn lists_that_an_older_build_wrote_are_written_anew() {
     let mut state = open(&disk, registry::<1>());
     (0..600).for_each(|at| paint(&mut state, &format!("a{at}"), (at, 7)));
     checkpoint(&mut state);
-    let state = open(&disk, registry::<2>());
-    assert_eq!((walk(&state, query(&[("paint", "7")], 100), 100).len(), rows(&state)), (600, 1200));
-    assert!(walk(&state, query(&[("colour", "7")], 100), 100).is_empty());
+    let mut state = open(&disk, registry::<2>());
+    assert_eq!((walk(&mut state, query(&[("paint", "7")], 100), 100).len(), rows(&state)), (600, 1200));
+    assert!(walk(&mut state, query(&[("colour", "7")], 100), 100).is_empty());
     let mut back = open(&disk, registry::<1>());
-    assert_eq!(walk(&back, query(&[("colour", "7")], 100), 100).len(), 600, "and back");
+    assert_eq!(walk(&mut back, query(&[("colour", "7")], 100), 100).len(), 600, "and back");
     checkpoint(&mut back);
     assert_eq!(open(&disk, registry::<1>()).lists, Versions::from([("balloon".to_owned(), 1)]));
 }
@@ -170,8 +187,8 @@ fn lists_of_a_type_that_was_not_known_for_a_while_are_written_anew() {
     paint(&mut stranger, "a", (1, 8));
     paint(&mut stranger, "b", (2, 8));
     checkpoint(&mut stranger);
-    let state = open(&disk, registry::<1>());
-    assert_eq!(walk(&state, query(&[("colour", "8")], 100), 100), ["a", "b"]);
+    let mut state = open(&disk, registry::<1>());
+    assert_eq!(walk(&mut state, query(&[("colour", "8")], 100), 100), ["a", "b"]);
     assert_eq!(rows(&state), 4);
 }
 
@@ -187,6 +204,7 @@ fn an_entity_that_cannot_be_folded_leaves_lists_that_are_written_anew() {
 #[derive(Debug, Clone)]
 enum Step {
     Paint(u8, u8),
+    Erase(u8, u8),
     Checkpoint,
     Reopen,
 }
@@ -194,6 +212,7 @@ enum Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         12 => (0..20u8, 0..3u8).prop_map(|(id, colour)| Step::Paint(id, colour)),
+        3 => (0..20u8, 0..3u8).prop_map(|(id, colour)| Step::Erase(id, colour)),
         2 => Just(Step::Checkpoint),
         1 => Just(Step::Reopen),
     ];
@@ -221,6 +240,11 @@ fn reads_while_others_write(steps: Vec<Step>, page: u32) {
                 model.insert(id(number), colour);
                 always.retain(|id| model[id] == 0);
             }
+            Step::Erase(number, colour) => {
+                paint_with(&mut state, &id(number), (u64::from(number / 2), colour), vec![Effect::erase()]);
+                model.remove(&id(number));
+                always.retain(|id| model.contains_key(id));
+            }
             Step::Checkpoint => {
                 checkpoint(&mut state);
                 durable.clone_from(&model);
@@ -237,7 +261,7 @@ fn reads_while_others_write(steps: Vec<Step>, page: u32) {
         }
     }
     if !ended {
-        seen.extend(walk(&state, asked, 3));
+        seen.extend(walk(&mut state, asked, 3));
     }
     let mut once = seen.clone();
     once.sort();
@@ -246,7 +270,7 @@ fn reads_while_others_write(steps: Vec<Step>, page: u32) {
     assert!(always.iter().all(|id| seen.contains(id)), "{always:?} were there all the time, seen {seen:?}");
     for colour in 0..3 {
         let of: Vec<_> = model.iter().filter(|(_, painted)| **painted == colour).map(|(id, _)| id.clone()).collect();
-        assert_eq!(walk(&state, query(&[("colour", &colour.to_string())], 4), 3), of, "as the model has it");
+        assert_eq!(walk(&mut state, query(&[("colour", &colour.to_string())], 4), 3), of, "as the model has it");
     }
     assert_eq!(rows(&state), 2 * model.len(), "no row is left behind");
 }
@@ -263,6 +287,7 @@ proptest! {
 fn what_is_stored_for_a_list_is_an_empty_value_under_its_place() {
     let mut state = open(&disk(), registry::<1>());
     paint(&mut state, "a", (1, 7));
+    state.update_rows();
     let key = keys::place(&keys::list("balloon", "colour", "7"), 1, "a");
     assert_eq!(state.overlay.get(&key).expect("readable").expect("there").len(), 0);
     assert_eq!(key, b"l\x07balloon\x06colour\x00\x017\0\0\0\0\0\0\0\x01a");
