@@ -48,6 +48,7 @@ pub enum Error {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versioned {
     pub version: u16,
+    #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
 

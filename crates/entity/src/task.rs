@@ -15,6 +15,7 @@ pub struct Task {
     /// Chosen by the entity. [`TaskOutcome`] returns it, so that the entity can tell its tasks apart.
     pub tag: String,
     /// The handler's input.
+    #[serde(with = "serde_bytes")]
     pub payload: Vec<u8>,
     pub retry: Retry,
 }

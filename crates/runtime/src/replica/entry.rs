@@ -127,6 +127,7 @@ pub fn start_version(base_version: u64, events: &[Versioned], effects: &[Effect]
 pub struct KeyedAnswer {
     pub idempotency_key: String,
     pub fingerprint: [u8; 16],
+    #[serde(with = "serde_bytes")]
     pub reply: Vec<u8>,
     /// The entity's version after the change. A repeated request gets this version, even if the entity has changed
     /// since.

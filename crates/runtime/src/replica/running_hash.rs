@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, VecDeque};
 pub const MARK_EVERY: u64 = 64;
 /// Number of marks kept. A replica that is further behind is compared after it has caught up.
 pub const MARKS_KEPT: usize = 128;
+/// Number of bytes that are hashed at once.
+const STEP_BYTES: usize = 16 << 10;
 
 /// The stored part of the running hash.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,14 +78,16 @@ impl StateHash {
 #[derive(Default)]
 pub struct RunningHash {
     saved: Saved,
-    /// The hash over the rows of the present entry.
+    /// The hash over the rows of the present entry, without those in `unhashed`.
     hasher: Box<blake3::Hasher>,
+    /// BLAKE3 is several times as fast with a few large inputs as with many small ones.
+    unhashed: Vec<u8>,
 }
 
 impl RunningHash {
     /// Continues the hash that was written with the last checkpoint.
     pub fn open(saved: Option<Saved>) -> Self {
-        Self { saved: saved.unwrap_or_default(), hasher: Box::default() }
+        Self { saved: saved.unwrap_or_default(), ..Self::default() }
     }
 
     pub fn saved(&self) -> &Saved {
@@ -91,20 +95,29 @@ impl RunningHash {
     }
 
     pub fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.part(b'+', key);
-        self.hasher.update(&(value.len() as u64).to_le_bytes()).update(value);
+        self.unhashed.push(b'+');
+        self.add(key);
+        self.add(value);
     }
 
     pub fn delete(&mut self, key: &[u8]) {
-        self.part(b'-', key);
+        self.unhashed.push(b'-');
+        self.add(key);
     }
 
-    fn part(&mut self, what: u8, key: &[u8]) {
-        self.hasher.update(&[what]).update(&(key.len() as u64).to_le_bytes()).update(key);
+    fn add(&mut self, bytes: &[u8]) {
+        self.unhashed.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
+        for part in bytes.chunks(STEP_BYTES) {
+            self.unhashed.extend_from_slice(part);
+            if self.unhashed.len() >= STEP_BYTES {
+                self.hasher.update(self.unhashed.drain(..STEP_BYTES).as_slice());
+            }
+        }
     }
 
     /// Ends the entry: adds its position, and leaves a mark if one is due.
     pub fn end(&mut self, place: LogPlace) {
+        self.hasher.update(self.unhashed.drain(..).as_slice());
         self.hasher.update(&self.saved.hash);
         self.hasher.update(&place.term.to_le_bytes()).update(&place.index.to_le_bytes());
         self.hasher.update(&place.entry_hash.to_le_bytes());
@@ -187,6 +200,20 @@ mod tests {
             assert_eq!(one.shown().compare(&other.shown()), Compared::Incomparable);
         }
         assert_eq!(filled.shown().compare(&filled.shown()), Compared::Same);
+    }
+
+    /// Nodes of other versions compare their hashes with this one.
+    #[test]
+    fn rows_of_any_size_are_hashed_as_one_sequence_of_bytes() {
+        let (mut running, mut all) = (RunningHash::default(), Vec::new());
+        for size in [0, 100, STEP_BYTES - 150, STEP_BYTES, 3 * STEP_BYTES + 1] {
+            let value: Vec<u8> = (0..size).map(|at| (at % 251) as u8).collect();
+            running.put(b"k", &value);
+            all.extend([&b"+"[..], &1_u64.to_le_bytes(), b"k", &(size as u64).to_le_bytes(), &value].concat());
+        }
+        running.end(place(2));
+        all.extend([&[0; 32][..], &1_u64.to_le_bytes(), &2_u64.to_le_bytes(), &7_u32.to_le_bytes()].concat());
+        assert_eq!(&running.saved().hash, blake3::hash(&all).as_bytes());
     }
 
     #[test]

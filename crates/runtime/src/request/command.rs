@@ -51,6 +51,7 @@ pub enum Cause {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum CommandReply {
     Done {
+        #[serde(with = "serde_bytes")]
         reply: Vec<u8>,
         version: u64,
         replayed: bool,
