@@ -62,6 +62,8 @@ class Batches(Generic[Answer]):
                 count = fitting([item for item, _ in waiting])
                 batch, queues[queue] = waiting[:count], waiting[count:]
                 await self._send_batch(queue, batch)
+                # Let the callers that were just answered add their next items, or they miss the next request.
+                await asyncio.sleep(0)
         finally:
             # All have their answers, unless the event loop is closing.
             for _, answer in batch + queues.pop(queue):
