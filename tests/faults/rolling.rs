@@ -55,7 +55,10 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             node.wait_ready(&format!("again in round {round}")).await;
             if previous.is_some() && (round, &*node.name) == (1, "n1") {
                 let others = node.http_get("/admin/v1/status").await.json()["members_of_other_versions"].take();
-                assert_eq!(others, serde_json::json!(["n2", "n3"]), "while two nodes are not upgraded yet");
+                // Most commits change neither version.
+                let differ = versions_of(node).await != versions_of(cluster.node(1)).await;
+                let expected: &[&str] = if differ { &["n2", "n3"] } else { &[] };
+                assert_eq!(others, serde_json::json!(expected), "while two nodes are not upgraded yet");
             }
         }
     }
@@ -68,6 +71,14 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     }
     assert!(failed.is_empty(), "{} of {answered} requests failed: {failed:#?}", failed.len());
     assert!(answered > ROUNDS * 3 * CLIENTS, "{answered} requests are no load");
+}
+
+/// The versions of software and protocol that a node reports for itself.
+async fn versions_of(node: &Node) -> [serde_json::Value; 2] {
+    let members = node.http_get("/admin/v1/members").await.json();
+    let mut members = members["data"].as_array().expect("a list").iter();
+    let own = members.find(|member| member["name"] == node.name).expect("it is a member");
+    [own["version"].clone(), own["protocol"].clone()]
 }
 
 /// Sends every request once. Answers how many there were, and what became of those that failed.
