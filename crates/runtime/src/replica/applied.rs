@@ -129,7 +129,7 @@ pub struct Entity {
     forgotten: u64,
     pub at_ms: u64,
     pub state: Option<State>,
-    /// Its list rows in the overlay, if it has changed since they were written. It is dirty then, so it stays cached.
+    /// The list rows that were written last, if the entity has changed since. Such an entity is dirty and stays cached.
     pub(super) outdated_rows: Option<Vec<Row>>,
     dirty: bool,
     used: bool,
@@ -723,20 +723,10 @@ impl AppliedState {
             self.overlay.get(&keys::entity(key))?.map(|bytes| decode(&bytes)).transpose()?;
         let (version, forgotten, at_ms, stored) =
             record.map_or((0, 0, 0, None), |r| (r.version, r.forgotten, r.at_ms, r.state));
-        let Some(entity_type) = self.registry.entity_type(&key.entity_type) else {
-            return Ok(Entity {
-                version,
-                forgotten,
-                at_ms,
-                state: None,
-                outdated_rows: None,
-                dirty: false,
-                used: true,
-            });
-        };
-        let state = match (version, stored) {
-            (0, _) => Some(entity_type.empty()),
-            (_, Some(stored)) => match entity_type.load(&stored) {
+        let state = match (self.registry.entity_type(&key.entity_type), stored) {
+            (None, _) => None,
+            (Some(entity_type), _) if version == 0 => Some(entity_type.empty()),
+            (Some(entity_type), Some(stored)) => match entity_type.load(&stored) {
                 Ok(Some(state)) => Some(state),
                 Ok(None) => self.refold(key, version)?,
                 Err(error) => {

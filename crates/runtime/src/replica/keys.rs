@@ -139,15 +139,16 @@ pub fn parse_answer_expiry(key: &[u8]) -> Option<(u64, Vec<u8>)> {
 }
 
 /// The common prefix of the keys of all entities of this type, or of all rows of its lists.
-fn of_type(kind: u8, entity_type: &str) -> Vec<u8> {
-    let mut key = vec![kind];
+fn of_type(kind: u8, entity_type: &str, room: usize) -> Vec<u8> {
+    let mut key = Vec::with_capacity(2 + entity_type.len() + room);
+    key.push(kind);
     push_short(&mut key, entity_type);
     key
 }
 
 /// The key range of all entities of a type.
 pub fn entities_of(entity_type: &str) -> (Vec<u8>, Vec<u8>) {
-    all_below(of_type(b'e', entity_type))
+    all_below(of_type(b'e', entity_type, 0))
 }
 
 /// The entity's id in a key from the range [`entities_of`].
@@ -162,7 +163,7 @@ pub fn all_rows() -> (Vec<u8>, Vec<u8>) {
 
 /// The key range of all list rows of a type.
 pub fn rows_of(entity_type: &str) -> (Vec<u8>, Vec<u8>) {
-    all_below(of_type(b'l', entity_type))
+    all_below(of_type(b'l', entity_type, 0))
 }
 
 /// The range of all keys with this prefix. Names of types end with a byte below 0x7f, so the last byte can be
@@ -177,9 +178,7 @@ fn all_below(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
 
 /// The common prefix of all rows of one list.
 pub fn list(entity_type: &str, list: &str, of: &str) -> Vec<u8> {
-    let mut key = Vec::with_capacity(5 + entity_type.len() + list.len() + of.len().min(OF_BYTES_MAX));
-    key.push(b'l');
-    push_short(&mut key, entity_type);
+    let mut key = of_type(b'l', entity_type, 3 + list.len() + of.len().min(OF_BYTES_MAX));
     push_short(&mut key, list);
     match u16::try_from(of.len()) {
         Ok(length) if usize::from(length) <= OF_BYTES_MAX => {
