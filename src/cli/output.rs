@@ -42,11 +42,6 @@ pub(super) fn install_panic_hook() {
         let place = panic.location().map(|at| format!(" at {at}")).unwrap_or_default();
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("unnamed").to_owned();
-        note(&format!("panic in thread {name}{place}: {}", message(panic.payload())));
+        note(&format!("panic in thread {name}{place}: {}", quorate_telemetry::panic_message(panic.payload())));
     }));
-}
-
-fn message(payload: &dyn std::any::Any) -> &str {
-    let text = payload.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("no message")
 }

@@ -13,6 +13,7 @@ mod local_tells;
 mod options;
 mod partitions;
 mod patches;
+mod scheduler;
 mod tasks;
 mod traces;
 

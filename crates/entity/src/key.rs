@@ -1,10 +1,13 @@
 //! The key of an entity, and its shard.
 
-use serde::{Deserialize, Serialize};
-use std::{fmt, sync::Arc};
+use serde::{Deserialize, Deserializer, Serialize};
+use std::{cell::RefCell, fmt, sync::Arc};
 
 /// The longest entity id, in bytes.
 pub const ID_BYTES_MAX: usize = 255;
+
+/// Maximum number of type names that a thread shares between keys.
+const SHARED_TYPES_MAX: usize = 32;
 
 /// One Raft group of entities. The number of shards is fixed when the cluster is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -19,6 +22,7 @@ impl fmt::Display for ShardId {
 /// An entity's type and id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EntityKey {
+    #[serde(deserialize_with = "read_type")]
     pub entity_type: Arc<str>,
     pub id: Arc<str>,
 }
@@ -29,10 +33,10 @@ pub struct EntityKey {
 pub struct InvalidId;
 
 impl EntityKey {
-    pub fn new(entity_type: impl Into<Arc<str>>, id: impl Into<Arc<str>>) -> Result<Self, InvalidId> {
+    pub fn new(entity_type: impl AsRef<str>, id: impl Into<Arc<str>>) -> Result<Self, InvalidId> {
         let id = id.into();
         Self::check_id(&id)?;
-        Ok(Self { entity_type: entity_type.into(), id })
+        Ok(Self { entity_type: shared_type(entity_type.as_ref()), id })
     }
 
     /// Checks that an id can name an entity.
@@ -59,6 +63,26 @@ impl fmt::Display for EntityKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.entity_type, self.id)
     }
+}
+
+/// Keys share the names of their types. A name of its own would cost each comparison of two keys a cache miss.
+fn shared_type(name: &str) -> Arc<str> {
+    thread_local! {
+        static NAMES: RefCell<Vec<Arc<str>>> = const { RefCell::new(Vec::new()) };
+    }
+    NAMES.with_borrow_mut(|names| {
+        names.iter().find(|known| ***known == *name).cloned().unwrap_or_else(|| {
+            let name = Arc::<str>::from(name);
+            // Names come from outside, too. Unknown ones must not take the places for good.
+            names.insert(0, name.clone());
+            names.truncate(SHARED_TYPES_MAX);
+            name
+        })
+    })
+}
+
+fn read_type<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
+    Ok(shared_type(&String::deserialize(from)?))
 }
 
 #[cfg(test)]

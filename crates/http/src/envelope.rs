@@ -22,7 +22,7 @@ use axum::{
 };
 use futures::FutureExt;
 use quorate_runtime::cluster::Phase;
-use quorate_telemetry::{Traceparent, names};
+use quorate_telemetry::{Traceparent, names, panic_message};
 use std::{panic::AssertUnwindSafe, time::Instant};
 use tokio::sync::watch;
 use tracing::{Span, field};
@@ -96,11 +96,6 @@ fn render_problem(response: &mut Response, trace: &Trace, has_key: bool) {
         body["key_used"] = true.into();
     }
     *response.body_mut() = Body::from(body.to_string());
-}
-
-fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("(no message)")
 }
 
 /// Counts by the route's template and not by its path, so that no client can create new time series.

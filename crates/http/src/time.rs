@@ -1,17 +1,14 @@
 //! Milliseconds since the Unix epoch as RFC 3339 UTC strings, and durations as people write them.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 const DAY_MS: u64 = 86_400_000;
 /// 9999-12-31T23:59:59.999Z: RFC 3339 has four digits for the year.
 const LAST_MS: u64 = 253_402_300_799_999;
 
 /// `2026-11-23T21:20:24.007Z`. Times past the year 9999 are shown as its last millisecond.
 pub fn rfc3339(ms: u64) -> String {
-    let ms = ms.min(LAST_MS);
-    let (year, month, day) = civil_from_days(ms / DAY_MS);
-    let in_day = ms % DAY_MS;
-    let (hour, minute) = (in_day / 3_600_000, in_day / 60_000 % 60);
-    let (second, milli) = (in_day / 1000 % 60, in_day % 1000);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(LAST_MS))).to_string()
 }
 
 /// Parses an RFC 3339 time (`2026-11-23T21:20:24.0071Z`, `2026-11-23T22:20:24+01:00`) and rounds it up to
@@ -62,7 +59,8 @@ fn offset_min(zone: &str) -> Option<i64> {
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
 }
 
-/// Days since 1970-01-01 of a date; `None` if there is no such date. The inverse of [`civil_from_days`].
+/// Days since 1970-01-01 of a date; `None` if there is no such date. By Howard Hinnant
+/// (<https://howardhinnant.github.io/date_algorithms.html>).
 fn days_from_civil(year: i64, month: i64, day: i64) -> Option<i64> {
     let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
     let in_month = match month {
@@ -94,19 +92,6 @@ pub fn duration_ms(text: &str) -> Option<u64> {
         _ => return None,
     };
     number.parse::<u64>().ok()?.checked_mul(unit_ms)
-}
-
-/// Year, month, day of the proleptic Gregorian calendar, by Howard Hinnant's `civil_from_days`
-/// (<https://howardhinnant.github.io/date_algorithms.html>), for days since 1970-01-01.
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let z = days + 719_468;
-    let (era, day_of_era) = (z / 146_097, z % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
 }
 
 #[cfg(test)]
@@ -205,9 +190,10 @@ mod tests {
 
     #[test]
     fn every_day_follows_the_one_before() {
-        let mut before = civil_from_days(0);
+        let date = |day| <(_, _, _)>::from(numbers(&rfc3339(day * DAY_MS)[..10], '-', [4, 2, 2]).expect("a date"));
+        let mut before = date(0);
         for day in 1..200_000 {
-            let (year, month, dom) = civil_from_days(day);
+            let (year, month, dom) = date(day);
             let next_day = before == (year, month, dom - 1);
             let next_month = dom == 1 && (before.0, before.1 + 1) == (year, month) && before.2 >= 28;
             let next_year = (month, dom) == (1, 1) && before == (year - 1, 12, 31);

@@ -70,7 +70,8 @@ impl Contents {
     fn change_state(&mut self, changes: &[StateChange]) {
         for (key, value) in changes {
             match value {
-                Some(value) => self.state.insert(key.clone(), value.clone()),
+                // A copy, because the value may keep the buffer of a whole checkpoint alive.
+                Some(value) => self.state.insert(key.clone(), Bytes::copy_from_slice(value)),
                 None => self.state.remove(key),
             };
         }

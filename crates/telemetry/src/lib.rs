@@ -27,3 +27,9 @@ pub use limited::Limited;
 #[cfg(feature = "log")]
 pub use log::{Error, Exporter, Format, Options, init};
 pub use trace::{TraceId, Traceparent};
+
+/// The message of a caught panic, for a log line or an error.
+pub fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}

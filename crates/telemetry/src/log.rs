@@ -2,7 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 use std::io::IsTerminal;
-use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, layer::SubscriberExt, util::SubscriberInitExt};
+use tracing_subscriber::{
+    EnvFilter, Layer, Registry,
+    field::RecordFields,
+    fmt::{
+        self, FormatFields,
+        format::{DefaultFields, Writer},
+    },
+    layer::SubscriberExt,
+    util::SubscriberInitExt,
+};
 
 /// The environment variable that overrides [`Options::filter`].
 const FILTER_VARIABLE: &str = "RUST_LOG";
@@ -59,10 +68,23 @@ pub fn init(options: &Options, exporter: Option<Exporter>) -> Result<(), Error> 
     // disk must not end the code that logs.
     let lines = fmt::layer().log_internal_errors(false).with_writer(std::io::stderr);
     let lines = match options.format {
-        Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).with_filter(filter).boxed(),
+        Format::Text => {
+            lines.fmt_fields(BufferedFields).with_ansi(std::io::stderr().is_terminal()).with_filter(filter).boxed()
+        }
         Format::Json => lines.json().flatten_event(true).with_filter(filter).boxed(),
     };
     tracing_subscriber::registry().with(exporter).with(lines).try_init().map_err(|_| Error::AlreadySet)
+}
+
+/// Writes all fields at once. Every command has a span, and its text would otherwise be reallocated five times.
+struct BufferedFields;
+
+impl<'w> FormatFields<'w> for BufferedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, fields: R) -> std::fmt::Result {
+        let mut text = String::with_capacity(256);
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&text)
+    }
 }
 
 /// The filter to use. An empty `RUST_LOG` counts as unset.

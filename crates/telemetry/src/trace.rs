@@ -7,7 +7,11 @@
 //! Without the feature `otlp`, spans have no ids of their own. The context is then passed on as it came, so that logs
 //! still show the trace id.
 
-use std::{fmt, future::Future, str::FromStr};
+use std::{
+    fmt::{self, Write},
+    future::Future,
+    str::FromStr,
+};
 use tokio::task::futures::TaskLocalFuture;
 use tracing::{Instrument, Span, instrument::Instrumented};
 
@@ -100,7 +104,10 @@ impl fmt::Display for TraceId {
 
 impl fmt::Display for Traceparent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "00-{}-{:016x}-{:02x}", self.trace_id, self.parent, u8::from(self.sampled))
+        // Written at once, so that `to_string` allocates once. Every command needs this text.
+        let mut text = String::with_capacity(55);
+        write!(text, "00-{}-{:016x}-{:02x}", self.trace_id, self.parent, u8::from(self.sampled))?;
+        f.write_str(&text)
     }
 }
 

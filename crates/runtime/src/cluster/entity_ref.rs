@@ -62,11 +62,11 @@ impl<E: Entity> EntityRef<E> {
         let timeout = options.timeout.unwrap_or(self.node.config().shard.command_timeout);
         let started = tokio::time::Instant::now();
         let router = self.node.router(timeout).await?;
-        let shard = ShardId(router.group_of(&request.key).0);
+        let key = request.key.clone();
         let span = tracing::debug_span!("ask", entity = %request.key);
         let asked = Box::pin(router.command(request, timeout.saturating_sub(started.elapsed())));
         let reply = Traceparent::run(None, span, asked).await;
-        let answer = understand::<E>(reply, shard);
+        let answer = understand::<E>(reply, || ShardId(router.group_of(&key).0));
         let outcome = answer.as_ref().err().map_or("done", outcome_label);
         metrics::counter!("quorate_commands_total", "type" => E::TYPE, "outcome" => outcome).increment(1);
         metrics::histogram!("quorate_command_seconds", "type" => E::TYPE).record(started.elapsed().as_secs_f64());
@@ -228,7 +228,10 @@ const STEP: Duration = Duration::from_secs(5);
 /// Owners count the time of a wait in milliseconds.
 const TICK: Duration = Duration::from_millis(1);
 
-fn understand<E: Entity>(reply: CommandReply, shard: ShardId) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
+fn understand<E: Entity>(
+    reply: CommandReply,
+    shard: impl Fn() -> ShardId,
+) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
     match reply {
         CommandReply::Done { reply, version, replayed, receipt } => Ok(Answer {
             reply: codec::decode_as::<E, _>("reply", &reply).map_err(invalid)?,
@@ -245,9 +248,9 @@ fn understand<E: Entity>(reply: CommandReply, shard: ShardId) -> Result<Answer<E
         CommandReply::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
         CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
         CommandReply::Unavailable(why) => Err(why.into()),
-        CommandReply::Unknown => Err(Unavailable::OutcomeUnknown { shard }.into()),
+        CommandReply::Unknown => Err(Unavailable::OutcomeUnknown { shard: shard() }.into()),
         CommandReply::NotOwner { .. } | CommandReply::TryAgain | CommandReply::Duplicate => {
-            Err(Unavailable::NoQuorum { shard }.into())
+            Err(Unavailable::NoQuorum { shard: shard() }.into())
         }
     }
 }

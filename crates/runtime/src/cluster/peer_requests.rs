@@ -38,16 +38,17 @@ impl Handler for PeerRequestHandler {
             let node = node?;
             let member = node.membership_of_cluster().ok_or("this node is not a member yet")?;
             let (service, body) = member.peers.open(request)?;
+            // Large futures are boxed, or every request would copy the largest.
             match service {
                 Service::Raft => {
                     let (group, kind, body) = parse_raft(body)?;
                     let group = node.group(group).ok_or("no replica of that group is here")?;
-                    group.handle(kind, body).await
+                    Box::pin(group.handle(kind, body)).await
                 }
                 Service::Command => member.router.handle_command(body).await,
                 Service::Query => member.router.handle_query(body).await,
-                Service::Shard => member.router.handle_ask(body).await,
-                Service::List => member.router.handle_list(body).await,
+                Service::Shard => Box::pin(member.router.handle_ask(body)).await,
+                Service::List => Box::pin(member.router.handle_list(body)).await,
                 Service::Owners => member.router.handle_owners(),
                 Service::Time => Ok(clocks::answer(&node)),
             }

@@ -20,8 +20,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use quorate_entity::{Context, Effect, EntityKey, ShardId, codec};
-use quorate_telemetry::Traceparent;
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use quorate_telemetry::{Traceparent, panic_message};
 use std::{
     collections::{HashMap, HashSet, hash_map::Entry},
     panic::{AssertUnwindSafe, catch_unwind},
@@ -30,7 +29,6 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
 };
-use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{Span, field};
 
 /// A command for the actor.
@@ -52,12 +50,6 @@ impl Drop for Ticket {
         self.entity.fetch_sub(1, Ordering::AcqRel);
     }
 }
-
-pub enum Message {
-    Deliver(Box<Delivery>),
-}
-
-impl ractor::Message for Message {}
 
 /// The causes and idempotency keys of uncommitted changes.
 #[derive(Default)]
@@ -96,19 +88,10 @@ impl Drop for Marks {
     }
 }
 
-pub struct EntityActor;
-
-/// The arguments of an actor.
-pub struct Arguments {
-    pub key: EntityKey,
-    pub entity_type: Arc<dyn EntityType>,
-    pub session: Arc<Session>,
-    /// Held as long as the actor exists: a stopping node waits for it.
-    pub _running: TaskTrackerToken,
-}
-
-pub struct Running {
-    own: Arguments,
+pub struct EntityActor {
+    key: EntityKey,
+    entity_type: Arc<dyn EntityType>,
+    session: Arc<Session>,
     in_flight: Arc<Mutex<InFlight>>,
     state: State,
     version: u64,
@@ -126,39 +109,6 @@ pub struct Running {
 /// The state is measured after changes of this size, in bytes.
 const MEASURE_EVERY: usize = 256 << 10;
 
-impl Actor for EntityActor {
-    type Msg = Message;
-    type State = Running;
-    type Arguments = Arguments;
-
-    async fn pre_start(&self, _me: ActorRef<Message>, own: Arguments) -> Result<Running, ActorProcessingErr> {
-        let (version, at_ms, state) = own.session.machine.entity(&own.key)?;
-        let state = state.ok_or_else(|| format!("the state of {} cannot be read", own.key))?;
-        let broken = !own.session.machine.examine(&own.key, version, &state);
-        Ok(Running {
-            own,
-            in_flight: Arc::default(),
-            state,
-            version,
-            at_ms,
-            unmeasured: MEASURE_EVERY,
-            too_large: false,
-            broken,
-            held_back: false,
-        })
-    }
-
-    async fn handle(
-        &self,
-        _me: ActorRef<Message>,
-        message: Message,
-        running: &mut Running,
-    ) -> Result<(), ActorProcessingErr> {
-        let Message::Deliver(delivery) = message;
-        running.deliver(*delivery).await
-    }
-}
-
 /// The next step for a command.
 enum Step {
     /// Answer at once: the answer is a committed fact, or nothing happened.
@@ -172,33 +122,42 @@ enum Step {
         pending_reply: PendingReply,
         marks: Marks,
     },
-    /// `decide` or `evolve` panicked: answer, then the supervisor restarts this actor.
-    Failed,
 }
 
-impl Running {
-    async fn deliver(&mut self, delivery: Delivery) -> Result<(), ActorProcessingErr> {
+impl EntityActor {
+    /// Handles one command. Starts the actor first if there is none. After an error the actor is gone, because a panic
+    /// may have left its state half changed.
+    pub async fn run(
+        actor: Option<Box<Self>>,
+        session: &Arc<Session>,
+        delivery: Delivery,
+    ) -> Result<Box<Self>, String> {
         let Delivery { request, sender, ticket } = delivery;
-        if sender.is_gone() {
-            return Ok(());
-        }
+        let (key, chain) = (request.key.clone(), request.chain);
         let cause: Option<Traceparent> = request.traceparent.as_deref().and_then(|text| text.parse().ok());
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
-        // Not a part of the actor's own span, which lasts as long as the actor.
-        let span = tracing::info_span!(parent: None, "command", entity = %self.own.key, trace_id);
+        // Not a part of the worker's own span, which lasts as long as the session.
+        let span = tracing::info_span!(parent: None, "command", entity = %key, trace_id);
         let trace = Traceparent::join(cause, &span);
-        let chain = request.chain;
-        let step = span.in_scope(|| self.decide(request));
-        let commit = match &step {
-            Step::Propose { .. } => tracing::debug_span!(parent: &span, "commit"),
-            _ => Span::none(),
+        let decided = catch_unwind(AssertUnwindSafe(|| {
+            let _entered = span.enter();
+            let mut actor = actor.map_or_else(|| Self::start(session, &key), Ok)?;
+            let step = if sender.is_gone() { Step::Now(CommandReply::TryAgain) } else { actor.decide(request) };
+            Ok((actor, step))
+        }));
+        let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket };
+        let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic_message(&*panic)))) {
+            Ok(decided) => decided,
+            Err(error) => {
+                answer.send(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
+                return Err(error);
+            }
         };
-        let answer = Answer { sender, commit, _ticket: ticket };
         match step {
             Step::Now(now) => answer.send(now),
-            Step::AfterPending(then) => self.own.session.submitter.barrier(answer, then).await,
+            Step::AfterPending(then) => session.submitter.barrier(answer, then).await,
             Step::Propose { item, effects, pending_reply, marks } => {
-                let session = &self.own.session;
+                answer.commit = tracing::debug_span!(parent: &span, "commit");
                 if let Some(last_effect) = session.submitter.propose(item, answer, pending_reply, marks).await {
                     if let Some(trace) = trace {
                         session.outbox.traces.add(last_effect, effects.len(), trace);
@@ -206,13 +165,28 @@ impl Running {
                     local_tells::deliver(session, last_effect, chain, trace, effects);
                 }
             }
-            Step::Failed => {
-                let key = self.own.key.to_string();
-                answer.send(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.clone() }));
-                return Err(format!("{key} panicked while deciding").into());
-            }
         }
-        Ok(())
+        Ok(actor)
+    }
+
+    fn start(session: &Arc<Session>, key: &EntityKey) -> Result<Box<Self>, String> {
+        let entity_type = session.machine.registry().entity_type(&key.entity_type).ok_or("its type is unknown")?;
+        let (version, at_ms, state) = session.machine.entity(key).map_err(|error| error.to_string())?;
+        let state = state.ok_or("its state cannot be read")?;
+        let broken = !session.machine.examine(key, version, &state);
+        Ok(Box::new(Self {
+            key: key.clone(),
+            entity_type: entity_type.clone(),
+            session: session.clone(),
+            in_flight: Arc::default(),
+            state,
+            version,
+            at_ms,
+            unmeasured: if version == 0 { 0 } else { MEASURE_EVERY },
+            too_large: false,
+            broken,
+            held_back: false,
+        }))
     }
 
     fn decide(&mut self, request: CommandRequest) -> Step {
@@ -233,35 +207,30 @@ impl Running {
             Ok(None) => {}
             Err(error) => return Ok(Step::Now(storage_failed(&error))),
         }
-        match self.own.session.group.capacity() {
+        match self.session.group.capacity() {
             Capacity::Enough => {}
             Capacity::Elsewhere => return Ok(Step::Now(CommandReply::TryAgain)),
-            Capacity::None => return Err(Unavailable::DiskFull { shard: ShardId(self.own.session.group.id().0) }),
+            Capacity::None => return Err(Unavailable::DiskFull { shard: ShardId(self.session.group.id().0) }),
         }
-        if self.broken || self.own.session.machine.is_frozen(&self.own.key) {
-            return Err(Unavailable::Frozen { key: self.own.key.to_string() });
+        if self.broken || self.session.machine.is_frozen(&self.key) {
+            return Err(Unavailable::Frozen { key: self.key.to_string() });
         }
-        if self.own.session.machine.is_stopped(&self.own.key) {
-            return Err(Unavailable::Stopped { key: self.own.key.to_string() });
+        if self.session.machine.is_stopped(&self.key) {
+            return Err(Unavailable::Stopped { key: self.key.to_string() });
         }
         if let Some(expected) = request.if_version.filter(|v| *v != self.version) {
-            tracing::debug!(entity = %self.own.key, expected, actual = self.version, "version mismatch");
+            tracing::debug!(entity = %self.key, expected, actual = self.version, "version mismatch");
             return Ok(Step::AfterPending(CommandReply::VersionMismatch { actual: self.version }));
         }
         if self.is_too_large() {
-            let detail = format!("the state of {} is larger than {} bytes", self.own.key, codec::STATE_BYTES_MAX);
+            let detail = format!("the state of {} is larger than {} bytes", self.key, codec::STATE_BYTES_MAX);
             return Err(Unavailable::Invalid { detail });
         }
         // A clock may have been set back since a timer fired. The timer would then come too early, and only once.
         let fired_at_ms = if let Cause::Timer { at_ms, .. } = request.cause { at_ms } else { 0 };
-        let now_ms = self.own.session.clock.now_ms().max(self.at_ms).max(fired_at_ms);
-        let decided = {
-            let context = Context { id: &self.own.key.id, version: self.version, now_ms, random: rand::random() };
-            let (entity_type, state) = (&self.own.entity_type, &self.state);
-            catch_unwind(AssertUnwindSafe(|| entity_type.decide(state, &request.command, &context)))
-        };
-        let Ok(decided) = decided else { return Ok(Step::Failed) };
-        match decided? {
+        let now_ms = self.session.clock.now_ms().max(self.at_ms).max(fired_at_ms);
+        let context = Context { id: &self.key.id, version: self.version, now_ms, random: rand::random() };
+        match self.entity_type.decide(&self.state, &request.command, &context)? {
             Decided::Reject(reason) => self.reject(request, now_ms, reason),
             Decided::Accept(Accepted { events, effects, reply, .. })
                 if events.is_empty()
@@ -282,7 +251,7 @@ impl Running {
         metrics::counter!("quorate_commands_held_back_total").increment(1);
         if !std::mem::replace(&mut self.held_back, true) {
             tracing::warn!(
-                entity = %self.own.key, limit = self.own.session.options.outbox_per_cause,
+                entity = %self.key, limit = self.session.options.outbox_per_cause,
                 "one command has led to more effects than `shard.outbox_per_cause`: those that lead to more of them \
                  wait. If it is a defect, stop the entity: `quorate entity TYPE ID --stop`"
             );
@@ -300,11 +269,11 @@ impl Running {
             return Ok(Some(CommandReply::TryAgain));
         }
         drop(in_flight);
-        if request.cause != Cause::Client && self.own.session.machine.look(|state| state.is_settled(&request.cause))? {
+        if request.cause != Cause::Client && self.session.machine.look(|state| state.is_settled(&request.cause))? {
             return Ok(Some(CommandReply::Duplicate));
         }
         let Some(idempotency) = &request.idempotency else { return Ok(None) };
-        let Some(first) = self.own.session.machine.answer(&self.own.key, &idempotency.key)? else { return Ok(None) };
+        let Some(first) = self.session.machine.answer(&self.key, &idempotency.key)? else { return Ok(None) };
         let Kept { answer, rejected } = first;
         if answer.fingerprint != idempotency.fingerprint {
             return Ok(Some(CommandReply::IdempotencyKeyReused));
@@ -312,7 +281,7 @@ impl Running {
         if rejected {
             return Ok(Some(CommandReply::RejectedBefore(answer.reply)));
         }
-        let receipt = self.own.session.machine.receipt_of(&self.own.key, &answer)?;
+        let receipt = self.session.machine.receipt_of(&self.key, &answer)?;
         let KeyedAnswer { reply, version, .. } = answer;
         Ok(Some(CommandReply::Done { reply, version, replayed: true, receipt }))
     }
@@ -321,10 +290,10 @@ impl Running {
     /// proposed.
     fn change(&mut self, request: CommandRequest, at_ms: u64, accepted: Accepted) -> Result<Step, Unavailable> {
         let Accepted { events, read_back, effects, reply } = accepted;
-        let (key, registry) = (self.own.key.clone(), self.own.session.machine.registry());
+        let (key, registry) = (self.key.clone(), self.session.machine.registry());
         let checked = effects.iter().try_for_each(|effect| registry.check_effect(&key, effect));
         checked.map_err(|detail| Unavailable::InvalidDecision { key: key.to_string(), detail })?;
-        if !has_room(&self.own, &self.in_flight, request.chain.root, &effects) {
+        if !has_room(&self.session, &self.in_flight, request.chain.root, &effects) {
             return Err(self.hold_back());
         }
         let marks = self.mark(&request, sent(&effects));
@@ -336,14 +305,10 @@ impl Running {
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
         let item = Item::Change(change);
         let encoded = self.encode(&item)?;
-        let (entity_type, state) = (&self.own.entity_type, &mut self.state);
-        let folded = catch_unwind(AssertUnwindSafe(|| entity_type.evolve_decided(state, read_back)));
-        if !matches!(folded, Ok(Ok(()))) {
-            return Ok(Step::Failed);
-        }
+        self.entity_type.evolve_decided(&mut self.state, read_back).expect("state and events have the actor's type");
         (self.version, self.at_ms) = (version, at_ms);
         if is_erased {
-            (self.version, self.state) = (0, self.own.entity_type.empty());
+            (self.version, self.state) = (0, self.entity_type.empty());
             // An entity that is created again must not get the versions of the one before: see `Effect::versions_from`.
             self.at_ms = at_ms + 1;
         }
@@ -359,13 +324,13 @@ impl Running {
         };
         let marks = self.mark(&request, 0);
         let answer = self.keyed(given, reason.clone(), self.version, at_ms);
-        let item = Item::Rejected { key: self.own.key.clone(), base_version: self.version, answer };
+        let item = Item::Rejected { key: self.key.clone(), base_version: self.version, answer };
         let (item, pending_reply) = (self.encode(&item)?, PendingReply::Rejected(reason));
         Ok(Step::Propose { item, effects: Vec::new(), pending_reply, marks })
     }
 
     fn keyed(&self, given: Idempotency, reply: Vec<u8>, version: u64, at_ms: u64) -> KeyedAnswer {
-        let retention = self.own.session.options.idempotency_retention;
+        let retention = self.session.options.idempotency_retention;
         KeyedAnswer {
             idempotency_key: given.key,
             fingerprint: given.fingerprint,
@@ -386,14 +351,14 @@ impl Running {
             Err(codec::Error::TooLarge { bytes, .. }) => bytes,
             Err(error) => return Err(Unavailable::Invalid { detail: error.to_string() }),
         };
-        Err(Unavailable::DecisionTooLarge { key: self.own.key.to_string(), bytes, limit: ITEM_BYTES_MAX })
+        Err(Unavailable::DecisionTooLarge { key: self.key.to_string(), bytes, limit: ITEM_BYTES_MAX })
     }
 
     /// Measures the state after enough changes. A state that cannot be encoded has no size, because it is never stored.
     fn is_too_large(&mut self) -> bool {
         if self.unmeasured >= MEASURE_EVERY {
             self.unmeasured = 0;
-            self.too_large = match self.own.entity_type.save(&self.state) {
+            self.too_large = match self.entity_type.save(&self.state) {
                 Ok(saved) => saved.bytes.len() > codec::STATE_BYTES_MAX,
                 Err(error) => matches!(error, codec::Error::TooLarge { .. }),
             };
@@ -417,12 +382,12 @@ impl Running {
 
 /// BOUNDED-CAUSES: checks if a command may have these effects. One effect is always allowed, because it replaces the
 /// one that caused the command. So entities can always pass on or end what they receive, and full outboxes drain.
-fn has_room(own: &Arguments, in_flight: &Mutex<InFlight>, root: u32, effects: &[Effect]) -> bool {
+fn has_room(session: &Session, in_flight: &Mutex<InFlight>, root: u32, effects: &[Effect]) -> bool {
     if root == 0 || sent(effects) <= 1 {
         return true;
     }
     let under_way = in_flight.lock().effects.get(&root).copied().unwrap_or_default();
-    own.session.machine.look(|state| state.waiting_of(root)) + under_way < own.session.options.outbox_per_cause
+    session.machine.look(|state| state.waiting_of(root)) + under_way < session.options.outbox_per_cause
 }
 
 /// Number of effects for the outbox.

@@ -143,7 +143,7 @@ impl ShardHost {
     }
 
     pub fn active_entities(&self) -> usize {
-        self.session.lock().as_ref().map_or(0, |s| s.active_entities())
+        self.session.lock().as_ref().map_or(0, |s| s.scheduler.active_entities())
     }
 
     pub fn lag(&self) -> Lag {

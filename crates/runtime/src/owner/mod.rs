@@ -22,6 +22,7 @@ mod outbox;
 mod proposer;
 mod restorer;
 mod retry_limit;
+mod scheduler;
 pub mod services;
 pub mod session;
 pub mod task_queues;

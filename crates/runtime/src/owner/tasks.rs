@@ -40,6 +40,7 @@ use tokio::{
     sync::{OwnedSemaphorePermit, mpsc},
     time::Instant,
 };
+use tokio_util::task::AbortOnDropHandle;
 use tracing::field;
 
 const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -226,7 +227,8 @@ impl Attempts {
             let _turn = turn;
             handler(context, payload).await
         }));
-        let _abort = AbortOnDrop(running.abort_handle());
+        // The attempt ends with its session. The next owner starts another one.
+        let running = AbortOnDropHandle::new(running);
         let outcome = match tokio::time::timeout(limit, running).await {
             Ok(Ok(result)) => result,
             Ok(Err(ended)) => Err(TaskError::Retry(panicked("the handler", ended.try_into_panic().ok()))),
@@ -335,12 +337,8 @@ pub fn count_given_up(kind: &'static str, handler: &str) {
 }
 
 fn panicked(who: &str, panic: Option<Box<dyn Any + Send>>) -> String {
-    let text = |panic: &Box<dyn Any + Send>| {
-        let owned = panic.downcast_ref::<String>().cloned();
-        owned.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
-    };
-    match panic.as_ref().and_then(text) {
-        Some(text) => format!("{who} panicked: {text}"),
+    match panic {
+        Some(panic) => format!("{who} panicked: {}", quorate_telemetry::panic_message(&*panic)),
         None => format!("{who} panicked"),
     }
 }
@@ -375,14 +373,5 @@ impl<'a> Listed<'a> {
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
         self.0.0.lock().remove(&self.1);
-    }
-}
-
-/// Aborts an attempt when its session ends. The next owner starts another one.
-struct AbortOnDrop(tokio::task::AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }

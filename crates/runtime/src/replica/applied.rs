@@ -18,14 +18,18 @@ use crate::{
     request::{CausalChain, Cause, StoredEvent},
 };
 use bytes::Bytes;
+use foldhash::HashMap;
 use quorate_entity::{Effect, EntityKey, GroupId, Row, Task, TimedTask, Versioned, codec, wire};
 use quorate_storage::{Error, Storage};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
 };
+
+/// Up to this number of an entity's latest events are read by their keys. A scan would search every run of the store.
+const LATEST_EVENTS_MAX: u64 = 32;
 
 /// Progress and counters, written with every checkpoint.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -198,7 +202,7 @@ impl AppliedState {
             registry,
             outbox: BTreeMap::new(),
             written_effects: 0,
-            by_root: HashMap::new(),
+            by_root: HashMap::default(),
             letters: BTreeSet::new(),
             stopped: BTreeSet::new(),
             next_timer: None,
@@ -208,8 +212,8 @@ impl AppliedState {
             applied_entries,
             place: LogPlace::default(),
             restores: Restores::default(),
-            entities: HashMap::new(),
-            received: HashMap::new(),
+            entities: HashMap::default(),
+            received: HashMap::default(),
         };
         state.load_restores()?;
         state.load()?;
@@ -761,14 +765,23 @@ impl AppliedState {
 
     /// Events after number `after`, oldest first.
     pub fn history(&self, key: &EntityKey, after: u64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
-        let start = keys::history(key, after.saturating_add(1));
-        let end = keys::history(key, u64::MAX);
         let mut events = Vec::new();
-        for (key, value) in self.overlay.scan(&start, &end, limit)? {
-            let Some((_, sequence)) = key.split_last_chunk::<8>() else { continue };
-            let record: EventRecord = decode(&value)?;
-            let sequence = u64::from_be_bytes(*sequence);
-            events.push(StoredEvent { sequence, at_ms: record.at_ms, event: record.event });
+        let mut add = |sequence, record: &[u8]| {
+            decode(record).map(|EventRecord { at_ms, event }| events.push(StoredEvent { sequence, at_ms, event }))
+        };
+        let first = after.saturating_add(1);
+        if let Some(entity) = self.entities.get(key)
+            && entity.version.saturating_sub(after) <= LATEST_EVENTS_MAX
+        {
+            for sequence in (first.max(entity.forgotten + 1)..=entity.version).take(limit) {
+                let Some(record) = self.overlay.get(&keys::history(key, sequence))? else { continue };
+                add(sequence, &record)?;
+            }
+        } else {
+            for (key, record) in self.overlay.scan(&keys::history(key, first), &keys::history(key, u64::MAX), limit)? {
+                let Some(sequence) = key.last_chunk() else { continue };
+                add(u64::from_be_bytes(*sequence), &record)?;
+            }
         }
         Ok(events)
     }
@@ -787,16 +800,9 @@ impl AppliedState {
     /// Passes an entity's state to `look`, without adding it to the cache. Returns the version and the result. `None`
     /// if the entity has no events or no readable state.
     pub fn with_state<R>(&self, key: &EntityKey, look: impl FnOnce(&State) -> R) -> Result<Option<(u64, R)>, Error> {
-        let loaded;
-        let entity = match self.entities.get(key) {
-            Some(entity) => entity,
-            None => {
-                loaded = self.load_entity(key)?;
-                &loaded
-            }
-        };
-        let state = entity.state.as_ref().filter(|_| entity.version > 0);
-        Ok(state.map(|state| (entity.version, look(state))))
+        self.with_entity(key, |entity| {
+            Ok(entity.state.as_ref().filter(|_| entity.version > 0).map(|state| (entity.version, look(state))))
+        })
     }
 
     /// The applied state in encoded form. `None` if the entity has no events, or if its state cannot be encoded; the
@@ -826,7 +832,6 @@ impl AppliedState {
     pub fn settle(&mut self) -> Result<(), Error> {
         self.write_effects()?;
         self.update_rows();
-        let mut records = Vec::new();
         let mut unstored = Vec::new();
         for (key, entity) in self.entities.iter_mut().filter(|(_, e)| e.dirty) {
             let entity_type = self.registry.entity_type(&key.entity_type);
@@ -838,11 +843,8 @@ impl AppliedState {
             };
             let Entity { version, forgotten, at_ms, .. } = *entity;
             let record = EntityRecord { version, forgotten, at_ms, state };
-            records.push((keys::entity(key), encode(&record)?));
+            self.overlay.local().put(keys::entity(key), encode(&record)?);
             entity.dirty = false;
-        }
-        for (key, record) in records {
-            self.overlay.local().put(key, record);
         }
         // One log line per checkpoint, not one per entity.
         if let Some((entity, error)) = unstored.first() {

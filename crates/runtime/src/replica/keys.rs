@@ -124,10 +124,7 @@ pub fn answer(entity: &EntityKey, idempotency_key: &str) -> Vec<u8> {
 }
 
 pub fn answer_expiry(expires_at_ms: u64, entity: &EntityKey, idempotency_key: &str) -> Vec<u8> {
-    let mut key = numbered(b'x', expires_at_ms);
-    push_entity(&mut key, entity);
-    key.extend_from_slice(idempotency_key.as_bytes());
-    key
+    [&b"x"[..], &expires_at_ms.to_be_bytes(), &answer(entity, idempotency_key)[1..]].concat()
 }
 
 /// The expiry time in an expiry key, and the answer key that it refers to.

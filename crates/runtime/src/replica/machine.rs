@@ -53,7 +53,7 @@ struct Inner {
     auditor: Auditor,
     /// Number of entities that an operator has stopped. If it is 0, a command needs no further check.
     stopped_count: AtomicUsize,
-    watchers: Mutex<HashMap<EntityKey, Vec<oneshot::Sender<()>>>>,
+    watchers: Mutex<foldhash::HashMap<EntityKey, Vec<oneshot::Sender<()>>>>,
     followers: Followers,
     /// Term and index of the last applied entry.
     progress: watch::Sender<(u64, u64)>,
@@ -522,6 +522,8 @@ fn apply_entry(
             // An entry that begins a session has no items, and its owner must hear of a refusal, too.
             let refused = if state.accept(proposal) { 0 } else { items.len().max(1) };
             let mut outcomes = vec![Outcome::Refused { actual: 0 }; refused];
+            outcomes.reserve(items.len());
+            changed.reserve(items.len());
             for item in items.into_iter().filter(|_| refused == 0) {
                 let key = match &item {
                     entry::Item::Change(change) => Some(change.key.clone()),

@@ -4,7 +4,7 @@ mod changes;
 
 use super::{keys, running_hash::RunningHash};
 use bytes::Bytes;
-use changes::{Change, Changes};
+use changes::Changes;
 use quorate_entity::GroupId;
 use quorate_storage::{Error, StateChange, StateRead, Storage};
 use std::{collections::BTreeMap, sync::Arc};
@@ -30,28 +30,28 @@ pub struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    pub fn put(&mut self, key: Vec<u8>, value: impl Into<Bytes>) {
-        self.set(key, value.into(), false);
+    pub fn put(&mut self, key: Vec<u8>, value: impl AsRef<[u8]>) {
+        self.set(&key, value.as_ref(), false);
     }
 
     /// Like [`Writer::put`], for a key that is absent now. If the row is deleted before the next checkpoint, it never
     /// reaches the disk, unless the last checkpoint contains a row with this key.
-    pub fn put_new(&mut self, key: Vec<u8>, value: impl Into<Bytes>) {
-        self.set(key, value.into(), true);
+    pub fn put_new(&mut self, key: Vec<u8>, value: impl AsRef<[u8]>) {
+        self.set(&key, value.as_ref(), true);
     }
 
     pub fn delete(&mut self, key: Vec<u8>) {
         if let Some(running_hash) = &mut self.running_hash {
             running_hash.delete(&key);
         }
-        self.changes.delete(key);
+        self.changes.delete(&key);
     }
 
-    fn set(&mut self, key: Vec<u8>, value: Bytes, is_new: bool) {
+    fn set(&mut self, key: &[u8], value: &[u8], is_new: bool) {
         if let Some(running_hash) = &mut self.running_hash {
-            running_hash.put(&key, &value);
+            running_hash.put(key, value);
         }
-        self.changes.put(key, value, is_new);
+        self.changes.set(key, Some(value), is_new);
     }
 }
 
@@ -114,13 +114,10 @@ impl Overlay {
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        if let Some(change) = self.dirty.get(key) {
-            return Ok(change.clone());
+        match self.dirty.get(key).or_else(|| self.flushing.as_ref()?.get(key)) {
+            Some(change) => Ok(change.map(Bytes::copy_from_slice)),
+            None => self.reads.get(&self.full(key)),
         }
-        if let Some(change) = self.flushing.as_ref().and_then(|f| f.get(key)) {
-            return Ok(change.clone());
-        }
-        self.reads.get(&self.full(key))
     }
 
     /// Up to `limit` pairs with `start <= key < end`, in key order.
@@ -136,7 +133,7 @@ impl Overlay {
             stored.into_iter().map(|(k, v)| (k[self.prefix.len()..].to_vec(), v)).collect();
         for (key, change) in changes {
             match change {
-                Some(value) => merged.insert(key.into(), value),
+                Some(value) => merged.insert(key, value),
                 None => merged.remove(&*key),
             };
         }
@@ -145,7 +142,7 @@ impl Overlay {
 
     /// Changes in a range, in key order. If there are two changes of a key, the newer one. Ends at the `limit`-th
     /// change that is not a deletion: later ones cannot be among the first `limit` pairs.
-    fn changes(&self, start: &[u8], end: &[u8], limit: usize) -> Vec<(Bytes, Change)> {
+    fn changes(&self, start: &[u8], end: &[u8], limit: usize) -> Vec<StateChange> {
         let (older, newer) =
             (self.flushing.as_ref().map(|flushing| flushing.walk(start, end)), self.dirty.walk(start, end));
         let mut older = older.iter().flat_map(|older| older.rows()).peekable();
@@ -165,7 +162,7 @@ impl Overlay {
             };
             let Some((key, change)) = next else { break };
             pairs += usize::from(change.is_some());
-            changes.push((key.clone(), change.clone()));
+            changes.push((key.to_vec(), change.map(Bytes::copy_from_slice)));
         }
         changes
     }
@@ -173,10 +170,10 @@ impl Overlay {
     /// Takes the changes out for one atomic write. Call [`Overlay::flushed`] before the next call.
     pub fn begin_flush(&mut self) -> Vec<StateChange> {
         debug_assert!(self.flushing.is_none(), "one flush at a time");
-        let next = Changes::with_room(self.dirty.len());
+        let next = Changes::with_room_of(&self.dirty);
         let changes = Arc::new(std::mem::replace(&mut self.dirty, next));
         self.flushing = Some(changes.clone());
-        changes.iter().map(|(key, change)| (self.full(key), change.clone())).collect()
+        changes.shared().map(|(key, change)| (self.full(key), change)).collect()
     }
 
     /// Call this when the write of [`Overlay::begin_flush`] is durable. Returns the written changes. Dropping them takes

@@ -269,7 +269,7 @@ pub type TaskFallback =
 /// rolling upgrade.
 #[derive(Default, Clone)]
 pub struct Registry {
-    types: HashMap<&'static str, Arc<dyn EntityType>>,
+    types: HashMap<&'static str, Arc<dyn EntityType>, foldhash::fast::FixedState>,
     handlers: HashMap<String, TaskHandler>,
     fallback: Option<TaskFallback>,
     queues: HashMap<String, TaskQueue>,

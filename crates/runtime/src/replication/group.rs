@@ -220,8 +220,8 @@ impl Group {
     pub fn hears_quorum(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let is_alone = metrics.membership_config.membership().voter_ids().nth(1).is_none();
-        is_alone || metrics.last_quorum_acked.is_none_or(|acked| acked.elapsed() < self.silence_max)
+        let is_alone = || metrics.membership_config.membership().voter_ids().nth(1).is_none();
+        metrics.last_quorum_acked.is_none_or(|acked| acked.elapsed() < self.silence_max) || is_alone()
     }
 
     /// The disk space for more commands. Only the leader's replica knows it.

@@ -121,6 +121,26 @@ fn entry(state: &mut AppliedState, index: u64, items: Vec<Item>) -> Vec<Outcome>
 }
 
 #[test]
+fn a_history_is_the_same_whether_its_entity_is_cached_or_not() {
+    let mut state = state();
+    for (base_version, count, effects) in [(0, 20, vec![]), (20, 10, vec![Effect::ForgetHistory]), (30, 10, vec![])] {
+        checkpoint(&mut state);
+        let Item::Change(empty) = change(Cause::Client, effects) else { unreachable!() };
+        let events = (0..count).map(|number| Versioned { version: 1, bytes: vec![number] }).collect();
+        state.apply(Item::Change(Change { base_version, events, ..empty })).expect("applies");
+    }
+    let pages = |state: &AppliedState| {
+        let asked = (0..=41).chain([u64::MAX]).flat_map(|after| [0, 3, 100].map(|limit| (after, limit)));
+        asked.map(|(after, limit)| state.history(&entity(), after, limit).expect("readable")).collect::<Vec<_>>()
+    };
+    let cached = pages(&state);
+    assert_eq!(cached[2].iter().map(|event| event.sequence).collect::<Vec<_>>(), (21..=40).collect::<Vec<_>>());
+    checkpoint(&mut state);
+    assert!(state.entities.is_empty());
+    assert_eq!(pages(&state), cached);
+}
+
+#[test]
 fn an_effect_of_the_shard_itself_takes_effect_once_and_leaves_no_rows() {
     let mut state = state();
     let done = Outcome::Changed { version: 0 };

@@ -3,92 +3,105 @@
 //! Nearly all rows are written, read and deleted by their whole key. Keys of one kind (the first byte of the key) begin
 //! alike, which makes comparisons expensive. So the ordered set contains only the kinds that were scanned since the last
 //! checkpoint.
+//!
+//! All keys and values are in one buffer. With an allocation for each, a checkpoint would miss the processor's cache several
+//! times per row.
 
 use bytes::Bytes;
+use foldhash::fast::RandomState;
+use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};
 use std::{
-    collections::{BTreeSet, HashMap, hash_map::Entry},
-    ops::Bound,
+    collections::BTreeSet,
+    hash::BuildHasher,
+    ops::{Bound, Range},
+    sync::Arc,
 };
 
+/// Forgotten rows may take this much of the buffer, in addition to the size of the other rows.
+const FORGOTTEN_BYTES_MAX: usize = 64 << 10;
+
 /// The row's new value, or `None` if it was deleted.
-pub type Change = Option<Bytes>;
+pub type Change<'a> = Option<&'a [u8]>;
 
 #[derive(Default)]
 pub struct Changes {
-    rows: Rows,
+    /// Each key, followed by its value.
+    buffer: Vec<u8>,
+    rows: HashTable<Row>,
+    hasher: RandomState,
     /// Total size of keys and values, counted at each write.
     bytes: usize,
     order: Mutex<Order>,
 }
 
-type Rows = HashMap<Bytes, Row>;
-
-#[derive(Clone)]
+/// The place of a row in the buffer.
+#[derive(Clone, Copy)]
 struct Row {
-    change: Change,
+    start: usize,
+    key_bytes: u32,
+    value_bytes: u32,
+    is_deleted: bool,
     /// The store does not contain the row, so a deletion need not reach the store.
     fresh: bool,
 }
 
 /// The ordered keys of some kinds.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Order {
     kinds: BTreeSet<u8>,
-    keys: BTreeSet<Bytes>,
+    keys: BTreeSet<Box<[u8]>>,
 }
 
 impl Changes {
-    /// Has room for this number of rows: a table that grows moves all its rows each time.
-    pub fn with_room(rows: usize) -> Self {
-        Self { rows: Rows::with_capacity(rows), ..Self::default() }
+    /// Has room for as many rows as `other`: a table that grows moves all its rows each time.
+    pub fn with_room_of(other: &Self) -> Self {
+        let (buffer, rows) = (Vec::with_capacity(other.buffer.len()), HashTable::with_capacity(other.rows.len()));
+        Self { buffer, rows, ..Self::default() }
     }
 
-    pub fn len(&self) -> usize {
-        self.rows.len()
-    }
-
-    pub fn get(&self, key: &[u8]) -> Option<&Change> {
-        self.rows.get(key).map(|row| &row.change)
+    pub fn get(&self, key: &[u8]) -> Option<Change<'_>> {
+        let row = self.rows.find(self.hasher.hash_one(key), |row| self.buffer[row.key()] == *key)?;
+        Some(row.value().map(|value| &self.buffer[value]))
     }
 
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, &Change)> {
-        self.rows.iter().map(|(key, row)| (key, &row.change))
-    }
-
-    /// Sets a row. `fresh`: the store does not contain the row, unless the row was changed before.
-    pub fn put(&mut self, key: Vec<u8>, value: Bytes, fresh: bool) {
-        self.bytes += key.len() + value.len();
-        self.set(key, Some(value), fresh);
-    }
-
-    /// Deletes a row here and in the store.
-    fn erase(&mut self, key: Vec<u8>) {
-        self.bytes += key.len();
-        self.set(key, None, false);
+    /// All rows, in no order. Their values keep the whole buffer alive.
+    pub fn shared(self: &Arc<Self>) -> impl Iterator<Item = (&[u8], Option<Bytes>)> {
+        let buffer = Bytes::from_owner(SharedBuffer(self.clone()));
+        self.rows.iter().map(move |row| (&self.buffer[row.key()], row.value().map(|value| buffer.slice(value))))
     }
 
     /// Deletes a row. A fresh row is forgotten, because the store does not contain it.
-    pub fn delete(&mut self, key: Vec<u8>) {
-        if !self.rows.get(key.as_slice()).is_some_and(|row| row.fresh) {
-            return self.erase(key);
+    pub fn delete(&mut self, key: &[u8]) {
+        let found = self.rows.find_entry(self.hasher.hash_one(key), |row| self.buffer[row.key()] == *key);
+        let Some(row) = found.ok().filter(|row| row.get().fresh) else { return self.set(key, None, false) };
+        self.bytes -= row.remove().0.whole().len();
+        self.order.get_mut().remove(key);
+        // Forgotten rows do not lead to a checkpoint, so nothing else would free their memory.
+        if self.buffer.len() > 2 * self.bytes + FORGOTTEN_BYTES_MAX {
+            self.compact();
         }
-        if let Some(Row { change: Some(value), .. }) = self.rows.remove(key.as_slice()) {
-            self.bytes = self.bytes.saturating_sub(key.len() + value.len());
-        }
-        self.order.get_mut().keys.remove(key.as_slice());
     }
 
-    fn set(&mut self, key: Vec<u8>, change: Change, fresh: bool) {
-        match self.rows.entry(Bytes::from(key)) {
-            Entry::Occupied(mut row) => row.get_mut().change = change,
+    /// Sets a row. `fresh`: the store does not contain the row, unless the row was changed before.
+    pub fn set(&mut self, key: &[u8], change: Change<'_>, fresh: bool) {
+        let Self { buffer, rows, hasher, bytes, order } = self;
+        let value = change.unwrap_or_default();
+        let [key_bytes, value_bytes] = [key, value].map(|part| part.len().try_into().expect("rows are below 4 GiB"));
+        let new = Row { start: buffer.len(), key_bytes, value_bytes, is_deleted: change.is_none(), fresh };
+        buffer.extend_from_slice(key);
+        buffer.extend_from_slice(value);
+        *bytes += new.whole().len();
+        let key_of = |row: &Row| &buffer[row.key()];
+        match rows.entry(hasher.hash_one(key), |row| key_of(row) == key, |row| hasher.hash_one(key_of(row))) {
+            Entry::Occupied(mut row) => *row.get_mut() = Row { fresh: row.get().fresh, ..new },
             Entry::Vacant(place) => {
-                self.order.get_mut().add(place.key());
-                place.insert(Row { change, fresh });
+                order.get_mut().add(key);
+                place.insert(new);
             }
         }
     }
@@ -96,27 +109,64 @@ impl Changes {
     /// The rows with `start <= key < end`, in key order.
     pub fn walk<'a>(&'a self, start: &'a [u8], end: &'a [u8]) -> Walk<'a> {
         let mut order = self.order.lock();
-        order.cover(start, end, &self.rows);
-        Walk { rows: &self.rows, order, start, end }
+        order.cover(start, end, self.rows.iter().map(|row| &self.buffer[row.key()]));
+        Walk { changes: self, order, start, end }
+    }
+
+    fn compact(&mut self) {
+        let old = std::mem::take(&mut self.buffer);
+        for row in &mut self.rows {
+            let bytes = &old[row.whole()];
+            row.start = self.buffer.len();
+            self.buffer.extend_from_slice(bytes);
+        }
     }
 }
 
 impl Clone for Changes {
     fn clone(&self) -> Self {
-        let order = Mutex::new(self.order.lock().clone());
-        Self { rows: self.rows.clone(), bytes: self.bytes, order }
+        let (buffer, rows, hasher) = (self.buffer.clone(), self.rows.clone(), self.hasher.clone());
+        Self { buffer, rows, hasher, bytes: self.bytes, order: Mutex::default() }
+    }
+}
+
+struct SharedBuffer(Arc<Changes>);
+
+impl AsRef<[u8]> for SharedBuffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.0.buffer
+    }
+}
+
+impl Row {
+    fn key(&self) -> Range<usize> {
+        self.start..self.start + self.key_bytes as usize
+    }
+
+    fn value(&self) -> Option<Range<usize>> {
+        (!self.is_deleted).then(|| self.key().end..self.whole().end)
+    }
+
+    fn whole(&self) -> Range<usize> {
+        self.start..self.key().end + self.value_bytes as usize
     }
 }
 
 impl Order {
-    fn add(&mut self, key: &Bytes) {
+    fn add(&mut self, key: &[u8]) {
         if self.kinds.contains(&kind(key)) {
-            self.keys.insert(key.clone());
+            self.keys.insert(key.into());
+        }
+    }
+
+    fn remove(&mut self, key: &[u8]) {
+        if self.kinds.contains(&kind(key)) {
+            self.keys.remove(key);
         }
     }
 
     /// Adds all missing kinds between `start` and `end`.
-    fn cover(&mut self, start: &[u8], end: &[u8], rows: &Rows) {
+    fn cover<'a>(&mut self, start: &[u8], end: &[u8], keys: impl Iterator<Item = &'a [u8]>) {
         let last = match end {
             // A key of one byte comes before all other rows of its kind.
             [next] => next.saturating_sub(1),
@@ -124,7 +174,7 @@ impl Order {
         };
         let missing: BTreeSet<u8> = (kind(start)..=last).filter(|kind| !self.kinds.contains(kind)).collect();
         if !missing.is_empty() {
-            self.keys.extend(rows.keys().filter(|key| missing.contains(&kind(key))).cloned());
+            self.keys.extend(keys.filter(|key| missing.contains(&kind(key))).map(Box::from));
             self.kinds.extend(missing);
         }
     }
@@ -136,17 +186,16 @@ fn kind(key: &[u8]) -> u8 {
 
 /// The rows of a range. Holds the lock of the ordered keys.
 pub struct Walk<'a> {
-    rows: &'a Rows,
+    changes: &'a Changes,
     order: MutexGuard<'a, Order>,
     start: &'a [u8],
     end: &'a [u8],
 }
 
 impl Walk<'_> {
-    pub fn rows(&self) -> impl Iterator<Item = (&Bytes, &Change)> {
+    pub fn rows(&self) -> impl Iterator<Item = (&[u8], Change<'_>)> {
         let range = (Bound::Included(self.start), Bound::Excluded(self.end));
-        let keys = self.order.keys.range::<[u8], _>(range);
-        keys.filter_map(|key| self.rows.get(key).map(|row| (key, &row.change)))
+        self.order.keys.range::<[u8], _>(range).filter_map(|key| Some((&**key, self.changes.get(key)?)))
     }
 }
 
@@ -162,9 +211,9 @@ mod tests {
     fn a_range_has_the_rows_of_all_its_kinds_and_no_others() {
         let mut changes = Changes::default();
         for key in ["", "a", "a1", "b2", "b1", "c", "c1"] {
-            changes.put(key.into(), Bytes::new(), false);
+            changes.set(key.as_bytes(), Some(b""), false);
         }
-        changes.erase(b"b3".to_vec());
+        changes.delete(b"b3");
         let all: Vec<&[u8]> = vec![b"", b"a", b"a1", b"b1", b"b2", b"b3", b"c", b"c1"];
         assert_eq!(keys(&changes, b"b", b"c"), all[3..6]);
         assert_eq!(changes.order.lock().kinds, [b'b'].into(), "nobody has walked the others");
@@ -177,17 +226,31 @@ mod tests {
     #[test]
     fn a_row_that_is_gone_is_in_no_range_and_one_that_came_back_is_there_once() {
         let mut changes = Changes::default();
-        let fresh = |changes: &mut Changes, key: &str| changes.put(key.into(), Bytes::from_static(b"value"), true);
+        let fresh = |changes: &mut Changes, key: &str| changes.set(key.as_bytes(), Some(b"value"), true);
         ["k1", "k2", "k3"].iter().for_each(|key| fresh(&mut changes, key));
-        changes.delete(b"k1".to_vec());
+        changes.delete(b"k1");
         assert_eq!(keys(&changes, b"k", b"l"), [b"k2", b"k3"]);
-        changes.delete(b"k2".to_vec());
+        changes.delete(b"k2");
         fresh(&mut changes, "k1");
-        changes.delete(b"k1".to_vec());
+        changes.delete(b"k1");
         fresh(&mut changes, "k1");
         assert_eq!(keys(&changes, b"k", b"l"), [b"k1", b"k3"]);
         assert_eq!(changes.bytes(), 2 * 7);
-        assert_eq!(changes.iter().count(), 2);
+        assert_eq!(changes.rows.len(), 2);
+    }
+
+    #[test]
+    fn the_memory_of_forgotten_rows_is_freed_and_other_rows_stay() {
+        let mut changes = Changes::default();
+        changes.delete(b"deleted");
+        for number in 0..=255 {
+            changes.set(b"forgotten", Some(&[0; 4096]), true);
+            changes.set(&[number], Some(&[number; 2]), true);
+            changes.delete(b"forgotten");
+        }
+        assert!(changes.buffer.len() < 2 * FORGOTTEN_BYTES_MAX);
+        assert_eq!((changes.get(b"deleted"), changes.get(b"forgotten")), (Some(None), None));
+        assert!((0..=255).all(|number| changes.get(&[number]) == Some(Some(&[number; 2]))));
     }
 
     #[test]
@@ -196,10 +259,10 @@ mod tests {
         for walked in [false, true] {
             for number in 0..1000_u32 {
                 let key = [b"o".as_slice(), &number.to_be_bytes()].concat();
-                changes.put(key.clone(), Bytes::new(), true);
-                changes.delete(key);
+                changes.set(&key, Some(b""), true);
+                changes.delete(&key);
             }
-            assert_eq!((changes.bytes(), changes.iter().count(), keys(&changes, b"o", b"p").len()), (0, 0, 0));
+            assert_eq!((changes.bytes(), changes.rows.len(), keys(&changes, b"o", b"p").len()), (0, 0, 0));
             assert!(changes.order.lock().keys.is_empty(), "walked before: {walked}");
         }
     }

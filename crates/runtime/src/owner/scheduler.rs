@@ -1,0 +1,270 @@
+//! Runs the entity actors of a session on a few workers, as Akka's dispatcher does.
+//!
+//! ```text
+//! command ─▶ its entity's mailbox ─▶ entities with commands, in turn ─▶ a free worker ─▶ the entity decides
+//! ```
+//!
+//! An entity runs on one worker at a time, and gets its commands in the order of their arrival. It is not bound to
+//! a worker. The workers are ractor actors. An entity is only a state and a mailbox, because most entities
+//! get too few commands to be worth a task of their own (decision 0083).
+
+use super::{
+    actor::{Delivery, EntityActor, Ticket},
+    host::OwnerLost,
+    proposer::Sender,
+    session::Session,
+};
+use crate::request::{Cause, CommandReply, CommandRequest, Unavailable};
+use parking_lot::Mutex;
+use quorate_entity::EntityKey;
+use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+/// Maximum number of workers per shard. There are never more than the runtime has threads.
+const WORKERS_MAX: usize = 16;
+/// A busy worker lets other tasks run after this time, so that slow entities do not delay heartbeats.
+const TIME_SLICE: Duration = Duration::from_millis(2);
+const RESTART_BACKOFF_MIN: Duration = Duration::from_millis(10);
+const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// After this time without a failure, an entity's backoff starts again with the shortest wait.
+const FAILURES_FORGOTTEN: Duration = Duration::from_secs(60);
+
+pub struct Scheduler {
+    state: Mutex<State>,
+    supervisor: ActorRef<Never>,
+}
+
+#[derive(Default)]
+struct State {
+    slots: HashMap<EntityKey, Slot>,
+    /// The entities that have commands and wait for a worker, each once.
+    ready: VecDeque<EntityKey>,
+    idle_workers: Vec<ActorRef<Run>>,
+}
+
+/// One entity on this shard.
+struct Slot {
+    /// `None` before the first command, after a failure, and while a worker runs it.
+    actor: Option<Box<EntityActor>>,
+    mailbox: VecDeque<Box<Delivery>>,
+    /// True while the entity waits for a worker or runs on one.
+    is_scheduled: bool,
+    /// Number of commands that are not answered yet.
+    in_flight: Arc<AtomicUsize>,
+    last_used: Instant,
+    failures: u32,
+    failed_at: Option<Instant>,
+}
+
+impl Scheduler {
+    /// `lost` is told if a worker fails.
+    pub async fn start(lost: OwnerLost) -> Result<Self, ractor::SpawnErr> {
+        let (supervisor, _) = Actor::spawn(None, Supervisor(lost), ()).await?;
+        let mut state = State::default();
+        for _ in 0..tokio::runtime::Handle::current().metrics().num_workers().min(WORKERS_MAX) {
+            state.idle_workers.push(Actor::spawn_linked(None, Worker, (), supervisor.get_cell()).await?.0);
+        }
+        Ok(Self { state: Mutex::new(state), supervisor })
+    }
+
+    /// Drops all actors and their waiting commands, whose senders then try again. Call it after the session's `stop`.
+    pub fn close(&self) {
+        *self.state.lock() = State::default();
+        // The linked workers stop with their supervisor.
+        self.supervisor.stop(Some("the session is over".into()));
+    }
+
+    pub fn active_entities(&self) -> usize {
+        self.state.lock().slots.values().filter(|slot| slot.actor.is_some() || slot.is_scheduled).count()
+    }
+
+    /// Adds a command to the mailbox of its entity.
+    pub fn deliver(
+        &self,
+        session: &Arc<Session>,
+        request: CommandRequest,
+        sender: Sender,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), CommandReply> {
+        let overloaded = |limit: &str| CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
+        let (key, options, is_client) = (&request.key, &session.options, request.cause == Cause::Client);
+        let state = &mut *self.state.lock();
+        // Commands that arrive before `close` has the lock are dropped by it.
+        if session.stop.is_cancelled() {
+            return Err(CommandReply::TryAgain);
+        }
+        if state.slots.len() >= options.active_entities && !state.slots.contains_key(key) {
+            state.passivate_oldest(options.active_entities * 9 / 10);
+            if state.slots.len() >= options.active_entities && is_client {
+                return Err(overloaded("shard.active_entities"));
+            }
+        }
+        let now = Instant::now();
+        let slot = state.slots.entry(key.clone()).or_insert_with(|| Slot::new(now));
+        if slot.is_backing_off() {
+            return Err(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
+        }
+        let in_flight = slot.in_flight.fetch_add(1, Ordering::AcqRel);
+        let ticket = Ticket { entity: slot.in_flight.clone(), _shard: permit };
+        if in_flight >= options.commands_per_entity && is_client {
+            return Err(overloaded("shard.commands_per_entity"));
+        }
+        slot.last_used = now;
+        if !std::mem::replace(&mut slot.is_scheduled, true) {
+            state.ready.push_back(key.clone());
+            if let Some(worker) = state.idle_workers.pop() {
+                // A worker stops only with its session.
+                let _ = worker.cast(Run { session: session.clone(), _running: session.running.token() });
+            }
+        }
+        slot.mailbox.push_back(Box::new(Delivery { request, sender, ticket }));
+        Ok(())
+    }
+
+    /// Drops the actors that were idle for this long.
+    pub fn passivate(&self, idle: Duration) {
+        let now = Instant::now();
+        self.state.lock().slots.retain(|_, slot| now.duration_since(slot.last_used) < idle || !slot.is_idle());
+    }
+
+    /// Takes the next command and the actor of its entity. If there is none, the worker becomes idle.
+    fn take(&self, worker: &ActorRef<Run>) -> Option<(EntityKey, Option<Box<EntityActor>>, Box<Delivery>)> {
+        let mut state = self.state.lock();
+        let Some(key) = state.ready.pop_front() else {
+            state.idle_workers.push(worker.clone());
+            return None;
+        };
+        let slot = state.slots.get_mut(&key).expect("a scheduled entity is not passivated");
+        Some((key, slot.actor.take(), slot.mailbox.pop_front().expect("a ready entity has a command")))
+    }
+
+    /// Returns an actor after a command. If it has failed, the first command after a backoff starts a new one from the
+    /// applied state.
+    fn put_back(&self, key: EntityKey, actor: Result<Box<EntityActor>, String>) {
+        let mut state = self.state.lock();
+        // The session may have ended.
+        let Some(slot) = state.slots.get_mut(&key) else { return };
+        match actor {
+            Ok(actor) => slot.actor = Some(actor),
+            Err(error) => {
+                slot.fail();
+                tracing::warn!(entity = %key, error, failures = slot.failures, "an entity failed and will be restarted");
+            }
+        }
+        slot.is_scheduled = !slot.mailbox.is_empty();
+        if slot.is_scheduled {
+            state.ready.push_back(key);
+        }
+    }
+}
+
+impl State {
+    /// Drops idle actors, least recently used first, until about `keep` are left.
+    fn passivate_oldest(&mut self, keep: usize) {
+        let mut used: Vec<_> = self.slots.values().filter(|slot| slot.is_idle()).map(|slot| slot.last_used).collect();
+        let Some(last) = self.slots.len().saturating_sub(keep).min(used.len()).checked_sub(1) else { return };
+        let newest_dropped = *used.select_nth_unstable(last).1;
+        self.slots.retain(|_, slot| slot.last_used > newest_dropped || !slot.is_idle());
+    }
+}
+
+impl Slot {
+    fn new(last_used: Instant) -> Self {
+        let (mailbox, in_flight) = Default::default();
+        Self { actor: None, mailbox, is_scheduled: false, in_flight, last_used, failures: 0, failed_at: None }
+    }
+
+    /// True if a new actor from the applied state would behave the same.
+    fn is_idle(&self) -> bool {
+        !self.is_scheduled && self.in_flight.load(Ordering::Acquire) == 0 && !self.is_backing_off()
+    }
+
+    fn is_backing_off(&self) -> bool {
+        let Some(failed_at) = self.failed_at else { return false };
+        let doublings = self.failures.saturating_sub(1).min(16);
+        failed_at.elapsed() < (RESTART_BACKOFF_MIN * (1 << doublings)).min(RESTART_BACKOFF_MAX)
+    }
+
+    /// Begins a backoff. The senders of waiting commands try again.
+    fn fail(&mut self) {
+        if self.failed_at.replace(Instant::now()).is_some_and(|before| before.elapsed() > FAILURES_FORGOTTEN) {
+            self.failures = 0;
+        }
+        self.failures += 1;
+        self.mailbox.clear();
+    }
+}
+
+struct Worker;
+
+/// Makes a worker run entities until none is ready.
+struct Run {
+    session: Arc<Session>,
+    /// A stopping node waits for this, because the session uses the storage.
+    _running: TaskTrackerToken,
+}
+
+impl ractor::Message for Run {}
+
+impl Actor for Worker {
+    type Msg = Run;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, _me: ActorRef<Run>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
+    }
+
+    async fn handle(&self, me: ActorRef<Run>, run: Run, (): &mut ()) -> Result<(), ActorProcessingErr> {
+        let scheduler = &run.session.scheduler;
+        let mut yielded_at = Instant::now();
+        while let Some((key, actor, delivery)) = scheduler.take(&me) {
+            scheduler.put_back(key, EntityActor::run(actor, &run.session, *delivery).await);
+            if yielded_at.elapsed() >= TIME_SLICE {
+                tokio::task::yield_now().await;
+                yielded_at = Instant::now();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Ends the session if a worker fails. Workers catch the panics of entities, so that is a defect of the runtime.
+struct Supervisor(OwnerLost);
+
+/// The supervisor takes no messages.
+enum Never {}
+
+impl ractor::Message for Never {}
+
+impl Actor for Supervisor {
+    type Msg = Never;
+    type State = ();
+    type Arguments = ();
+
+    async fn pre_start(&self, _me: ActorRef<Never>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
+    }
+
+    async fn handle_supervisor_evt(
+        &self,
+        _me: ActorRef<Never>,
+        event: SupervisionEvent,
+        (): &mut (),
+    ) -> Result<(), ActorProcessingErr> {
+        if let SupervisionEvent::ActorFailed(_, error) = event {
+            tracing::error!(%error, "a worker of entities failed; its shard restarts all actors");
+            self.0.tell();
+        }
+        Ok(())
+    }
+}
