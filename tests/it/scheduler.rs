@@ -14,6 +14,7 @@ struct Counter;
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum Command {
     Count,
+    Read,
     PanicInEvolve,
 }
 
@@ -34,6 +35,9 @@ impl Entity for Counter {
 
     fn decide(count: &u64, command: Command, _: &Context<'_>) -> Decision<Self> {
         static DECISIONS: AtomicU64 = AtomicU64::new(0);
+        if matches!(command, Command::Read) {
+            return Decision::reply((*count, 0));
+        }
         Decision::accept(vec![command], (count + 1, DECISIONS.fetch_add(1, Ordering::Relaxed)))
     }
 
@@ -98,5 +102,20 @@ async fn a_panic_drops_the_half_changed_state_and_leaves_the_worker_to_others() 
         }
     });
     assert_eq!(restarted.await.expect("the backoff ends").expect("counted").0, 1);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_failed_entity_restarts_only_after_its_earlier_changes_are_applied() {
+    let cluster = start(100).await;
+    let entity = cluster.entity::<Counter>("failing");
+    let (counted, ()) = tokio::join!(biased; entity.ask(Command::Count), async {
+        entity.ask(Command::PanicInEvolve).await.expect_err("it panics");
+        // Freezes the node, so that the commit of the first command takes longer than the backoff.
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        entity.ask(Command::Read).await.expect("the backoff is over");
+    });
+    assert_eq!(counted.expect("counted").0, 1);
+    assert_eq!(entity.ask(Command::Read).await.expect("it has restarted").0, 1);
     cluster.shutdown().await;
 }

@@ -70,6 +70,9 @@ fn shared_type(name: &str) -> Arc<str> {
     thread_local! {
         static NAMES: RefCell<Vec<Arc<str>>> = const { RefCell::new(Vec::new()) };
     }
+    if name.len() > ID_BYTES_MAX {
+        return name.into();
+    }
     NAMES.with_borrow_mut(|names| {
         names.iter().find(|known| ***known == *name).cloned().unwrap_or_else(|| {
             let name = Arc::<str>::from(name);

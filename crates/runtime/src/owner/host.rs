@@ -208,7 +208,12 @@ impl ShardHost {
             Ok(session) => {
                 tracing::info!(shard = %self.shard(), term, "serving");
                 metrics::counter!("quorate_owner_changes_total").increment(1);
-                *self.session.lock() = Some(session);
+                *self.session.lock() = Some(session.clone());
+                // `stop` may have looked for a session just before.
+                if self.stop.is_cancelled() {
+                    self.session.lock().take();
+                    session.close();
+                }
                 tokio::select! {
                     () = lost.0.notified() => {}
                     _ = restoring.wait_for(|restoring| *restoring) => {}

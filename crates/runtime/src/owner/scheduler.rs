@@ -113,6 +113,10 @@ impl Scheduler {
         if slot.is_backing_off() {
             return Err(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
         }
+        // A new actor starts from the applied state, which may still lack changes of the failed one.
+        if slot.actor.is_none() && !slot.is_scheduled && slot.in_flight.load(Ordering::Acquire) > 0 {
+            return Err(CommandReply::TryAgain);
+        }
         let in_flight = slot.in_flight.fetch_add(1, Ordering::AcqRel);
         let ticket = Ticket { entity: slot.in_flight.clone(), _shard: permit };
         if in_flight >= options.commands_per_entity && is_client {
@@ -157,7 +161,7 @@ impl Scheduler {
             Ok(actor) => slot.actor = Some(actor),
             Err(error) => {
                 slot.fail();
-                tracing::warn!(entity = %key, error, failures = slot.failures, "an entity failed and will be restarted");
+                tracing::error!(entity = %key, error, failures = slot.failures, "an entity failed and will be restarted");
             }
         }
         slot.is_scheduled = !slot.mailbox.is_empty();

@@ -847,7 +847,7 @@ impl AppliedState {
             entity.dirty = false;
         }
         // One log line per checkpoint, not one per entity.
-        if let Some((entity, error)) = unstored.first() {
+        if let Some((entity, error)) = unstored.iter().min_by_key(|(entity, _)| entity) {
             let states = unstored.len();
             tracing::error!(%entity, %error, states, "a state cannot be stored; its history is folded when it is needed");
         }
