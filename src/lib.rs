@@ -38,9 +38,12 @@ pub mod work;
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;
 pub use entity::{Context, Decision, Effect, Entity};
+#[cfg(feature = "shop")]
+pub use quorate_client::outbound;
 pub use quorate_entity as entity;
 #[cfg(feature = "http")]
 pub use quorate_http as http;
+pub use quorate_telemetry::Traceparent;
 
 /// The README's example, compiled with the documentation's.
 #[cfg(doctest)]

@@ -10,12 +10,12 @@
 //! order, faults come and go, then all is healed, and what the customers were told is checked.
 //! sim/README.md says what is checked and what is not simulated.
 
+mod backups;
 mod check;
 mod client;
 mod disk;
 mod faults;
 mod gateway;
-mod keeper;
 mod limits;
 mod load;
 mod many;
@@ -152,13 +152,13 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         assert!(world.node(i).is_some(), "an empty node starts");
     }
     let load = load::Load::open(world.clone(), args.customers, seed).await;
-    let keeper = keeper::Keeper::start(&world, &load, seed);
+    let taken = backups::Backups::start(&world, &load, seed);
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
     let faults = faults::trouble(&world, end, seed).await;
     load.close();
     let told = load.told().await;
     let mut found = check::check(&world, &told).await;
-    let (backups, wrong) = keeper.check(&world, seed).await;
+    let (backups, wrong) = taken.check(&world, seed).await;
     found.extend(wrong);
     let summary = Summary {
         faults: u64::from(faults),

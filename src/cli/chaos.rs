@@ -74,7 +74,7 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
     };
     output::redraw("");
     let (report, history) = ended.map_err(|error| match error {
-        Error::Surroundings(_) => Failure::operation(error.to_string()),
+        Error::Environment(_) => Failure::operation(error.to_string()),
         Error::NotStarted(_) => Failure::unavailable(error.to_string()),
     })?;
     tell(&report, &history, &args.report)

@@ -29,7 +29,7 @@ mod tests;
 
 pub use error::{Error, Problem};
 pub use load::{Loaded, Override};
-pub use quorate_runtime::config::{Cluster, Node, Secret};
+pub use quorate_runtime::config::{Cluster, Invalid, Node, Secret};
 pub use source::{Source, Sources};
 
 use serde::{Deserialize, Serialize};

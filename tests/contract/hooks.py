@@ -6,6 +6,7 @@
   page where a stream is asked for.
 - No description knows an id that exists. The ones of schemathesis.toml do: the first is put there as an
   example, so that each route is asked once for what it is for, however little time there is.
+- The example of a lease token is replaced by the token of the task, so that workers' routes succeed, too.
 - For JSON Schema 1.0 is an integer. Here whole numbers are read as digits, and 1.0 is refused
   (`extract::tests` has it); so none is sent.
 - Requests go round the nodes of the cluster: any node answers any request.
@@ -37,6 +38,8 @@ EXAMPLE_KEY = "6f1f2f0e-5d4e-4b8f-9a54-0f5f6f1d2c3b"
 OF_ANOTHER = {"if-match": '"3"', "last-event-id": "evt_6h303vaz912sekgbtnhkqjstc6_2"}
 EVENT_STREAM = "text/event-stream"
 CONFIG = pathlib.Path(__file__).with_name("schemathesis.toml")
+LEASE_TOKENS = json.loads((CONFIG.parent / "../../target/contract/ids/lease-tokens.json").read_text(encoding="utf-8"))
+EXAMPLE_TOKEN = "6b1f0f3a9c2d4e58"
 LEASE = "/v1/queues/{queue}/lease"
 TASK = "/v1/tasks/{id}"
 LEAVE = "/admin/v1/members/{name}/leave"
@@ -126,6 +129,9 @@ def before_call(context, case, kwargs):
     wait = case.body.get("wait") if case.operation.path == LEASE and isinstance(case.body, dict) else None
     if re.fullmatch(r"\d+(ms|s|m|h|d)", str(wait)):
         case.body["wait"] = "10ms"
+    token = LEASE_TOKENS.get(str((case.path_parameters or {}).get("id")))
+    if token and isinstance(case.body, dict) and case.body.get("lease_token") == EXAMPLE_TOKEN:
+        case.body = {**case.body, "lease_token": token}
     if case.operation.path == TASK and case.headers:
         case.headers = {name: value for name, value in case.headers.items() if name.lower() != "prefer"}
     for name, value in list((case.headers or {}).items()):

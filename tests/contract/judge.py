@@ -14,11 +14,7 @@ NEVER_SUCCEED = {
     "GET /admin/v1/dead-letters/{id}",
     "POST /admin/v1/dead-letters/{id}/retry",
     "POST /admin/v1/dead-letters/{id}/discard",
-    # They need the token of a lease; tests/it/http/work has some.
-    "POST /v1/tasks/{id}/complete",
-    "POST /v1/tasks/{id}/fail",
-    "POST /v1/tasks/{id}/extend",
-    # The cluster is needed as it is; tests/cluster/members.rs has nodes leave.
+    # The cluster is needed as it is; tests/faults/members.rs has nodes leave.
     "POST /admin/v1/members/{name}/leave",
     # It holds data, and nothing that is made up is a backup; tests/it/http/backup.rs has some that are.
     "POST /admin/v1/restore",

@@ -14,6 +14,7 @@ URL, DIRECTORY = sys.argv[1], pathlib.Path(sys.argv[2])
 CARD = "pm_card_ok"
 # There may be 16 endpoints, and some are made later.
 EACH = 6
+lease_tokens = {}
 
 
 def send(method, path, body=None, key=None):
@@ -70,6 +71,13 @@ def task(key):
     return send("POST", "/v1/tasks", {"queue": "seeds", "payload": key}, key)["id"]
 
 
+def leased_task(key):
+    send("POST", "/v1/tasks", {"queue": key, "payload": key}, key)
+    [leased] = send("POST", f"/v1/queues/{key}/lease", {"worker": "seed", "lease": "1h", "wait": "10s"}, key)["tasks"]
+    lease_tokens[leased["id"]] = leased["lease_token"]
+    return leased["id"]
+
+
 def schedule(key):
     send("PUT", f"/v1/schedules/{key}", {"cron": "0 3 * * *", "task": {"queue": "reports", "payload": "daily"}})
     return key
@@ -107,9 +115,13 @@ for name, make in {
     "endpoints-to-delete": endpoint,
     "tasks": task,
     "tasks-to-cancel": task,
+    "tasks-to-complete": leased_task,
+    "tasks-to-fail": leased_task,
+    "tasks-to-extend": leased_task,
     "schedules": schedule,
     "schedules-to-delete": schedule,
     "documents": document,
     "documents-to-delete": document,
 }.items():
     keep(name, [make(f"seed-{name}-{number}") for number in range(EACH)])
+(DIRECTORY / "lease-tokens.json").write_text(json.dumps(lease_tokens), encoding="utf-8")

@@ -1,4 +1,4 @@
-//! The live auditor: an entity that breaks its own laws is frozen, wherever its shard goes, and
+//! The live auditor: an entity that violates an invariant is frozen, wherever its shard goes, and
 //! nothing else is; replicas that are alike raise no alarm.
 
 use crate::entities::{Command as Count, Counter};

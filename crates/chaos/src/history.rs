@@ -63,7 +63,7 @@ pub enum Method {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum Outcome {
-    /// The cluster has decided: done (2xx), or refused for good (4xx).
+    /// The cluster has decided: done (2xx), or refused permanently (4xx).
     Answered { status: u16, replayed: bool, body: Json },
     /// Nothing happened: the cluster says so (429, 503), or the request was not sent.
     Refused { status: u16, code: String },

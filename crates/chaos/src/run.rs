@@ -47,7 +47,7 @@ pub struct Settings {
 pub enum Error {
     /// An error in the environment: an address, a directory, a process.
     #[error("{0}")]
-    Surroundings(String),
+    Environment(String),
     /// The cluster never became ready.
     #[error("the cluster did not start: {0}")]
     NotStarted(String),
@@ -70,7 +70,7 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
         started,
     });
     let timeline = run.clone().under_load(&load, started).await;
-    run.network.restore_all().await.map_err(Error::Surroundings)?;
+    run.network.restore_all().await.map_err(Error::Environment)?;
     run.note("all faults have ended; waiting until the cluster is quiet");
     let history = load.stop().await;
     let quiet = quiet::wait(&run.cluster, run.settings.plan.recover_within).await;
@@ -127,15 +127,15 @@ impl Own {
 
 impl Run {
     async fn start(settings: Settings) -> Result<Self, Error> {
-        let surroundings = |error: std::io::Error| Error::Surroundings(error.to_string());
-        let gateway = Gateway::open(by_card).await.map_err(surroundings)?;
+        let environment = |error: std::io::Error| Error::Environment(error.to_string());
+        let gateway = Gateway::open(by_card).await.map_err(environment)?;
         let by_proxy = settings.way.needs_proxies(&settings.plan);
-        let cluster = Cluster::prepare(&settings.plan, by_proxy, &gateway.settings()).map_err(surroundings)?;
-        cluster.certify().map_err(surroundings)?;
+        let cluster = Cluster::prepare(&settings.plan, by_proxy, &gateway.settings()).map_err(environment)?;
+        cluster.certify().map_err(environment)?;
         let places: Vec<Place> = cluster.nodes().iter().map(|node| node.place).collect();
-        let network = Network::start(&settings.way, &settings.plan, &places).await.map_err(Error::Surroundings)?;
+        let network = Network::start(&settings.way, &settings.plan, &places).await.map_err(Error::Environment)?;
         for node in cluster.nodes() {
-            node.start(&[]).map_err(surroundings)?;
+            node.start(&[]).map_err(environment)?;
         }
         for node in cluster.nodes() {
             node.ready_within(READY_WITHIN).await.map_err(Error::NotStarted)?;

@@ -13,6 +13,7 @@ impl GroupId {
 
 /// A node's number in its cluster. The catalog assigns it and never reuses it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeId(pub u64);
 
 impl fmt::Display for NodeId {
@@ -23,6 +24,7 @@ impl fmt::Display for NodeId {
 
 /// 128 random bits, chosen when the cluster is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = String))]
 pub struct ClusterId(#[serde(with = "bits128")] pub u128);
 
 impl fmt::Display for ClusterId {

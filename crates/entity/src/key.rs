@@ -11,6 +11,7 @@ const SHARED_TYPES_MAX: usize = 32;
 
 /// One Raft group of entities. The number of shards is fixed when the cluster is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ShardId(pub u16);
 
 impl fmt::Display for ShardId {
@@ -21,9 +22,12 @@ impl fmt::Display for ShardId {
 
 /// An entity's type and id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct EntityKey {
     #[serde(deserialize_with = "read_type")]
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub entity_type: Arc<str>,
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub id: Arc<str>,
 }
 
@@ -76,7 +80,7 @@ fn shared_type(name: &str) -> Arc<str> {
     NAMES.with_borrow_mut(|names| {
         names.iter().find(|known| ***known == *name).cloned().unwrap_or_else(|| {
             let name = Arc::<str>::from(name);
-            // Names come from outside, too. Unknown ones must not take the places for good.
+            // Names come from outside, too. Unknown ones must not fill the cache permanently.
             names.insert(0, name.clone());
             names.truncate(SHARED_TYPES_MAX);
             name

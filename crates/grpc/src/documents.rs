@@ -24,7 +24,7 @@ impl DocumentService for Gateway {
         let (id, path) = place(&mut message.collection, &mut message.id)?;
         set_condition(&mut metadata, message.if_version.take());
         let document = take(&mut message.document).into_bytes();
-        // What is left is the time to live.
+        // The remainder is the time to live.
         let uri = format!("{path}?{}", query(&message)?);
         Ok(shown(id, self.send(Method::PUT, &uri, metadata, document).await?))
     }

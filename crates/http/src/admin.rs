@@ -4,7 +4,7 @@ use super::{
     Api,
     change::{Change, OptionalChange},
     extract::{Nothing, Params, entity_id},
-    openapi::{self, ProblemResponse, ResolveHeaders},
+    openapi::{self, KeyHeader, ProblemResponse},
     problem::{Code, Problem},
     reply::{self, List, consistency},
 };
@@ -15,9 +15,10 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
+use quorate_entity::EntityKey;
 use quorate_runtime::cluster::{EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use utoipa::ToSchema;
 
 pub fn routes() -> Router<Api> {
@@ -35,7 +36,7 @@ pub fn routes() -> Router<Api> {
 /// Read the status of this node.
 #[utoipa::path(
     get, operation_id = "read_status", path = "/admin/v1/status", tag = "administration",
-    responses((status = 200, description = "This node", body = openapi::NodeStatus))
+    responses((status = 200, description = "This node", body = NodeStatus))
 )]
 pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<NodeStatus>, Problem> {
     Params::none(&uri)?;
@@ -45,7 +46,7 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<NodeStatus>
 /// List the members of the cluster, as this node sees them.
 #[utoipa::path(
     get, operation_id = "list_members", path = "/admin/v1/members", tag = "administration",
-    responses((status = 200, description = "The members", body = List<openapi::Member>))
+    responses((status = 200, description = "The members", body = List<MemberStatus>))
 )]
 pub async fn members(State(api): State<Api>, uri: Uri) -> Result<Json<List<MemberStatus>>, Problem> {
     list(&uri, api.cluster.members())
@@ -66,7 +67,7 @@ pub struct LeavingMember {
 /// meantime changes nothing.
 #[utoipa::path(
     post, operation_id = "remove_member", path = "/admin/v1/members/{name}/leave", tag = "administration",
-    params(("name" = String, Path, description = "As in `node.name`", example = "berlin-4"), ResolveHeaders),
+    params(("name" = String, Path, description = "As in `node.name`", example = "berlin-4"), KeyHeader),
     request_body(content = Option<Nothing>, example = json!({})),
     responses(
         (status = 202, description = "The member is leaving", body = LeavingMember),
@@ -100,7 +101,7 @@ impl From<RemoveError> for Problem {
 /// List the shards, as this node sees them.
 #[utoipa::path(
     get, operation_id = "list_shards", path = "/admin/v1/shards", tag = "administration",
-    responses((status = 200, description = "The shards", body = List<openapi::Shard>))
+    responses((status = 200, description = "The shards", body = List<ShardStatus>))
 )]
 pub async fn shards(State(api): State<Api>, uri: Uri) -> Result<Json<List<ShardStatus>>, Problem> {
     list(&uri, api.cluster.shards())
@@ -111,7 +112,14 @@ fn list<T>(uri: &Uri, data: Vec<T>) -> Result<Json<List<T>>, Problem> {
     Ok(Json(List { data, has_more: false }))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+struct StoppedEntity {
+    key: EntityKey,
+    stopped: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Entity)]
 pub struct Inspected {
     #[serde(flatten)]
     status: EntityStatus,
@@ -127,7 +135,7 @@ pub struct Inspected {
         openapi::ConsistencyParam,
     ),
     responses(
-        (status = 200, description = "The entity", body = openapi::Entity),
+        (status = 200, description = "The entity", body = Inspected),
         (status = 429, response = ProblemResponse),
     )
 )]
@@ -158,10 +166,10 @@ pub async fn entity(
     params(
         ("type" = String, Path, description = "Entity type", example = "order"),
         ("id" = String, Path, description = "Entity id"),
-        ResolveHeaders,
+        KeyHeader,
     ),
     request_body(content = Option<Nothing>, example = json!({})),
-    responses((status = 200, description = "It is stopped", body = openapi::StoppedEntity))
+    responses((status = 200, description = "It is stopped", body = StoppedEntity))
 )]
 pub async fn stop(
     Path(key): Path<(String, String)>,
@@ -176,10 +184,10 @@ pub async fn stop(
     params(
         ("type" = String, Path, description = "Entity type", example = "order"),
         ("id" = String, Path, description = "Entity id"),
-        ResolveHeaders,
+        KeyHeader,
     ),
     request_body(content = Option<Nothing>, example = json!({})),
-    responses((status = 200, description = "It takes commands", body = openapi::StoppedEntity))
+    responses((status = 200, description = "It takes commands", body = StoppedEntity))
 )]
 pub async fn resume(
     Path(key): Path<(String, String)>,
@@ -198,7 +206,8 @@ async fn set_stopped(
     let idempotency = change.ask_options().idempotency;
     let changed = change.api.cluster.set_stopped((&entity_type, &id), stopped, idempotency).await;
     let resolved = changed.map_err(|error| Problem::of_ask(error, |never| match never {}))?;
-    let mut response = Json(json!({"key": {"entity_type": entity_type, "id": id}, "stopped": stopped})).into_response();
+    let key = EntityKey { entity_type: entity_type.into(), id: id.into() };
+    let mut response = Json(StoppedEntity { key, stopped }).into_response();
     if resolved.replayed {
         reply::mark_replayed(&mut response);
     }

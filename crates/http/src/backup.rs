@@ -5,7 +5,7 @@ use super::{
     body::discard,
     conditions::Conditions,
     extract::{Nothing, OptionalJson, Params},
-    openapi::{self, ProblemResponse, ResolveHeaders},
+    openapi::{self, KeyHeader, ProblemResponse},
     problem::{Code, Problem},
 };
 use crate::time::rfc3339;
@@ -38,7 +38,7 @@ pub fn routes() -> Router<Api> {
 /// no effect: a backup changes nothing, and the same key takes a new one.
 #[utoipa::path(
     post, operation_id = "take_backup", path = "/admin/v1/backup", tag = "administration",
-    params(ResolveHeaders),
+    params(KeyHeader),
     request_body(content = Option<Nothing>, example = json!({})),
     responses(
         (status = 200, description = "The backup", content_type = "application/octet-stream", body = openapi::Binary),
@@ -68,7 +68,7 @@ pub async fn backup(
 /// accepted but not needed.
 #[utoipa::path(
     post, operation_id = "restore_backup", path = "/admin/v1/restore", tag = "administration",
-    params(ResolveHeaders),
+    params(KeyHeader),
     request_body(content = openapi::Binary, content_type = "application/octet-stream"),
     responses(
         (status = 200, description = "It is restored", body = RestoredView),

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 const FETCH_SITE: &str = "sec-fetch-site";
 
-/// What pages of other sites can read besides the body and the headers that every page can read.
+/// The additional headers that pages of other sites can read.
 const SHARED_HEADERS: &str = "etag, location, retry-after, idempotent-replayed, preference-applied, x-request-id, x-trace-id, x-receipt, x-applied-index";
 /// Time for which a browser remembers that it can send changes.
 const PREFLIGHT_SECONDS: &str = "600";

@@ -30,8 +30,8 @@ use axum::{
 };
 use quorate_entity::ShardId;
 use quorate_runtime::cluster::{
-    Cluster, ClusterEvent, ClusterSnapshot, EventId, Fault, FaultStatus, Feed, MemberSeen, MemberStatus, News,
-    ShardSeen,
+    Cluster, ClusterEvent, ClusterSnapshot, EventId, Fault, FaultChange, FaultStatus, Feed, LeaderChange, MemberChange,
+    MemberSeen, MemberStatus, News, ShardSeen,
 };
 use serde::Serialize;
 use std::{
@@ -191,32 +191,32 @@ struct EventView {
     kind: &'static str,
     #[schema(format = DateTime)]
     at: String,
-    #[schema(value_type = openapi::ClusterNews)]
+    #[schema(value_type = ClusterNews)]
     data: Data,
 }
 
 impl EventView {
     fn of(event: &ClusterEvent) -> Self {
-        let (kind, data) = match event.news.clone() {
+        let (kind, news) = match event.news.clone() {
             News::Membership { change, member } => {
-                ("membership", Data::Membership { change: change.as_str(), member: member.into() })
+                ("membership", ClusterNews::Membership(MembershipNews { change, member: member.into() }))
             }
             News::Leadership { change, shard } => {
-                ("leadership", Data::Leadership { change: change.as_str(), shard: shard.into() })
+                ("leadership", ClusterNews::Leadership(LeadershipNews { change, shard: shard.into() }))
             }
-            News::Fault { change, fault } => ("fault", Data::Fault { change: change.as_str(), fault: fault.into() }),
+            News::Fault { change, fault } => ("fault", ClusterNews::Fault(FaultNews { change, fault: fault.into() })),
         };
-        Self { id: event.id.to_string(), kind, at: rfc3339(event.at_ms), data }
+        Self { id: event.id.to_string(), kind, at: rfc3339(event.at_ms), data: Data::News(news) }
     }
 
     fn snapshot(snapshot: ClusterSnapshot) -> Self {
         let ClusterSnapshot { id, at_ms, members, shards, faults } = snapshot;
-        let data = Data::Snapshot {
+        let view = SnapshotView {
             members: members.into_iter().map(MemberView::from).collect(),
             shards: shards.into_iter().map(ShardView::from).collect(),
             faults: faults.into_iter().map(FaultView::from).collect(),
         };
-        Self { id: id.to_string(), kind: "snapshot", at: rfc3339(at_ms), data }
+        Self { id: id.to_string(), kind: "snapshot", at: rfc3339(at_ms), data: Data::Snapshot(view) }
     }
 
     fn sent(&self) -> Sent {
@@ -228,32 +228,63 @@ impl EventView {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Data {
-    Membership {
-        change: &'static str,
-        #[serde(flatten)]
-        member: MemberView,
-    },
-    Leadership {
-        change: &'static str,
-        #[serde(flatten)]
-        shard: ShardView,
-    },
-    Fault {
-        change: &'static str,
-        #[serde(flatten)]
-        fault: FaultView,
-    },
-    Snapshot {
-        members: Vec<MemberView>,
-        shards: Vec<ShardView>,
-        faults: Vec<FaultView>,
-    },
+    News(ClusterNews),
+    Snapshot(SnapshotView),
 }
 
-#[derive(Serialize)]
+/// The data of a `membership`, `leadership` or `fault` event.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+enum ClusterNews {
+    Membership(MembershipNews),
+    Leadership(LeadershipNews),
+    Fault(FaultNews),
+}
+
+/// A member has changed.
+#[derive(Serialize, ToSchema)]
+struct MembershipNews {
+    #[schema(inline)]
+    change: MemberChange,
+    #[serde(flatten)]
+    member: MemberView,
+}
+
+/// A shard of which this node holds a replica got an owner or lost it, or the replica was closed.
+#[derive(Serialize, ToSchema)]
+struct LeadershipNews {
+    #[schema(inline)]
+    change: LeaderChange,
+    #[serde(flatten)]
+    shard: ShardView,
+}
+
+/// A fault of this node, or one that it found, began or ended.
+#[derive(Serialize, ToSchema)]
+struct FaultNews {
+    #[schema(inline)]
+    change: FaultChange,
+    #[serde(flatten)]
+    fault: FaultView,
+}
+
+/// The `data` of a `snapshot`: the current state, which includes all events up to its id.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ClusterSnapshot)]
+pub(super) struct SnapshotView {
+    members: Vec<MemberView>,
+    /// The shards of which this node holds a replica.
+    shards: Vec<ShardView>,
+    /// Includes at most 256 broken invariants.
+    faults: Vec<FaultView>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = MemberNow)]
 struct MemberView {
     #[serde(flatten)]
     status: MemberStatus,
+    /// Random number of its process, 16 hexadecimal digits; `null` until this node has heard from it.
     boot_id: Option<String>,
 }
 
@@ -265,7 +296,7 @@ impl From<MemberSeen> for MemberView {
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = ShardNow)]
-pub(super) struct ShardView {
+struct ShardView {
     #[schema(value_type = u16)]
     shard: ShardId,
     owner: Option<u64>,
@@ -280,7 +311,8 @@ impl From<ShardSeen> for ShardView {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
+#[schema(as = FaultNow)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum FaultView {
     Injected { injected: FaultStatus },
@@ -346,7 +378,7 @@ impl Reset {
 mod tests {
     use super::*;
     use crate::openapi::describes;
-    use quorate_runtime::cluster::{FaultChange, FaultKind, Finding, LeaderChange, MemberChange, Violation};
+    use quorate_runtime::cluster::{FaultKind, Finding, Violation};
     use serde::de::DeserializeOwned;
     use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@
 use super::{
     Api,
     extract::{Params, invalid},
-    openapi::{self, ProblemResponse},
+    openapi::ProblemResponse,
     problem::{Code, Problem},
     reply::List,
 };
@@ -41,7 +41,7 @@ pub struct ReceiptView {
     index: u64,
     #[schema(example = "9c0b7e11")]
     entry_hash: String,
-    #[schema(value_type = openapi::Verdict, inline)]
+    #[schema(inline)]
     verdict: Verdict,
     /// The node that responds.
     node: Option<u64>,
@@ -173,7 +173,6 @@ pub struct ViolationView {
     #[schema(inline)]
     invariant: Invariant,
     /// For `conservation`.
-    #[schema(value_type = Option<openapi::EntityKey>)]
     entity: Option<EntityKey>,
     /// For `conservation`: the version of the entity when the violation was found.
     version: Option<u64>,

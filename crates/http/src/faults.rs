@@ -8,7 +8,7 @@ use super::{
     Api,
     conditions::Conditions,
     extract::{self, Params},
-    openapi::{self, ProblemResponse, ResolveHeaders},
+    openapi::{KeyHeader, ProblemResponse},
     problem::{Code, FieldError, Problem},
     reply::{self, List},
 };
@@ -29,7 +29,7 @@ pub fn routes() -> Router<Api> {
 #[utoipa::path(
     get, operation_id = "list_faults", path = "/admin/v1/faults", tag = "administration",
     responses(
-        (status = 200, description = "The active faults, oldest first", body = List<openapi::Fault>),
+        (status = 200, description = "The active faults, oldest first", body = List<FaultStatus>),
         (status = 400, response = ProblemResponse), (status = 403, response = ProblemResponse),
     )
 )]
@@ -42,10 +42,10 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<FaultSta
 ///
 /// The node remembers the idempotency key, like the fault, until its process ends.
 #[utoipa::path(
-    post, operation_id = "inject_fault", path = "/admin/v1/faults", tag = "administration", params(ResolveHeaders),
+    post, operation_id = "inject_fault", path = "/admin/v1/faults", tag = "administration", params(KeyHeader),
     request_body = NewFault,
     responses(
-        (status = 201, description = "The fault is active", body = openapi::Fault),
+        (status = 201, description = "The fault is active", body = FaultStatus),
         (status = 400, response = ProblemResponse), (status = 403, response = ProblemResponse),
         (status = 412, response = ProblemResponse), (status = 413, response = ProblemResponse),
         (status = 415, response = ProblemResponse), (status = 422, response = ProblemResponse),
@@ -76,7 +76,7 @@ pub async fn inject(
     delete, operation_id = "end_fault", path = "/admin/v1/faults/{id}", tag = "administration",
     params(("id" = String, Path, example = "1")),
     responses(
-        (status = 200, description = "The fault, which has ended", body = openapi::Fault),
+        (status = 200, description = "The fault, which has ended", body = FaultStatus),
         (status = 400, response = ProblemResponse), (status = 403, response = ProblemResponse),
         (status = 404, response = ProblemResponse),
     )
@@ -110,13 +110,13 @@ mod tests {
     #[test]
     fn what_a_fault_shows_is_what_is_described() {
         let kind = FaultKind::SlowDisk { delay_ms: 5 };
-        openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
         let kind = FaultKind::NearlyFullDisk { free_bytes: 5 };
-        openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
         let kind = FaultKind::ClockJump { offset_ms: -5 };
-        openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
         let path = FaultPath { peers: Some(vec!["n2".into()]), direction: FaultDirection::Both };
         let kind = FaultKind::Loss { path, probability: 0.1 };
-        openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
     }
 }

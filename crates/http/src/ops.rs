@@ -89,7 +89,7 @@ pub async fn startupz(State(api): State<Api>, uri: Uri) -> Result<Response, Prob
 fn joined(phase: Phase) -> Check {
     let (ok, detail) = match phase {
         Phase::Joining => (false, "waiting for its seeds, or joining"),
-        Phase::Left => (false, "this node has left the cluster for good"),
+        Phase::Left => (false, "this node has left the cluster permanently"),
         Phase::Recovering | Phase::Ready | Phase::Draining => (true, "a member"),
     };
     Check { name: "joined", ok, detail: detail.into() }

@@ -4,7 +4,7 @@ use super::{
     Api,
     change::{Change, OptionalChange},
     extract::{Nothing, Params, invalid},
-    openapi::{self, PageParams, ProblemResponse, ResolveHeaders},
+    openapi::{KeyHeader, PageParams, ProblemResponse},
     problem::Problem,
     reply::{self, List},
 };
@@ -47,9 +47,8 @@ pub struct TaskView {
     /// Chosen by the entity.
     tag: String,
     /// The entity that requested the task.
-    #[schema(value_type = openapi::EntityKey)]
     entity: EntityKey,
-    #[schema(value_type = openapi::TaskState, inline)]
+    #[schema(inline)]
     state: TaskState,
     /// Number of attempts that failed.
     attempts: u32,
@@ -92,7 +91,6 @@ pub struct DeadLetterView {
     #[schema(inline)]
     kind: DeadLetterKind,
     /// The entity that requested the task or sent the tell.
-    #[schema(value_type = openapi::EntityKey)]
     entity: EntityKey,
     /// For a task.
     #[schema(example = "send-email")]
@@ -102,7 +100,6 @@ pub struct DeadLetterView {
     /// For a task.
     attempts: Option<u32>,
     /// For a tell: the entity that did not accept it.
-    #[schema(value_type = Option<openapi::EntityKey>)]
     to: Option<EntityKey>,
     #[schema(value_type = u64)]
     payload_bytes: usize,
@@ -202,7 +199,7 @@ pub async fn dead_letter(
 /// same idempotency key as before. If it fails again, there is a new dead letter.
 #[utoipa::path(
     post, operation_id = "retry_dead_letter", path = "/admin/v1/dead-letters/{id}/retry", tag = "administration",
-    params(("id" = String, Path, example = "dl_3_17"), ResolveHeaders),
+    params(("id" = String, Path, example = "dl_3_17"), KeyHeader),
     request_body(content = Option<Nothing>, example = json!({})),
     responses(
         (status = 200, description = "It is on its way again", body = ResolvedLetter),
@@ -219,7 +216,7 @@ pub async fn retry(
 /// Discard a dead letter permanently.
 #[utoipa::path(
     post, operation_id = "discard_dead_letter", path = "/admin/v1/dead-letters/{id}/discard", tag = "administration",
-    params(("id" = String, Path, example = "dl_3_17"), ResolveHeaders),
+    params(("id" = String, Path, example = "dl_3_17"), KeyHeader),
     request_body(content = Option<Nothing>, example = json!({})),
     responses(
         (status = 200, description = "It is gone", body = ResolvedLetter),

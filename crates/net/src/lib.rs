@@ -4,5 +4,8 @@
 
 pub mod files;
 pub mod impairment;
+mod invalid;
 pub mod membership;
 pub mod transport;
+
+pub use invalid::Invalid;

@@ -6,13 +6,14 @@
 //!
 //! | module | is |
 //! |---|---|
-//! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
+//! | [`request`], [`clock`] | messages and time |
 //! | [`catalog`] | the roster of nodes and the shard map |
-//! | [`replica`] | what every replica of a shard does: applied state, snapshots, audit |
-//! | [`owner`] | what only its owner does: entity actors, proposals, outbox, timers, tasks |
-//! | [`routing`] | who owns an entity, and how requests get there |
+//! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
+//! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
+//! | [`config`] | the options of a node |
+//! | [`owner`] | the work of a shard's owner: entity actors, proposals, outbox, timers, tasks |
+//! | [`routing`] | finds the owner of an entity, and sends requests there |
 //! | [`cluster`] | the handle that users hold; start and stop of a node |
-//! | [`request`], [`clock`], [`config`] | what they have in common: messages, time, options |
 //!
 //! Imports go up this list, never down.
 

@@ -36,7 +36,7 @@ pub struct Event {
     #[serde(rename = "type")]
     #[schema(example = "order.created")]
     pub kind: String,
-    /// What an order did. Several steps can have the same `type`.
+    /// A step of an order. Several steps can have the same `type`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(example = "placed")]
     pub step: Option<String>,

@@ -98,9 +98,9 @@ impl Faults {
     /// Called by a writer thread before it writes.
     pub(super) fn before_write(&self) -> Result<(), Error> {
         match &self.0 {
-            Some(inner) if inner.state.lock().full => Err(Error::Poisoned {
-                detail: "the append failed: no space left on device (a fault on purpose)".into(),
-            }),
+            Some(inner) if inner.state.lock().full => {
+                Err(Error::Poisoned { detail: "the append failed: no space left on device (an injected fault)".into() })
+            }
             _ => Ok(()),
         }
     }

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// Minimum time between two lines of one call site.
+/// The default for the minimum time between two lines of one call site.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// The limit of one call site that logs, usually a `static`.
@@ -16,6 +16,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// }
 /// ```
 pub struct Limited {
+    period: Duration,
     state: Mutex<State>,
 }
 
@@ -26,7 +27,12 @@ struct State {
 
 impl Limited {
     pub const fn new() -> Self {
-        Self { state: Mutex::new(State { last: None, left_out: 0 }) }
+        Self::every(PERIOD)
+    }
+
+    /// Admits one line per `period`.
+    pub const fn every(period: Duration) -> Self {
+        Self { period, state: Mutex::new(State { last: None, left_out: 0 }) }
     }
 
     /// Returns `Some` if a line may be written now, with the number of lines left out since the last one.
@@ -36,7 +42,7 @@ impl Limited {
 
     fn admit_at(&self, now: Instant) -> Option<u64> {
         let mut state = self.state.lock();
-        if state.last.is_some_and(|last| now.saturating_duration_since(last) < PERIOD) {
+        if state.last.is_some_and(|last| now.saturating_duration_since(last) < self.period) {
             state.left_out += 1;
             return None;
         }

@@ -58,7 +58,7 @@ pub enum Error {
     AlreadySet,
 }
 
-/// What else gets the spans and events of this process.
+/// Another receiver of the spans and events of this process.
 pub type Exporter = Box<dyn Layer<Registry> + Send + Sync>;
 
 /// Sends this process's log to stderr. Works once per process; a second call returns an error and changes nothing.

@@ -164,7 +164,7 @@ pub(super) fn describe() {
     describe_counter!(LINK_HANDLERS_EXHAUSTED, "Requests of other nodes refused because too many were in progress");
     describe_counter!(LINK_CONNECTIONS_REJECTED, "Connections from other nodes that were refused, by reason");
     describe_counter!(INVARIANT_VIOLATIONS, "Broken invariants that this node has found, by invariant");
-    describe_gauge!(ENTITIES_FROZEN, "Entities that take no commands because they break their own laws");
+    describe_gauge!(ENTITIES_FROZEN, "Entities that take no commands because they violate an invariant");
     describe_gauge!(CLOCK_OFFSET_SECONDS, Unit::Seconds, "Difference of this machine's clock from its peers'");
     describe_gauge!(SHARDS_WITHOUT_QUORUM, "Shards that take no writes for lack of a quorum, as seen from this node");
     describe_gauge!(SHARDS_UNDER_REPLICATED, "Shards that miss a replica, as seen from this node");

@@ -1,4 +1,4 @@
-//! What this app registers with a cluster, and its routes.
+//! Registers this app with a cluster, and lists its routes.
 
 use crate::{
     dispatcher::Dispatcher,

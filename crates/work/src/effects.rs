@@ -18,7 +18,7 @@ use quorate_runtime::cluster::{AskError, Cluster, Consistency, NodeHandle, TaskC
 use serde_json::Value;
 use std::time::Duration;
 
-/// Begins the handler of a queue's dead letters. No handler in Rust has such a name, so none gets the payload of a client.
+/// The prefix of the handler name in a queue's dead letters. No handler in Rust has such a name, so none gets the payload of a client.
 pub const QUEUE_PREFIX: &str = "queue:";
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Length of one wait for a change of the task.

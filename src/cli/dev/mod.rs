@@ -77,7 +77,7 @@ async fn drain(plan: &Plan, signals: &mut Signals) -> Result<(), Failure> {
         _ = signals.next() => return killed("killed before the drain was over"),
     };
     match ended.into_iter().collect::<Result<Vec<_>, _>>() {
-        Err(_) => killed("the drain took too long: killed what was left"),
+        Err(_) => killed("the drain took too long: killed the remaining nodes"),
         Ok(ended) if ended.iter().all(|status| status.success()) => Ok(()),
         Ok(_) => Err(Failure::operation("a node did not drain cleanly; see its log")),
     }

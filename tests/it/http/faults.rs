@@ -110,7 +110,7 @@ async fn a_node_whose_disk_fails_says_that_it_cannot_go_on() {
         let put = shop.send("PUT", "/v1/inventory/mug").json(&json!({"on_hand": 1})).await_answer();
         let (answer, why) = tokio::join!(put, shop.cluster.failed());
         assert!([503, 504].contains(&answer.status.as_u16()), "{}", answer.text);
-        assert!(why.contains("on purpose"), "{why}");
+        assert!(why.contains("an injected fault"), "{why}");
         shop.stop().await;
     }
 }

@@ -103,7 +103,7 @@ fn check_adjustments(verdict: &mut Verdict, history: &History, seen: &Observed, 
         let acknowledged = attempts.iter().any(|attempt| attempt.acknowledged().is_some());
         let undecided = attempts.iter().any(|attempt| attempt.is_unknown());
         let good = times == 1 || (times == 0 && !acknowledged);
-        // An adjustment that was refused for good must not have taken effect.
+        // An adjustment that was refused permanently must not have taken effect.
         let good = good && (times == 0 || acknowledged || undecided || !all_refused(&attempts));
         verdict.expect(good, || format!("the adjustment {key} of {path} took effect {times} times"), || ids(&attempts));
     }

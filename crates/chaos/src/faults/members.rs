@@ -1,4 +1,4 @@
-//! Members that leave for good and join again as new members.
+//! Members that leave permanently and join again as new members.
 
 use super::{Stage, Trouble, directory::empty};
 use crate::{

@@ -36,7 +36,7 @@ impl Client {
     pub fn new(number: usize, workload: Workload, options: &Options, recorder: Arc<Recorder>) -> Self {
         let node = |url: &String| Some(http::Client::new(url).ok()?.with_timeout(ANSWER_MAX));
         let nodes: Vec<_> = options.urls.iter().filter_map(node).collect();
-        assert_eq!(nodes.len(), options.urls.len(), "an address of {:?} is none", options.urls);
+        assert_eq!(nodes.len(), options.urls.len(), "an address of {:?} is invalid", options.urls);
         let number = u32::try_from(number).unwrap_or(u32::MAX);
         // Each client has its own random sequence, derived from the seed.
         let random = StdRng::seed_from_u64(options.seed ^ (u64::from(number) << 32) ^ workload as u64);

@@ -81,7 +81,7 @@ pub struct Totals {
     pub operations: u64,
     pub acknowledged: u64,
     pub acknowledged_writes: u64,
-    /// Refused for good: out of stock, an illegal transition, a version mismatch.
+    /// Refused permanently: out of stock, an illegal transition, a version mismatch.
     pub declined: u64,
     pub refused: u64,
     pub unknown: u64,

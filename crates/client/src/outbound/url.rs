@@ -105,7 +105,7 @@ impl fmt::Display for BadUrl {
             Self::Malformed => "not a URL",
             Self::NotHttp => "neither an https:// nor an http:// URL",
             Self::NoHost => "names no host",
-            Self::Port => "has a port that is none",
+            Self::Port => "has an invalid port",
             Self::Unnamed => "names a host that no certificate can be for",
             Self::Credentials => "must not carry credentials",
             Self::Fragment => "must not have a fragment",

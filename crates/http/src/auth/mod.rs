@@ -186,7 +186,7 @@ impl Refusal {
             Self::NoToken => {
                 Problem::new(Code::Unauthorized, format!("{what} needs a token: send `Authorization: Bearer …`"))
             }
-            Self::UnknownToken => Problem::new(Code::Unauthorized, "the token is none that this node knows"),
+            Self::UnknownToken => Problem::new(Code::Unauthorized, "this node does not know the token"),
             Self::Role { name, has, needs } => {
                 let detail = format!("{what} needs a token with the role `{needs}`; `{name}` has `{has}`");
                 Problem::new(Code::Forbidden, detail).with("needs", json!(needs)).with("role", json!(has))

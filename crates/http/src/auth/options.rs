@@ -100,7 +100,7 @@ impl TokenOptions {
         let good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
         if name.is_empty() || name.len() > NAME_LEN_MAX || !name.chars().all(good) {
             let fix = "use 1 to 31 of a-z, 0-9, `-`, `_`, `.`";
-            return Some(invalid("a `name` that is none".into(), fix));
+            return Some(invalid("an invalid `name`".into(), fix));
         }
         match (&self.token, &self.token_file, &self.sha256) {
             (Some(token), None, None) => {
@@ -324,7 +324,7 @@ mod tests {
         let said = blamed(&[of("a", TOKEN), of("b", TOKEN)]);
         assert!(said.contains("`a` and `b` are the same token") && !said.contains(TOKEN), "{said}");
         for bad in ["", "Ops", "a b", &"x".repeat(64)] {
-            assert!(blamed(&[of(bad, TOKEN)]).contains("a `name`"), "{bad}");
+            assert!(blamed(&[of(bad, TOKEN)]).contains("an invalid `name`"), "{bad}");
         }
         let many: Vec<TokenOptions> = (0..65).map(|n| of(&format!("t{n}"), &format!("{TOKEN}{n}"))).collect();
         assert!(blamed(&many).contains("65 are too many") && blamed(&many[1..]).is_empty());

@@ -66,7 +66,7 @@ async function clusterCases() {
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
   return [
     ...members.data.filter((member) => !isUp(member)).map((member) => (
-      { key: member.name, what: `Node ${member.name}`, why: "It does not answer. Start it again, or remove it for good.", since: null, actions: openLink("cluster") })),
+      { key: member.name, what: `Node ${member.name}`, why: "It does not answer. Start it again, or remove it permanently.", since: null, actions: openLink("cluster") })),
     ...node.shards_without_quorum.map((lack) => shard(lack, "It takes no writes, because most of its replicas are missing.")),
     ...node.shards_under_replicated.map((lack) => shard(lack, "It misses a replica.")),
     ...violations.data.map((found) => ({

@@ -57,11 +57,13 @@ pub fn complete(mut document: Value) -> Value {
 
 /// Makes the schemas such that generated clients compile and are convenient.
 fn complete_schemas(schemas: &mut Value) {
-    let Some(schemas) = schemas.as_object_mut() else { return };
-    let names: BTreeSet<String> = schemas.keys().cloned().collect();
-    for (name, schema) in schemas {
+    let derived = schemas.clone();
+    for (name, schema) in schemas.as_object_mut().into_iter().flatten() {
+        if schema["allOf"].is_array() {
+            *schema = super::flatten::as_object(schema, &derived);
+        }
         // `List<Order>` contains orders, and not copies of their description.
-        if let Some(of) = name.strip_prefix("List_").filter(|of| names.contains(*of)) {
+        if let Some(of) = name.strip_prefix("List_").filter(|of| derived.get(of).is_some()) {
             schema["properties"]["data"]["items"] = json!({"$ref": format!("#/components/schemas/{of}")});
         }
         let properties = schema.get_mut("properties").and_then(Value::as_object_mut);

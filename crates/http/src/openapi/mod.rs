@@ -1,16 +1,14 @@
 //! The API's description (`/openapi.json`) and the page on which people can try the API (`/docs`).
 //!
 //! Both work offline: the page's scripts are part of this binary. Schemas are derived from the types that
-//! are sent. Types of the runtime do not depend on HTTP, so `schemas` and `events` describe them
-//! separately, and tests check that both agree. `complete` adds what all routes have in common.
+//! are sent. `complete` adds what all routes have in common.
 
 mod complete;
-mod events;
 mod exact;
+mod flatten;
 mod schemas;
 
 pub use complete::WEBHOOKS;
-pub use events::*;
 pub use exact::either_way;
 pub use schemas::*;
 
@@ -56,7 +54,7 @@ use utoipa::OpenApi;
         faults::list, faults::inject, faults::end,
         fallback::explain, openapi_json, docs, docs_page, docs_file,
     ),
-    components(schemas(ProblemResponse, FieldError, ClusterSnapshot, events_route::Missed)),
+    components(schemas(ProblemResponse, FieldError, events_route::SnapshotView, events_route::Missed)),
 )]
 struct Description;
 
@@ -148,7 +146,8 @@ fn page(file: &str) -> Result<Response, Problem> {
 #[cfg(test)]
 pub fn describes(schema: &str, sent: impl serde::Serialize) {
     let document: serde_json::Value = serde_json::from_str(&document(None)).expect("JSON");
-    let schema = &document["components"]["schemas"][schema];
+    let schemas = &document["components"]["schemas"];
+    let schema = flatten::as_object(&schemas[schema], schemas);
     let properties = schema["properties"].as_object().expect("an object schema");
     let sent = serde_json::to_value(sent).expect("JSON");
     let sent = sent.as_object().expect("an object");

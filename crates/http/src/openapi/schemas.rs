@@ -1,4 +1,4 @@
-//! Parameters, and schemas of what the runtime's types look like as JSON. These types are never constructed.
+//! Parameters, and schemas of responses that have no Rust type of the same shape. These types are never constructed.
 #![allow(dead_code)]
 
 use crate::problem::FieldError;
@@ -48,6 +48,16 @@ pub struct ProblemResponse {
     reason: Option<String>,
     /// With `out-of-stock`: the number of units that are available.
     available: Option<u64>,
+    /// With `conflict`: the quantity or the amount that is left.
+    left: Option<Value>,
+    /// The reservation that the problem is about.
+    reservation_id: Option<String>,
+    /// With `forbidden`: the role that the route requires.
+    needs: Option<String>,
+    /// With `forbidden`: the role of the token.
+    role: Option<String>,
+    /// From a probe with `verbose`: the result of each check.
+    checks: Option<Value>,
 }
 
 #[derive(IntoParams)]
@@ -97,156 +107,38 @@ pub struct PageParams {
     starting_after: Option<String>,
 }
 
-#[derive(Serialize, ToSchema)]
-pub struct NodeStatus {
-    /// 32 hexadecimal digits.
-    cluster: Option<String>,
-    node: Option<u64>,
-    name: String,
-    version: String,
-    uptime_ms: u64,
-    #[schema(example = "ready")]
-    phase: String,
-    shards_without_owner: Vec<u16>,
-    /// Shards that accept no writes: too few of their replicas are up, or they have no owner.
-    shards_without_quorum: Vec<ShardProblem>,
-    /// Shards with fewer replicas up than there should be.
-    shards_under_replicated: Vec<ShardProblem>,
-    shards_owned: u64,
-    /// Number of broken invariants that this node has found and that still exist.
-    violations: u64,
-    /// Time by which this machine's clock is ahead of its peers' clocks; negative if it is behind.
-    clock_ahead_ms: Option<i64>,
-    /// True if this node accepts no writes until its disk has space again.
-    disk_full: bool,
-}
-
-#[derive(Serialize, ToSchema)]
-pub struct ShardProblem {
-    shard: u16,
-    for_ms: u64,
-}
-
-#[derive(Serialize, ToSchema)]
-pub struct Member {
-    node: u64,
-    name: String,
-    address: String,
-    http: String,
-    zone: Option<String>,
-    /// `alive`, `suspect` or `down`, as this node sees it.
-    gossip: String,
-    linked: bool,
-    is_self: bool,
-    /// True if it leaves the cluster permanently, as soon as no shard needs it any more.
-    leaving: bool,
-    /// True if it was down for `cluster.replace_after`. Other nodes hold its replicas until it is back.
-    away: bool,
-    /// Number of times that it was started on its data directory.
-    incarnation: u64,
-    /// Time by which its clock is ahead of most others; negative if it is behind. Absent if it could not be compared.
-    #[schema(nullable = false)]
-    clock_ahead_ms: Option<i64>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub struct Shard {
-    shard: u16,
-    replicas: Vec<u64>,
-    /// Differs from `replicas` while a new replica is being filled. Empty if this node holds no replica.
-    voters: Vec<u64>,
-    owner: Option<u64>,
-    term: u64,
-    applied_index: Option<u64>,
-    last_log_index: Option<u64>,
-    outbox: u64,
-    active_entities: u64,
-    /// Time for which it has accepted no writes because there is no quorum.
-    without_quorum_ms: Option<u64>,
-    /// Time for which fewer of its replicas have been up than there should be.
-    under_replicated_ms: Option<u64>,
-}
-
-#[derive(Serialize, ToSchema)]
-pub struct EntityKey {
-    entity_type: String,
-    id: String,
-}
-
-#[derive(Serialize, ToSchema)]
-pub struct Entity {
-    key: EntityKey,
-    shard: u16,
-    owner: Option<u64>,
-    version: u64,
-    applied_index: u64,
-    /// True if an operator has stopped it. It then accepts no commands.
-    stopped: bool,
-    state: Value,
-}
-
-#[derive(Serialize, ToSchema)]
-pub struct StoppedEntity {
-    key: EntityKey,
-    stopped: bool,
-}
-
-#[derive(IntoParams)]
-#[into_params(parameter_in = Header)]
-pub struct ResolveHeaders {
-    /// 1 to 255 visible ASCII characters. Requests with the same key make the change only once.
-    #[param(rename = "Idempotency-Key", example = "6f1f2f0e-5d4e-4b8f-9a54-0f5f6f1d2c3b")]
-    idempotency_key: Option<String>,
-}
-
 /// Binary data.
 #[derive(Serialize, ToSchema)]
 #[schema(value_type = String, format = Binary)]
 pub struct Binary(Vec<u8>);
 
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+pub struct ClusterStreamHeaders {
+    /// `text/event-stream` for a live stream of events.
+    #[param(rename = "Accept", example = "text/event-stream")]
+    accept: Option<String>,
+    /// For a stream: the id of the last event that the client received. Takes precedence over `starting_after`.
+    #[param(rename = "Last-Event-ID", example = "8c3f1d5e9a7b2c44-17")]
+    last_event_id: Option<String>,
+}
+
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum TaskState {
-    /// Its time has not come yet.
-    Scheduled,
-    /// Waits for its turn.
-    Queued,
-    Running,
-    /// Waits for its next attempt.
-    Retrying,
+pub enum ClusterEventType {
+    Membership,
+    Leadership,
+    Fault,
 }
 
-/// An injected fault that is active on the node that responds.
+/// A server-sent event: one entry of a page, a `snapshot`, or a `reset`, which has no `id`.
 #[derive(Serialize, ToSchema)]
-pub struct Fault {
-    id: u64,
-    #[schema(example = "slow-disk")]
-    fault: String,
-    duration_ms: u64,
-    /// For `slow-disk` and `delay`.
-    delay_ms: Option<u64>,
-    /// For `nearly-full-disk`.
-    free_bytes: Option<u64>,
-    /// For `clock-jump`.
-    offset_ms: Option<i64>,
-    /// For `loss`, `reorder` and `duplicate`.
-    probability: Option<f64>,
-    /// For network faults: the other members that are affected. If absent, all others.
-    peers: Option<Vec<String>>,
-    /// For network faults: `both`, `outgoing` or `incoming`.
-    direction: Option<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Verdict {
-    /// The replica applied this entry at this index.
-    Confirmed,
-    /// The replica applied another entry at this index.
-    Contradicted,
-    /// The replica has not reached this index yet.
-    NotAppliedYet,
-    /// The entry is more than `shard.receipts_kept` entries old.
-    Forgotten,
-    NotAReplica,
+pub struct StreamedClusterEvent {
+    #[schema(example = "8c3f1d5e9a7b2c44-17")]
+    id: Option<String>,
+    /// Its `type`: `membership`, `leadership`, `fault`, `snapshot` or `reset`.
+    #[schema(example = "leadership")]
+    event: String,
+    /// JSON with `id`, `type`, `at` and `data`.
+    data: String,
 }

@@ -1,13 +1,12 @@
 //! PEM files that the configuration names, and the validity of the certificates in them.
 
-use quorate_telemetry::names;
+use quorate_telemetry::{Limited, names};
 use std::{
     fmt::Display,
     fs,
     path::PathBuf,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use x509_parser::{
     extensions::GeneralName,
@@ -92,20 +91,19 @@ pub struct ExpiryReport {
     port: &'static str,
     /// For the log: how to replace the certificate.
     fix: String,
-    warned: Option<Instant>,
+    warning: Limited,
 }
 
 impl ExpiryReport {
     pub fn new(port: &'static str, fix: String) -> Self {
-        Self { port, fix, warned: None }
+        Self { port, fix, warning: Limited::every(WARN_INTERVAL) }
     }
 
     /// `not_after` is in seconds since 1970.
     pub fn check(&mut self, not_after: i64) {
         metrics::gauge!(names::TLS_CERTIFICATE_NOT_AFTER, "port" => self.port).set(not_after as f64);
         let left = not_after - now().as_secs().cast_signed();
-        if left < END_IS_NEAR.as_secs().cast_signed() && self.warned.is_none_or(|at| at.elapsed() > WARN_INTERVAL) {
-            self.warned = Some(Instant::now());
+        if left < END_IS_NEAR.as_secs().cast_signed() && self.warning.admit().is_some() {
             let what = if left < 0 { "has expired" } else { "ends soon" };
             tracing::warn!(days_left = left / 86_400, "the certificate of the {} port {what}; {}", self.port, self.fix);
         }

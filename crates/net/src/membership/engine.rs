@@ -89,7 +89,7 @@ impl Engine {
         generation: u64,
         random_seed: u64,
     ) -> Result<Self, Error> {
-        options.validate()?;
+        crate::Invalid::first(options.problems()).map_err(Error::Options)?;
         if me.node == ANYONE {
             return Err(Error::Options(format!("node id {ANYONE} is reserved")));
         }

@@ -1,6 +1,7 @@
 //! The timing options of gossip.
 
-use super::{handle::Error, wire};
+use super::wire;
+use crate::Invalid;
 use serde::{Deserialize, Serialize};
 use std::{
     num::{NonZeroU8, NonZeroUsize},
@@ -59,28 +60,17 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Checks that the times can work together.
-    pub fn validate(&self) -> Result<(), Error> {
-        let shown = |d: Duration| humantime_serde::re::humantime::format_duration(d).to_string();
-        for (key, value) in self.periods() {
-            if value < Duration::from_millis(1) {
-                return Err(Error::Options(format!("membership.{key} ({}) is below 1ms", shown(value))));
-            }
-        }
+    /// All times that are too short or contradict each other.
+    pub fn problems(&self) -> Vec<Invalid> {
+        let key = |name| format!("membership.{name}");
+        let short = self.periods().map(|(name, time)| Invalid::if_below(&[&key(name)], time, Duration::from_millis(1)));
         let pairs = [
-            ("probe_timeout", self.probe_timeout * 2, "twice ", "probe_period", self.probe_period),
-            ("probe_period", self.probe_period, "", "suspicion_timeout", self.suspicion_timeout),
-            ("suspicion_timeout", self.suspicion_timeout, "", "forget_after", self.forget_after),
+            ("probe_period", self.probe_period, "probe_timeout", self.probe_timeout.saturating_mul(2)),
+            ("suspicion_timeout", self.suspicion_timeout, "probe_period", self.probe_period),
+            ("forget_after", self.forget_after, "suspicion_timeout", self.suspicion_timeout),
         ];
-        for (low_key, low, factor, high_key, high) in pairs {
-            if low > high {
-                let (low, high) = (shown(low), shown(high));
-                return Err(Error::Options(format!(
-                    "{factor}membership.{low_key} ({low}) must not exceed membership.{high_key} ({high})"
-                )));
-            }
-        }
-        Ok(())
+        let pairs = pairs.map(|(name, time, other, least)| Invalid::if_below(&[&key(name), &key(other)], time, least));
+        short.into_iter().chain(pairs).flatten().collect()
     }
 
     fn periods(&self) -> [(&'static str, Duration); 8] {
@@ -127,17 +117,17 @@ mod tests {
         let options: Options = toml::from_str("probe_period = '2s'\nprobe_timeout = '750ms'").expect("valid");
         assert_eq!(options.probe_timeout, Duration::from_millis(750));
         assert_eq!(options.announce_period, Options::default().announce_period);
-        assert!(options.validate().is_ok());
+        assert!(options.problems().is_empty());
         assert!(toml::from_str::<Options>("probe_periode = '2s'").is_err());
     }
 
     #[test]
     fn times_that_disagree_are_refused_by_both_names() {
         let options = Options { probe_timeout: Duration::from_millis(600), ..Options::default() };
-        let text = options.validate().expect_err("twice 600 ms is above 1 s").to_string();
+        let text = options.problems().first().expect("twice 600 ms is above 1 s").to_string();
         assert!(text.contains("probe_timeout") && text.contains("probe_period"), "{text}");
         let options = Options { gossip_period: Duration::ZERO, ..Options::default() };
-        let text = options.validate().expect_err("zero").to_string();
+        let text = options.problems().first().expect("zero").to_string();
         assert!(text.contains("gossip_period"), "{text}");
     }
 }

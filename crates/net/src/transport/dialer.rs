@@ -3,6 +3,7 @@
 use super::{links::Links, slot::Slot, wire::DialError};
 use futures::future::BoxFuture;
 use quorate_entity::NodeId;
+use quorate_telemetry::Limited;
 use rand::RngExt;
 use std::{sync::Weak, time::Duration};
 use tokio::time::Instant;
@@ -17,7 +18,7 @@ pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
     let mut failures = 0u32;
     // Start of the present link, or of the one that has just closed.
     let mut opened_at: Option<Instant> = None;
-    let mut log = FailureLog::default();
+    let mut last_failure: Option<(String, Limited)> = None;
     loop {
         let step = {
             let (Some(links), Some(slot)) = (links.upgrade(), slot.upgrade()) else { return };
@@ -46,12 +47,17 @@ pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
             Step::Wait(pause) => wait(&slot, pause).await,
             Step::Dial(attempt, pause) => match attempt.await {
                 Ok(()) => {
-                    log.clear();
+                    last_failure = None;
                     opened_at = Some(Instant::now());
                 }
                 Err(error) => {
                     failures += 1;
-                    log.note(&error);
+                    let text = error.to_string();
+                    last_failure.take_if(|(last, _)| *last != text);
+                    let (text, log) = last_failure.get_or_insert((text, Limited::every(REPEAT_LOG_AFTER)));
+                    if log.admit().is_some() {
+                        tracing::warn!(error = text.as_str(), "cannot open a link; trying again");
+                    }
                     let most =
                         if matches!(error, DialError::Unknown { .. }) { UNKNOWN_PAUSE_MAX } else { Duration::MAX };
                     wait(&slot, Some(pause.min(most))).await;
@@ -84,27 +90,6 @@ async fn wait(slot: &Weak<Slot>, pause: Option<Duration>) {
 fn backoff(min: Duration, max: Duration, failures: u32) -> Duration {
     let full = min.saturating_mul(1 << failures.min(16)).min(max);
     full.mul_f64(rand::rng().random_range(0.5..=1.0))
-}
-
-#[derive(Default)]
-struct FailureLog {
-    former: Option<(String, Instant)>,
-}
-
-impl FailureLog {
-    fn clear(&mut self) {
-        self.former = None;
-    }
-
-    fn note(&mut self, error: &DialError) {
-        let text = error.to_string();
-        let repeated =
-            self.former.as_ref().is_some_and(|(former, at)| *former == text && at.elapsed() < REPEAT_LOG_AFTER);
-        if !repeated {
-            tracing::warn!(error = text, "cannot open a link; trying again");
-            self.former = Some((text, Instant::now()));
-        }
-    }
 }
 
 #[cfg(test)]

@@ -160,7 +160,7 @@ fn take_frame(rest: &mut Bytes) -> Result<Frame, Malformed> {
         REPLY_OK => reply(Outcome::Done(body)),
         REPLY_REFUSED => reply(Outcome::Refused(body)),
         REPLY_OVERLOADED if body.is_empty() => reply(Outcome::Overloaded),
-        REPLY_OVERLOADED => Err(Malformed("a body where there is none")),
+        REPLY_OVERLOADED => Err(Malformed("this kind of frame must have no body")),
         _ => Err(Malformed("unknown kind of frame")),
     }
 }
@@ -222,7 +222,7 @@ mod tests {
         put_start(&mut batch, REPLY_OVERLOADED, 7, 3);
         batch.extend_from_slice(b"why");
         let frames: Result<Vec<_>, _> = Frames(Bytes::from(batch)).collect();
-        assert_eq!(frames, Err(Malformed("a body where there is none")));
+        assert_eq!(frames, Err(Malformed("this kind of frame must have no body")));
     }
 
     proptest! {

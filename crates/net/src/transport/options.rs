@@ -1,6 +1,7 @@
 //! The options of node links, and the identity of this node.
 
 use super::tls::{self, Tls};
+use crate::Invalid;
 use bytesize::ByteSize;
 use serde::{Deserialize, Serialize};
 use std::{fmt, time::Duration};
@@ -80,48 +81,35 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Checks the options. The error names the first two values that contradict each other.
-    pub fn validate(&self) -> Result<(), String> {
-        let pairs = [
-            ("dead_after", self.dead_after, "twice heartbeat_interval", self.heartbeat_interval * 2),
-            ("redial_max", self.redial_max, "redial_min", self.redial_min),
+    /// All values that are out of range or contradict each other.
+    pub fn problems(&self) -> Vec<Invalid> {
+        let two_heartbeats = self.heartbeat_interval.saturating_mul(2);
+        let limits = [
+            Invalid::if_below(
+                &["transport.dead_after", "transport.heartbeat_interval"],
+                self.dead_after,
+                two_heartbeats,
+            ),
+            Invalid::if_below(&["transport.redial_max", "transport.redial_min"], self.redial_max, self.redial_min),
+            Invalid::if_below(&["transport.window"], self.window, ByteSize::b(FRAME_BYTES_MAX as u64)),
+            Invalid::if_below(&["transport.window", "transport.pipe"], self.window, self.pipe),
+            Invalid::if_below(&["transport.pipe"], self.pipe, ByteSize::b(4 * BATCH_BYTES_MAX as u64)),
         ];
-        for (name, value, least_name, least) in pairs {
-            if value < least {
-                return Err(format!("{name} ({value:?}) is below {least_name} ({least:?})"));
-            }
-        }
-        let sizes = [
-            ("window", self.window, "the largest frame", ByteSize::b(FRAME_BYTES_MAX as u64)),
-            ("window", self.window, "pipe", self.pipe),
-            ("pipe", self.pipe, "four batches", ByteSize::b(4 * BATCH_BYTES_MAX as u64)),
+        let zeros = [
+            ("transport.heartbeat_interval", self.heartbeat_interval.is_zero()),
+            ("transport.connect_timeout", self.connect_timeout.is_zero()),
+            ("transport.handshake_timeout", self.handshake_timeout.is_zero()),
+            ("transport.redial_min", self.redial_min.is_zero()),
+            ("transport.keepalive", self.keepalive.is_zero()),
+            ("transport.queue_frames_max", self.queue_frames_max == 0),
+            ("transport.raft_handlers_max", self.raft_handlers_max == 0),
+            ("transport.command_handlers_max", self.command_handlers_max == 0),
+            ("transport.handshakes_max", self.handshakes_max == 0),
+            ("transport.introductions_max", self.introductions_max == 0),
         ];
-        for (name, value, least_name, least) in sizes {
-            if value < least {
-                return Err(format!("{name} ({value}) is below {least_name} ({least})"));
-            }
-        }
-        let times = [
-            ("heartbeat_interval", self.heartbeat_interval),
-            ("connect_timeout", self.connect_timeout),
-            ("handshake_timeout", self.handshake_timeout),
-            ("redial_min", self.redial_min),
-            ("keepalive", self.keepalive),
-        ];
-        if let Some((name, _)) = times.iter().find(|(_, value)| value.is_zero()) {
-            return Err(format!("{name} is zero"));
-        }
-        let counts = [
-            ("queue_frames_max", self.queue_frames_max),
-            ("raft_handlers_max", self.raft_handlers_max),
-            ("command_handlers_max", self.command_handlers_max),
-            ("handshakes_max", self.handshakes_max),
-            ("introductions_max", self.introductions_max),
-        ];
-        match counts.iter().find(|(_, value)| *value == 0) {
-            Some((name, _)) => Err(format!("{name} is zero")),
-            None => Ok(()),
-        }
+        let zeros =
+            zeros.map(|(key, is_zero)| is_zero.then(|| Invalid::new(&[key], "zero", "raise it, or leave it out")));
+        limits.into_iter().chain(zeros).flatten().collect()
     }
 }
 
@@ -157,16 +145,17 @@ mod tests {
 
     #[test]
     fn defaults_are_valid() {
-        assert_eq!(Options::default().validate(), Ok(()));
+        assert_eq!(Options::default().problems(), []);
     }
 
     #[test]
     fn a_contradiction_names_both_values() {
         let options = Options { dead_after: Duration::from_millis(300), ..Options::default() };
-        let error = options.validate().unwrap_err();
-        assert!(error.contains("dead_after (300ms)") && error.contains("heartbeat_interval (400ms)"), "{error}");
+        let error = options.problems().remove(0);
+        assert_eq!(error.keys, ["transport.dead_after", "transport.heartbeat_interval"]);
+        assert_eq!(error.what, "300ms is below the minimum of 400ms");
         let options = Options { pipe: ByteSize::mib(8), ..Options::default() };
-        assert!(options.validate().unwrap_err().contains("below pipe"));
+        assert_eq!(options.problems()[0].keys, ["transport.window", "transport.pipe"]);
     }
 
     #[test]

@@ -148,7 +148,7 @@ impl Outbox {
     /// Notes that the peer has consumed everything before `position`. Returns `true` if that may unblock the sender.
     pub fn acknowledged(&mut self, position: u64) -> Result<bool, Malformed> {
         if position > self.sent {
-            return Err(Malformed("acknowledges what was never sent"));
+            return Err(Malformed("acknowledges data that was never sent"));
         }
         let was_blocked = self.in_transit() >= self.pipe;
         self.acked = self.acked.max(position);

@@ -101,7 +101,7 @@ enum Round {
 }
 
 impl Bootstrap {
-    /// Asks until this node belongs to a cluster, or until it is refused for good.
+    /// Asks until this node belongs to a cluster, or until it is refused permanently.
     pub async fn settle(&self) -> Result<Identity, Refused> {
         let (mut wait, mut last) = (ROUND_MIN, String::new());
         loop {
@@ -176,7 +176,9 @@ impl Bootstrap {
         match introduce(&self.transport, seed, &join, JOIN_TIMEOUT).await {
             Ok((Welcome::Joined { node, view }, by)) => match is_of(&view, &by) {
                 true => Round::Member(Box::new(self.identity(node, view))),
-                false => Round::Waiting(format!("{seed} ({by}) is no member of the cluster that it lets nodes into")),
+                false => {
+                    Round::Waiting(format!("{seed} ({by}) accepted this node, but is not a member of the cluster"))
+                }
             },
             Ok((Welcome::Refused(why) | Welcome::NotAMember(why) | Welcome::OldDirectory(why), _)) => {
                 Round::Refused(Refused(why))
@@ -420,7 +422,7 @@ mod tests {
         let let_in = |members: &[&str]| Welcome::Joined { node: NodeId(3), view: view(members) };
         let there = || hello("a", Some(ClusterId(7)));
         let Round::Waiting(why) = round(there(), let_in(&["c"]), named("a")).await else { panic!("let in") };
-        assert!(why.contains("no member of the cluster"), "{why}");
+        assert!(why.contains("not a member of the cluster"), "{why}");
         assert!(matches!(round(there(), let_in(&["a", "c"]), named("a")).await, Round::Member(_)));
         assert!(matches!(round(there(), let_in(&["c"]), Counterpart::Anyone).await, Round::Member(_)));
     }

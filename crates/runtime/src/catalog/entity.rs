@@ -163,7 +163,7 @@ impl fmt::Display for Rejection {
                  and the cluster has counted {counted}; {OLD_DIRECTORY_FIX}"
             ),
             Self::LastMember { name } => {
-                write!(f, "{name} is the last member that stays: with it the cluster and its data would be gone")
+                write!(f, "{name} is the last member and cannot leave: all data would be lost")
             }
         }
     }

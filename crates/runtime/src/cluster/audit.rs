@@ -95,7 +95,7 @@ pub(super) async fn run(node: Arc<Node>) {
         let hosts = shards(&node);
         for host in &hosts {
             if let Err(error) = host.machine().audit_changed(CHANGED_STEP) {
-                tracing::error!(shard = %shard_of(host), %error, "what has changed cannot be audited");
+                tracing::error!(shard = %shard_of(host), %error, "cannot audit changed entities");
             }
             tokio::task::yield_now().await;
         }
@@ -103,7 +103,7 @@ pub(super) async fn run(node: Arc<Node>) {
         metrics::gauge!("quorate_entities_frozen").set(frozen as f64);
         if let Some(host) = hosts.get(turn % hosts.len().max(1)) {
             if let Err(error) = host.machine().audit_stored(STORED_STEP) {
-                tracing::error!(shard = %shard_of(host), %error, "what is stored cannot be audited");
+                tracing::error!(shard = %shard_of(host), %error, "cannot audit stored entities");
             }
             compare(&node, host).await;
         }

@@ -112,7 +112,7 @@ pub(super) async fn synchronize(node: Arc<Node>) {
         };
         if let Some(offset_ms) = offset_ms.filter(|new| new.abs_diff(clock.offset_ms()) >= CORRECTION_MIN_MS) {
             let by_ms = offset_ms.saturating_sub(clock.offset_ms());
-            tracing::info!(by_ms, "the time that entities go by is corrected");
+            tracing::info!(by_ms, "corrected the cluster time");
             clock.set_offset_ms(offset_ms);
         }
         if offset_ms.is_some() || started.elapsed() >= FIRST_COMPARISON_MAX {
@@ -181,7 +181,7 @@ impl Report {
         match (differs, comparison.is_wrong(me)) {
             (true, true) => tracing::warn!(
                 ahead_ms,
-                "this machine's clock differs from its peers': the node goes by their time and hands its shards over; check NTP"
+                "this machine's clock differs from its peers': the node uses their time and hands its shards over; check NTP"
             ),
             (true, false) => tracing::warn!(
                 ahead_ms,

@@ -25,6 +25,7 @@ pub(super) use watch::{follow_leader, follow_members};
 
 use super::{audit::Finding, faults::FaultStatus, handle::Cluster, types::MemberStatus};
 use quorate_entity::{NodeId, ShardId};
+use serde::Serialize;
 use std::{fmt, str::FromStr};
 
 /// Identifies an event of a process. Written `<boot id, 16 hexadecimal digits>-<number>`.
@@ -84,7 +85,9 @@ pub struct MemberSeen {
     pub boot_id: Option<u64>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum MemberChange {
     /// It was added to the member list.
     Joined,
@@ -103,22 +106,6 @@ pub enum MemberChange {
     Updated,
 }
 
-impl MemberChange {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Joined => "joined",
-            Self::Removed => "removed",
-            Self::Restarted => "restarted",
-            Self::Alive => "alive",
-            Self::Suspect => "suspect",
-            Self::Down => "down",
-            Self::Linked => "linked",
-            Self::Unlinked => "unlinked",
-            Self::Updated => "updated",
-        }
-    }
-}
-
 /// A shard of which this node holds a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardSeen {
@@ -128,23 +115,15 @@ pub struct ShardSeen {
     pub term: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum LeaderChange {
     Elected,
     /// It has no leader, as far as this node knows.
     Lost,
     /// This node no longer holds a replica of it. The shard continues on other nodes.
     Closed,
-}
-
-impl LeaderChange {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Elected => "elected",
-            Self::Lost => "lost",
-            Self::Closed => "closed",
-        }
-    }
 }
 
 /// A fault of this node, or one that it has found.
@@ -158,19 +137,12 @@ pub enum Fault {
     NodeFailed(String),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum FaultChange {
     Began,
     Ended,
-}
-
-impl FaultChange {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Began => "began",
-            Self::Ended => "ended",
-        }
-    }
 }
 
 /// The state after all events up to and including `id`.

@@ -26,6 +26,7 @@ const ANSWERS_MAX: usize = 64;
 /// The kind of a fault.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(tag = "fault", rename_all = "kebab-case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum FaultKind {
     /// Every sync takes longer by this time.
     SlowDisk { delay_ms: u64 },
@@ -67,8 +68,9 @@ pub enum FaultKind {
 
 /// The part of the network that a fault affects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FaultPath {
-    /// Names of other members. `None`: all others.
+    /// Names of other members. If absent, all others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peers: Option<Vec<String>>,
     pub direction: FaultDirection,
@@ -77,6 +79,7 @@ pub struct FaultPath {
 /// The direction, as seen from the node with the fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum FaultDirection {
     Both,
     /// From this node to the others.
@@ -128,6 +131,7 @@ impl FaultKind {
 
 /// An active fault.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Fault))]
 pub struct FaultStatus {
     pub id: u64,
     #[serde(flatten)]
@@ -219,9 +223,9 @@ impl FaultSwitch {
             status
         };
         if status.kind == FaultKind::FailedFsync {
-            self.0.disk.fail_next("fdatasync failed: input/output error (a fault on purpose)");
+            self.0.disk.fail_next("fdatasync failed: input/output error (an injected fault)");
         }
-        tracing::warn!(fault = ?status.kind, id = status.id, duration_ms = status.duration_ms, "a fault on purpose begins");
+        tracing::warn!(fault = ?status.kind, id = status.id, duration_ms = status.duration_ms, "an injected fault begins");
         let (switch, id) = (self.clone(), status.id);
         tokio::spawn(async move {
             tokio::time::sleep(duration).await;
@@ -244,7 +248,7 @@ impl FaultSwitch {
             self.0.disk.forgive();
         }
         self.0.tell(|feed| feed.fault_ended(&ended));
-        tracing::warn!(fault = ?ended.kind, id, "a fault on purpose ends");
+        tracing::warn!(fault = ?ended.kind, id, "an injected fault ends");
         Ok(ended)
     }
 

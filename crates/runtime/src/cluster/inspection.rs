@@ -83,7 +83,7 @@ impl Cluster {
     }
 
     /// Retries a dead letter, with its full number of attempts and its full time. A task's handler gets the same key
-    /// as before. If it fails for good again, it becomes a new dead letter.
+    /// as before. If it fails permanently again, it becomes a new dead letter.
     pub async fn retry_dead_letter(
         &self,
         id: EffectId,

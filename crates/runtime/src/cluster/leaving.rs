@@ -21,7 +21,7 @@ pub enum RemoveError {
     #[error("there is no member `{0}`")]
     NotFound(String),
     /// All other members have left or are leaving.
-    #[error("{0} is the last member that stays: with it the cluster and its data would be gone")]
+    #[error("{0} is the last member and cannot leave: all data would be lost")]
     LastMember(String),
     #[error("the idempotency key was used before with another request")]
     IdempotencyKeyReused,

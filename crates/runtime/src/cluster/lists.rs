@@ -32,7 +32,7 @@ const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// A query for a part of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use = "it is a question; ask it with `Cluster::list`"]
+#[must_use = "a query does nothing until it is passed to `Cluster::list`"]
 pub struct Listing {
     lists: Vec<(String, String)>,
     orders: RangeInclusive<u64>,

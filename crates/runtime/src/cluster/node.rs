@@ -94,7 +94,7 @@ pub struct Node {
     pub(super) clocks: RwLock<Comparison>,
     pub(super) health: Health,
     pub(super) queues: Queues,
-    /// What apps run at the owner of each shard.
+    /// The services and tasks that apps run at the owner of each shard.
     pub(super) services: Services,
     pub(super) storage: Arc<dyn Storage>,
     pub(super) transport: Arc<dyn Transport>,
@@ -312,7 +312,7 @@ impl Node {
         Ok(())
     }
 
-    /// Watches a replica. If it stops for good, the node fails, too, because all replicas share one journal.
+    /// Watches a replica. If it stops permanently, the node fails, too, because all replicas share one journal.
     pub(super) async fn follow_group(self: Arc<Self>, group: Arc<Group>) {
         let why = group.stopped().await;
         if self.is_open(&group) && !self.stop.is_cancelled() {

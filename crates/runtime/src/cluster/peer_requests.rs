@@ -132,7 +132,7 @@ pub(super) async fn join(
             return Welcome::Joined { node: known.node, view };
         }
         if known.instance != joining.instance && replace && is_up(node, known.node) {
-            return Welcome::NotYet(format!("{}, which it is to replace, is up: stop that one for good", known.name));
+            return Welcome::NotYet(format!("the old node {} is up: stop it permanently", known.name));
         }
     }
     if cluster.is_some() && !reaches_catalog(node, &member.router) {
@@ -169,7 +169,7 @@ async fn propose_join(node: &Arc<Node>, join: Command) -> Welcome {
                 Some(view) => Welcome::Joined { node: id, view },
                 None => Welcome::NotYet("the catalog cannot be read at the moment".into()),
             },
-            _ => Welcome::NotYet("the catalog answered another question".into()),
+            _ => Welcome::NotYet("the catalog sent an unexpected reply".into()),
         },
         CommandReply::Rejected(bytes) => {
             let rejection = codec::decode_as::<Catalog, <Catalog as Entity>::Rejection>("rejection", &bytes);

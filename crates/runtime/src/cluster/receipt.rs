@@ -40,6 +40,7 @@ impl FromStr for Receipt {
 /// One replica's verdict on a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum Verdict {
     /// It applied this entry at this position.
     Confirmed,

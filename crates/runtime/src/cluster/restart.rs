@@ -87,7 +87,7 @@ pub(super) async fn begin(
         && config.node.replace
         && opinions.runs_at.is_none()
     {
-        tracing::warn!(why, "this node takes its own place, with an empty data directory");
+        tracing::warn!(why, "this node joins again with an empty data directory");
         drop(storage);
         return Ok((empty()?, None));
     }
@@ -244,10 +244,7 @@ impl Node {
                 }
                 Ok((Welcome::Refused(why) | Welcome::NotAMember(why) | Welcome::OldDirectory(why), by)) => {
                     if let Some(left_out) = NOT_BELIEVED.admit() {
-                        tracing::warn!(
-                            left_out,
-                            "{other} ({by}), which is no member that this node knows, says: {why}"
-                        );
+                        tracing::warn!(left_out, "the unknown node {other} ({by}) reports: {why}");
                     }
                     continue;
                 }

@@ -81,6 +81,7 @@ impl<R> AskError<R> {
 
 /// A member, as `quorate members` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Member))]
 pub struct MemberStatus {
     pub node: NodeId,
     pub name: String,
@@ -105,7 +106,7 @@ pub struct MemberStatus {
     /// upgrade it is lower for members that still run the former version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u16>,
-    /// The time by which its system clock is ahead of the majority. Negative if it is behind; `None` if it could not
+    /// The time by which its system clock is ahead of the majority. Negative if it is behind; no value if it could not
     /// be compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,
@@ -113,6 +114,7 @@ pub struct MemberStatus {
 
 /// A shard, as `quorate shards` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Shard))]
 pub struct ShardStatus {
     pub shard: ShardId,
     /// The intended replicas.
@@ -123,7 +125,7 @@ pub struct ShardStatus {
     /// The owner, if this node knows one.
     pub owner: Option<NodeId>,
     pub term: u64,
-    /// The applied index of this node's replica. `None` if it holds none.
+    /// The applied index of this node's replica, if it holds one.
     pub applied_index: Option<u64>,
     pub last_log_index: Option<u64>,
     /// Effects waiting for delivery (exact on the owner).
@@ -138,6 +140,7 @@ pub struct ShardStatus {
 
 /// A shard with a problem, as seen from one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ShardProblem {
     pub shard: ShardId,
     pub for_ms: u64,
@@ -145,6 +148,7 @@ pub struct ShardProblem {
 
 /// A node's own summary, as `quorate status` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeStatus {
     pub cluster: Option<ClusterId>,
     pub node: Option<NodeId>,
@@ -163,7 +167,7 @@ pub struct NodeStatus {
     pub shards_owned: usize,
     /// Number of broken invariants that this node has found and that still exist.
     pub violations: usize,
-    /// The time by which this machine's clock is ahead of its peers'. Negative if it is behind; `None` if it could
+    /// The time by which this machine's clock is ahead of its peers'. Negative if it is behind; no value if it could
     /// not be compared.
     pub clock_ahead_ms: Option<i64>,
     /// True while this node accepts no writes because its disk is full.
@@ -173,6 +177,7 @@ pub struct NodeStatus {
 /// The phase of a node between start and stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum Phase {
     /// Waiting for its seeds, or joining.
     Joining,
@@ -186,12 +191,13 @@ pub enum Phase {
 
 /// An entity in raw form, as the admin route and `quorate entity` show it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct EntityStatus {
     pub key: EntityKey,
     pub shard: ShardId,
     pub owner: Option<NodeId>,
     pub version: u64,
     pub applied_index: u64,
-    /// An operator has stopped it: see [`super::Cluster::stop_entity`].
+    /// True if an operator has stopped it. It then accepts no commands.
     pub stopped: bool,
 }

@@ -4,7 +4,8 @@ mod rules;
 mod secret;
 mod sections;
 
-pub use rules::{Invalid, NODE_NAME_FIX, SECRET_LEN_MIN, is_node_name};
+pub use quorate_net::Invalid;
+pub use rules::{NODE_NAME_FIX, SECRET_LEN_MIN, is_node_name};
 pub use secret::{REDACTED, Secret};
 pub use sections::{Cluster, Node, is_loopback, is_unspecified, split_address};
 

@@ -5,7 +5,7 @@ use super::{
     sections::{is_loopback, is_unspecified, split_address},
 };
 use bytesize::ByteSize;
-use serde::Serialize;
+use quorate_net::Invalid;
 use std::collections::BTreeSet;
 
 const NAME_LEN_MAX: usize = 63;
@@ -18,22 +18,6 @@ const SEGMENT_BYTES_MIN: ByteSize = ByteSize::mib(1);
 const SEGMENT_BYTES_MAX: ByteSize = ByteSize::gib(1);
 /// Number of heartbeats that a replica may miss before it starts an election.
 const HEARTBEATS_PER_ELECTION: u32 = 3;
-
-/// Options that contradict each other or have an invalid value, with the fix.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{}`: {what}; {fix}", keys.join("` and `"))]
-pub struct Invalid {
-    /// The affected options, as `section.key`.
-    pub keys: Vec<String>,
-    pub what: String,
-    pub fix: String,
-}
-
-impl Invalid {
-    pub fn new(keys: &[&str], what: impl Into<String>, fix: impl Into<String>) -> Self {
-        Self { keys: keys.iter().map(|key| (*key).to_owned()).collect(), what: what.into(), fix: fix.into() }
-    }
-}
 
 /// The fix for an invalid node name.
 pub const NODE_NAME_FIX: &str = "use 1 to 63 of a-z, 0-9, `-`, `_`, `.`";
@@ -55,10 +39,8 @@ impl Config {
         checker.secret(self);
         checker.storage(self);
         checker.replication(self);
-        checker.component("transport", &self.transport, self.transport.validate().err());
-        checker.component("transport.tls", &self.transport.tls, self.transport.tls.validate().err());
-        checker.component("membership", &self.membership, self.membership.validate().err());
-        checker.problems
+        [checker.problems, self.transport.problems(), self.transport.tls.problems(), self.membership.problems()]
+            .concat()
     }
 }
 
@@ -73,7 +55,7 @@ impl Checker {
             self.refuse(&["node.name"], "not a node name", NODE_NAME_FIX);
         }
         if node.zone.as_deref().is_some_and(|zone| zone.trim().is_empty()) {
-            self.refuse(&["node.zone"], "empty", "leave it out, or name where the node stands, as in \"eu-1a\"");
+            self.refuse(&["node.zone"], "empty", "leave it out, or name the node's location, as in \"eu-1a\"");
         }
         if node.data_dir.as_os_str().is_empty() {
             self.refuse(&["node.data_dir"], "empty", "name a directory that only this node uses");
@@ -121,7 +103,7 @@ impl Checker {
                 self.refuse(&["node.seeds"], what, "write each as host:port, where that node listens for its peers");
             }
             if !seen.insert(seed) {
-                self.refuse(&["node.seeds"], format!("{seed:?} stands there twice"), "name every seed once");
+                self.refuse(&["node.seeds"], format!("{seed:?} is listed twice"), "name every seed once");
             }
         }
     }
@@ -195,21 +177,6 @@ impl Checker {
                 "make `election_min` at least three times `heartbeat`",
             );
         }
-    }
-
-    /// Finds the option names in a component's error message about its own section.
-    fn component(&mut self, section: &str, options: &impl Serialize, refusal: Option<impl ToString>) {
-        let Some(text) = refusal.map(|refusal| refusal.to_string()) else { return };
-        let words: BTreeSet<&str> = text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).collect();
-        let options = serde_json::to_value(options).unwrap_or_default();
-        let keys = options.as_object().into_iter().flatten().map(|(key, _)| key);
-        let named = keys.filter(|key| words.contains(key.as_str())).map(|key| format!("{section}.{key}"));
-        let mut keys: Vec<String> = named.collect();
-        if keys.is_empty() {
-            keys.push(section.to_owned());
-        }
-        let fix = "change one, or leave both out to get the defaults".to_owned();
-        self.problems.push(Invalid { keys, what: text, fix });
     }
 
     fn refuse(&mut self, keys: &[&str], what: impl Into<String>, fix: impl Into<String>) {

@@ -52,6 +52,7 @@ pub struct TaskStatus {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum TaskState {
     /// The requested start time has not come.
     Scheduled,
@@ -333,7 +334,7 @@ impl ShardHost {
             Err(hint) => return Answer::NotOwner { hint },
         };
         answer(&session, ask).await.unwrap_or_else(|error| {
-            tracing::error!(shard = %session.shard, %error, "a shard cannot answer for its tasks");
+            tracing::error!(shard = %session.shard, %error, "cannot read the tasks of a shard");
             Answer::NotOwner { hint: None }
         })
     }

@@ -366,7 +366,7 @@ impl Proposer {
 }
 
 impl Work {
-    /// The span of the change's commit, if somebody follows it.
+    /// The span of the change's commit, if it is traced.
     fn commit(&self) -> Option<Span> {
         match self {
             Self::Change { answer, .. } if !answer.commit.is_disabled() => Some(answer.commit.clone()),

@@ -175,7 +175,7 @@ type Opener = Arc<dyn Fn(OwnedShard) -> Arc<dyn Open> + Send + Sync>;
 
 type Task = Arc<dyn Fn(OwnedShard) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// What apps run at the owner of each shard.
+/// The services and tasks that apps run at the owner of each shard.
 #[derive(Clone, Default)]
 pub struct Services {
     by_name: BTreeMap<&'static str, Opener>,

@@ -120,7 +120,7 @@ impl Attempts {
                 self.give_up(format!("done, but its entity cannot take the result: {why}")).await;
             }
             (Report::Refused(why), Some(error)) => {
-                self.give_up(format!("{error}; and its entity cannot take that: {why}")).await;
+                self.give_up(format!("{error}; cannot deliver the failure to its entity: {why}")).await;
             }
         }
     }

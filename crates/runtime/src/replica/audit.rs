@@ -80,14 +80,14 @@ impl Auditor {
             Ok(()) if frozen.is_empty() => return,
             Ok(()) => {
                 if frozen.remove(key).is_some() {
-                    tracing::info!(%shard, entity = %key, version, "an entity obeys its laws again and is no longer frozen");
+                    tracing::info!(%shard, entity = %key, version, "an entity satisfies its invariants again and is no longer frozen");
                 }
             }
             Err(detail) => {
                 let known = frozen.contains_key(key);
                 if !known {
                     metrics::counter!("quorate_invariant_violations_total", "invariant" => "conservation").increment(1);
-                    tracing::error!(%shard, entity = %key, version, detail, "an entity breaks its own laws; it is frozen");
+                    tracing::error!(%shard, entity = %key, version, detail, "an entity violates an invariant; it is frozen");
                 }
                 if known || frozen.len() < FROZEN_MAX {
                     let found_at_ms = frozen.get(key).map_or_else(crate::clock::now_ms, |known| known.found_at_ms);

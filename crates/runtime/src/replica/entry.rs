@@ -135,7 +135,7 @@ pub struct KeyedAnswer {
     pub expires_at_ms: u64,
 }
 
-/// What is stored under an idempotency key.
+/// The answer that is stored under an idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
     pub answer: KeyedAnswer,

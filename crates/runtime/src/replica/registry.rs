@@ -252,7 +252,7 @@ pub struct TaskContext {
 pub enum TaskError {
     #[error("{0}")]
     Retry(String),
-    /// A retry cannot help, so the task fails for good.
+    /// A retry cannot help, so the task fails permanently.
     #[error("{0}")]
     Fatal(String),
 }

@@ -82,7 +82,7 @@ pub enum ProposeError {
     /// The command may be in the log, or may still get there.
     #[error("the outcome is unknown: leadership was lost")]
     Unknown,
-    /// The replica has stopped for good: storage failed, or it was shut down.
+    /// The replica has stopped permanently: storage failed, or it was shut down.
     #[error("the replica has stopped: {0}")]
     Stopped(String),
 }
@@ -192,7 +192,7 @@ impl Group {
         self.leadership.clone()
     }
 
-    /// Resolves when this replica has stopped for good, with the reason.
+    /// Resolves when this replica has stopped permanently, with the reason.
     pub async fn stopped(&self) -> String {
         // The leadership channel closes when openraft's core has ended, for any reason. The core leaves a reason in
         // the metrics unless it panicked.

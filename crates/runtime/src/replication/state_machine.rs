@@ -112,7 +112,7 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
     /// A checkpoint serves as the snapshot. It is in the state store, and is read only if a replica needs it.
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
         self.machine.checkpoint().await.map_err(to_io)?;
-        self.get_current_snapshot().await?.ok_or_else(|| io::Error::other("no checkpoint after a checkpoint"))
+        self.get_current_snapshot().await?.ok_or_else(|| io::Error::other("the checkpoint just written is missing"))
     }
 }
 

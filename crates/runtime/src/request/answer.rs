@@ -54,7 +54,7 @@ pub enum Unavailable {
     #[error("this node is shutting down")]
     ShuttingDown,
     /// The stored state of the entity violates its invariants, so it refuses commands; nothing happened.
-    #[error("entity {key} is frozen: its state breaks its own laws")]
+    #[error("entity {key} is frozen: its state violates an invariant")]
     Frozen { key: String },
     /// A backup is being restored into the shard; nothing happened.
     #[error("shard {shard} is being restored from a backup")]
@@ -64,10 +64,10 @@ pub enum Unavailable {
     Stopped { key: String },
     /// The entity's decision cannot be decoded again, or names an invalid entity: a defect of its type. Nothing
     /// happened.
-    #[error("entity {key} decided what cannot be committed: {detail}")]
+    #[error("the decision of entity {key} cannot be committed: {detail}")]
     InvalidDecision { key: String, detail: String },
     /// The events, effects and stored reply of one command are too large; nothing happened.
-    #[error("what entity {key} decided takes {bytes} bytes; the limit is {limit}")]
+    #[error("the decision of entity {key} takes {bytes} bytes; the limit is {limit}")]
     DecisionTooLarge { key: String, bytes: usize, limit: usize },
     /// Fewer than a majority of the shard's replicas have free disk space; nothing happened.
     #[error("the disks of shard {shard} are full")]
@@ -76,7 +76,7 @@ pub enum Unavailable {
 
 impl Unavailable {
     pub fn mixed_up() -> Self {
-        Self::Invalid { detail: "the owner answered another question".into() }
+        Self::Invalid { detail: "the owner sent an unexpected reply".into() }
     }
 }
 

@@ -1,4 +1,4 @@
-//! What is in progress: an order, a standalone payment or a standalone reservation that waits for a step
+//! Work in progress: an order, a standalone payment or a standalone reservation that waits for a step
 //! of another component.
 //!
 //! An order is found by its status. A return or a refund can be in progress although the status looks

@@ -51,7 +51,7 @@ const OPEN: [Status; 7] = [
     get, operation_id = "list_sagas", path = "/admin/v1/sagas", tag = "administration",
     params(SagaFilters, PageParams, ConsistencyParam),
     responses(
-        (status = 200, description = "A page of what is under way", body = List<SagaView>),
+        (status = 200, description = "A page of the work in progress", body = List<SagaView>),
         (status = 429, response = ProblemResponse),
     )
 )]

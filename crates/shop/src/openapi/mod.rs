@@ -28,7 +28,7 @@ use utoipa::{OpenApi, openapi::extensions::Extensions};
         (name = "payments", description = "One charge each: an order's, or one of its own"),
         (name = "inventory", description = "What there is of each SKU"),
         (name = "reservations", description = "Units held for a time, without an order"),
-        (name = "webhooks", description = "Who outside is told what happens"),
+        (name = "webhooks", description = "Notifications to other systems"),
     ),
     paths(
         order::routes::place, order::routes::read, order::routes::update, order::routes::cancel, order::routes::refund,

@@ -1,4 +1,4 @@
-//! What an order costs, and what its customer gets back.
+//! The total of an order, and the amounts of its refunds.
 //!
 //! ```text
 //! total = goods + shipping + tax − discounts

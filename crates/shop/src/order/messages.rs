@@ -203,7 +203,7 @@ pub enum Fact {
     },
 }
 
-/// What a customer gets back.
+/// The amount that a customer gets back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GivenBack {
     pub return_id: String,

@@ -170,7 +170,7 @@ pub enum Rejection {
     BelongsToOrder { order_id: String },
     #[error("cannot {action} a payment that is {from}; from here it can become: {}", names(allowed))]
     IllegalTransition { action: Action, from: Status, allowed: Vec<Status> },
-    #[error("the gateway has not answered yet: {operation} is under way")]
+    #[error("the gateway has not answered yet: {operation} is in progress")]
     OperationInProgress { operation: Operation },
     #[error("the payment is in {currency}")]
     OtherCurrency { currency: Currency },

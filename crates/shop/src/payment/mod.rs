@@ -248,7 +248,7 @@ impl Step<'_> {
         let at_ms = self.context.now_ms + query_wait_ms(round);
         self.draft.effect(Effect::schedule::<Payment>(QUERY_TIMER, at_ms, &Command::QueryDue { round }));
         if round.is_multiple_of(QUERIES_BEFORE_NOTICE) {
-            let reason = format!("the gateway does not say what became of the {operation}: {error}");
+            let reason = format!("the gateway does not report the outcome of the {operation}: {error}");
             self.tell_order(order::Command::PaymentUnresolved { reason });
         }
     }

@@ -47,7 +47,7 @@ fn outcome_of(refund: &Refund) -> RefundOutcome {
         RefundStatus::Succeeded => RefundOutcome::Succeeded,
         RefundStatus::Failed => RefundOutcome::Declined { reason },
         RefundStatus::Pending | RefundStatus::Unknown => RefundOutcome::Unresolved {
-            reason: format!("the gateway does not say what became of the refund: {reason}"),
+            reason: format!("the gateway does not report the outcome of the refund: {reason}"),
         },
     }
 }

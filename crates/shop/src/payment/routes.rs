@@ -146,7 +146,8 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         Rejection::IllegalTransition { action, from, allowed } => {
             let allowed: Vec<_> = allowed.iter().map(|status| status.name()).collect();
             let late = *action == Action::Capture && action.allowed_in().contains(from);
-            let action = if late { "capture what has run out".to_owned() } else { format!("{action} the payment") };
+            let action =
+                if late { "capture an expired authorization".to_owned() } else { format!("{action} the payment") };
             Problem::illegal_transition(&action, from.name(), &allowed)
         }
         // Only after the stored reply for the key has expired. Until then, a retry gets that reply.

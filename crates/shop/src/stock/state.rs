@@ -173,7 +173,7 @@ impl State {
         if held != reserved {
             Err(format!("reserved is {reserved}, the open reservations hold {held}"))
         } else if waiting != backordered {
-            Err(format!("backordered is {backordered}, those who wait want {waiting}"))
+            Err(format!("backordered is {backordered}, the backorders add up to {waiting}"))
         } else if reserved > on_hand {
             Err(format!("reserved is {reserved}, on hand are {on_hand}"))
         } else if i128::from(on_hand) != balance {

@@ -128,7 +128,7 @@ impl Work {
 
     /// Writes the merged pairs of the inputs (oldest first). Deletions are left out if there is no older run. `None` if
     /// the store closes or the disk fills up in the meantime; `Some(None)` if no pair is left.
-    #[expect(clippy::option_option, reason = "giving up, and nothing left, are different answers")]
+    #[expect(clippy::option_option, reason = "an aborted merge differs from an empty result")]
     fn write(
         &self,
         inputs: &[Arc<Run>],

@@ -63,7 +63,7 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
     let queue = request.queue.clone();
     match cluster.ask_owner::<Dispatcher>(&queue, &Request::Enqueue(request), timeout).await? {
         Reply::Enqueued(answer) => answer,
-        _ => Err(Unavailable::Invalid { detail: "the owner answered another question".into() }.into()),
+        _ => Err(Unavailable::Invalid { detail: "the owner sent an unexpected reply".into() }.into()),
     }
 }
 
@@ -155,7 +155,7 @@ impl Creation {
             }
             tasks::Reply::CreatedBefore(creation) => Ok(Enqueued::Created { creation, replayed: true, receipt }),
             tasks::Reply::Other { id } => Ok(Enqueued::Exists { id, replayed }),
-            _ => Err(Unavailable::Invalid { detail: "the task answered another question".into() }.into()),
+            _ => Err(Unavailable::Invalid { detail: "the task sent an unexpected reply".into() }.into()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the dispatcher knows about the tasks of its shard.
+//! The dispatcher's index of the tasks of its shard.
 
 use super::window::Window;
 use crate::{

@@ -52,7 +52,7 @@ pub struct State {
     events: u32,
 }
 
-/// What a client has asked for.
+/// The schedule as a client defined it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     pub timing: Timing,

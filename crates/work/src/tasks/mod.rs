@@ -119,7 +119,7 @@ pub enum Reply {
     Nothing,
 }
 
-/// What was decided at the creation of a task. With the request, it gives the first answer again at any time.
+/// The values chosen at the creation of a task. With the request, they give the first answer again at any time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Creation {
     pub at_ms: u64,

@@ -18,7 +18,7 @@ pub struct TaskView {
     pub status: Status,
     #[schema(value_type = Value)]
     pub payload: JsonText,
-    /// What its worker returned.
+    /// The value that its worker returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Value, nullable = false)]
     pub result: Option<JsonText>,

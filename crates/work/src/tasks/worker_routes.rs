@@ -165,7 +165,7 @@ async fn wait_for_tasks(
                     return Ok(leased);
                 }
             }
-            _ => return Err(Problem::new(Code::Internal, "the owner answered another question")),
+            _ => return Err(Problem::new(Code::Internal, "the owner sent an unexpected reply")),
         }
     }
 }

@@ -101,7 +101,7 @@ pub(super) async fn start(
     handler: Arc<dyn Handler>,
     impairments: Impairments,
 ) -> Result<(Arc<Links>, Arc<RactorWire>), StartError> {
-    options.validate().map_err(StartError::Options)?;
+    crate::Invalid::first(options.problems()).map_err(StartError::Options)?;
     if identity.name.is_empty() || identity.name.len() > 255 {
         return Err(StartError::Name(identity.name.len()));
     }

@@ -160,7 +160,10 @@ async fn options_and_identities_that_cannot_work_are_refused() {
         }
     };
     let bad = Options { handshakes_max: 0, ..Options::default() };
-    assert_eq!(try_start(bad, Identity::new("x", "s")).await.unwrap(), "node links: handshakes_max is zero");
+    assert_eq!(
+        try_start(bad, Identity::new("x", "s")).await.unwrap(),
+        "node links: `transport.handshakes_max`: zero; raise it, or leave it out"
+    );
     assert!(try_start(Options::default(), Identity::new("x", "")).await.unwrap().contains("secret is empty"));
     assert!(try_start(Options::default(), Identity::new("", "s")).await.unwrap().contains("1 to 255 bytes"));
 }

@@ -21,6 +21,7 @@ mod files;
 pub(super) mod tests;
 mod trust;
 
+use crate::Invalid;
 use crate::files::{
     Reloaded,
     pem::{ExpiryReport, Leaf, PemFile},
@@ -52,17 +53,18 @@ pub struct Options {
 
 impl Options {
     /// Checks that either all three files are set, or none.
-    pub fn validate(&self) -> Result<(), String> {
+    pub fn problems(&self) -> Vec<Invalid> {
         let all =
             [("ca_file", &self.ca_file), ("certificate_file", &self.certificate_file), ("key_file", &self.key_file)];
         let given = all.iter().find(|(_, file)| file.is_some());
         let missing = all.iter().find(|(_, file)| file.is_none());
-        match (given, missing) {
-            (Some((given, _)), Some((missing, _))) => {
-                Err(format!("{given} is set and {missing} is not; set all three, or none"))
-            }
-            _ => Ok(()),
-        }
+        let (Some((given, _)), Some((missing, _))) = (given, missing) else { return Vec::new() };
+        let keys = [given, missing].map(|key| format!("transport.tls.{key}")).into();
+        vec![Invalid {
+            keys,
+            what: format!("{given} is set and {missing} is not"),
+            fix: "set all three, or none".into(),
+        }]
     }
 }
 
@@ -80,7 +82,7 @@ impl Tls {
     /// One line for the operator: a file that cannot be read, a key that does not match, or a certificate of another
     /// authority, of another node, or out of date.
     pub fn open(options: &Options, name: &str) -> Result<Option<Self>, String> {
-        options.validate().map_err(|error| format!("transport.tls: {error}"))?;
+        Invalid::first(options.problems())?;
         let (Some(ca), Some(certificate), Some(key)) = (&options.ca_file, &options.certificate_file, &options.key_file)
         else {
             return Ok(None);

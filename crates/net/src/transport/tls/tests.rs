@@ -83,8 +83,9 @@ fn text(file: &Option<PathBuf>) -> String {
 fn without_files_there_is_no_tls_and_with_some_of_them_there_is_a_mistake() {
     assert!(Tls::open(&Options::default(), "n1").unwrap().is_none());
     let some = Options { ca_file: Some("ca.crt".into()), ..Options::default() };
-    assert_eq!(some.validate(), Err("ca_file is set and certificate_file is not; set all three, or none".into()));
-    assert_eq!(refusal(&some, "n1"), format!("transport.tls: {}", some.validate().unwrap_err()));
+    let problem = some.problems()[0].to_string();
+    assert!(problem.ends_with("ca_file is set and certificate_file is not; set all three, or none"), "{problem}");
+    assert_eq!(refusal(&some, "n1"), problem);
 }
 
 #[test]

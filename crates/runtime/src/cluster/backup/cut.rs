@@ -77,7 +77,9 @@ impl Cluster {
                 Ok(pins) => break pins,
                 Err(unavailable @ Unavailable::Restoring { .. }) => return Err(unavailable),
                 Err(unavailable) if attempt == ATTEMPTS => return Err(unavailable),
-                Err(unavailable) => tracing::info!(attempt, %unavailable, "a cut was spoiled; trying again"),
+                Err(unavailable) => {
+                    tracing::info!(attempt, %unavailable, "cannot take a consistent snapshot; trying again")
+                }
             }
             // The random pause separates two backups that blocked each other.
             let share = 0.25 + rand::random::<f64>();

@@ -194,7 +194,7 @@ impl Sections {
         let (kind, length, crc) = (head[0], [head[1], head[2], head[3], head[4]], [head[5], head[6], head[7], head[8]]);
         let bytes = u32::from_le_bytes(length) as usize;
         if bytes > SECTION_BYTES_MAX {
-            return Err(self.damaged("a section says that it is larger than any is"));
+            return Err(self.damaged("the length of a section exceeds the limit"));
         }
         let Some(body) = self.fed.get(SECTION_HEAD..SECTION_HEAD + bytes) else { return Ok(None) };
         if checksum(kind, length, body) != u32::from_le_bytes(crc) {
@@ -307,7 +307,7 @@ impl BackupReader {
             return if self.sections.fed.is_empty() {
                 Ok(None)
             } else {
-                Err(self.damaged("there is more behind its end"))
+                Err(self.damaged("there is data after the trailer"))
             };
         }
         match self.sections.next_section()? {
@@ -337,7 +337,7 @@ impl BackupReader {
             (Expects::Shards, BLOCK) if self.shard_at_hand().is_some() => self.read_block(body),
             (Expects::Shards, END) if self.shard_at_hand().is_some() => self.read_end(body),
             (Expects::Shards, TRAILER) if self.shard_at_hand().is_none() => self.read_trailer(body),
-            _ => Err(self.damaged(&format!("a section of kind {:?} stands where none may", char::from(kind)))),
+            _ => Err(self.damaged(&format!("unexpected section of kind {:?}", char::from(kind)))),
         }
     }
 
@@ -384,7 +384,7 @@ impl BackupReader {
     fn read_end(&mut self, body: &[u8]) -> Result<Section, DamagedBackup> {
         let shard = self.shard_number();
         if body.len() != END_BYTES || body != encode_end(shard, self.sum) {
-            return Err(self.damaged("the end of a shard does not fit what came before"));
+            return Err(self.damaged("the end of a shard does not match the contents"));
         }
         self.all.update(body);
         self.shard += 1;
@@ -393,7 +393,7 @@ impl BackupReader {
 
     fn read_trailer(&mut self, body: &[u8]) -> Result<Section, DamagedBackup> {
         if body != self.all.finalize().as_bytes() {
-            return Err(self.damaged("the trailer does not fit what came before"));
+            return Err(self.damaged("the trailer does not match the contents"));
         }
         self.expects = Expects::Nothing;
         Ok(Section::Trailer)

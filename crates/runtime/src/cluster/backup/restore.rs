@@ -265,7 +265,7 @@ impl Restoring {
             Declined::NotEmpty => RestoreError::NotEmpty { shard },
             Declined::OtherBackup | Declined::OutOfOrder => RestoreError::Superseded { shard },
             Declined::Damaged => {
-                let detail = format!("what arrived at shard {shard} is not what was sent");
+                let detail = format!("shard {shard} received other data than was sent");
                 DamagedBackup { at: 0, detail }.into()
             }
         })

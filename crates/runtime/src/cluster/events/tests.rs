@@ -38,12 +38,12 @@ fn violation(peer: u64) -> Finding {
 }
 
 /// The changes after number `after`, as one word each.
-fn words(feed: &Feed, after: u64) -> Vec<&'static str> {
+fn words(feed: &Feed, after: u64) -> Vec<serde_json::Value> {
     let events = feed.after(after, usize::MAX).expect("nothing is gone");
     let word = |event: &ClusterEvent| match &event.news {
-        News::Membership { change, .. } => change.as_str(),
-        News::Leadership { change, .. } => change.as_str(),
-        News::Fault { change, .. } => change.as_str(),
+        News::Membership { change, .. } => serde_json::json!(change),
+        News::Leadership { change, .. } => serde_json::json!(change),
+        News::Fault { change, .. } => serde_json::json!(change),
     };
     events.iter().map(|event| word(event)).collect()
 }
@@ -92,7 +92,7 @@ fn a_shard_is_news_when_it_has_an_owner_or_has_lost_it() {
     assert_eq!(feed.snapshot().shards, [ShardSeen { shard: ShardId(3), owner: owner(2), term: 6 }]);
     feed.replica_closed(ShardId(3));
     feed.replica_closed(ShardId(3));
-    assert_eq!((words(&feed, 4), feed.snapshot().shards), (vec!["closed"], vec![]));
+    assert_eq!((words(&feed, 4), feed.snapshot().shards), (["closed"].map(Into::into).to_vec(), vec![]));
 }
 
 #[test]

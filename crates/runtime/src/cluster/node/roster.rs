@@ -57,7 +57,7 @@ impl Node {
                 Some(view) if view.version > identity.view.version => {
                     identity.view = view.clone();
                     if let Err(error) = identity.save(&self.storage).await {
-                        tracing::error!(%error, "the catalog's new state cannot be written down");
+                        tracing::error!(%error, "cannot store the catalog's new state");
                         continue;
                     }
                     self.adopt(&identity, view).await;

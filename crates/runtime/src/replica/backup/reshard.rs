@@ -43,7 +43,7 @@ pub struct Reshard {
 
 #[derive(Default)]
 struct OldShard {
-    /// What is added to its numbers of effects and timers.
+    /// The offset of its effect and timer numbers.
     effects_before: u64,
     timers_before: u64,
     received: HashMap<GroupId, Received>,

@@ -56,7 +56,7 @@ pub struct Origin {
     pub effects: u64,
     pub cluster: ClusterId,
     pub shard: ShardId,
-    /// What was added to that shard's numbers.
+    /// The offset that was added to that shard's numbers.
     pub offset: u64,
 }
 

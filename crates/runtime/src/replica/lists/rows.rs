@@ -34,7 +34,7 @@ pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, stat
     match catch_unwind(AssertUnwindSafe(|| entity_type.rows(state))) {
         Ok(Ok(rows)) => rows,
         _ => {
-            tracing::error!(entity = %key, version, "it cannot be told in which lists an entity is; it is in none");
+            tracing::error!(entity = %key, version, "cannot compute the list rows of an entity; it is not listed");
             Vec::new()
         }
     }
@@ -141,7 +141,7 @@ impl AppliedState {
         for entity_type in registry.entity_types().filter(|entity_type| entity_type.lists_version() > 0) {
             let (name, version) = (entity_type.name(), entity_type.lists_version());
             if stored.get(name) != Some(&version) {
-                self.write_rows_anew(entity_type)?;
+                self.rebuild_rows(entity_type)?;
                 self.lists.insert(name.to_owned(), version);
             }
         }
@@ -152,14 +152,14 @@ impl AppliedState {
         Ok(())
     }
 
-    fn write_rows_anew(&mut self, entity_type: &Arc<dyn EntityType>) -> Result<(), Error> {
+    fn rebuild_rows(&mut self, entity_type: &Arc<dyn EntityType>) -> Result<(), Error> {
         let name = entity_type.name();
         let (entities, rows) = (keys::entities_of(name), keys::rows_of(name));
         let is_empty = |(start, end): &(Vec<u8>, Vec<u8>)| Ok::<_, Error>(self.overlay.scan(start, end, 1)?.is_empty());
         if is_empty(&entities)? && is_empty(&rows)? {
             return Ok(());
         }
-        tracing::info!(group = self.overlay.group().0, entity_type = name, "the rows of its lists are written anew");
+        tracing::info!(group = self.overlay.group().0, entity_type = name, "rebuilding the rows of its lists");
         // Forget the version first, so that an interrupted rebuild does not look complete.
         self.lists.remove(name);
         self.overlay.local().put(keys::LISTS.to_vec(), encode(&self.lists)?);

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 const TRACEPARENT: &str = "traceparent";
-const ONLY: &str = "only host, port and path may stand in it";
+const ONLY: &str = "it may contain only host, port and path";
 
 /// The client for one gateway. Requests run concurrently.
 pub struct HttpGateway {

@@ -30,12 +30,12 @@ struct Kept {
 }
 
 /// Takes backups until it is told to stop.
-pub struct Keeper {
+pub struct Backups {
     stop: CancellationToken,
     keeping: JoinHandle<(u64, Vec<Kept>, Vec<String>)>,
 }
 
-impl Keeper {
+impl Backups {
     pub fn start(world: &Arc<World>, load: &Load, seed: u64) -> Self {
         let stop = CancellationToken::new();
         let keeping = tokio::spawn(keep(world.clone(), load.clone(), seed, stop.clone()));
