@@ -59,7 +59,8 @@ pub fn complete(mut document: Value) -> Value {
 fn complete_schemas(schemas: &mut Value) {
     let derived = schemas.clone();
     for (name, schema) in schemas.as_object_mut().into_iter().flatten() {
-        if schema["allOf"].is_array() {
+        let variants = schema["oneOf"].as_array().into_iter().flatten();
+        if variants.chain([&*schema]).any(|part| part["allOf"].is_array()) {
             *schema = super::flatten::as_object(schema, &derived);
         }
         // `List<Order>` contains orders, and not copies of their description.
