@@ -110,13 +110,13 @@ mod tests {
     #[test]
     fn what_a_fault_shows_is_what_is_described() {
         let kind = FaultKind::SlowDisk { delay_ms: 5 };
-        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("ActiveFault", FaultStatus { id: 1, kind, duration_ms: 7 });
         let kind = FaultKind::NearlyFullDisk { free_bytes: 5 };
-        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("ActiveFault", FaultStatus { id: 1, kind, duration_ms: 7 });
         let kind = FaultKind::ClockJump { offset_ms: -5 };
-        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("ActiveFault", FaultStatus { id: 1, kind, duration_ms: 7 });
         let path = FaultPath { peers: Some(vec!["n2".into()]), direction: FaultDirection::Both };
         let kind = FaultKind::Loss { path, probability: 0.1 };
-        crate::openapi::describes("Fault", FaultStatus { id: 1, kind, duration_ms: 7 });
+        crate::openapi::describes("ActiveFault", FaultStatus { id: 1, kind, duration_ms: 7 });
     }
 }

@@ -131,7 +131,7 @@ impl FaultKind {
 
 /// An active fault.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Fault))]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ActiveFault))]
 pub struct FaultStatus {
     pub id: u64,
     #[serde(flatten)]
