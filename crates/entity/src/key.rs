@@ -69,7 +69,7 @@ impl fmt::Display for EntityKey {
     }
 }
 
-/// Keys share the names of their types. A name of its own would cost each comparison of two keys a cache miss.
+/// Keys share the names of their types. With separate copies, each comparison of two keys would miss the cache.
 fn shared_type(name: &str) -> Arc<str> {
     thread_local! {
         static NAMES: RefCell<Vec<Arc<str>>> = const { RefCell::new(Vec::new()) };

@@ -1,4 +1,4 @@
-//! The result of checking options. Every section of the configuration has `problems() -> Vec<Invalid>`.
+//! The result of checking options. Options with rules have a method `problems() -> Vec<Invalid>`.
 
 /// Options that contradict each other or have an invalid value, with the fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -76,7 +76,7 @@ pub fn init(options: &Options, exporter: Option<Exporter>) -> Result<(), Error> 
     tracing_subscriber::registry().with(exporter).with(lines).try_init().map_err(|_| Error::AlreadySet)
 }
 
-/// Writes all fields at once. Every command has a span, and its text would otherwise be reallocated five times.
+/// Writes all fields at once. Every command has a span, and its text would otherwise be reallocated several times.
 struct BufferedFields;
 
 impl<'w> FormatFields<'w> for BufferedFields {

@@ -127,7 +127,7 @@ impl Session {
 
     /// Runs a task until the session ends.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        // Boxed, because each future around the task would copy it and have room for it twice.
+        // The task is boxed, because the futures that wrap it would otherwise copy it.
         let (stop, task) = (self.stop.clone(), Box::pin(task));
         self.running.spawn(async move {
             tokio::select! {
