@@ -11,7 +11,7 @@
 use parking_lot::Mutex;
 use quorate_client::node::{Client, Error, Response};
 use rand::Rng as _;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::{
     ffi::OsStr,
     fmt::Display,
@@ -121,8 +121,16 @@ impl Node {
     }
 
     /// SIGSTOP: the process keeps its ports and connections, and does nothing.
+    ///
+    /// Waits until all its threads have stopped. They can go on writing files for a moment after the signal is sent.
     pub fn pause(&self) {
-        self.signal(Signal::STOP);
+        let process = self.process.lock();
+        let Some(pid) = process.as_ref().map(Pid::from_child) else { return };
+        // NOWAIT leaves an exit status to `ended`.
+        let events = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        // Both calls fail only if the process has ended.
+        let _ = kill_process(pid, Signal::STOP);
+        let _ = rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), events));
     }
 
     /// SIGCONT.
@@ -134,8 +142,7 @@ impl Node {
     /// have its id.
     pub fn signal(&self, signal: Signal) {
         let process = self.process.lock();
-        let pid = process.as_ref().and_then(|child| i32::try_from(child.id()).ok()).and_then(Pid::from_raw);
-        if let Some(pid) = pid {
+        if let Some(pid) = process.as_ref().map(Pid::from_child) {
             // Fails only if the process has ended.
             let _ = kill_process(pid, signal);
         }
@@ -281,4 +288,28 @@ pub fn free_port(hosts: &[Ipv4Addr]) -> io::Result<u16> {
     };
     let none = || io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no port is free on {hosts:?}"));
     candidates.take(PORTS_TRIED_MAX).find(is_free).ok_or_else(none)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_has_stopped_when_pause_returns() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::new("n1", dir.path().to_owned(), "unused", "unused");
+        let mut waits_for_input = Command::new("sh");
+        waits_for_input.args(["-c", "read line"]);
+        node.start(waits_for_input, &[]).unwrap();
+        let status = format!("/proc/{}/status", node.pid().unwrap());
+        for _ in 0..1000 {
+            node.pause();
+            assert!(fs::read_to_string(&status).unwrap().contains("T (stopped)"));
+            node.resume();
+        }
+
+        node.signal(Signal::KILL);
+        node.pause();
+        assert_eq!(node.ended().and_then(|status| status.signal()), Some(Signal::KILL.as_raw()));
+    }
 }
