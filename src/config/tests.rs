@@ -291,6 +291,12 @@ fn bounds_of_nothing_are_refused() {
 }
 
 #[test]
+fn a_zero_is_reported_once() {
+    let message = refusal("[transport]\nhandshakes_max = 0\n", &[], &[]);
+    assert_eq!(message.matches("transport.handshakes_max").count(), 1, "{message}");
+}
+
+#[test]
 fn the_memory_for_bodies_has_room_for_the_largest() {
     let message = refusal("[http]\nbody_bytes_max = \"40MiB\"\n", &[], &[]);
     for said in

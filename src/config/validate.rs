@@ -17,10 +17,12 @@ pub(super) fn check(config: &Config, sources: &Sources) -> Result<(), Error> {
     let invalid = invalid.chain(config.http.problems());
     #[cfg(feature = "shop")]
     let invalid = invalid.chain(config.gateway.problems());
+    let mut refused = Vec::new();
     for Invalid { keys, what, fix } in invalid {
         checker.refuse(&keys, what, fix);
+        refused.push(keys);
     }
-    checker.bounds();
+    checker.bounds(&refused);
     if checker.problems.is_empty() { Ok(()) } else { Err(Error::Invalid(checker.problems)) }
 }
 
@@ -32,14 +34,14 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     /// Refuses bounds and timeouts of 0: such a bound would refuse everything, and such a timeout would always
-    /// expire.
-    fn bounds(&mut self) {
+    /// expire. Skips those that their own section has `refused`.
+    fn bounds(&mut self, refused: &[Vec<String>]) {
         let bounded = |key: &str| key.ends_with("_max") || key.ends_with("_timeout");
         let zero = |value: &Value| value == &Value::from(0) || value == "0 B" || value == "0s";
         let found = self.values.iter().filter(|(key, value)| bounded(key) && zero(value));
-        let keys: Vec<String> = found.map(|(key, _)| key.clone()).collect();
-        for key in keys {
-            self.refuse(&[key], "zero would refuse everything", "give a size above it, or leave it out");
+        let found: Vec<_> = found.map(|(key, _)| vec![key.clone()]).filter(|keys| !refused.contains(keys)).collect();
+        for keys in found {
+            self.refuse(&keys, "zero would refuse everything", "give a size above it, or leave it out");
         }
     }
 

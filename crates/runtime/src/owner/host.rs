@@ -169,9 +169,7 @@ impl ShardHost {
                     () = self.serve(current.term, &others) => {}
                     changed = changed_from(&mut leadership, current) => if !changed { return },
                 }
-                let session = self.session.lock().take();
-                if let Some(session) = session {
-                    session.close();
+                if self.close_session() {
                     tracing::info!(shard = %self.shard(), term = current.term, "no longer serving");
                 }
             } else if leadership.changed().await.is_err() {
@@ -208,11 +206,10 @@ impl ShardHost {
             Ok(session) => {
                 tracing::info!(shard = %self.shard(), term, "serving");
                 metrics::counter!("quorate_owner_changes_total").increment(1);
-                *self.session.lock() = Some(session.clone());
+                *self.session.lock() = Some(session);
                 // `stop` may have looked for a session just before.
                 if self.stop.is_cancelled() {
-                    self.session.lock().take();
-                    session.close();
+                    self.close_session();
                 }
                 tokio::select! {
                     () = lost.0.notified() => {}
@@ -395,10 +392,14 @@ impl ShardHost {
     /// Stops serving and replicating. Does not wait for proposals in progress.
     pub async fn stop(&self) {
         self.stop.cancel();
-        if let Some(session) = self.session.lock().take() {
-            session.close();
-        }
+        self.close_session();
         self.group.shutdown().await;
+    }
+
+    /// Returns `false` if no session was open.
+    fn close_session(&self) -> bool {
+        let session = self.session.lock().take();
+        session.inspect(|session| session.close()).is_some()
     }
 }
 

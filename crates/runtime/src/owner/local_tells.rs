@@ -20,7 +20,10 @@ use crate::request::{CausalChain, Cause, CommandReply, CommandRequest};
 use parking_lot::Mutex;
 use quorate_entity::{Effect, EntityKey};
 use quorate_telemetry::Traceparent;
-use std::{collections::HashSet, sync::Arc};
+use std::{
+    collections::HashSet,
+    sync::{Arc, Weak},
+};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The tells that are delivered before their cause is known to be committed.
@@ -37,7 +40,8 @@ struct State {
 
 /// One of them. It is returned to the outbox if it is dropped without an answer.
 pub struct LocalTell {
-    session: Arc<Session>,
+    /// Weak, because a tell can remain in a queue of the session when that closes.
+    session: Weak<Session>,
     number: u64,
     outcome: Outcome,
     _turn: Turn,
@@ -77,14 +81,21 @@ impl LocalTell {
         let place = session.outbox.window.clone().try_acquire_owned().ok()?;
         let turn = session.outbox.turns.at_once(root)?;
         session.outbox.local.0.lock().under_way.insert(number);
-        Some(Self { session: session.clone(), number, outcome: Outcome::NotDelivered, _turn: turn, _place: place })
+        Some(Self {
+            session: Arc::downgrade(session),
+            number,
+            outcome: Outcome::NotDelivered,
+            _turn: turn,
+            _place: place,
+        })
     }
 
     pub fn answer(mut self, reply: &CommandReply) {
+        let Some(session) = self.session.upgrade() else { return };
         self.outcome = match reply {
             CommandReply::Done { .. } | CommandReply::Duplicate => Outcome::TookEffect,
             // Nothing was committed, so the effect is still in the outbox.
-            CommandReply::Rejected(_) if self.session.outbox.done.try_send(self.number).is_ok() => Outcome::Rejected,
+            CommandReply::Rejected(_) if session.outbox.done.try_send(self.number).is_ok() => Outcome::Rejected,
             _ => Outcome::NotDelivered,
         };
     }
@@ -95,11 +106,12 @@ impl Drop for LocalTell {
         if self.outcome == Outcome::Rejected {
             return;
         }
-        let mut state = self.session.outbox.local.0.lock();
+        let Some(session) = self.session.upgrade() else { return };
+        let mut state = session.outbox.local.0.lock();
         state.under_way.remove(&self.number);
         if self.outcome == Outcome::NotDelivered {
             state.returned.push(self.number);
-            self.session.machine.outbox_grew().notify_one();
+            session.machine.outbox_grew().notify_one();
         }
     }
 }

@@ -34,7 +34,7 @@ pub async fn complete(
     let queue = request.queue.clone();
     match cluster.ask_owner::<Dispatcher>(&queue, &Request::Complete(request), timeout).await? {
         Reply::Completed(answer) => answer,
-        _ => Err(Unavailable::Invalid { detail: "the owner sent an unexpected reply".into() }.into()),
+        _ => Err(Unavailable::mixed_up().into()),
     }
 }
 

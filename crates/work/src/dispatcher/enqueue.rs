@@ -63,7 +63,7 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
     let queue = request.queue.clone();
     match cluster.ask_owner::<Dispatcher>(&queue, &Request::Enqueue(request), timeout).await? {
         Reply::Enqueued(answer) => answer,
-        _ => Err(Unavailable::Invalid { detail: "the owner sent an unexpected reply".into() }.into()),
+        _ => Err(Unavailable::mixed_up().into()),
     }
 }
 
