@@ -8,9 +8,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-use x509_parser::{
-    extensions::GeneralName,
-    prelude::{FromDer, X509Certificate},
+use x509_cert::{
+    Certificate,
+    der::Decode as _,
+    ext::pkix::{SubjectAltName, name::GeneralName},
 };
 
 const END_IS_NEAR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -69,17 +70,19 @@ impl Leaf {
     /// # Errors
     /// It is no certificate, or its names cannot be read.
     pub fn parse(der: &[u8]) -> Result<Self, String> {
-        let (_, certificate) = X509Certificate::from_der(der).map_err(|error| format!("no certificate: {error}"))?;
-        let alternatives = certificate.subject_alternative_name().map_err(|error| format!("its names: {error}"))?;
-        let names = alternatives.iter().flat_map(|found| &found.value.general_names).filter_map(|name| match name {
-            GeneralName::DNSName(name) => Some((*name).to_owned()),
+        let certificate = Certificate::from_der(der).map_err(|error| format!("no certificate: {error}"))?;
+        let certificate = certificate.tbs_certificate();
+        let alternatives =
+            certificate.get_extension::<SubjectAltName>().map_err(|error| format!("its names: {error}"))?;
+        let names = alternatives.iter().flat_map(|(_, names)| &names.0).filter_map(|name| match name {
+            GeneralName::DnsName(name) => Some(name.to_string()),
             _ => None,
         });
         let validity = certificate.validity();
         Ok(Self {
             names: names.collect(),
-            not_before: validity.not_before.timestamp(),
-            not_after: validity.not_after.timestamp(),
+            not_before: validity.not_before.to_unix_duration().as_secs().cast_signed(),
+            not_after: validity.not_after.to_unix_duration().as_secs().cast_signed(),
             not_after_text: validity.not_after.to_string(),
         })
     }

@@ -5,7 +5,8 @@ use rcgen::{
     KeyUsagePurpose, SanType,
 };
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use x509_parser::pem::Pem;
+use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use x509_cert::{Certificate, der::Decode as _, ext::pkix};
 
 /// Certificates are valid from this long before they are made, because clocks differ.
 const BACKDATED: Duration = Duration::from_secs(60 * 60);
@@ -55,20 +56,19 @@ impl Authority {
     pub fn load(certificates: &str, key: &str) -> Result<Self, String> {
         let key = KeyPair::from_pem(key).map_err(|error| format!("the key: {error}"))?;
         let mut found = false;
-        for pem in Pem::iter_from_buffer(certificates.as_bytes()) {
-            let pem = pem.map_err(|error| format!("the certificate is not in PEM form: {error}"))?;
-            let parsed = pem.parse_x509().map_err(|error| format!("the certificate: {error}"))?;
+        for der in CertificateDer::pem_slice_iter(certificates.as_bytes()) {
+            let der = der.map_err(|error| format!("the certificate is not in PEM form: {error}"))?;
+            let parsed = Certificate::from_der(&der).map_err(|error| format!("the certificate: {error}"))?;
+            let parsed = parsed.tbs_certificate();
             found = true;
-            if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
+            if parsed.subject_public_key_info().subject_public_key.raw_bytes() != key.public_key_raw() {
                 continue;
             }
-            if !parsed.is_ca() {
+            if !matches!(parsed.get_extension(), Ok(Some((_, pkix::BasicConstraints { ca: true, .. })))) {
                 return Err("the certificate is not that of a certificate authority".into());
             }
-            let seconds = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or_default();
-            let issuer = Issuer::from_ca_cert_der(&pem.contents.as_slice().into(), key);
-            let issuer = issuer.map_err(|error| format!("the certificate: {error}"))?;
-            return Ok(Self { issuer, not_after: UNIX_EPOCH + Duration::from_secs(seconds) });
+            let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| format!("the certificate: {error}"))?;
+            return Ok(Self { issuer, not_after: UNIX_EPOCH + parsed.validity().not_after.to_unix_duration() });
         }
         Err(match found {
             true => "the key does not belong to the certificate".into(),

@@ -13,6 +13,7 @@
 //! - The code that receives a claimed name compares it with the certificate ([`Counterpart::may_be`]).
 //! - The proof of the cluster secret is required in addition.
 
+#[cfg(any(test, feature = "authority"))]
 mod authority;
 mod counterpart;
 mod failure;
@@ -35,6 +36,7 @@ use tokio_rustls::{
     rustls::{self, pki_types::ServerName},
 };
 
+#[cfg(any(test, feature = "authority"))]
 pub use authority::{Authority, Issued};
 pub use counterpart::Counterpart;
 pub use failure::Failure;
