@@ -1,6 +1,6 @@
 //! Reads several runs as one, and selects the runs to merge.
 
-use super::run::Cursor;
+use super::{Pair, run::Cursor};
 use crate::Error;
 use std::{cmp::Ordering, ops::Range};
 
@@ -22,8 +22,8 @@ impl Merge {
         merge
     }
 
-    /// The current key and its value, or `None` for a deletion. Nothing at the end.
-    pub fn pair(&self) -> Option<(&[u8], Option<&[u8]>)> {
+    /// The current pair; `None` at the end.
+    pub fn pair(&self) -> Option<Pair<'_>> {
         let newest = &self.cursors[*self.lowest.first()?];
         Some((newest.key()?, newest.value()))
     }
@@ -36,14 +36,15 @@ impl Merge {
 
     fn find_lowest(&mut self) {
         self.lowest.clear();
+        let mut lowest = None;
         for (at, cursor) in self.cursors.iter().enumerate() {
             let Some(key) = cursor.key() else { continue };
-            let lowest = self.lowest.first().and_then(|lowest| self.cursors[*lowest].key());
             match lowest.map_or(Ordering::Less, |lowest| key.cmp(lowest)) {
                 Ordering::Less => self.lowest.clear(),
                 Ordering::Equal => {}
                 Ordering::Greater => continue,
             }
+            lowest = Some(key);
             self.lowest.push(at);
         }
     }

@@ -60,6 +60,9 @@ use writer::Writer;
 /// Oldest run first. A reader keeps the list that it started with, and with it the files of its runs.
 type List = Arc<Vec<Arc<Run>>>;
 
+/// A key and its value, or `None` for a deletion.
+type Pair<'a> = (&'a [u8], Option<&'a [u8]>);
+
 type Pairs = Vec<(Vec<u8>, Bytes)>;
 
 /// The store. Cheap to clone.
@@ -134,13 +137,12 @@ impl StateStore {
 
     /// Applies changes atomically. They are durable after the next sync of sled.
     pub fn apply<'a>(&self, changes: impl IntoIterator<Item = &'a StateChange>) -> Result<(), Error> {
-        let mut partitions: BTreeMap<Partition, Vec<&StateChange>> = BTreeMap::new();
-        for change in changes {
-            partitions.entry(partition(&change.0)).or_default().push(change);
-        }
-        let mut fresh = Vec::with_capacity(partitions.len());
-        for (partition, pairs) in partitions {
-            fresh.push((partition, self.write(pairs).map_err(|e| failed("a run of state", e))?));
+        let mut pairs: Vec<Pair<'_>> = changes.into_iter().map(|(key, value)| (&key[..], value.as_deref())).collect();
+        // The sort is stable, so the changes of one key keep their order.
+        pairs.sort_by_key(|(key, _)| *key);
+        let mut fresh = Vec::new();
+        for pairs in pairs.chunk_by(|(one, _), (other, _)| partition(one) == partition(other)) {
+            fresh.push((partition(pairs[0].0), self.write(pairs).map_err(|e| failed("a run of state", e))?));
         }
         self.replace(1, || {
             let grown = fresh.into_iter().map(|(partition, run)| {
@@ -151,12 +153,11 @@ impl StateStore {
         })
     }
 
-    /// Writes a run of these changes. Of two changes to one key, the later one counts.
-    fn write(&self, mut changes: Vec<&StateChange>) -> io::Result<Option<Arc<Run>>> {
-        changes.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let mut last_ones = changes.chunk_by(|(one, _), (other, _)| one == other).filter_map(|same| same.last());
+    /// Writes a run of sorted pairs. Of two pairs with one key, the later one counts.
+    fn write(&self, pairs: &[Pair<'_>]) -> io::Result<Option<Arc<Run>>> {
+        let mut last_ones = pairs.chunk_by(|(one, _), (other, _)| one == other).filter_map(|same| same.last());
         let mut writer = self.writer()?;
-        last_ones.try_for_each(|(key, value)| writer.push(key, value.as_deref()))?;
+        last_ones.try_for_each(|(key, value)| writer.push(key, *value))?;
         self.finish(writer)
     }
 

@@ -69,10 +69,13 @@ impl Changes {
         self.bytes
     }
 
-    /// All rows, in no order. Their values keep the whole buffer alive.
+    /// All rows, in the order of the buffer: the order of the table would miss the processor's cache for each row. Their
+    /// values keep the whole buffer alive.
     pub fn shared(self: &Arc<Self>) -> impl Iterator<Item = (&[u8], Option<Bytes>)> {
         let buffer = Bytes::from_owner(SharedBuffer(self.clone()));
-        self.rows.iter().map(move |row| (&self.buffer[row.key()], row.value().map(|value| buffer.slice(value))))
+        let mut rows: Vec<Row> = self.rows.iter().copied().collect();
+        rows.sort_unstable_by_key(|row| row.start);
+        rows.into_iter().map(move |row| (&self.buffer[row.key()], row.value().map(|value| buffer.slice(value))))
     }
 
     /// Deletes a row. A fresh row is forgotten, because the store does not contain it.
