@@ -1,6 +1,8 @@
 //! [`Cluster`] and [`Builder`]: the runtime's types, extended with the whole configuration and the HTTP interface.
 
 pub use quorate_runtime::cluster::*;
+/// The runtime's own types. Apps get them in [`Builder::app`] and in their routes.
+pub use quorate_runtime::{Builder as AppBuilder, Cluster as AppCluster};
 
 use crate::Config;
 use quorate_net::transport::memory::Network;
@@ -120,7 +122,7 @@ impl Builder {
     }
 
     /// Registers the parts of an app. Do the same on every node.
-    pub fn app(self, register: impl FnOnce(quorate_runtime::Builder) -> quorate_runtime::Builder) -> Self {
+    pub fn app(self, register: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
         Self { runtime: register(self.runtime), ..self }
     }
 
@@ -128,10 +130,7 @@ impl Builder {
     ///
     /// # Errors
     /// Those of `register`.
-    pub fn try_app<E>(
-        self,
-        register: impl FnOnce(quorate_runtime::Builder) -> Result<quorate_runtime::Builder, E>,
-    ) -> Result<Self, E> {
+    pub fn try_app<E>(self, register: impl FnOnce(AppBuilder) -> Result<AppBuilder, E>) -> Result<Self, E> {
         Ok(Self { runtime: register(self.runtime)?, ..self })
     }
 

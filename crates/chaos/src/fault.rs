@@ -35,56 +35,36 @@ pub enum Kind {
     Leave,
 }
 
-/// Name, applicable parameters and description.
-type Entry = (Kind, &'static str, &'static [&'static str], &'static str);
+/// Name and applicable parameters. docs/chaos.md describes each kind.
+type Entry = (Kind, &'static str, &'static [&'static str]);
 
 const KINDS: &[Entry] = &[
-    (Kind::Kill, "kill", &["node"], "kill -9 of a node, started again afterwards"),
-    (Kind::KillOwner, "kill-owner", &["shard"], "kill -9 of the node that owns a shard"),
-    (Kind::KillAll, "kill-all", &[], "kill -9 of all nodes at once"),
-    (Kind::Pause, "pause", &["node"], "SIGSTOP, then SIGCONT: it resumes with the state that it had"),
-    (Kind::Suspend, "suspend", &["node"], "a node's machine is suspended: its clock does not show how long"),
-    (Kind::Partition, "partition", &["node"], "a minority is cut off in both directions"),
-    (
-        Kind::PartitionOneWay,
-        "partition-one-way",
-        &["node"],
-        "a node receives from the others, but they do not receive from it",
-    ),
-    (
-        Kind::PartitionPartial,
-        "partition-partial",
-        &["node", "peer"],
-        "two nodes cannot reach each other; all other links work",
-    ),
-    (Kind::Loss, "loss", &["probability"], "packets are lost; TCP connections are delayed"),
-    (Kind::Delay, "delay", &["delay"], "messages between the nodes are delayed by varying times"),
-    (Kind::Reorder, "reorder", &["probability"], "packets arrive out of order; TCP restores the order"),
-    (Kind::Duplicate, "duplicate", &["probability"], "datagrams arrive twice"),
-    (Kind::Reset, "reset", &["node"], "the connections of a node are closed repeatedly"),
-    (Kind::SlowDisk, "slow-disk", &["node", "delay"], "every sync takes longer"),
-    (Kind::FullDisk, "full-disk", &["node"], "writes fail because the disk is full: the node ends"),
-    (Kind::NearlyFullDisk, "nearly-full-disk", &["node"], "hardly any disk space is left: the node takes no writes"),
-    (Kind::FailedFsync, "failed-fsync", &["node"], "a sync fails: the node ends"),
-    (Kind::TornWrite, "torn-write", &["node"], "kill -9 in the middle of a write: half a record at the journal's end"),
-    (
-        Kind::FlipBytes,
-        "flip-bytes",
-        &["node"],
-        "an acknowledged byte changes on a stopped node: it must refuse to start",
-    ),
-    (Kind::Wipe, "wipe", &["node"], "a stopped node loses its directory: it must be refused"),
-    (
-        Kind::RestoredCopy,
-        "restored-copy",
-        &["node"],
-        "a stopped node gets an older copy of its directory: it must be refused",
-    ),
-    (Kind::ClockJump, "clock-jump", &["node", "offset"], "a node's clock is wrong"),
-    (Kind::FewFiles, "few-files", &["node"], "idle clients open more connections than the node may have open files"),
-    (Kind::RollingRestart, "rolling-restart", &[], "SIGTERM and a new start, one node after the other"),
-    (Kind::RestartLoop, "restart-loop", &["node", "times"], "kill -9 of one node each time it is ready again"),
-    (Kind::Leave, "leave", &["node"], "a member leaves permanently, and joins as a new one with an empty directory"),
+    (Kind::Kill, "kill", &["node"]),
+    (Kind::KillOwner, "kill-owner", &["shard"]),
+    (Kind::KillAll, "kill-all", &[]),
+    (Kind::Pause, "pause", &["node"]),
+    (Kind::Suspend, "suspend", &["node"]),
+    (Kind::Partition, "partition", &["node"]),
+    (Kind::PartitionOneWay, "partition-one-way", &["node"]),
+    (Kind::PartitionPartial, "partition-partial", &["node", "peer"]),
+    (Kind::Loss, "loss", &["probability"]),
+    (Kind::Delay, "delay", &["delay"]),
+    (Kind::Reorder, "reorder", &["probability"]),
+    (Kind::Duplicate, "duplicate", &["probability"]),
+    (Kind::Reset, "reset", &["node"]),
+    (Kind::SlowDisk, "slow-disk", &["node", "delay"]),
+    (Kind::FullDisk, "full-disk", &["node"]),
+    (Kind::NearlyFullDisk, "nearly-full-disk", &["node"]),
+    (Kind::FailedFsync, "failed-fsync", &["node"]),
+    (Kind::TornWrite, "torn-write", &["node"]),
+    (Kind::FlipBytes, "flip-bytes", &["node"]),
+    (Kind::Wipe, "wipe", &["node"]),
+    (Kind::RestoredCopy, "restored-copy", &["node"]),
+    (Kind::ClockJump, "clock-jump", &["node", "offset"]),
+    (Kind::FewFiles, "few-files", &["node"]),
+    (Kind::RollingRestart, "rolling-restart", &[]),
+    (Kind::RestartLoop, "restart-loop", &["node", "times"]),
+    (Kind::Leave, "leave", &["node"]),
 ];
 
 impl Kind {
@@ -103,10 +83,6 @@ impl Kind {
     /// The parameters in a plan file that apply to it.
     pub fn parameters(self) -> &'static [&'static str] {
         self.entry().2
-    }
-
-    pub fn about(self) -> &'static str {
-        self.entry().3
     }
 }
 

@@ -1,7 +1,28 @@
-//! Ids of nodes, clusters and Raft groups.
+//! Ids of shards, Raft groups, nodes and clusters.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// One Raft group of entities. The number of shards is fixed when the cluster is created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ShardId(pub u16);
+
+impl fmt::Display for ShardId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl ShardId {
+    /// The shard, out of `shards`, of entities with this [`Entity::placement`](crate::Entity::placement).
+    pub fn of(placement: &str, shards: u16) -> Self {
+        let hash = blake3::hash(placement.as_bytes());
+        let mut first = [0; 8];
+        first.copy_from_slice(&hash.as_bytes()[..8]);
+        Self((u64::from_le_bytes(first) % u64::from(shards.max(1))) as u16)
+    }
+}
 
 /// Number of a Raft group: the shard's number, or [`GroupId::CATALOG`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -84,5 +105,11 @@ mod tests {
         assert_eq!(bytes, wire::encode("id", &id.0).expect("encodes"));
         assert_eq!(wire::decode::<ClusterId>("id", &bytes), Ok(id));
         assert!(serde_json::from_str::<ClusterId>("\"+f\"").is_err());
+    }
+
+    #[test]
+    fn the_shard_of_a_placement_never_changes() {
+        // Existing clusters depend on these numbers.
+        assert_eq!((ShardId::of("ord_1", 16), ShardId::of("ord_1", 1)), (ShardId(8), ShardId(0)));
     }
 }

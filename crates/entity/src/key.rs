@@ -1,6 +1,6 @@
-//! The key of an entity, and its shard.
+//! The key of an entity.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use std::{cell::RefCell, fmt, sync::Arc};
 
 /// The longest entity id, in bytes.
@@ -9,17 +9,6 @@ pub const ID_BYTES_MAX: usize = 255;
 /// Maximum number of type names that a thread shares between keys.
 const SHARED_TYPES_MAX: usize = 32;
 
-/// One Raft group of entities. The number of shards is fixed when the cluster is created.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct ShardId(pub u16);
-
-impl fmt::Display for ShardId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
 /// An entity's type and id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -27,6 +16,7 @@ pub struct EntityKey {
     #[serde(deserialize_with = "read_type")]
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub entity_type: Arc<str>,
+    #[serde(deserialize_with = "read_id")]
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub id: Arc<str>,
 }
@@ -50,16 +40,6 @@ impl EntityKey {
             true => Ok(()),
             false => Err(InvalidId),
         }
-    }
-}
-
-impl ShardId {
-    /// The shard, out of `shards`, of entities with this [`Entity::placement`](crate::Entity::placement).
-    pub fn of(placement: &str, shards: u16) -> Self {
-        let hash = blake3::hash(placement.as_bytes());
-        let mut first = [0; 8];
-        first.copy_from_slice(&hash.as_bytes()[..8]);
-        Self((u64::from_le_bytes(first) % u64::from(shards.max(1))) as u16)
     }
 }
 
@@ -89,7 +69,26 @@ fn shared_type(name: &str) -> Arc<str> {
 }
 
 fn read_type<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
-    Ok(shared_type(&String::deserialize(from)?))
+    from.deserialize_str(Text(shared_type))
+}
+
+fn read_id<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
+    from.deserialize_str(Text(|id| id.into()))
+}
+
+/// Reads a text without a `String` in between. Every replica reads the key of every change.
+struct Text(fn(&str) -> Arc<str>);
+
+impl de::Visitor<'_> for Text {
+    type Value = Arc<str>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Arc<str>, E> {
+        Ok(self.0(text))
+    }
 }
 
 #[cfg(test)]
@@ -102,11 +101,5 @@ mod tests {
             assert_eq!(EntityKey::new("cart", id), Err(InvalidId), "{id:?}");
         }
         assert!(EntityKey::new("cart", "ord_01-x~y").is_ok());
-    }
-
-    #[test]
-    fn the_shard_of_a_placement_never_changes() {
-        // Existing clusters depend on these numbers.
-        assert_eq!((ShardId::of("ord_1", 16), ShardId::of("ord_1", 1)), (ShardId(8), ShardId(0)));
     }
 }

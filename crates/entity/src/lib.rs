@@ -25,8 +25,8 @@ pub mod wire;
 pub use codec::{Codec, Versioned};
 pub use decision::{Context, Decision};
 pub use effect::Effect;
-pub use ids::{ClusterId, GroupId, InstanceId, NodeId, bits128};
-pub use key::{EntityKey, InvalidId, ShardId};
+pub use ids::{ClusterId, GroupId, InstanceId, NodeId, ShardId, bits128};
+pub use key::{EntityKey, InvalidId};
 pub use list::{Place, Row, newest_first};
 pub use task::{Retry, Task, TaskOutcome, TimedTask, decode_payload, encode_payload};
 

@@ -8,38 +8,38 @@
 //!
 //! - [`serve`] manages connections, of HTTP/1 and HTTP/2: their number, slow clients, and the orderly shutdown.
 //!   [`tls`] adds HTTPS. [`body`] reads request bodies within limits.
-//! - [`envelope`] is the middleware around everything: request and trace ids, problems, panics, metrics.
+//! - `envelope` is the middleware around everything: request and trace ids, problems, panics, metrics.
 //! - [`auth`] checks access tokens. Without configured tokens it is absent.
 //! - [`problem`] defines every error code, and is the only place that chooses the status of a runtime error.
 //! - [`resource`], [`lists`] and [`table`] answer reads, writes, exports and imports of entities for the apps.
 //! - [`identity`] derives ids and fingerprints, so that the entity itself decides whether a request is a replay.
-//! - [`ops`] and [`admin`] show the state of the node, [`tasks`] the waiting tasks and dead letters,
-//!   [`events`] what happens in the cluster, and [`evidence`] the proofs that no write is lost.
-//!   [`faults`] injects faults. [`backup`] takes and restores backups. [`sse`] is the common part of
+//! - `ops` and `admin` show the state of the node, `tasks` the waiting tasks and dead letters,
+//!   `events` what happens in the cluster, and `evidence` the proofs that no write is lost.
+//!   `faults` injects faults. `backup` takes and restores backups. [`sse`] is the common part of
 //!   event streams. [`console`] shows all this to people.
 //!
 //! This crate keeps no state except counters and limits: any node answers any request.
 
-pub mod admin;
+mod admin;
 pub mod auth;
-pub mod backup;
+mod backup;
 pub mod body;
 pub mod change;
 pub mod conditions;
 mod connection;
 pub mod console;
 mod cross_site;
-pub mod envelope;
-pub mod events;
-pub mod evidence;
+mod envelope;
+mod events;
+mod evidence;
 pub mod extract;
-pub mod fallback;
-pub mod faults;
+mod fallback;
+mod faults;
 pub mod headers;
 pub mod identity;
 pub mod lists;
 pub mod openapi;
-pub mod ops;
+mod ops;
 mod places;
 pub mod problem;
 mod refuse;
@@ -48,7 +48,7 @@ pub mod resource;
 mod serve;
 pub mod sse;
 pub mod table;
-pub mod tasks;
+mod tasks;
 pub mod time;
 pub mod tls;
 

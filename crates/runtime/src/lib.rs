@@ -6,26 +6,26 @@
 //!
 //! | module | is |
 //! |---|---|
-//! | [`request`], [`clock`] | messages and time |
-//! | [`catalog`] | the roster of nodes and the shard map |
+//! | `request`, `clock` | messages and time |
+//! | `catalog` | the roster of nodes and the shard map |
 //! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
 //! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
 //! | [`config`] | the options of a node |
-//! | [`owner`] | the work of a shard's owner: entity actors, proposals, outbox, timers, tasks |
-//! | [`routing`] | finds the owner of an entity, and sends requests there |
+//! | `owner` | the work of a shard's owner: entity actors, proposals, outbox, timers, tasks |
+//! | `routing` | finds the owner of an entity, and sends requests there |
 //! | [`cluster`] | the handle that users hold; start and stop of a node |
 //!
 //! Imports go up this list, never down.
 
-pub mod catalog;
-pub mod clock;
+mod catalog;
+mod clock;
 pub mod cluster;
 pub mod config;
-pub mod owner;
+mod owner;
 pub mod replica;
 pub mod replication;
-pub mod request;
-pub mod routing;
+mod request;
+mod routing;
 
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;

@@ -68,10 +68,6 @@ impl Money {
         Ok(Self { amount, currency })
     }
 
-    pub fn zero(currency: Currency) -> Self {
-        Self { amount: 0, currency }
-    }
-
     /// Minor units.
     pub fn amount(&self) -> i64 {
         self.amount

@@ -1,7 +1,7 @@
 //! Conformance tests for every implementation of [`Storage`].
 //!
 //! [`run_all`] takes a factory of empty stores, each with a [`Faults`] handle. It panics if an implementation does not
-//! conform. This module is always compiled, so that tests of other crates can use it.
+//! conform.
 
 use super::{EntryRecord, Error, Faults, Options, STATE_VALUE_BYTES_MAX, StateRead, Storage, Write};
 use bytes::Bytes;

@@ -32,8 +32,9 @@
 
 mod access;
 mod admission;
-#[doc(hidden)]
-pub mod conformance;
+#[cfg(any(test, fuzzing))]
+#[cfg_attr(not(test), allow(dead_code, reason = "the fuzz target needs only a part"))]
+mod conformance;
 mod disk;
 mod faults;
 #[cfg(any(test, fuzzing))]

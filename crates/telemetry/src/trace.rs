@@ -7,11 +7,8 @@
 //! Without the feature `otlp`, spans have no ids of their own. The context is then passed on as it came, so that logs
 //! still show the trace id.
 
-use std::{
-    fmt::{self, Write},
-    future::Future,
-    str::FromStr,
-};
+use serde::{Deserialize, Serialize};
+use std::{fmt, future::Future, str::FromStr};
 use tokio::task::futures::TaskLocalFuture;
 use tracing::{Instrument, Span, instrument::Instrumented};
 
@@ -23,8 +20,9 @@ tokio::task_local! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TraceId(pub(crate) u128);
 
-/// The header `traceparent: 00-<trace id>-<parent span>-<flags>`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The header `traceparent: 00-<trace id>-<parent span>-<flags>`. It is serialized as that text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct Traceparent {
     pub trace_id: TraceId,
     /// The caller's span; never zero.
@@ -104,10 +102,21 @@ impl fmt::Display for TraceId {
 
 impl fmt::Display for Traceparent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Written at once, so that `to_string` allocates once. Every command needs this text.
-        let mut text = String::with_capacity(55);
-        write!(text, "00-{}-{:016x}-{:02x}", self.trace_id, self.parent, u8::from(self.sampled))?;
-        f.write_str(&text)
+        write!(f, "00-{}-{:016x}-{:02x}", self.trace_id, self.parent, u8::from(self.sampled))
+    }
+}
+
+impl From<Traceparent> for String {
+    fn from(context: Traceparent) -> Self {
+        context.to_string()
+    }
+}
+
+impl TryFrom<String> for Traceparent {
+    type Error = Invalid;
+
+    fn try_from(text: String) -> Result<Self, Invalid> {
+        Self::parse(&text)
     }
 }
 
@@ -131,6 +140,14 @@ mod tests {
         assert_eq!(parsed.trace_id.to_string(), "4bf92f3577b34da6a3ce929d0e0e4736");
         assert_eq!((parsed.parent, parsed.sampled), (0x00f0_67aa_0ba9_02b7, true));
         assert_eq!(parsed.to_string(), EXAMPLE);
+    }
+
+    /// Nodes of earlier builds send and expect the text.
+    #[test]
+    fn a_context_is_serialized_as_its_header() {
+        let (text, parsed) = (toml::Value::from(EXAMPLE), Traceparent::parse(EXAMPLE).expect("valid"));
+        assert_eq!(toml::Value::try_from(parsed).as_ref(), Ok(&text));
+        assert_eq!(text.try_into(), Ok(parsed));
     }
 
     #[test]

@@ -6,13 +6,13 @@
 //! | [`queues`] | the settings of queues |
 //! | [`schedules`] | tasks at certain times |
 //! | [`documents`] | JSON under a name |
-//! | [`dispatcher`] | gives the tasks of a shard to workers |
+//! | `dispatcher` | gives the tasks of a shard to workers |
 //! | [`mod@app`] | registers all this with a cluster, and defines the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md describes the routes.
 
 pub mod app;
-pub mod dispatcher;
+mod dispatcher;
 pub mod documents;
 mod effects;
 pub mod json;
@@ -20,7 +20,7 @@ mod keys;
 pub mod openapi;
 pub mod queues;
 pub mod schedules;
-pub mod span;
+mod span;
 pub mod tasks;
 
 pub use app::{app, register};

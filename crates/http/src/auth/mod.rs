@@ -14,7 +14,7 @@
 //! and no cost per request, and [`local`] guards administration.
 
 pub mod access;
-pub mod local;
+pub(crate) mod local;
 mod options;
 mod tokens;
 

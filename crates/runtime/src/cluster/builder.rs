@@ -190,8 +190,8 @@ impl Builder {
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
     /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
     pub async fn start(self) -> Result<Cluster, StartError> {
-        for (name, queue) in self.registry.queues() {
-            queue.validate(name).map_err(|e| StartError::Config(e.to_string()))?;
+        if let Some(problem) = self.registry.queues().flat_map(|(name, queue)| queue.problems(name)).next() {
+            return Err(StartError::Config(problem.to_string()));
         }
         let (registry, extensions) = (self.registry, self.extensions);
         let (changes, clock, allows_faults) = (self.changes, self.clock, self.allows_faults);

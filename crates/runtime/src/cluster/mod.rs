@@ -44,7 +44,7 @@ pub use crate::{
         registry::{TaskContext, TaskError},
         running_hash::{Mark, StateHash},
         tap::{Tap, Tapped},
-        task_queue::{InvalidQueue, TaskQueue},
+        task_queue::TaskQueue,
     },
 };
 pub use audit::{Finding, ShardHash, Violation};

@@ -9,7 +9,7 @@ pub use rules::{NODE_NAME_FIX, SECRET_LEN_MIN, is_node_name};
 pub use secret::{REDACTED, Secret};
 pub use sections::{Cluster, Node, is_loopback, is_unspecified, split_address};
 
-use crate::{replica as shard, replication};
+use crate::{replica, replication};
 use quorate_net::{membership, transport};
 use std::path::PathBuf;
 
@@ -29,7 +29,7 @@ pub struct Config {
     /// Raft timing.
     pub replication: replication::Options,
     /// Entity actors and their bounds.
-    pub shard: shard::Options,
+    pub shard: replica::Options,
 }
 
 impl Config {

@@ -133,8 +133,7 @@ impl EntityActor {
         delivery: Delivery,
     ) -> Result<Box<Self>, String> {
         let Delivery { request, sender, ticket } = delivery;
-        let (key, chain) = (request.key.clone(), request.chain);
-        let cause: Option<Traceparent> = request.traceparent.as_deref().and_then(|text| text.parse().ok());
+        let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
         // Not a part of the worker's own span, which lasts as long as the session.
         let span = tracing::info_span!(parent: None, "command", entity = %key, trace_id);

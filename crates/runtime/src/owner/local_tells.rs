@@ -137,7 +137,6 @@ pub fn deliver(
         }
         let Some(tell) = LocalTell::begin(session, number, chain.root) else { return };
         let cause = Cause::Effect { source: session.group_id, number, done_below: 0 };
-        let traceparent = trace.map(|trace| trace.to_string());
-        session.tell(CommandRequest { traceparent, ..CommandRequest::new(key, command, cause, chain) }, tell);
+        session.tell(CommandRequest { traceparent: trace, ..CommandRequest::new(key, command, cause, chain) }, tell);
     }
 }

@@ -8,29 +8,29 @@
 //! GAPLESS: a change contains the version that it was decided on, and apply refuses it if the entity has another one.
 //! Replicas that applied the same entries have the same state: nothing here reads a clock or a random number.
 
-pub mod applied;
-pub mod applied_entries;
-pub mod audit;
+pub(crate) mod applied;
+pub(crate) mod applied_entries;
+pub(crate) mod audit;
 pub mod backup;
-pub mod changed_entities;
+pub(crate) mod changed_entities;
 mod checkpoint_lock;
-pub mod dead_letters;
-pub mod entry;
-pub mod keys;
-pub mod lists;
-pub mod machine;
+pub(crate) mod dead_letters;
+pub(crate) mod entry;
+pub(crate) mod keys;
+pub(crate) mod lists;
+pub(crate) mod machine;
 pub mod options;
-pub mod overlay;
+pub(crate) mod overlay;
 #[cfg(test)]
 mod read_barrier_tests;
-pub mod registry;
+pub(crate) mod registry;
 #[cfg(test)]
 mod replication_tests;
-pub mod running_hash;
-pub mod snapshot;
+pub(crate) mod running_hash;
+pub(crate) mod snapshot;
 mod stopped;
-pub mod tap;
-pub mod task_queue;
+pub(crate) mod tap;
+pub(crate) mod task_queue;
 
 pub use applied::checkpointed_index;
 pub use applied_entries::LogPlace;
@@ -42,4 +42,4 @@ pub use options::Options;
 pub use registry::{Registry, TaskContext, TaskError, typed_handler};
 pub use running_hash::{Compared, Mark, StateHash};
 pub use tap::{Tap, Tapped};
-pub use task_queue::{InvalidQueue, TaskQueue};
+pub use task_queue::TaskQueue;

@@ -5,6 +5,7 @@
 //! node cannot use the part that another leaves unused. See docs/decisions/0023-task-queues.md.
 
 use quorate_entity::Retry;
+use quorate_net::Invalid;
 use std::time::Duration;
 
 /// The lowest rate: one attempt a day.
@@ -28,30 +29,25 @@ pub struct TaskQueue {
     pub deadline: Option<Duration>,
 }
 
-/// Invalid queue options.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
-pub enum InvalidQueue {
-    #[error("the concurrency of task queue `{0}` is 0, so that nothing would ever run; use 1 or more")]
-    NoConcurrency(String),
-    #[error("a rate of task queue `{0}` is {1} per second; use a number of at least {RATE_MIN:.7} (one a day)")]
-    BadRate(String, f64),
-    #[error("the deadline of task queue `{0}` is 0, so that every task would be given up; use a longer one")]
-    NoTime(String),
-}
-
 impl TaskQueue {
-    pub fn validate(&self, name: &str) -> Result<(), InvalidQueue> {
+    /// All invalid options of the queue for the handler `name`.
+    pub fn problems(&self, name: &str) -> Vec<Invalid> {
+        let invalid = |key, what, fix| Invalid::new(&[key], format!("task queue `{name}` {what}"), fix);
+        let mut found = Vec::new();
         if self.concurrency == Some(0) {
-            return Err(InvalidQueue::NoConcurrency(name.into()));
+            found.push(invalid("concurrency", "would never run a task".to_owned(), "use 1 or more"));
         }
-        let rates = [self.rate_per_second, self.cluster_rate_per_second];
-        if let Some(rate) = rates.into_iter().flatten().find(|rate| !rate.is_finite() || *rate < RATE_MIN) {
-            return Err(InvalidQueue::BadRate(name.into(), rate));
+        let rates =
+            [("rate_per_second", self.rate_per_second), ("cluster_rate_per_second", self.cluster_rate_per_second)];
+        for (key, rate) in rates {
+            if let Some(rate) = rate.filter(|rate| !rate.is_finite() || *rate < RATE_MIN) {
+                found.push(invalid(key, format!("has a rate of {rate} per second"), "use at least one a day"));
+            }
         }
         if self.deadline.is_some_and(|deadline| deadline.is_zero()) {
-            return Err(InvalidQueue::NoTime(name.into()));
+            found.push(invalid("deadline", "would give up every task".to_owned(), "use more than 0"));
         }
-        Ok(())
+        found
     }
 
     /// The interval between the starts of two attempts on a node that owns `owned` of `shards` shards.
@@ -90,7 +86,7 @@ mod tests {
 
     #[test]
     fn queues_that_would_never_run_anything_are_refused_by_name() {
-        let refused = |queue: TaskQueue| queue.validate("mail").expect_err("refused").to_string();
+        let refused = |queue: TaskQueue| queue.problems("mail").first().expect("refused").to_string();
         assert!(refused(TaskQueue { concurrency: Some(0), ..TaskQueue::default() }).contains("`mail`"));
         for rate in [0.0, -1.0, f64::NAN, f64::INFINITY, 1e-9] {
             let of_node = TaskQueue { rate_per_second: Some(rate), ..TaskQueue::default() };
@@ -99,6 +95,6 @@ mod tests {
             assert!(refused(of_cluster).contains("per second"), "{rate}");
         }
         assert!(refused(TaskQueue { deadline: Some(Duration::ZERO), ..TaskQueue::default() }).contains("deadline"));
-        assert_eq!(TaskQueue::default().validate("mail"), Ok(()));
+        assert_eq!(TaskQueue::default().problems("mail"), []);
     }
 }

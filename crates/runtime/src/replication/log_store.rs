@@ -81,7 +81,7 @@ impl LogStore {
         };
         let last = match found.entries.end.checked_sub(1).filter(|_| !found.entries.is_empty()) {
             Some(index) => {
-                let record = storage.entries(group, index..index + 1).map_err(to_io)?.pop();
+                let record = storage.entries(group, index..index + 1).map_err(io::Error::other)?.pop();
                 let record = record.ok_or_else(|| missing(group, index))?;
                 Some(from_record(record)?.log_id())
             }
@@ -127,7 +127,7 @@ impl LogStore {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let records = self.0.storage.entries(self.0.group, range).map_err(to_io)?;
+        let records = self.0.storage.entries(self.0.group, range).map_err(io::Error::other)?;
         records.into_iter().map(from_record).collect()
     }
 
@@ -222,7 +222,7 @@ impl RaftLogStorage<Types> for LogStore {
         // openraft answers a candidate once this function has returned.
         self.0.voted_term.0.store(vote.leader_id.term, Ordering::SeqCst);
         let write = Write::Vote { group: self.0.group, vote: encode(vote)?.into() };
-        self.0.storage.write(write).await.map_err(to_io)?;
+        self.0.storage.write(write).await.map_err(io::Error::other)?;
         self.0.log.lock().vote = Some(*vote);
         Ok(())
     }
@@ -252,7 +252,7 @@ impl RaftLogStorage<Types> for LogStore {
                 log.durable = log.durable.max(last);
             }
             drop(log);
-            callback.io_completed(result.map_err(to_io));
+            callback.io_completed(result.map_err(io::Error::other));
         };
         self.0.storage.submit(Write::Append { group: self.0.group, entries: records }, Box::new(done));
         Ok(())
@@ -303,10 +303,6 @@ fn weight(entry: &Entry) -> usize {
         openraft::EntryPayload::Normal(command) => command.0.len() + OVERHEAD,
         _ => OVERHEAD,
     }
-}
-
-fn to_io(error: storage::Error) -> io::Error {
-    io::Error::other(error)
 }
 
 fn missing(group: GroupId, index: u64) -> io::Error {

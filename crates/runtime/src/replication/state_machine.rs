@@ -10,7 +10,6 @@ use openraft::{
     alias::{SnapshotMetaOf, SnapshotOf},
     storage::{EntryResponder, RaftStateMachine},
 };
-use quorate_storage as storage;
 use std::{io, sync::Arc};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -32,9 +31,9 @@ impl StateMachine {
     /// Copies a local snapshot that was never sent.
     async fn stage(&self, mut source: Box<dyn SnapshotSource>) -> io::Result<Box<dyn SnapshotSink>> {
         const CHUNK_BYTES: usize = 64 << 10;
-        let mut sink = self.machine.receive().await.map_err(to_io)?;
-        while let Some(chunk) = source.next_chunk(CHUNK_BYTES).map_err(to_io)? {
-            sink.put(chunk).await.map_err(to_io)?;
+        let mut sink = self.machine.receive().await.map_err(io::Error::other)?;
+        while let Some(chunk) = source.next_chunk(CHUNK_BYTES).map_err(io::Error::other)? {
+            sink.put(chunk).await.map_err(io::Error::other)?;
         }
         Ok(sink)
     }
@@ -46,7 +45,7 @@ impl StateMachine {
             entries.push(committed(entry)?);
             responders.push(responder);
         }
-        let replies = self.machine.apply(entries).map_err(to_io)?;
+        let replies = self.machine.apply(entries).map_err(io::Error::other)?;
         for (responder, reply) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
                 responder.send(Reply(reply));
@@ -94,11 +93,11 @@ impl RaftStateMachine<Types> for StateMachine {
         };
         let applied =
             Applied { position: meta.last_log_id.as_ref().map(position), membership: encode(&meta.last_membership)? };
-        self.machine.install(received, applied).await.map_err(to_io)
+        self.machine.install(received, applied).await.map_err(io::Error::other)
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, SnapshotData>>> {
-        let Some(source) = self.machine.snapshot().await.map_err(to_io)? else {
+        let Some(source) = self.machine.snapshot().await.map_err(io::Error::other)? else {
             return Ok(None);
         };
         let meta = meta_of(&source.applied())?;
@@ -111,7 +110,7 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
 
     /// A checkpoint serves as the snapshot. It is in the state store, and is read only if a replica needs it.
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
-        self.machine.checkpoint().await.map_err(to_io)?;
+        self.machine.checkpoint().await.map_err(io::Error::other)?;
         self.get_current_snapshot().await?.ok_or_else(|| io::Error::other("the checkpoint just written is missing"))
     }
 }
@@ -119,8 +118,4 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
 fn meta_of(applied: &Applied) -> io::Result<SnapshotMetaOf<Types>> {
     let (last_log_id, last_membership) = progress(applied)?;
     Ok(SnapshotMetaOf::<Types> { last_log_id, last_membership })
-}
-
-fn to_io(error: storage::Error) -> io::Error {
-    io::Error::other(error)
 }

@@ -3,6 +3,7 @@
 use super::causal_chain::CausalChain;
 use crate::request::{Consistency, Idempotency, Receipt, Unavailable};
 use quorate_entity::{EntityKey, GroupId, NodeId, Versioned};
+use quorate_telemetry::Traceparent;
 use serde::{Deserialize, Serialize};
 
 /// A command for one entity.
@@ -16,7 +17,7 @@ pub struct CommandRequest {
     pub idempotency: Option<Idempotency>,
     pub if_version: Option<u64>,
     /// The W3C trace context (`traceparent`) of the work that sent the command. Not part of the log.
-    pub traceparent: Option<String>,
+    pub traceparent: Option<Traceparent>,
 }
 
 impl CommandRequest {

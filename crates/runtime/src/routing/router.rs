@@ -140,7 +140,7 @@ impl Router {
 
     /// Sends a command to its owner. Tries for at most `timeout`.
     pub async fn command(&self, mut request: CommandRequest, timeout: Duration) -> CommandReply {
-        request.traceparent = Traceparent::current().map(|present| present.to_string());
+        request.traceparent = Traceparent::current();
         let group = self.group_of(&request.key);
         let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
         let deadline = Instant::now() + timeout;

@@ -33,7 +33,7 @@ mod messages;
 mod parts;
 mod refund;
 mod request;
-pub mod routes;
+pub(crate) mod routes;
 mod state;
 mod status;
 mod view;

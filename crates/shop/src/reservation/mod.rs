@@ -15,7 +15,7 @@
 
 mod messages;
 mod request;
-pub mod routes;
+pub(crate) mod routes;
 mod state;
 mod view;
 

@@ -41,7 +41,7 @@ mod owner;
 mod queue;
 mod requests;
 mod restock;
-pub mod routes;
+pub(crate) mod routes;
 mod serve;
 mod state;
 mod supply;

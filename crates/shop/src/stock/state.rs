@@ -160,11 +160,6 @@ impl State {
         }
     }
 
-    /// True if CONSERVATION holds for this SKU.
-    pub fn is_conserved(&self) -> bool {
-        self.check().is_ok()
-    }
-
     /// Checks CONSERVATION for this SKU. The error says which part does not hold.
     pub fn check(&self) -> Result<(), String> {
         let Levels { on_hand, reserved, committed, supplied, backordered, returned, .. } = self.levels;

@@ -175,7 +175,7 @@ proptest! {
     #[test]
     fn stock_is_conserved_whatever_it_is_told(commands in repeated(stock_command())) {
         let kept = tell_all::<Stock>("apple", commands);
-        prop_assert!(kept.state.is_conserved());
+        prop_assert_eq!(kept.state.check(), Ok(()));
     }
 
     #[test]

@@ -342,7 +342,7 @@ impl Kind for Stock {
     }
 
     fn check_event(_: &stock::State, after: &stock::State) {
-        assert!(after.is_conserved(), "not conserved: {after:?}");
+        assert_eq!(after.check(), Ok(()), "not conserved: {after:?}");
     }
 }
 

@@ -20,16 +20,16 @@
 //! own queue, so a slow one does not delay the others. docs/decisions/0025-webhooks.md has the reasons.
 
 pub mod announcement;
-pub mod copy;
-pub mod delivery;
-pub mod endpoints;
-pub mod events;
-pub mod request;
-pub mod routes;
-pub mod secret;
-pub mod sender;
-pub mod tap;
-pub mod view;
+pub(crate) mod copy;
+pub(crate) mod delivery;
+pub(crate) mod endpoints;
+pub(crate) mod events;
+pub(crate) mod request;
+pub(crate) mod routes;
+pub(crate) mod secret;
+pub(crate) mod sender;
+pub(crate) mod tap;
+pub(crate) mod view;
 
 pub use endpoints::{ALL, ENDPOINTS_MAX, Endpoint, Endpoints};
 pub use request::{CreateEndpoint, RotateSecret, SendEvents, UpdateEndpoint};

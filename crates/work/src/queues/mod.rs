@@ -1,6 +1,6 @@
 //! The settings of a queue. A queue exists without them, with the defaults.
 
-pub mod routes;
+pub(crate) mod routes;
 
 use crate::{json, span::Span, tasks::Policy};
 use quorate_entity::{Codec, Context, Decision, Entity, Retry};

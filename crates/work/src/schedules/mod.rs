@@ -10,12 +10,12 @@
 //! between.
 
 mod enqueue;
-pub mod request;
-pub mod routes;
+pub(crate) mod request;
+pub(crate) mod routes;
 #[cfg(test)]
 mod tests;
-pub mod timing;
-pub mod view;
+pub(crate) mod timing;
+pub(crate) mod view;
 
 pub use enqueue::{HANDLER, Occurrence, run};
 pub use timing::Timing;

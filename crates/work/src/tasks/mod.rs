@@ -11,16 +11,16 @@
 //! [`Command::Lease`] and, when their time has come, [`Command::Wake`]. Workers send the other commands. An ended task
 //! keeps its result for the queue's retention, and is then deleted.
 
-pub mod batch_routes;
-pub mod id;
-pub mod lists;
-pub mod request;
-pub mod routes;
-pub mod state;
+pub(crate) mod batch_routes;
+pub(crate) mod id;
+pub(crate) mod lists;
+pub(crate) mod request;
+pub(crate) mod routes;
+pub(crate) mod state;
 #[cfg(test)]
 mod tests;
-pub mod view;
-pub mod worker_routes;
+pub(crate) mod view;
+pub(crate) mod worker_routes;
 
 pub use state::{End, Lease, Phase, Policy, Spec, State, Status};
 pub use view::TaskView;
