@@ -123,6 +123,19 @@ def test_threads_have_no_timeout(app):
         app.task(timeout=5)(lambda: None)
 
 
+@pytest.mark.parametrize("cron", ["*/10 * * * * *", "@daily"])
+def test_a_schedule_of_a_declared_task_has_its_own_options(app, cron):
+    @app.every(cron, queue="reports", retries=0)
+    @app.task
+    def report():
+        pass
+
+    task = {"queue": "reports", "payload": {"task": "report", "args": []}, "retry": {"attempts_max": 1}}
+    assert app.declared_schedules["report"].body == {"cron": cron, "task": task}
+    assert "reports" in app.declared_queues()
+    assert report.queue == "default"
+
+
 def test_a_schedule_is_a_cron_expression_or_a_duration(app):
     @app.every("0 3 * * *", timezone="Europe/Berlin", missed="once", queue="night")
     async def report():

@@ -124,6 +124,13 @@ async def test_unknown_functions_are_left_to_workers_that_have_them():
         assert (await functions.run(app.functions, leased("hello"), threads)).retry is False
 
 
+@pytest.mark.parametrize("arguments", [{"args": 5}, {"args": "ab"}, {"kwargs": [1]}])
+async def test_arguments_of_the_wrong_shape_end_the_task(arguments):
+    with ThreadPoolExecutor(1) as threads:
+        outcome = await functions.run(app.functions, leased({"task": "add", **arguments}), threads)
+    assert outcome == Failed("in the payload, `args` must be a list and `kwargs` an object", retry=False)
+
+
 async def test_an_attempt_can_be_stopped_from_outside_only():
     @app.task
     async def cancel_itself():

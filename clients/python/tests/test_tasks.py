@@ -95,6 +95,12 @@ async def test_an_error_is_tried_again_and_then_shown(app, start_worker):
     assert await on(app, work.third_time).delay().get(timeout=20) == 3
 
 
+async def test_a_huge_error_with_invalid_unicode_is_reported(app, start_worker):
+    start_worker()
+    with pytest.raises(TaskFailedError, match=r"ValueError: caf\\udce9!!!"):
+        await on(app, work.fail_oddly).delay(2_000_000).get(timeout=20)
+
+
 async def test_the_same_key_creates_one_task(app):
     add = on(app, work.add).with_options(queue="nobody", idempotency_key=f"key-{time.time()}")
     assert (await add.delay(1, 2)).id == (await add.delay(1, 2)).id
@@ -155,6 +161,21 @@ def test_sigterm_lets_tasks_finish(app, start_worker, tmp_path):
     assert app.sync.tasks.get(sent.id)["status"] == "succeeded"
 
 
+def test_sigterm_returns_tasks_that_have_not_started(app, start_worker):
+    worker = start_worker("--queues=prefetched", "--concurrency=1", "--grace=0.1")
+    sleep = on(app, work.sleep).with_options(queue="prefetched", retries=0)
+    # After a quick task, the worker leases others in advance.
+    sleep.delay(0).wait(timeout=20)
+    sent = app.sync.enqueue_all([sleep.s(60) for _ in range(3)])
+
+    def tasks():
+        return sorted((task["status"], task["attempts"]) for task in map(app.sync.tasks.get, (one.id for one in sent)))
+
+    wait_until(lambda: tasks() == [("running", 1)] * 3, "the worker has leased all of them")
+    assert worker.stop() == 0
+    assert tasks().count(("queued", 0)) >= 2, "at most one has started"
+
+
 def test_tasks_that_do_not_finish_in_time_go_to_another_worker(app, start_worker, tmp_path):
     worker = start_worker("--queues=slow", "--grace=100ms")
     sent = on(app, work.sleep).delay(2), on(app, work.block).delay(2)
@@ -202,3 +223,13 @@ def test_a_worker_without_cluster_says_so(tmp_path):
     app = Quorate("http://127.0.0.1:1", timeout=0.1)
     with pytest.raises(ConnectionError, match=r"http://127\.0\.0\.1:1 did not answer"):
         app.send_task("add").wait()
+
+
+async def test_the_timeout_of_a_result_also_limits_the_retries():
+    app = Quorate("http://127.0.0.1:1", timeout=3600)
+    with pytest.raises(TimeoutError, match="no node told the status"):
+        await app.result("tsk_mail.1").get(timeout=0.2)
+    with pytest.raises(TimeoutError, match="no node told the status"):
+        app.result("tsk_mail.1").wait(timeout=0.2)
+    await app.close()
+    app.sync.close()

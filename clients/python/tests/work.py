@@ -32,6 +32,11 @@ async def fail(reason: str) -> None:
     raise ValueError(reason)
 
 
+@app.task(retries=0)
+async def fail_oddly(size: int) -> None:
+    raise ValueError(os.fsdecode(b"caf\xe9") + "!" * size)
+
+
 @app.task
 async def third_time() -> int:
     attempt = current_task().attempt

@@ -157,12 +157,21 @@ class Quorate:
         """
 
         def declare(function: Callable[..., Any]) -> Any:
-            task = function if isinstance(function, Task) else self.task(name=name, **options)(function)
-            declared = Schedule.of(schedule, task.s(), timezone=timezone, missed=missed)
+            if isinstance(function, Task):
+                task, signature = function, function.with_options(**options).s()
+            else:
+                task = self.task(name=name, **options)(function)
+                signature = task.s()
+            declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
             self.declared_schedules[name or task.name] = declared
             return task
 
         return declare
+
+    def declared_queues(self) -> set[str]:
+        """The queues that the tasks and schedules of this app name."""
+        scheduled = {schedule.body["task"]["queue"] for schedule in self.declared_schedules.values()}
+        return {task.queue for task in self.functions.values()} | scheduled
 
     # Sending tasks
 

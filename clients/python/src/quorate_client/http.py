@@ -148,11 +148,17 @@ class Caller:
         self._headers = {"authorization": f"Bearer {token}"} if token else {}
 
     async def read(
-        self, answer: type[T], path: str, params: Mapping[str, Any] | None = None, *, wait: float = 0.0
+        self,
+        answer: type[T],
+        path: str,
+        params: Mapping[str, Any] | None = None,
+        *,
+        wait: float = 0.0,
+        timeout: float | None = None,
     ) -> T:
         """GET. `wait` is the time in seconds that the node may wait for a final state."""
         params = {name: value for name, value in (params or {}).items() if value is not None}
-        response = await self.send("GET", path, params=params, headers=prefer(wait), wait=wait)
+        response = await self.send("GET", path, params=params, headers=prefer(wait), wait=wait, timeout=timeout)
         return cast(T, response.json())
 
     async def write(

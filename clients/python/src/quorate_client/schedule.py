@@ -26,7 +26,7 @@ class Schedule:
                 raise TypeError(f"the task of a schedule cannot have `{name}`")
         signature.encode()  # raises an error now, and not when a worker starts
         body: dict[str, Any] = {"task": signature.body()}
-        if isinstance(times, str) and len(times.split()) == 5:
+        if isinstance(times, str) and (len(times.split()) >= 5 or times.startswith("@")):
             body["cron"] = times
             body["timezone"] = timezone
         elif timezone is not None:

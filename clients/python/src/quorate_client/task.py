@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
 from typing_extensions import Unpack
 
-from .errors import TaskCancelledError, TaskFailedError
+from .errors import NodesUnreachableError, TaskCancelledError, TaskFailedError, UnavailableError
 from .http import Caller, encode, run_blocking
 from .options import TaskOptions, check, new_task
 from .types import TaskInfo
@@ -27,6 +27,12 @@ C = TypeVar("C")
 
 WAIT_MAX = 30.0
 """The longest time that a node waits for the end of a task."""
+
+POLL_PAUSE = 0.05
+"""Pause between requests in the last second of a timeout. Nodes wait only for whole seconds."""
+
+LAST_ANSWER = 1.0
+"""Time that the last answer may take after a timeout."""
 
 
 def has_loop() -> bool:
@@ -72,7 +78,12 @@ class AsyncResult(Generic[R]):
 
     async def _get(self, timeout: float | None) -> R:
         await self
-        return cast(R, await ended(self._app.caller, self.id, timeout))
+        # The request may have to wait for a connection, or for a frozen node.
+        limit = None if timeout is None else timeout + LAST_ANSWER
+        try:
+            return cast(R, await asyncio.wait_for(ended(self._app.caller, self.id, timeout), limit))
+        except asyncio.TimeoutError as error:
+            raise TimeoutError(str(error) or f"no node told the status of {self.id} within {timeout} s") from error
 
     def wait(self, timeout: float | None = None) -> R:
         """Blocks until the task has ended, and returns its result. For code without an event loop."""
@@ -95,11 +106,15 @@ async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
     """The result of a task, once it has ended."""
     deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
     while True:
-        left = deadline - time.monotonic()
-        wait = int(min(WAIT_MAX, max(left, 0.0)))
-        if not wait and left > 0:
-            await caller.io.sleep(left)
-        task = await caller.read(TaskInfo, f"/v1/tasks/{task_id}", wait=wait)
+        left = max(deadline - time.monotonic(), 0.0)
+        wait = int(min(WAIT_MAX, left))
+        retries = min(caller.timeout, left - wait)
+        try:
+            task = await caller.read(TaskInfo, f"/v1/tasks/{task_id}", wait=wait, timeout=retries)
+        except (NodesUnreachableError, UnavailableError) as error:
+            if retries == caller.timeout:
+                raise
+            raise TimeoutError(f"no node told the status of {task_id} within {timeout} s") from error
         if task["status"] == "succeeded":
             return task.get("result")
         if task["status"] == "failed":
@@ -108,6 +123,8 @@ async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
             raise TaskCancelledError(task)
         if time.monotonic() >= deadline:
             raise TimeoutError(f"{task_id} is still {task['status']} after {timeout} s")
+        if not wait:
+            await caller.io.sleep(min(POLL_PAUSE, left))
 
 
 class Signature(Generic[R]):

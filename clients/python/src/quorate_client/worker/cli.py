@@ -27,8 +27,8 @@ def arguments() -> argparse.ArgumentParser:
     add("--processes", type=int, default=1, metavar="N", help="processes that each do this (1)")
     add("--queues", default="", metavar="A,B", help="queues to serve (all that the app's tasks name)")
     add("--name", help="name of this worker in the cluster (host name and process id)")
-    add("--lease", type=seconds, default="30s", help="time after which others get the tasks if this worker dies (30s)")
-    add("--grace", type=seconds, default="25s", help="time that running tasks get to finish after SIGTERM (25s)")
+    add("--lease", type=duration, default="30s", help="time after which others get the tasks if this worker dies (30s)")
+    add("--grace", type=duration, default="25s", help="time that running tasks get to finish after SIGTERM (25s)")
     add(
         "--log-level",
         default="info",
@@ -36,6 +36,14 @@ def arguments() -> argparse.ArgumentParser:
         help="debug logs every task (info)",
     )
     return parser
+
+
+def duration(text: str) -> float:
+    """Seconds, or a text such as `30s`."""
+    try:
+        return seconds(float(text) if text.replace(".", "", 1).isdecimal() else text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from error
 
 
 def load(name: str) -> Quorate:

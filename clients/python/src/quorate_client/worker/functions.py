@@ -49,12 +49,15 @@ async def run(
     payload = leased.payload
     if not isinstance(payload, dict) or not isinstance(payload.get("task"), str):
         return Failed('the payload names no function; send {"task": "name", "args": […]}', retry=False)
+    args, kwargs = payload.get("args") or [], payload.get("kwargs") or {}
+    if not isinstance(args, list | tuple) or not isinstance(kwargs, dict):
+        return Failed("in the payload, `args` must be a list and `kwargs` an object", retry=False)
     task = functions.get(payload["task"])
     if task is None:
         # A worker with newer code may have it.
         return Failed(f"the worker has no task `{payload['task']}`; it has {', '.join(sorted(functions)) or 'none'}")
     running.set(RunningTask(leased.id, task.name, leased.queue, leased.attempt))
-    function = functools.partial(task.function, *(payload.get("args") or ()), **(payload.get("kwargs") or {}))
+    function = functools.partial(task.function, *args, **kwargs)
     try:
         result = await call(function, task, threads)
     except asyncio.CancelledError:

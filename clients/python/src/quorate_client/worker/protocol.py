@@ -12,6 +12,9 @@ from ..spans import span_text
 from ..types import LeasedTask, TaskInfo
 from .leased import Leased
 
+ERROR_BYTES_MAX = 8 * 1024
+"""Nodes keep this much of an error."""
+
 
 class Completed(TypedDict):
     """The answer for one completed task. A refused one has a `code`."""
@@ -56,10 +59,15 @@ class Protocol:
         return cast("list[Completed]", response.json()["tasks"])
 
     async def fail(self, task: Leased, error: str, *, retry: bool, after: float | None = None) -> TaskInfo:
+        # A file name in an error may be invalid Unicode.
+        error = error.encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore")
         body = {"lease_token": task.token, "error": error, "retry": retry}
         if after is not None:
             body["delay"] = span_text(after)
         return await self._change(task, "fail", body)
+
+    async def release(self, task: Leased) -> None:
+        await self._change(task, "release", {"lease_token": task.token})
 
     async def extend(self, task: Leased) -> None:
         asked_at = time.monotonic()

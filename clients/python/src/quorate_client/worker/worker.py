@@ -16,7 +16,7 @@ import logging
 import os
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -30,9 +30,8 @@ from .protocol import Completed, Protocol, completion
 
 log = logging.getLogger("quorate.worker")
 
-WAIT = 20.0
-"""Time for which an idle worker waits for a task before it asks again."""
-
+WAIT = 5.0
+"""Time for which an idle worker waits for a task before it asks again. It notices a frozen node only after that."""
 
 REPORT_SECONDS = 5.0
 """Time to report the last outcomes when the worker stops."""
@@ -56,7 +55,7 @@ class Worker:
         grace: float = 25.0,
     ) -> None:
         self.app = app
-        self.queues = sorted(set(queues) or {task.queue for task in app.functions.values()})
+        self.queues = sorted(set(queues) or app.declared_queues())
         if not self.queues:
             raise ValueError("the app has no tasks; import the modules that declare them, or name the queues")
         self.concurrency = concurrency
@@ -74,7 +73,7 @@ class Worker:
         self._reports: set[asyncio.Task[None]] = set()
 
     def stop(self) -> None:
-        """Makes `run` finish the leased tasks and return. The second call cuts the grace period short."""
+        """Makes `run` finish the running tasks and return. The second call cuts the grace period short."""
         if self._stop.is_set():
             self.grace = 0.0
             self._holdings.notify()
@@ -156,7 +155,7 @@ class Worker:
             answer = self._results.add(task.queue, completion(task, outcome.result))
             answer.add_done_callback(functools.partial(self._completed, task))
         else:
-            self._report(task, outcome)
+            self._report(self._fail(task, outcome))
 
     async def _complete(self, queue: str, results: list[bytes]) -> list[Completed]:
         try:
@@ -181,15 +180,15 @@ class Worker:
         error = answer.exception()
         if isinstance(error, InvalidRequestError):
             # Another attempt would have the same result.
-            self._report(task, Failed(f"its result was refused: {error}", retry=False))
+            self._report(self._fail(task, Failed(f"its result was refused: {error}", retry=False)))
             return
         self._holdings.remove(task)
         if error is None and "code" not in answer.result():
             self.done += 1
             log.debug("%s %s is done", task.name, task.id)
 
-    def _report(self, task: Leased, failed: Failed) -> None:
-        report = asyncio.create_task(self._fail(task, failed))
+    def _report(self, request: Coroutine[Any, Any, None]) -> None:
+        report = asyncio.create_task(request)
         self._reports.add(report)
         report.add_done_callback(self._reports.discard)
 
@@ -202,6 +201,14 @@ class Worker:
             )
         except QuorateError as error:
             log.warning("%s failed, but that cannot be reported: %s; its error: %s", task.id, error, failed.error)
+        finally:
+            self._holdings.remove(task)
+
+    async def _release(self, task: Leased) -> None:
+        try:
+            await self._protocol.release(task)
+        except QuorateError as error:
+            log.warning("%s was not started, but cannot be returned before its lease ends: %s", task.id, error)
         finally:
             self._holdings.remove(task)
 
@@ -238,10 +245,14 @@ class Worker:
             task.run.cancel()
 
     async def _finish(self) -> None:
-        """Waits for the leased tasks, and hands back those that are not done after the grace period."""
-        if self._holdings:
+        """Returns the tasks that have not started. The others fail if they are not done after the grace period."""
+        while self._waiting:
+            if not (task := self._waiting.popleft()).is_given_back:
+                task.is_done = True
+                self._report(self._release(task))
+        if self._running:
             log.info(
-                "%s stops when its %s tasks are done, at the latest in %s s", self.name, len(self._holdings), self.grace
+                "%s stops when its %s tasks are done, at the latest in %s s", self.name, len(self._running), self.grace
             )
         began = time.monotonic()
         while self._holdings and (left := began + self.grace - time.monotonic()) > 0:
@@ -249,7 +260,7 @@ class Worker:
         for task in self._holdings:
             if not task.is_done:
                 self._abandon(task)
-                self._report(task, Failed("its worker was stopped", after=0.0))
+                self._report(self._fail(task, Failed("its worker was stopped", after=0.0)))
         # Their outcomes are on the way. If the cluster does not take them, the leases run out.
         last = time.monotonic() + REPORT_SECONDS
         while self._holdings and (left := last - time.monotonic()) > 0:
