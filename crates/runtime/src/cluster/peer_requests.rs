@@ -32,7 +32,7 @@ impl PeerRequestHandler {
 }
 
 impl Handler for PeerRequestHandler {
-    fn handle(&self, _from: NodeId, _class: Class, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn handle(&self, from: NodeId, _class: Class, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let node = self.node();
         Box::pin(async move {
             let node = node?;
@@ -47,7 +47,7 @@ impl Handler for PeerRequestHandler {
                 }
                 Service::Command => member.router.handle_command(body).await,
                 Service::Query => member.router.handle_query(body).await,
-                Service::Shard => Box::pin(member.router.handle_ask(body)).await,
+                Service::Shard => Box::pin(member.router.handle_ask(from, body)).await,
                 Service::List => Box::pin(member.router.handle_list(body)).await,
                 Service::Owners => member.router.handle_owners(),
                 Service::Time => Ok(clocks::answer(&node)),

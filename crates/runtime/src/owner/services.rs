@@ -33,7 +33,7 @@ pub trait OwnerService: Send + Sync + 'static {
     type Request: Serialize + DeserializeOwned + Send + 'static;
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Answers a request. The future is dropped when the session ends.
+    /// Answers a request. The future is dropped when the session ends, or when the link with the caller's node is lost.
     fn answer(self: Arc<Self>, request: Self::Request) -> impl Future<Output = Self::Reply> + Send;
 }
 

@@ -22,7 +22,7 @@ use openraft::{
     },
 };
 use quorate_entity::{ClusterId, GroupId, NodeId};
-use quorate_net::transport::{Class, Error, Transport};
+use quorate_net::transport::{Class, Error, Transport, is_up};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     io::{self, Read as _},
@@ -72,6 +72,12 @@ impl PeerClient {
     /// The version of the protocol that a peer speaks; 0 if it is not known yet.
     pub fn version(&self, peer: NodeId) -> u16 {
         self.transport.links().borrow().get(&peer).map_or(0, |link| link.version)
+    }
+
+    /// Waits until there is no link with the peer.
+    pub async fn link_lost(&self, peer: NodeId) {
+        // An error means that all links are closed.
+        let _ = self.transport.links().wait_for(|links| !is_up(links, peer)).await;
     }
 
     pub async fn request(

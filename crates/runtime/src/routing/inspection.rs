@@ -78,11 +78,19 @@ impl Router {
         }
     }
 
-    /// Handles a peer's request. Never forwards it.
-    pub async fn handle_ask(&self, body: Bytes) -> Result<Bytes, String> {
+    /// Handles the request of the peer `from`. Never forwards it.
+    pub async fn handle_ask(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request: ShardRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
         let answer = match self.host(request.group) {
-            Some(host) => host.ask(request.ask).await,
+            Some(host) => {
+                // A service can wait for a long time. It must not give a task to a caller that no answer can reach.
+                let is_service = matches!(request.ask, Ask::Service { .. });
+                tokio::select! {
+                    biased;
+                    () = self.peers().link_lost(from), if is_service => Answer::Unknown,
+                    answer = host.ask(request.ask) => answer,
+                }
+            }
             None => Answer::NotOwner { hint: None },
         };
         wire::encode("reply", &answer).map(Bytes::from).map_err(|e| e.to_string())

@@ -79,6 +79,10 @@ impl Router {
         self.0.me
     }
 
+    pub(super) fn peers(&self) -> &PeerClient {
+        &self.0.peers
+    }
+
     pub fn cluster(&self) -> ClusterId {
         self.0.peers.cluster
     }

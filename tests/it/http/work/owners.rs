@@ -49,6 +49,32 @@ async fn a_lease_outlives_the_owner_that_gave_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_task_goes_to_a_worker_that_waited_at_a_lost_node() {
+    let network = Network::new();
+    let shop = start_on(Cluster::in_memory_over(network.clone(), 3), 3).await;
+    let node = owner(&shop, "queue", "mail").await;
+    let lost = (node + 1) % 3;
+    let [name, lost_name] = [node, lost].map(|node| format!("node-{}", node + 1));
+    let others = async {
+        // This request follows the first one to the owner, so the first one waits there when this one ends.
+        assert!(lease(&shop, lost, "mail", json!({"wait": "100ms"})).await.is_empty());
+        network.isolate(&lost_name);
+        network.disconnect(&name, &lost_name);
+        let task = json!({"queue": "mail", "payload": 1});
+        shop.send_to(node, "POST", "/v1/tasks").json(&task).await_answer().await.is(201);
+        lease(&shop, node, "mail", json!({"wait": "2s"})).await
+    };
+    let leased = tokio::select! {
+        biased;
+        _ = lease(&shop, lost, "mail", json!({"wait": "60s"})) => panic!("the lost node has answered"),
+        leased = others => leased,
+    };
+    assert_eq!(leased.iter().map(|task| &task["attempt"]).collect::<Vec<_>>(), [1]);
+    network.heal_all();
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_task_is_done_once_while_each_owner_goes_away_in_turn() {
     const TASKS: u64 = 300;
     let network = Network::new();
