@@ -118,6 +118,7 @@ for name, make in {
     "tasks-to-complete": leased_task,
     "tasks-to-fail": leased_task,
     "tasks-to-extend": leased_task,
+    "tasks-to-release": leased_task,
     "schedules": schedule,
     "schedules-to-delete": schedule,
     "documents": document,

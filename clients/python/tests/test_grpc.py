@@ -75,6 +75,8 @@ def test_a_task_lives_its_life(channel: grpc.Channel, generated: SimpleNamespace
     leased = tasks.LeaseTasks(pb.LeaseTasksRequest(queue="grpc-life", worker="w1", max=4)).tasks
     assert [(task.id, task.payload) for task in leased] == [(task.id, task.payload) for task in enqueued]
     first, second, third, fourth = ({"id": task.id, "lease_token": task.lease_token} for task in leased)
+    assert tasks.ReleaseTask(pb.ReleaseTaskRequest(**fourth)).status == pb.TASK_STATUS_QUEUED
+    fourth["lease_token"] = tasks.LeaseTasks(pb.LeaseTasksRequest(queue="grpc-life")).tasks[0].lease_token
     extended = tasks.ExtendTask(pb.ExtendTaskRequest(**first, lease=Duration(seconds=600)))
     assert extended.lease_until.seconds > leased[0].lease_until.seconds + 300
     assert tasks.CompleteTask(pb.CompleteTaskRequest(**first, result="[1.0]")).result == "[1.0]"

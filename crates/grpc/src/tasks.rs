@@ -5,7 +5,7 @@ use crate::{
     proto::{
         CancelTaskRequest, CompleteTaskRequest, CompleteTasksRequest, CompleteTasksResponse, EnqueueTaskRequest,
         EnqueueTasksRequest, EnqueueTasksResponse, ExtendTaskRequest, FailTaskRequest, GetTaskRequest,
-        LeaseTasksRequest, LeaseTasksResponse, ListTasksRequest, ListTasksResponse, Task,
+        LeaseTasksRequest, LeaseTasksResponse, ListTasksRequest, ListTasksResponse, ReleaseTaskRequest, Task,
         task_service_server::TaskService,
     },
 };
@@ -69,5 +69,10 @@ impl TaskService for Gateway {
     async fn extend_task(&self, mut request: Request<ExtendTaskRequest>) -> Result<Response<Task>, Status> {
         let id = segment("id", &mut request.get_mut().id)?;
         self.post(&format!("/v1/tasks/{id}/extend"), request).await
+    }
+
+    async fn release_task(&self, mut request: Request<ReleaseTaskRequest>) -> Result<Response<Task>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        self.post(&format!("/v1/tasks/{id}/release"), request).await
     }
 }

@@ -45,6 +45,7 @@ fn routes() -> Router<Api> {
         .route("/v1/tasks/{id}/complete", post(tasks::worker_routes::complete))
         .route("/v1/tasks/{id}/fail", post(tasks::worker_routes::fail))
         .route("/v1/tasks/{id}/extend", post(tasks::worker_routes::extend))
+        .route("/v1/tasks/{id}/release", post(tasks::worker_routes::release))
         .route("/v1/queues/{queue}", put(queues::routes::put).get(queues::routes::read))
         .route("/v1/queues/{queue}/lease", post(tasks::worker_routes::lease))
         .route("/v1/queues/{queue}/complete", post(tasks::batch_routes::complete))

@@ -23,7 +23,7 @@ use utoipa::{IntoParams, OpenApi};
         tasks::routes::enqueue, tasks::routes::read, tasks::routes::cancel, tasks::lists::list,
         tasks::batch_routes::enqueue, tasks::batch_routes::complete,
         tasks::worker_routes::lease, tasks::worker_routes::complete, tasks::worker_routes::fail,
-        tasks::worker_routes::extend,
+        tasks::worker_routes::extend, tasks::worker_routes::release,
         queues::routes::put, queues::routes::read,
         schedules::routes::put, schedules::routes::read, schedules::routes::list, schedules::routes::delete,
         schedules::routes::pause, schedules::routes::resume, schedules::routes::trigger,

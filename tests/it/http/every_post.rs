@@ -118,7 +118,7 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
             let (path, token) = leased(shop, tag).await;
             Ready { path: format!("{path}/cancel"), body: json!({}), other: (format!("{path}/extend"), token) }
         }
-        "/v1/tasks/{id}/complete" | "/v1/tasks/{id}/fail" | "/v1/tasks/{id}/extend" => {
+        "/v1/tasks/{id}/complete" | "/v1/tasks/{id}/fail" | "/v1/tasks/{id}/extend" | "/v1/tasks/{id}/release" => {
             let ((path, token), action) = (leased(shop, tag).await, post.rsplit_once('/').expect("an action").1);
             let mut body = token.clone();
             if action == "fail" {

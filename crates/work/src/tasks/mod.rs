@@ -57,7 +57,7 @@ pub enum Command {
         retry: bool,
         delay_ms: Option<u64>,
     },
-    /// Undo a lease that no worker has received.
+    /// Undo a lease whose attempt has not started.
     Release {
         token: u64,
     },

@@ -271,6 +271,14 @@ pub struct ExtendTask {
     pub lease: Option<Span>,
 }
 
+/// A worker returns a task that it has not started.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"lease_token": "6b1f0f3a9c2d4e58"}))]
+pub struct ReleaseTask {
+    pub lease_token: String,
+}
+
 /// A lease token as clients see it.
 pub fn token_text(token: u64) -> String {
     format!("{token:016x}")

@@ -1,9 +1,11 @@
-//! The routes of workers: lease, complete, fail, extend.
+//! The routes of workers: lease, complete, fail, extend, release.
 
 use super::{
     Command, Task, TaskView,
     id::checked,
-    request::{CompleteTask, ExtendTask, FailTask, LeaseTasks, check_size, lease_error, parse_token, token_text},
+    request::{
+        CompleteTask, ExtendTask, FailTask, LeaseTasks, ReleaseTask, check_size, lease_error, parse_token, token_text,
+    },
     routes::change,
 };
 use crate::{
@@ -234,4 +236,20 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
         Some(error) => Err(Problem::validation(vec![error])),
     };
     change(id, task.try_map(extend)?).await
+}
+
+/// Return a task that was not started.
+///
+/// The task goes back to its queue at once, and the attempt does not count.
+#[utoipa::path(
+    post, operation_id = "release_task", path = "/v1/tasks/{id}/release", tag = "workers",
+    params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),
+    request_body = ReleaseTask,
+    responses(
+        (status = 200, description = "The task", body = TaskView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn release(Path(id): Path<String>, task: Change<ReleaseTask>) -> Result<Response, Problem> {
+    change(id, task.map(|task| Command::Release { token: parse_token(&task.lease_token) })).await
 }

@@ -49,13 +49,25 @@ async fn a_waiting_worker_gets_a_task_as_soon_as_there_is_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_released_task_keeps_its_only_attempt() {
+    let shop = start(1).await;
+    enqueue(&shop, json!({"queue": "mail", "payload": 1, "retry": {"attempts_max": 1}})).await;
+    let first = lease(&shop, 0, "mail", json!({"wait": "20s"})).await;
+    let released = report(&shop, 0, &first[0], "release", json!({})).await.is(200);
+    assert_eq!((released.text("status"), &released.body["attempts"]), ("queued", &json!(0)));
+    assert_eq!(lease(&shop, 0, "mail", json!({"wait": "20s"})).await[0]["attempt"], 1);
+    assert_eq!(report(&shop, 0, &first[0], "complete", json!({})).await.is(409).text("code"), "lease-lost");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_task_whose_lease_runs_out_goes_to_another_worker_and_the_first_is_refused() {
     let shop = start(3).await;
     enqueue(&shop, json!({"queue": "mail", "payload": 1})).await;
     let first = lease(&shop, 0, "mail", json!({"lease": "100ms"})).await;
     let second = lease(&shop, 1, "mail", json!({"wait": "20s"})).await;
     assert_eq!((&second[0]["id"], &second[0]["attempt"]), (&first[0]["id"], &json!(2)));
-    for action in ["complete", "extend", "fail"] {
+    for action in ["complete", "extend", "fail", "release"] {
         let body = if action == "fail" { json!({"error": "e"}) } else { json!({}) };
         let refused = report(&shop, 0, &first[0], action, body).await;
         assert_eq!((refused.status.as_u16(), refused.text("code")), (409, "lease-lost"), "{action}");
