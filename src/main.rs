@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 /// Shard rows are small, numerous, and freed by another thread than allocated them: docs/decisions/0042-allocator.md.
-#[cfg(feature = "jemalloc")]
+/// Debug builds keep the system's allocator, so that they need not compile jemalloc with optimisation.
+#[cfg(all(feature = "jemalloc", not(debug_assertions)))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
