@@ -1,6 +1,6 @@
-//! An entity of one's own on three nodes in this process: `cargo run --example counter`.
+//! A custom entity on three in-process nodes: `cargo run --example counter`.
 
-#![allow(clippy::print_stdout)] // an example talks to whoever runs it
+#![allow(clippy::print_stdout)] // examples print their results
 
 use quorate::{Cluster, Context, Decision, Entity};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! A durable node inside an axum app of one's own, its routes beside the cluster's:
+//! A durable node inside your own axum app, which serves its routes next to the cluster's:
 //!
 //! ```text
 //! cargo run --example embed_axum -- /tmp/guests 127.0.0.1:3000
@@ -10,7 +10,7 @@
 //! It runs until Ctrl-C, then finishes what is in flight. Start it again with the same directory,
 //! and the guests are still there.
 
-#![allow(clippy::print_stdout)] // an example talks to whoever runs it
+#![allow(clippy::print_stdout)] // examples print their results
 
 use axum::{
     Json, Router,
@@ -24,7 +24,7 @@ use quorate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Who came, in the order of their coming.
+/// The names of the guests, in order of arrival.
 struct Guestbook;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

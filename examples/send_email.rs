@@ -1,9 +1,9 @@
 //! E-mails as tasks: `cargo run --example send_email`.
 //!
-//! A guest who signs up is sent a welcome. The mail server, a tiny one of this program's own, puts
-//! the first attempts off; a mailbox that does not exist ends as a dead letter.
+//! A guest who signs up gets a welcome mail. A small built-in mail server defers the first attempts. A mail to an
+//! unknown mailbox becomes a dead letter.
 
-#![allow(clippy::print_stdout)] // an example talks to whoever runs it
+#![allow(clippy::print_stdout)] // examples print their results
 
 use anyhow::{Context as _, bail};
 use quorate::{
@@ -24,8 +24,7 @@ use tokio::{
 
 struct Guest;
 
-/// What the handler is given. It waits in the log and in the outbox: change it as an event is
-/// changed.
+/// The handler's input. It is stored in the log and the outbox, so keep changes compatible, as for events.
 #[derive(Serialize, Deserialize)]
 struct Mail {
     to: String,
@@ -92,8 +91,7 @@ impl Entity for Guest {
 async fn send_email(server: SocketAddr, context: TaskContext, mail: Mail) -> Result<String, TaskError> {
     let again = |error: std::io::Error| TaskError::Retry(error.to_string());
     let mut connection = BufReader::new(TcpStream::connect(server).await.map_err(again)?);
-    // The same id at every attempt, on every node: the server sends one mail, however often it is
-    // asked to.
+    // The key is the same for every attempt on every node, so the server can deduplicate retries.
     let request = format!("{} {} {}\n", context.idempotency_key, mail.to, mail.text);
     connection.write_all(request.as_bytes()).await.map_err(again)?;
     let mut answer = String::new();
@@ -142,7 +140,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits for the end of a guest's welcome.
+/// Waits for the result of a guest's welcome mail.
 async fn welcome(cluster: &Cluster, guest: &str) -> anyhow::Result<Result<String, String>> {
     let (guest, began) = (cluster.entity::<Guest>(guest), Instant::now());
     let mut now = guest.state(Consistency::Linearizable).await?;
@@ -155,8 +153,7 @@ async fn welcome(cluster: &Cluster, guest: &str) -> anyhow::Result<Result<String
     bail!("no end within 30 s")
 }
 
-/// A mail server that puts every mail off at first, knows nobody called `nobody`, and sends what it
-/// has sent before no second time.
+/// A mail server that defers the first attempt of every mail, rejects the recipient `nobody`, and ignores duplicates.
 async fn serve_mail(listener: TcpListener) -> anyhow::Result<()> {
     let (mut put_off, mut sent) = (HashSet::new(), HashSet::new());
     loop {

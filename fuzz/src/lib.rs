@@ -1,12 +1,12 @@
-//! What the executables share.
+//! Code shared by the fuzz targets.
 
 use quorate_fuzzing::Target;
 use std::{env, fs, path::PathBuf};
 
-/// Where the first inputs are to be written, if at all.
+/// The environment variable that names the directory for seed inputs.
 const SEEDS: &str = "QUORATE_FUZZ_SEEDS";
 
-/// Before the first input: writes those that the target itself knows, if it is asked to.
+/// Writes the target's built-in seed inputs if `QUORATE_FUZZ_SEEDS` is set. Call it before the first input.
 ///
 /// # Panics
 /// If they cannot be written.

@@ -1,5 +1,4 @@
-//! Takes backups in the middle of the trouble. Those that are whole are put into a world of their own when all
-//! is over, and what comes of that is checked.
+//! Takes backups during fault injection. At the end, restores complete backups into separate worlds and checks them.
 
 use crate::{
     check,
@@ -17,15 +16,15 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 2_000..=30_000;
-/// Backups that are kept until the end: each makes a world of its own then.
+/// The number of backups kept until the end. Each is restored into a separate world.
 const KEPT: usize = 2;
 const PART_BYTES: usize = 10_000;
 const READY_WITHIN: Duration = Duration::from_secs(60);
 
-/// A whole backup.
+/// A complete backup.
 struct Kept {
     file: Vec<u8>,
-    /// Orders that were acknowledged before it was asked for.
+    /// Orders that were acknowledged before the backup was requested.
     acknowledged: Vec<Placed>,
 }
 
@@ -42,7 +41,7 @@ impl Backups {
         Self { stop, keeping }
     }
 
-    /// How many were whole, and what is wrong with some of them.
+    /// Returns the number of complete backups and the violations found in them.
     pub async fn check(self, world: &World, seed: u64) -> (u64, Vec<String>) {
         self.stop.cancel();
         let (taken, kept, mut found) = self.keeping.await.unwrap_or_default();
@@ -87,8 +86,8 @@ async fn keep(world: Arc<World>, load: Load, seed: u64, stop: CancellationToken)
     }
 }
 
-/// Effects that a shard has received and their sender has not sent: the shards are not of one moment. That can be
-/// seen in every backup; what was dropped and not received shows in those that are restored.
+/// Finds effects that a shard received but their sender never sent, which means that the backup is inconsistent. This
+/// check runs on every backup. Lost effects show only in the backups that are restored.
 fn never_sent(file: &[u8]) -> Vec<String> {
     let (mut reader, mut sent, mut wrong) = (BackupReader::default(), Vec::new(), Vec::new());
     reader.feed(file);
@@ -108,14 +107,14 @@ fn never_sent(file: &[u8]) -> Vec<String> {
     wrong
 }
 
-/// Source and number in the key of an effect that was received.
+/// Parses the source shard and sequence number from the key of a received effect.
 fn received(key: &[u8]) -> Option<(usize, u64)> {
     let (source, number) = key.strip_prefix(b"r")?.split_first_chunk::<2>()?;
     let number = u64::from_be_bytes(number.try_into().ok()?);
     Some((usize::from(u16::from_be_bytes(*source)), number))
 }
 
-/// Whole, or not at all.
+/// Returns a complete backup, or `None`.
 async fn take(cluster: &Cluster) -> Option<Vec<u8>> {
     let backup = cluster.backup().await.ok()?;
     let parts: Vec<_> = backup.into_stream().try_collect().await.ok()?;

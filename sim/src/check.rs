@@ -1,7 +1,7 @@
-//! Whether the world kept its word, asked when the trouble is over.
+//! Checks the cluster's guarantees after fault injection ends.
 //!
-//! What is read here is read from every node; what it is compared with is what customers were told
-//! and what the gateway's own ledger says.
+//! The checks read from every node, and compare the data with the responses that customers got and with the gateway's
+//! ledger.
 
 use crate::{
     client::{Answer, Ask},
@@ -12,15 +12,14 @@ use serde_json::Value;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
-/// How long a healed cluster may take to finish what it has begun. A gateway that loses an answer is
-/// asked again minutes later.
+/// The time a healed cluster has to finish work in progress. A lost gateway response is retried minutes later.
 const PATIENCE: Duration = Duration::from_secs(1_200);
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
-/// Of so many keys one is tried again, long after its first answer.
+/// One in this many idempotency keys is retried, long after its first response.
 const KEYS_STEP: usize = 16;
 const FINAL: [&str; 3] = ["confirmed", "cancelled", "rejected"];
 
-/// Everything that was found to be wrong, one line each.
+/// Returns all violations, one line each.
 pub async fn check(world: &Arc<World>, told: &Told) -> Vec<String> {
     let mut reader = Reader { world: world.clone(), deadline: Instant::now() + PATIENCE, found: told.wrong.clone() };
     let mut sold = BTreeMap::new();
@@ -41,8 +40,8 @@ pub async fn check(world: &Arc<World>, told: &Told) -> Vec<String> {
     reader.found
 }
 
-/// Everything that is wrong in a world that was restored from a backup which was asked for when these orders were
-/// acknowledged. What the gateway did after that backup is another story.
+/// Returns all violations in a world restored from a backup. The `acknowledged` orders precede the backup request.
+/// Gateway activity after the backup is not checked.
 pub async fn check_restored(world: &Arc<World>, acknowledged: &[Placed]) -> Vec<String> {
     let mut reader = Reader { world: world.clone(), deadline: Instant::now() + PATIENCE, found: Vec::new() };
     for placed in acknowledged {
@@ -72,7 +71,7 @@ impl Reader {
         self.check_charge(&order, is_confirmed(&order)).await;
     }
 
-    /// It ends, and is what was acknowledged.
+    /// Checks that the order reaches a final status and matches its acknowledgement.
     async fn check_fixed(&mut self, placed: &Placed) -> Option<Value> {
         let order = self.read_until(&path_of(&placed.answer), "the order ends", has_ended).await?;
         for field in ["id", "customer_id", "items", "currency", "total", "created_at"] {
@@ -83,7 +82,7 @@ impl Reader {
         Some(order)
     }
 
-    /// What all orders that there are have taken, once they have ended.
+    /// Waits until all orders end, and returns the units sold per SKU.
     async fn sold(&mut self) -> BTreeMap<String, u64> {
         let (mut sold, mut after) = (BTreeMap::new(), String::new());
         loop {
@@ -106,9 +105,9 @@ impl Reader {
         }
     }
 
-    /// The gateway's ledger says the same as the order and its payment.
+    /// Checks that the gateway's ledger matches the order and its payment.
     async fn check_charge(&mut self, order: &Value, confirmed: bool) {
-        // The order itself shows none if nothing was or will be charged.
+        // The order has no payment id if nothing was or will be charged.
         let payment = &order["id"].as_str().unwrap_or_default().replacen("ord_", "pay_", 1);
         let owed = if confirmed { order["total"]["amount"].as_i64().unwrap_or(0) } else { 0 };
         let intents = self.world.gateway.intents(payment);
@@ -149,7 +148,7 @@ impl Reader {
         self.check_replicas(&path, &stock).await;
     }
 
-    /// Every node's own replica comes to hold exactly `expected`.
+    /// Waits until every node's local replica holds exactly `expected`.
     async fn check_replicas(&mut self, path: &str, expected: &Value) {
         let path = format!("{path}?consistency=local");
         for node in 0..self.world.size() {
@@ -173,7 +172,7 @@ impl Reader {
         self.ask_until(&Ask::get(path), what, good).await.map(|answer| answer.body)
     }
 
-    /// Asks node after node.
+    /// Asks the nodes in turn until a response satisfies `good`.
     async fn ask_until(&mut self, ask: &Ask<'_>, what: &str, good: impl Fn(&Answer) -> bool) -> Option<Answer> {
         let mut node = 0;
         loop {
@@ -211,9 +210,8 @@ fn add_sold(order: &Value, sold: &mut BTreeMap<String, u64>) {
     }
 }
 
-/// Versions order everything that ever happened to a register, so linearizability is simple: no
-/// version has two numbers, and nothing that began after something had ended shows a version below
-/// it (a write: nor the same one).
+/// Checks linearizability. Versions order all operations on a register, so two rules suffice. A version has only one
+/// value. An operation that starts after another one ended sees no lower version, and a write gets a higher one.
 fn check_register(touches: &[&Touch]) -> Vec<String> {
     let (mut found, mut numbers) = (Vec::new(), BTreeMap::new());
     for touch in touches {

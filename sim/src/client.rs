@@ -1,4 +1,4 @@
-//! One request to one node, and what came of it.
+//! Sends one request to one node and returns the response.
 
 use crate::world::World;
 use axum::{
@@ -30,7 +30,7 @@ impl Answer {
         self.header("etag").trim_matches('"').parse().ok()
     }
 
-    /// The server says nothing about the request itself: ask again.
+    /// True if the response does not give the request's outcome, so the client must retry.
     pub fn is_excuse(&self) -> bool {
         self.status == 429 || self.status >= 500
     }
@@ -57,7 +57,7 @@ impl Ask<'_> {
         Self { method: "PUT", path: path.into(), headers: Vec::new(), body: Some(body) }
     }
 
-    /// None: the node was down, crashed meanwhile, or took too long. It may have happened all the same.
+    /// Returns `None` if the node was down, crashed or timed out. The request may still have taken effect.
     pub async fn send(&self, world: &Arc<World>, node: usize) -> Option<Answer> {
         let up = world.node(node)?;
         let mut request = Request::builder().method(self.method).uri(&self.path);

@@ -10,7 +10,7 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// How long a flush takes, at random between the two.
+/// The range of the random flush duration.
 #[derive(Debug, Clone, Copy)]
 pub struct Speed {
     pub fastest_us: u64,
@@ -30,7 +30,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// An empty one.
+    /// Creates an empty disk.
     pub fn new(seed: u64) -> Self {
         let (random, speed, wake) = (StdRng::seed_from_u64(seed), Arc::new(Mutex::new(Speed::USUAL)), Arc::default());
         let (store, steps) = MemoryStorage::stepped(&options(), waker(&wake));
@@ -47,7 +47,7 @@ impl Disk {
         *lock(&self.speed) = speed;
     }
 
-    /// Whatever was not flushed is gone, and who holds the old store gets errors.
+    /// Discards unflushed writes. The old store returns errors from now on.
     pub fn cut_power(&mut self) {
         let wake = Arc::default();
         let (store, steps) = self.store.crash_stepped(waker(&wake));
@@ -73,8 +73,8 @@ impl Disk {
     }
 }
 
-/// Without a bound that could be reached: a full queue blocks its caller, and here the caller's
-/// thread is the one that would make room.
+/// The queue limit is unreachable on purpose. A full queue blocks its caller, and here the same thread drains the
+/// queue.
 fn options() -> Options {
     Options { queue_writes_max: usize::MAX, queue_bytes_max: ByteSize::gib(64), ..Options::default() }
 }

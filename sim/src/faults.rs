@@ -1,4 +1,4 @@
-//! What goes wrong, when, drawn from the seed.
+//! Injects faults. The seed determines their kind and timing.
 
 use crate::{
     disk::Speed,
@@ -23,9 +23,9 @@ enum Fault {
     Delay,
     Disconnect,
     SlowDisk,
-    /// Trouble in gossip only.
+    /// Packet loss that affects only gossip.
     GossipLoss,
-    /// A clock that is off, and jumps back when it is healed.
+    /// A clock offset. The clock jumps back when the fault is healed.
     ClockJump,
 }
 
@@ -44,7 +44,7 @@ const FAULTS: [Fault; 12] = [
     Fault::ClockJump,
 ];
 
-/// Troubles the world until `end`, then leaves it whole: every node up, every path open.
+/// Injects faults until `end`, then restarts all nodes and restores all links.
 pub async fn trouble(world: &Arc<World>, end: tokio::time::Instant, seed: u64) -> u32 {
     let mut random = StdRng::seed_from_u64(seed ^ 0xFA17);
     let mut count = 0;
@@ -54,7 +54,7 @@ pub async fn trouble(world: &Arc<World>, end: tokio::time::Instant, seed: u64) -
         tracing::info!(?fault, "begins");
         inflict(world, fault, &mut random).await;
         count += 1;
-        // Now and then the next trouble comes on top of this one.
+        // Sometimes the next fault overlaps this one.
         if random.random_bool(0.7) {
             heal(world).await;
         }
@@ -105,7 +105,7 @@ async fn inflict(world: &Arc<World>, fault: Fault, random: &mut StdRng) {
     pause(random, TROUBLE_MS).await;
 }
 
-/// Ends every trouble.
+/// Ends all faults.
 async fn heal(world: &Arc<World>) {
     world.network.heal_all();
     world.set_gossip_loss(0.0);

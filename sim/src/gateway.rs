@@ -1,5 +1,5 @@
-//! The card gateway of a simulated world. It loses answers, declines and takes its time; its ledger is compared with
-//! the payments.
+//! The simulated card gateway. It loses responses, declines payments and adds latency. The checks compare its ledger
+//! with the payments.
 
 use quorate::shop::gateway::{
     Error, PaymentGateway, attempt_through,
@@ -18,7 +18,7 @@ const SLOW: f64 = 0.05;
 const FAST_MS: std::ops::RangeInclusive<u64> = 5..=80;
 const SLOW_MS: std::ops::RangeInclusive<u64> = 1_000..=8_000;
 
-/// Clones are the same gateway.
+/// Clones share the same state.
 #[derive(Clone)]
 pub struct Gateway {
     ledger: Arc<Mutex<Ledger>>,
@@ -69,7 +69,7 @@ impl PaymentGateway for Gateway {
         let slow = self.draw(SLOW);
         let took = lock(&self.random).random_range(if slow { SLOW_MS } else { FAST_MS });
         let (declined, lost) = (self.draw(DECLINES), self.draw(LOSES_ANSWERS));
-        // Half of the way before it happens, half after: an attempt may be given up at either end.
+        // Half of the latency comes before the operation and half after, so an attempt can time out on either side.
         tokio::time::sleep(Duration::from_millis(took / 2)).await;
         let answer = self.answer(request, declined);
         tokio::time::sleep(Duration::from_millis(took / 2)).await;

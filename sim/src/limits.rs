@@ -1,20 +1,19 @@
-//! What one world may take of the machine it is simulated on. A world beyond a limit has failed, as
-//! one that broke a promise has: a bug may well show as memory that grows without end, or as work
-//! that never does.
+//! Resource limits for one world. Exceeding a limit counts as a failure, because a bug can show as unbounded memory
+//! growth or as an endless loop.
 
 use crate::{trace::Trace, world_clock::elapsed_us};
 use bytesize::ByteSize;
 use std::{io, time::Duration};
 
-/// Processor time in which virtual time does not move. A moment of a usual world takes milliseconds.
+/// The maximum CPU time without progress in virtual time. One instant normally takes milliseconds.
 const STANDSTILL_MAX: Duration = Duration::from_secs(20);
-/// Looked at so often.
+/// The interval between checks.
 const TICK: Duration = Duration::from_secs(1);
 
-/// From now on this process gets no more address space than that: an allocation beyond it aborts.
+/// Limits the address space of this process. An allocation beyond the limit aborts.
 pub fn limit_memory(bytes: ByteSize) -> io::Result<()> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is this function's own.
+    // SAFETY: `limit` is a local variable.
     unsafe {
         if libc::getrlimit(libc::RLIMIT_AS, &raw mut limit) != 0 {
             return Err(io::Error::last_os_error());
@@ -27,15 +26,14 @@ pub fn limit_memory(bytes: ByteSize) -> io::Result<()> {
     Ok(())
 }
 
-/// Ends the process when the world does not come to its end within `wall`, or when its time does not
-/// move although it works. A busy machine makes a world slower, and no livelock of it.
-/// The one thread beside the world's; it touches nothing of it.
+/// Ends the process if the world runs longer than `wall`, or uses CPU time without advancing virtual time. A busy
+/// machine therefore does not look like a livelock. The watchdog has its own thread and does not affect the world.
 pub fn watch(trace: Trace, wall: Duration) {
     std::thread::spawn(move || {
         let (mut former_us, mut moved_at) = (elapsed_us(), processor_time());
         let mut waited = Duration::ZERO;
         loop {
-            // Real time: sleeping does not ask the clock.
+            // This sleeps in real time, because `sleep` does not read the simulated clock.
             std::thread::sleep(TICK);
             waited += TICK;
             let (now_us, now) = (elapsed_us(), processor_time());
@@ -52,9 +50,9 @@ pub fn watch(trace: Trace, wall: Duration) {
     });
 }
 
-/// What this process has used, by the kernel's own books: the clock is the world's.
+/// The CPU time of this process, from `getrusage`, because the clocks are simulated.
 fn processor_time() -> Duration {
-    // SAFETY: all zeros are a `rusage`, and it is this function's own.
+    // SAFETY: all zeros are a valid `rusage`, and it is a local variable.
     let used = unsafe {
         let mut used: libc::rusage = std::mem::zeroed();
         libc::getrusage(libc::RUSAGE_SELF, &raw mut used);

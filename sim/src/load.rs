@@ -1,8 +1,7 @@
-//! What customers do all day, and what they were told.
+//! The simulated customer load, and a record of the responses.
 //!
-//! Each customer sends a request with a key of its own to one node after the other until one gives
-//! an answer about the request itself, and writes that down. What the end of the day leaves without
-//! an answer is kept as unknown: it may have happened, or not.
+//! Each customer sends a request with a unique idempotency key to the nodes in turn until it gets a definite response,
+//! and records it. A request without a response at the end counts as unknown: it may have taken effect.
 
 use crate::{
     client::{Answer, Ask},
@@ -18,12 +17,12 @@ use std::{
 use tokio::time::Instant;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// SKUs that are sold, with what is on hand at first. The last one runs out.
+/// The SKUs on sale, with their initial stock. The last one sells out.
 pub const SUPPLY: [(&str, u64); 4] = [("mug", 100_000), ("plate", 100_000), ("bowl", 100_000), ("rare", 60)];
-/// SKUs whose stock is only counted: each `PUT` replaces a number that reads must follow.
+/// SKUs used as registers: each `PUT` replaces the stock level, and later reads must see it.
 pub const REGISTERS: [&str; 2] = ["register-a", "register-b"];
 const RETRY_PAUSE_MS: std::ops::RangeInclusive<u64> = 20..=200;
-/// How long a whole cluster may leave a customer without an answer.
+/// The longest time a healthy cluster may leave a customer without a response.
 const PATIENCE: Duration = Duration::from_secs(120);
 const REPEATS: f64 = 0.1;
 const CANCELS: f64 = 0.1;
@@ -37,12 +36,12 @@ pub struct Placed {
 }
 
 impl Placed {
-    /// The request once more.
+    /// Rebuilds the original request.
     pub fn again(&self) -> Ask<'static> {
         place(&self.key, &self.request)
     }
 
-    /// A known key has its first answer again, whenever it is asked.
+    /// Checks that a retry with the same key got the original response.
     pub fn is_repeated_by(&self, again: &Answer) -> Result<(), String> {
         let is_replay = again.header("idempotent-replayed") == "true";
         if is_replay && again.status == 201 && again.body == self.answer {
@@ -60,32 +59,32 @@ fn place(key: &str, request: &Value) -> Ask<'static> {
     Ask::post("/v1/orders", key, request.clone())
 }
 
-/// One operation on a register that ended, as its client saw it.
+/// A completed operation on a register, as its client saw it.
 #[derive(Debug, Clone)]
 pub struct Touch {
     pub register: &'static str,
     pub began_us: u64,
     pub ended_us: u64,
     pub wrote: bool,
-    /// The register's version by then, and its number.
+    /// The register's version after the operation. `number` is its value.
     pub version: u64,
     pub number: u64,
 }
 
-/// What was told to customers.
+/// The responses that customers received.
 #[derive(Debug, Default)]
 pub struct Told {
     pub placed: Vec<Placed>,
-    /// Orders that nobody gave an answer for.
+    /// The number of orders that got no response.
     pub unknown: u64,
     pub touches: Vec<Touch>,
-    /// Answers that can never be right, whatever else happens.
+    /// Responses that are invalid under any fault.
     pub wrong: Vec<String>,
     pub requests: u64,
     pub excuses: u64,
 }
 
-/// Customers at work. Clones are the same.
+/// The running customers. Clones share the same state.
 #[derive(Clone)]
 pub struct Load {
     world: Arc<World>,
@@ -95,7 +94,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Puts the supply on the shelves and opens the shop to `customers`.
+    /// Sets the initial stock and starts `customers` customers.
     pub async fn open(world: Arc<World>, customers: u32, seed: u64) -> Self {
         let load = Self { world, told: Arc::default(), closing: CancellationToken::new(), tasks: TaskTracker::new() };
         let mut random = StdRng::seed_from_u64(seed);
@@ -118,17 +117,17 @@ impl Load {
         load
     }
 
-    /// Nothing new is begun from now on.
+    /// Stops customers from starting new requests.
     pub fn close(&self) {
         self.closing.cancel();
     }
 
-    /// Orders that are acknowledged by now.
+    /// The orders acknowledged so far.
     pub fn placed(&self) -> Vec<Placed> {
         self.book().placed.clone()
     }
 
-    /// Waits until every customer has left, and gives what they were told.
+    /// Waits until all customers finish, and returns their responses.
     pub async fn told(self) -> Told {
         self.tasks.wait().await;
         std::mem::take(&mut *self.book())
@@ -191,7 +190,7 @@ impl Load {
         }
     }
 
-    /// False once the shop closes.
+    /// Sleeps for a random time. Returns false once the load is closed.
     async fn pause(&self, random: &mut StdRng, from_ms: u64, to_ms: u64) -> bool {
         let pause = Duration::from_millis(random.random_range(from_ms..=to_ms));
         tokio::select! {
@@ -201,8 +200,8 @@ impl Load {
         }
     }
 
-    /// Asks until a node says something about the request itself. All is whole again when the shop
-    /// closes: no word for long after that is wrong.
+    /// Retries until a node gives a definite response. All faults are healed when the load closes, so a long wait after
+    /// that is a violation.
     async fn insist(&self, ask: &Ask<'_>, random: &mut StdRng) -> Option<Answer> {
         let mut closed_at = None;
         loop {

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! cargo run -p sim -- --seeds 1000          many worlds, one process each; prints how to repeat what fails
-//! cargo run -p sim -- --seed 17 --trace f   one world, everything that happens in it written to f
+//! cargo run -p sim -- --seed 17 --trace f   one world; writes its trace to f
 //! ```
 //!
-//! A world is the product's own code (ingress, entities and their saga, shards, replication by
-//! openraft, catalog, membership by foca) on memory links, memory gossip and memory disks. Customers
-//! order, faults come and go, then all is healed, and what the customers were told is checked.
+//! A world runs the product's code (ingress, entities and their saga, shards, replication by openraft, catalog,
+//! membership by foca) on in-memory links, gossip and disks. Customers place orders while faults are injected. Then all
+//! faults are healed, and the responses are checked.
 //! sim/README.md says what is checked and what is not simulated.
 
 mod backups;
@@ -41,10 +41,10 @@ use summary::Summary;
 use tracing_subscriber::layer::SubscriberExt;
 use world::World;
 
-/// So many violations of one world are shown.
+/// The maximum number of violations printed per world.
 const SHOWN_MAX: usize = 20;
 
-/// Each panic of the world, wherever it was caught: none is ever due.
+/// All panics in the world, including caught ones. Every panic is a failure.
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Simulates whole clusters, each from a seed.
@@ -98,9 +98,9 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     let trace = trace::Trace::new(file);
-    // Whoever subscribed before would be the same: this process has just begun.
+    // This cannot fail: the process has just started and has no subscriber yet.
     let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(trace.clone()));
-    // The recorder measures the processor's clock when it is made, against the one that will stand still.
+    // The recorder calibrates the CPU clock against the system clock, so create it before time is simulated.
     quorate_telemetry::metrics();
     limits::watch(trace.clone(), Duration::from_secs(args.wall_max));
     note_panics();
@@ -108,7 +108,7 @@ fn main() -> ExitCode {
         world_clock::begin(seed);
         simulate(&args, seed)
     });
-    // Why it ended early is among the panics.
+    // If the thread panicked, `PANICS` has the reason.
     let (summary, wrong) = world.join().unwrap_or_default();
     let mut found = std::mem::take(&mut *PANICS.lock().unwrap_or_else(PoisonError::into_inner));
     found.extend(wrong);

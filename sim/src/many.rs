@@ -1,5 +1,4 @@
-//! Many worlds, each in a process of its own: nothing of one can reach the next. What came of them
-//! is told in the order of their seeds, however they end.
+//! Runs many worlds, each isolated in its own process. Reports the results in seed order.
 
 use crate::{Args, summary::Summary};
 use std::{
@@ -12,13 +11,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What came of a world.
+/// The result of one world.
 #[derive(Debug)]
 enum Outcome {
     Fine(Summary),
-    /// All that its process has said.
+    /// The world failed. Holds the output of its process.
     Wrong(String),
-    /// There was none: the process could not be started, or refused its arguments.
+    /// The world did not run: the process failed to start or rejected its arguments.
     None(String),
 }
 
@@ -69,7 +68,7 @@ fn simulate(args: &Args, seed: u64) -> std::io::Result<Outcome> {
     Ok(match (output.status.code(), summary) {
         (Some(0), Some(summary)) => Outcome::Fine(summary),
         (Some(2), _) => Outcome::None(said),
-        // What a signal has ended (memory that could not be had aborts) says the least itself.
+        // A process killed by a signal (a failed allocation aborts) prints little, so add its exit status.
         _ => Outcome::Wrong(format!("{said}{}\n", output.status)),
     })
 }
@@ -80,7 +79,7 @@ impl Ended {
     }
 }
 
-/// What has been told, and what has to wait until all before it have ended.
+/// Prints results in seed order, and buffers those that arrive early.
 struct Told<'a> {
     args: &'a Args,
     next: u64,
@@ -97,7 +96,7 @@ impl Told<'_> {
         }
         if std::io::stderr().is_terminal() {
             eprint!("\r{} of {} worlds", self.sum.worlds, self.args.seeds);
-            // Only the display would suffer.
+            // A failed flush affects only the progress display.
             let _ = std::io::stderr().flush();
         }
     }
@@ -116,7 +115,7 @@ impl Told<'_> {
     }
 }
 
-/// Of all worlds.
+/// Totals over all worlds.
 #[derive(Default)]
 struct Tally {
     worlds: u64,
@@ -168,7 +167,7 @@ fn arguments(args: &Args, seed: u64) -> Vec<String> {
     .concat()
 }
 
-/// What repeats a world.
+/// The command that reproduces a world.
 fn command(args: &Args, seed: u64) -> String {
     format!("cargo run -p sim -- {}", arguments(args, seed).join(" "))
 }

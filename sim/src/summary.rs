@@ -1,5 +1,4 @@
-//! What a world came to, in numbers: a line that its process prints and that the run over many
-//! worlds reads again.
+//! The statistics of one world. Its process prints them as one line, which the parent process parses.
 
 use std::{fmt, ops::AddAssign};
 
@@ -11,7 +10,7 @@ pub struct Summary {
     pub touches: u64,
     pub requests: u64,
     pub excuses: u64,
-    /// Whole ones.
+    /// The number of complete backups.
     pub backups: u64,
 }
 
@@ -19,7 +18,7 @@ const NAMES: [&str; 7] =
     ["faults", "orders acknowledged", "unknown", "register operations", "requests", "of them excused", "backups"];
 
 impl Summary {
-    /// Of what [`Display`](fmt::Display) has written.
+    /// Parses the output of [`Display`](fmt::Display).
     pub fn read(line: &str) -> Option<Self> {
         let mut counts = [0; NAMES.len()];
         let mut parts = line.split(", ");

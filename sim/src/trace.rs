@@ -1,5 +1,5 @@
-//! Everything that happens in a world, as text: what the product logs, what its customers and its
-//! faults do, each line at its virtual time. Two runs of one seed give the same bytes.
+//! A text trace of a world: product logs, customer actions and faults, each with its virtual time. Two runs of one seed
+//! give the same bytes.
 
 use crate::world_clock::elapsed_us;
 use std::{
@@ -14,21 +14,21 @@ use tracing::{
 };
 use tracing_subscriber::{Layer, layer::Context};
 
-/// Clones are the same trace.
+/// Clones share the same trace.
 #[derive(Clone)]
 pub struct Trace {
     inner: Arc<Mutex<Inner>>,
 }
 
-/// More lines than this at one moment, and nothing in the world waits any more.
+/// More lines than this at one virtual instant indicate a livelock.
 const LINES_AT_ONCE_MAX: u64 = 200_000;
-/// A file is no longer than this. A usual world of ten minutes writes ten MB.
+/// The maximum file size. A typical ten-minute world writes 10 MB.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 struct Inner {
     hash: blake3::Hasher,
     lines: u64,
-    /// When the last one was, and how many before it were at the same time.
+    /// The time of the last line. The next field counts the earlier lines with the same time.
     now_us: u64,
     at_once: u64,
     file: Option<BufWriter<File>>,
@@ -36,7 +36,7 @@ struct Inner {
 }
 
 impl Trace {
-    /// Written to `file`, or only hashed.
+    /// Creates a trace that is hashed, and also written to `file` if there is one.
     pub fn new(file: Option<File>) -> Self {
         let (hash, file) = (blake3::Hasher::new(), file.map(BufWriter::new));
         let inner = Inner { hash, lines: 0, now_us: 0, at_once: 0, file, file_bytes: 0 };
@@ -56,14 +56,14 @@ impl Trace {
         }
     }
 
-    /// How many lines there were, and the first half of their BLAKE3.
+    /// Returns the number of lines and the first half of their BLAKE3 hash.
     pub fn finish(&self) -> (u64, String) {
         let mut inner = self.inner();
         inner.flush();
         (inner.lines, inner.hash.finalize().to_hex()[..32].to_owned())
     }
 
-    /// Ends the process with this violation, the trace written as far as it came.
+    /// Flushes the trace and ends the process with this violation.
     pub fn give_up(&self, why: &str) -> ! {
         self.inner().give_up(why)
     }
@@ -74,7 +74,7 @@ impl Trace {
 }
 
 impl Inner {
-    /// A trace that cannot be written shows in its size; the hash is of the whole.
+    /// A write error only truncates the file. The hash covers all lines.
     fn write(&mut self, line: &str) {
         let Some(file) = &mut self.file else { return };
         let _ = file.write_all(line.as_bytes());

@@ -1,5 +1,5 @@
-//! The nodes of a simulated cluster: the product's own code on memory links, memory gossip and
-//! memory disks, each of them started, crashed and started again.
+//! Starts, crashes and restarts the nodes of a simulated cluster. They run the product's code on in-memory links,
+//! gossip and disks.
 
 use crate::{disk::Disk, gateway::Gateway};
 use axum::Router;
@@ -40,17 +40,17 @@ struct Slot {
 pub struct Up {
     pub cluster: Cluster,
     pub router: Router,
-    /// Cancelled when it crashes: whoever waits for it waits in vain.
+    /// Cancelled when the node crashes, so that pending requests stop waiting.
     pub gone: CancellationToken,
 }
 
 impl World {
-    /// `nodes` empty disks, nothing started.
+    /// Creates `nodes` empty disks and starts no node.
     pub fn new(nodes: usize, seed: u64) -> Arc<Self> {
         Self::with(nodes, seed, Gateway::new(seed))
     }
 
-    /// Another one that has nothing in common with this one but the card gateway.
+    /// Creates another world that shares only the card gateway with this one.
     pub fn beside(&self, nodes: usize, seed: u64) -> Arc<Self> {
         Self::with(nodes, seed, self.gateway.clone())
     }
@@ -92,7 +92,7 @@ impl World {
         }
     }
 
-    /// The power goes: no farewell, nothing unflushed, no answer to anyone.
+    /// Simulates a power failure: the node loses unflushed writes and sends no more messages.
     pub fn crash(&self, i: usize) {
         let mut slot = self.slot(i);
         let Some(up) = slot.up.take() else { return };
@@ -101,7 +101,7 @@ impl World {
         self.network.crash(&address(i));
         self.gossip.crash(&address(i));
         slot.disk.cut_power();
-        // What is left of it reaches neither peers nor its disk; it only has to be cleared away.
+        // The node can no longer reach its peers or its disk. The shutdown only frees its resources.
         tokio::spawn(async move { up.cluster.shutdown().await });
     }
 
@@ -113,12 +113,12 @@ impl World {
         self.slot(i).disk.set_speed(speed);
     }
 
-    /// Sets how far a node's clock is off.
+    /// Sets a node's clock offset.
     pub fn set_clock_off_ms(&self, i: usize, off_ms: i64) {
         self.slot(i).hand.set_offset_ms(off_ms);
     }
 
-    /// Loses this share of gossip packets.
+    /// Sets the fraction of gossip packets that are lost.
     pub fn set_gossip_loss(&self, share: f64) {
         self.gossip.set_loss(share);
     }
@@ -148,7 +148,7 @@ impl World {
     }
 }
 
-/// Of node `i`, on links and in gossip.
+/// The address of node `i` for links and gossip.
 pub fn address(i: usize) -> String {
     format!("node-{}:7101", i + 1)
 }

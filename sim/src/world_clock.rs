@@ -1,12 +1,11 @@
-//! Time and randomness of a simulated world, put in the place of the system's.
+//! Replaces the system's time and randomness with simulated ones.
 //!
-//! The whole process is one world: what asks the C library for the time or for random bytes, std's
-//! `Instant`, `SystemTime` and hash keys among it, gets the world's. The executable's own
-//! `clock_gettime` and `getrandom` come before the C library's when it is linked (the way of
-//! madsim's). Before [`begin`] both pass on to the kernel.
+//! The whole process is one world. All calls to the C library for time or random bytes get simulated values, including
+//! std's `Instant`, `SystemTime` and hash keys. The executable's `clock_gettime` and `getrandom` override the C
+//! library's at link time, as in madsim. Before [`begin`], both forward to the kernel.
 //!
 //! Virtual time moves in one place only: when every task waits, tokio's paused clock jumps to the
-//! next timer, and [`follow`] takes that over before any task runs.
+//! next timer, and [`follow`] copies the new time before any task runs.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{
@@ -19,7 +18,7 @@ use std::{
 
 /// 2026-01-01T00:00:00Z: when every simulated world begins.
 const BEGINNING_S: u64 = 1_767_225_600;
-/// What a monotonic clock shows then.
+/// The initial value of the monotonic clock.
 const UPTIME_S: u64 = 1_000;
 
 static ON: AtomicBool = AtomicBool::new(false);
@@ -27,20 +26,20 @@ static ELAPSED_NS: AtomicU64 = AtomicU64::new(0);
 static RANDOM: Mutex<Option<StdRng>> = Mutex::new(None);
 
 thread_local! {
-    /// Whether this thread lives in the world. Others must not draw from its randomness.
+    /// True on the world's thread. Other threads must not consume its random numbers.
     static INHABITANT: Cell<bool> = const { Cell::new(false) };
     static START: RefCell<Option<tokio::time::Instant>> = const { RefCell::new(None) };
 }
 
-/// From now on this process has the time of a world, and this thread the randomness of `seed`. The
-/// thread must be new: std draws the keys of a thread's hash maps once.
+/// Switches this process to virtual time, and this thread to randomness from `seed`. The thread must be new, because
+/// std generates a thread's hash map keys only once.
 pub fn begin(seed: u64) {
     INHABITANT.set(true);
     *RANDOM.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(StdRng::seed_from_u64(seed));
     ON.store(true, Ordering::SeqCst);
 }
 
-/// Takes over tokio's time. Called by the runtime's thread each time it has waited.
+/// Copies tokio's time. The runtime's thread calls this after each wait.
 pub fn follow() {
     let now = tokio::time::Instant::now();
     START.with_borrow_mut(|start| {
@@ -49,7 +48,7 @@ pub fn follow() {
     });
 }
 
-/// Since the world began.
+/// The virtual time since the world started.
 pub fn elapsed_us() -> u64 {
     ELAPSED_NS.load(Ordering::Relaxed) / 1_000
 }
@@ -63,7 +62,7 @@ fn fill(bytes: &mut [u8]) -> bool {
 }
 
 /// # Safety
-/// As the C library's function of this name.
+/// Same contract as the C library's `getrandom`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut libc::c_void, length: libc::size_t, flags: libc::c_uint) -> libc::ssize_t {
     // SAFETY: the caller owns `length` bytes at `buffer`.
@@ -77,7 +76,7 @@ unsafe extern "C" fn getrandom(buffer: *mut libc::c_void, length: libc::size_t, 
 }
 
 /// # Safety
-/// As the C library's function of this name.
+/// Same contract as the C library's `clock_gettime`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> libc::c_int {
     let origin_s = match clock {
@@ -97,7 +96,7 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::time
 }
 
 /// # Safety
-/// Called by the crate `getrandom` (0.3 and 0.4) with `length` bytes of its own.
+/// `buffer` must be valid for `length` bytes. The `getrandom` crate (0.3 and 0.4) calls this.
 #[unsafe(no_mangle)]
 unsafe extern "Rust" fn __getrandom_v03_custom(buffer: *mut u8, length: usize) -> Result<(), getrandom::Error> {
     // SAFETY: as promised by the caller.

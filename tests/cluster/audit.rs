@@ -1,8 +1,8 @@
-//! Whether a cluster kept its word, asked when the trouble is over.
+//! Checks a cluster's guarantees after the faults have ended.
 //!
-//! For every acknowledged order: it ended, as its card and the stock let it end; it is the order
-//! that was acknowledged; every replica has it; its key still gives the first answer; its payment
-//! took no more than it may. For every SKU: what was supplied is either there or sold.
+//! Every acknowledged order must reach the final status that its card and the stock imply, match its acknowledgement,
+//! and exist on every replica. Its key must still return the first response, and its payment must not overcharge. For
+//! every SKU, the supply must equal the remaining stock plus the units sold.
 
 use crate::{
     harness::{Cluster, Node, PATIENCE, Response, wait_until},
@@ -13,18 +13,18 @@ use quorate_client::node::Client;
 use serde_json::Value;
 use std::sync::Mutex;
 
-/// Orders that are looked at at the same time.
+/// The number of orders checked concurrently.
 const CLERKS: usize = 16;
 const FINAL: [&str; 3] = ["confirmed", "cancelled", "rejected"];
-/// What an order can never change.
+/// The immutable fields of an order.
 const FIXED: [&str; 7] = ["id", "customer_id", "items", "currency", "total", "metadata", "created_at"];
 
-/// Panics unless everything holds for the orders in `placed`, which must be all there are.
+/// Panics unless all checks pass. `placed` must contain every order in the cluster.
 pub async fn audit(cluster: &Cluster, placed: &[Placed]) {
     audit_on(cluster.nodes(), placed).await;
 }
 
-/// The same, where only these nodes are there to be asked.
+/// Like [`audit`], but queries only these nodes.
 pub async fn audit_on(nodes: &[Node], placed: &[Placed]) {
     assert!(!placed.is_empty(), "there is nothing to check");
     let clerk = |(number, part): (usize, &'_ [Placed])| {
@@ -52,7 +52,7 @@ impl Clerk {
         Self { nodes: clients, customer: Customer::new(nodes, number + 1), reader: number % nodes.len() }
     }
 
-    /// Returns those that were confirmed.
+    /// Checks the orders and returns the confirmed ones.
     async fn check_all(mut self, orders: Vec<Placed>) -> Vec<Placed> {
         let mut confirmed = Vec::new();
         for placed in orders {
@@ -68,7 +68,7 @@ impl Clerk {
         confirmed
     }
 
-    /// The order once it has ended.
+    /// Waits until the order reaches a final status, and returns it.
     async fn settled(&self, placed: &Placed) -> Value {
         let path = format!("/v1/orders/{}", placed.id());
         let reason = format!("order {} ({}) ends", placed.id(), placed.key);
@@ -76,7 +76,7 @@ impl Clerk {
         read_until(&self.nodes[self.reader], &path, &reason, ended).await
     }
 
-    /// Every node's own replica comes to hold exactly `expected`.
+    /// Waits until every node's local replica holds exactly `expected`.
     async fn check_replicas(&self, path: &str, expected: &Value) {
         let path = format!("{path}?consistency=local");
         for node in &self.nodes {
@@ -105,7 +105,7 @@ impl Clerk {
     }
 }
 
-/// It is the order that was acknowledged, and ended as it had to.
+/// Checks that the order matches its acknowledgement and has the expected final status.
 fn check_content(placed: &Placed, order: &Value) {
     for field in FIXED {
         assert_eq!(order[field], placed.answer[field], "`{field}` of {order}, acknowledged as {}", placed.answer);
@@ -133,7 +133,7 @@ async fn check_stock(nodes: &[Node], sku: &str, supplied: u64, sold: u64) {
     }
 }
 
-/// The first answer that is neither an excuse nor a request for patience.
+/// Retries until the status is neither 5xx nor 429, and returns that response.
 pub async fn answered(client: &Client, path: &str) -> Response {
     let answer = Mutex::default();
     wait_until(&format!("{} has an answer to {path}", client.url()), PATIENCE, || async {

@@ -1,4 +1,4 @@
-//! Backups of real nodes that die meanwhile, and restores that are killed halfway.
+//! Backups and restores on real nodes that are killed partway through.
 
 use crate::{
     audit::audit_on,
@@ -20,7 +20,7 @@ async fn quorate(command: &str, file: &Path, node: &Node) -> Output {
     run(&[command, &file.display().to_string(), "--url", &node.url, "--json"]).await
 }
 
-/// The backup is there and whole, or there is none and it says why.
+/// True if the backup succeeded. A failed backup must report an error and leave no file.
 fn is_whole(output: &Output, file: &Path) -> bool {
     let (said, complained) = (text(&output.stdout), text(&output.stderr));
     let part = file.with_extension("backup.part");
@@ -31,7 +31,7 @@ fn is_whole(output: &Output, file: &Path) -> bool {
             true
         }
         code => {
-            // Cut off, or in the way of one that was.
+            // The backup was interrupted, or an earlier interrupted one still blocks it.
             let is_excuse = code == Some(3) || (code == Some(1) && complained.contains("overloaded"));
             assert!(is_excuse && !file.exists() && complained.contains("error: "), "{code:?} {complained}");
             false
@@ -39,7 +39,7 @@ fn is_whole(output: &Output, file: &Path) -> bool {
     }
 }
 
-/// Tries until there is one, as a script would.
+/// Retries until a backup succeeds, as a script would.
 async fn take(file: &Path, node: &Node, reason: &str) {
     wait_until(reason, PATIENCE, || async { is_whole(&quorate("backup", file, node).await, file) }).await;
 }
@@ -80,7 +80,7 @@ async fn what_was_acknowledged_before_a_backup_is_in_it_whoever_dies_meanwhile()
 
     let into = Cluster::start(3).await;
     restore_though_killed(&into, &last).await;
-    // Everybody asks again for everything: what is in the backup is answered from it.
+    // Retry all orders. Those in the backup get their stored response.
     let again = order_again(&into, &placed).await;
     let replays = placed.iter().zip(&again).filter(|(first, again)| first.answer == again.answer).count();
     assert!(replays >= acknowledged, "{replays} of {acknowledged} that were acknowledged before it are in it");
@@ -102,7 +102,7 @@ async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
         let listed: Value = serde_json::from_slice(&listed.stdout).expect("JSON");
         listed["data"].as_array().expect("a list").len()
     };
-    // One that was in progress may be older than the stock, and the next one is not.
+    // A backup in progress may predate the stock change. The next one cannot.
     let before = listed().await;
     wait_until("there are two more backups", PATIENCE, || async { listed().await >= before + 2 }).await;
     let shards = node(0).http_get("/admin/v1/shards").await.json();
@@ -120,7 +120,7 @@ async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
     assert_eq!(into.node(0).http_get("/v1/inventory/mug").await.json()["on_hand"], 7);
 }
 
-/// In a cluster of which a node is killed while it takes it in, and then again.
+/// Kills a node during the restore, then runs the restore again.
 async fn restore_though_killed(into: &Cluster, file: &Path) {
     let refused_so = |code: &'static str| async move {
         let answer = into.node(1).get("/v1/inventory/mug").await;
@@ -131,7 +131,7 @@ async fn restore_though_killed(into: &Cluster, file: &Path) {
         into.node(0).kill9();
     });
     let (first, complained) = (first.status.code(), text(&first.stderr));
-    // On a slow day it is through before it is killed.
+    // The restore may finish before the node is killed.
     assert!(first == Some(0) || (first == Some(3) && complained.contains("same file")), "{first:?} {complained}");
     let second = quorate("restore", file, into.node(1)).await;
     assert_eq!(second.status.code(), Some(0), "{}", text(&second.stderr));

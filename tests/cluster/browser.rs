@@ -1,4 +1,4 @@
-//! Chromium without a window, driven over a pipe with the DevTools protocol.
+//! Headless Chromium, driven over a pipe with the DevTools protocol.
 
 use crate::harness::PATIENCE;
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ pub struct Browser {
     messages: BufReader<ChildStdout>,
     session: Option<String>,
     last_id: u64,
-    /// Exceptions of the page's scripts, and what its policy blocked.
+    /// Script exceptions and content security policy violations.
     pub errors: Vec<String>,
     _profile: TempDir,
 }
@@ -96,7 +96,7 @@ impl Browser {
         self.wait(&format!("fill({}, {})", json!(label), json!(value))).await;
     }
 
-    /// Waits until the page says this.
+    /// Waits until the page contains this text.
     pub async fn read(&mut self, text: &str) {
         self.wait(&format!("says({})", json!(text))).await;
     }

@@ -1,4 +1,4 @@
-//! Certificates: made on the command line, shown by nodes to each other, and refused where they should be.
+//! Node certificates: creation on the command line, mutual authentication, and rejection of invalid ones.
 
 use crate::{
     harness::{Cluster, Node, PATIENCE, Response, assert_one_line, quorate, run, run_with, wait_until},
@@ -13,14 +13,14 @@ async fn certs(dir: &Path, arguments: &[&str]) -> Output {
     run(&[&["certs"], arguments, &["--dir", &dir]].concat()).await
 }
 
-/// The same, which must go well.
+/// Like [`certs`], but asserts success.
 async fn make(dir: &Path, arguments: &[&str]) -> String {
     let output = certs(dir, arguments).await;
     assert_eq!(output.status.code(), Some(0), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Flags for a node that shows the certificate `certificate`, from `dir`.
+/// Flags for a node that presents `certificate` from `dir`.
 fn shows(dir: &Path, certificate: &str) -> Vec<String> {
     let file = |key: &str, name: String| {
         ["--set".to_owned(), format!("transport.tls.{key}={}", dir.join(name).display())].into_iter()
@@ -55,7 +55,7 @@ async fn order(node: &Node, key: &str) -> Response {
     node.post("/v1/orders", &body, &[("idempotency-key", key), ("prefer", "wait=10")]).await
 }
 
-/// Orders, as a client does: again with the same key, until it is confirmed.
+/// Places an order, and retries with the same key until it is confirmed.
 pub async fn confirm(node: &Node, key: &str) {
     wait_until(&format!("{key} is confirmed through {}", node.name), PATIENCE, || async {
         let answer = order(node, key).await;
@@ -93,7 +93,7 @@ async fn a_cluster_with_certificates_sells_through_a_kill_and_a_renewal() {
         log.contains("certificates of the node links were read again") && log.contains("ends soon")
     })
     .await;
-    // Whoever comes back meets the others anew.
+    // A restarted node makes new handshakes with its peers.
     for dead in [0, 1] {
         cluster.node(dead).kill9();
         confirm(cluster.node(2), &format!("without-{dead}")).await;
@@ -112,7 +112,7 @@ async fn only_who_has_a_certificate_of_the_authority_for_its_own_name_gets_in() 
     make(&foreign, &["node", "n9"]).await;
     let newcomer = cluster.another("n9");
 
-    // Another authority; none at all: it waits, and both sides say why.
+    // With a certificate from another CA, or with none, the node cannot join. Both sides log the reason.
     for (flags, here, there) in [
         (
             shows(&foreign, "n9"),
@@ -131,11 +131,11 @@ async fn only_who_has_a_certificate_of_the_authority_for_its_own_name_gets_in() 
         newcomer.kill9();
     }
 
-    // The certificate of another node: it does not even start.
+    // With another node's certificate, the node does not start.
     let output = run(&[newcomer.arguments(), shows(dir, "n1")].concat()).await;
     assert_one_line(&output, 2, &["`transport.tls.certificate_file`", "is for \"n1\", and this node is \"n9\""]);
 
-    // Its own: it joins.
+    // With its own certificate, the node joins.
     make(dir, &["node", "n9"]).await;
     start(&newcomer, &shows(dir, "n9"));
     newcomer.wait_ready("with a certificate of its own").await;
@@ -156,7 +156,7 @@ async fn certificates_are_made_once_and_keys_are_for_their_owner_only() {
     }
     for (file, mode) in [("ca.key", 0o600), ("ca.crt", 0o644), ("n1.key", 0o600), ("n1.crt", 0o644)] {
         let found = fs::metadata(dir.join(file)).expect(file).permissions().mode() & 0o777;
-        // Whoever runs this may have a stricter umask.
+        // The user may have a stricter umask.
         assert_eq!(found & !mode, 0, "{file}: {found:o}");
         assert_ne!(found & 0o400, 0, "{file}: {found:o}");
     }
@@ -177,7 +177,7 @@ async fn certificates_are_made_once_and_keys_are_for_their_owner_only() {
     assert_one_line(&certs(&dir, &["node", "n2"]).await, 1, &["ca.key", "the key does not belong to the certificate"]);
     assert!(!dir.join("n2.key").exists());
 
-    // A link that leads nowhere is in the way, too, and nothing is written beside it.
+    // A dangling symlink also counts as an existing file, and no key is written.
     let dir = dir.join("other");
     fs::create_dir_all(&dir).expect("a directory");
     std::os::unix::fs::symlink(dir.join("nowhere").join("ca.crt"), dir.join("n1.crt")).expect("a link");

@@ -1,5 +1,5 @@
-//! `quorate chaos` from end to end: it passes where nothing is wrong, says so where something is, and
-//! leaves no process behind.
+//! End-to-end tests of `quorate chaos`: it passes on a correct cluster, reports violations, and leaves no process
+//! behind.
 
 use crate::harness::{PATIENCE, quorate, run, shared_turn, turn, wait_until};
 use serde_json::Value;
@@ -13,7 +13,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Processes of nodes whose directories are those of the runner with this process id.
+/// Counts the node processes of the runner with this process id.
 fn nodes_of(runner: u32) -> usize {
     let home = format!("quorate-chaos-{runner}-");
     let processes = fs::read_dir("/proc").expect("/proc").filter_map(Result::ok);

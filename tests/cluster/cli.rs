@@ -1,4 +1,4 @@
-//! What the command line says when it cannot do what it was asked: one line, and an exit code.
+//! Command-line errors: each prints one line and sets an exit code.
 
 use crate::harness::{assert_one_line, free_ports, run};
 use quorate::{
@@ -20,7 +20,7 @@ fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Arguments for a node that would start, were it not for what the test changes.
+/// Valid arguments for a node. Each test makes one of them invalid.
 fn node(dir: &Path, listen: u16, http: u16) -> Vec<String> {
     let [listen, http] = [listen, http].map(|port| format!("127.0.0.1:{port}"));
     let data = dir.join("data").display().to_string();
@@ -131,7 +131,7 @@ async fn a_cluster_that_is_not_there_is_exit_code_3() {
     assert!(!Path::new(&free).exists() && !dir.path().join("free.part").exists());
 }
 
-/// A backup of a cluster in which there is nothing.
+/// A backup of an empty cluster.
 fn empty_backup() -> Vec<u8> {
     let shard = ShardHead { shard: ShardId(0), term: 1, index: 1, effects: 0, timers: 0, origins: vec![] };
     let header = BackupHeader {

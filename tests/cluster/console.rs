@@ -16,7 +16,7 @@ async fn place(node: &Node, customer: &str) -> String {
     placed["id"].as_str().expect("an id").to_owned()
 }
 
-/// No page shows a value that is not there.
+/// Checks that no page shows an undefined value.
 async fn look_at_every_page(browser: &mut Browser) {
     for page in ["attention", "orders", "stock", "webhooks", "cluster", "tasks"] {
         browser.evaluate(&format!("location.hash = '#/{page}'")).await;
@@ -46,7 +46,7 @@ async fn staff_run_a_shop_from_the_console() {
     browser.read("1 low or out of stock").await;
     let (first, second) = (place(node, "ada").await, place(node, "grace").await);
 
-    // By customer; then the parcel, its return and the refund. The page is updated by itself.
+    // Find the order by customer, then ship, return and refund it. The page updates automatically.
     browser.press("Orders").await;
     browser.read("grace").await;
     browser.fill("Customer or order number", "ada").await;
@@ -62,7 +62,7 @@ async fn staff_run_a_shop_from_the_console() {
     browser.press("Refund").await;
     browser.read("Refund paid").await;
 
-    // By number. The second "Cancel order" is the one in the dialog.
+    // Find the order by number. The second "Cancel order" is the one in the dialog.
     browser.press("Orders").await;
     browser.fill("Customer or order number", &number(&second)).await;
     browser.press(&number(&second)).await;
@@ -106,14 +106,14 @@ async fn shards_move_on_the_map_when_a_node_dies() {
     place(cluster.node(0), "ada").await;
     browser.wait(&format!("Number({chart}) > 0")).await;
 
-    // Notes what is seen to move.
+    // Record the elements that are animated.
     let lost = browser
         .evaluate("[...document.querySelectorAll('[data-node=n2] .owned')].map((shard) => shard.dataset.moves)")
         .await;
     browser
         .evaluate("var moved = [], animate = Element.prototype.animate; Element.prototype.animate = function (...how) { moved.push(this.dataset.moves); return animate.apply(this, how); }; 1")
         .await;
-    // While the others elect an owner, a shard has none. The page sees that for some shards, or for none: here for all.
+    // A shard has no owner during an election. The page may miss that state, so force it for all affected shards.
     browser
         .evaluate("var { load } = frame.page, unowned = new Set(); frame.page.load = async (...args) => { const data = await load(...args); const dead = data.members.find((member) => member.name === 'n2').node; for (const shard of data.shards) { if (shard.owner === dead) unowned.add(shard.shard); else if (unowned.delete(shard.shard)) shard.owner = null; } return data; }; 1")
         .await;

@@ -1,4 +1,4 @@
-//! Duplicates of one request through every node, while the node that decides them dies.
+//! Sends duplicates of one request through every node while the owner is killed.
 
 use crate::harness::{Cluster, Node, PATIENCE, shared_turn};
 use futures::future::join_all;
@@ -47,7 +47,7 @@ async fn duplicates_have_one_effect_and_one_answer_although_their_owner_is_kille
     assert_eq!((&stock["on_hand"], &stock["version"]), (&json!(100 - KEYS), &json!(1 + KEYS)), "{stock}");
 }
 
-/// The index of the node that decides about mugs.
+/// The index of the node that owns the stock of mugs.
 async fn owner(node: &Node) -> usize {
     let owner = node.http_get("/admin/v1/entities/stock/mug").await.json()["owner"].clone();
     let members = node.http_get("/admin/v1/members").await.json();
@@ -57,7 +57,7 @@ async fn owner(node: &Node) -> usize {
     number - 1
 }
 
-/// Takes one mug under a key, asking node after node until one says what happened: etag and body.
+/// Takes one mug, retrying on each node in turn with the same key. Returns the ETag and the body.
 async fn insist(nodes: &[Node], sender: usize, key: String, answered: &AtomicUsize) -> (String, String) {
     let (body, began) = (json!({"delta": -1, "reason": "broken"}), Instant::now());
     let headers = [("idempotency-key", key.as_str())];

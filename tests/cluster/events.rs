@@ -1,10 +1,10 @@
-//! `GET /admin/v1/events` on real nodes, with gossip: a node is killed, comes back, and goes on purpose.
+//! `GET /admin/v1/events` on real nodes with gossip: a node is killed, restarts, and stops gracefully.
 
 use crate::harness::{Cluster, Node, PATIENCE, shared_turn, wait_until};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
-/// What one node has told since it was first asked, without gaps.
+/// All events that one node has reported since the first request.
 struct Told<'a> {
     by: &'a Node,
     events: Mutex<Vec<Value>>,
@@ -15,7 +15,7 @@ impl<'a> Told<'a> {
         Self { by: node, events: Mutex::default() }
     }
 
-    /// Waits for an event of this type; answers its data.
+    /// Waits for an event of this type and returns its data.
     async fn wait(&self, kind: &str, reason: &str, wanted: impl Fn(&Value) -> bool) -> Value {
         let find = || {
             let events = self.events.lock().expect("no panic while held");
@@ -41,17 +41,17 @@ impl<'a> Told<'a> {
         self.events.lock().expect("no panic while held").extend(page);
     }
 
-    /// What comes from here on.
+    /// Discards the events received so far.
     async fn forget(&self) {
         self.read().await;
         let mut events = self.events.lock().expect("no panic while held");
         let last = events.pop();
-        // The last one is the place to go on from, and nothing that anybody waits for.
+        // Keep only the id of the last event: it serves as the cursor, but must not match a wait.
         *events = last.into_iter().map(|event| json!({"id": event["id"]})).collect();
     }
 }
 
-/// What the ids of a node's events begin with.
+/// The prefix of a node's event ids.
 async fn boot_id(node: &Node) -> String {
     let page = node.http_get("/admin/v1/events?limit=1").await.json();
     let id = page["data"][0]["id"].as_str().expect("a node that is ready has seen something happen");

@@ -1,5 +1,5 @@
-//! Full disks: the nodes stay up, refuse writes, serve reads, start again, and go on by themselves when there is
-//! space. The disks are real ones, small, in a mount namespace of their own.
+//! On full disks, nodes stay up, refuse writes, serve reads and can restart. They recover automatically when space is
+//! free. The tests use small real file systems in a separate mount namespace.
 
 use crate::harness::{Cluster, Node, PATIENCE, run, shared_turn, wait_until};
 use serde_json::json;
@@ -15,10 +15,10 @@ const DISK_BYTES: &str = "80m";
 const SMALL: &[&str] =
     &["--set", "storage.segment_bytes=1MiB", "--set", "storage.reserve_bytes=16MiB", "--set", "cluster.shards=4"];
 
-/// A disk for the data directory of each node. They go with the process that holds their namespace.
+/// One disk per node's data directory. The disks exist as long as the process that holds their namespace.
 struct Disks {
     holder: Child,
-    /// Runs a command where the disks are.
+    /// The command prefix that enters the mount namespace.
     entrance: Vec<String>,
 }
 
@@ -59,7 +59,7 @@ impl Disks {
         assert!(shell.status().expect("a shell").success(), "{command}");
     }
 
-    /// Takes all the space that is left.
+    /// Fills the node's disk.
     fn fill(&self, node: &Node) {
         self.run(r#"! cat /dev/zero > "$0/fill""#, node);
     }
@@ -71,13 +71,13 @@ impl Disks {
 
 impl Drop for Disks {
     fn drop(&mut self) {
-        // Its nodes, if any are left, keep their disks until they end.
+        // Nodes that still run keep their disks until they exit.
         let _ = self.holder.kill();
         let _ = self.holder.wait();
     }
 }
 
-/// Sets stock levels, one node after the other, until it is told to stop. Gives those that were acknowledged.
+/// Sets stock levels through each node in turn until `stop` is set. Returns the acknowledged levels.
 async fn write_on(cluster: &Cluster, stop: &AtomicBool) -> BTreeMap<String, u64> {
     let mut acknowledged = BTreeMap::new();
     for number in 0.. {
@@ -87,7 +87,7 @@ async fn write_on(cluster: &Cluster, stop: &AtomicBool) -> BTreeMap<String, u64>
         let sku = format!("sku-{}", number % 16);
         match write(&cluster.nodes()[number as usize % 3], &sku, number).await {
             200 => _ = acknowledged.insert(sku, number),
-            // It may yet be found there.
+            // The write may still take effect.
             504 => _ = acknowledged.remove(&sku),
             503 | 507 => {}
             other => panic!("{sku} was answered {other}"),
@@ -148,7 +148,7 @@ async fn full_disks_refuse_writes_and_serve_reads_until_there_is_space() {
     assert!(acknowledged.len() > 8, "{acknowledged:?}");
     assert_has(first, &acknowledged).await;
 
-    // Also a node that starts on a full disk, and whoever takes over from it.
+    // Reads also work after a failover, and on a node that starts on a full disk.
     first.kill9();
     assert_has(&others[0], &acknowledged).await;
     first.restart();
@@ -164,7 +164,7 @@ async fn full_disks_refuse_writes_and_serve_reads_until_there_is_space() {
     }
 }
 
-/// A line that could not be written used to end the thread that wrote it.
+/// Regression test: a failed log write used to end the writing thread.
 #[tokio::test]
 async fn a_log_on_a_full_disk_does_not_end_the_node() {
     let _turn = shared_turn().await;

@@ -1,4 +1,4 @@
-//! Strangers on the cluster port: noise, threats, silence. The node writes it down and goes on.
+//! Sends random bytes, oversized frames or nothing to the cluster port. The node logs it and keeps running.
 
 use crate::{
     audit::audit,
@@ -16,9 +16,9 @@ const VISITORS: usize = 40;
 const DATAGRAMS: usize = 2000;
 const DATAGRAM_BYTES_MAX: usize = 1400;
 const SEED: u64 = 0x6761_7262_6167_6521;
-/// Far below one line per visitor and datagram.
+/// Far less than one line per connection or datagram.
 const LINES_MAX: usize = 200;
-/// How a connection begins, by docs/protocol.md: magic, version 1.
+/// The connection preamble from docs/protocol.md: magic, version 1.
 const GREETING: &[u8] = b"QUORATE\n\x00\x01";
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn a_node_goes_on_serving_whatever_is_thrown_at_its_cluster_port() {
     hung_up(silent, "a silent client").await;
     hung_up(half, "a client with half a greeting").await;
     check_log(victim).await;
-    // As before: ready, linked with everyone, alive for everyone.
+    // Every node is still ready, connected to all peers, and seen as alive.
     for node in cluster.nodes() {
         assert_eq!(node.http_get("/readyz").await.status, 200, "{}", node.name);
         let healthy = || async { all_well(node).await };
@@ -48,7 +48,7 @@ async fn a_node_goes_on_serving_whatever_is_thrown_at_its_cluster_port() {
     audit(&cluster, &load.finish().await).await;
 }
 
-/// Connections that say `words` and then nothing.
+/// Opens connections that send `words` and then stay idle.
 async fn callers(node: &Node, words: &[u8]) -> Vec<TcpStream> {
     let mut callers = Vec::new();
     for _ in 0..VISITORS {
@@ -59,17 +59,17 @@ async fn callers(node: &Node, words: &[u8]) -> Vec<TcpStream> {
     callers
 }
 
-/// The node does not wait for them for ever.
+/// Checks that the node closes these connections.
 async fn hung_up(callers: Vec<TcpStream>, who: &str) {
     for mut stream in callers {
         let mut rest = Vec::new();
-        // The end of the stream or a reset, it is all the same.
+        // Both end of stream and a reset count as closed.
         let ended = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
         assert!(ended.is_ok(), "{who} is still connected");
     }
 }
 
-/// Random bytes, lengths past all measure, and greetings that go wrong.
+/// Sends random bytes, oversized lengths and invalid preambles.
 async fn shout(node: &Node) {
     let mut rng = StdRng::seed_from_u64(SEED);
     let noise = |rng: &mut StdRng, len: usize| (0..len).map(|_| rng.random()).collect::<Vec<u8>>();
@@ -83,7 +83,7 @@ async fn shout(node: &Node) {
             _ => [GREETING, &noise(&mut rng, 500)].concat(),
         };
         let mut stream = TcpStream::connect(&node.listen).await.expect("the port is open");
-        // The node may hang up at any byte of it.
+        // The node may close the connection at any point.
         let _ = stream.write_all(&words).await;
         if visitor % 2 == 0 {
             drop(stream);
@@ -99,7 +99,7 @@ fn spray(node: &Node) {
     for _ in 0..DATAGRAMS {
         let len = rng.random_range(0..=DATAGRAM_BYTES_MAX);
         let bytes: Vec<u8> = (0..len).map(|_| rng.random()).collect();
-        // A full buffer on the other side loses it: UDP.
+        // UDP may drop the datagram if the receiver's buffer is full.
         let _ = socket.send_to(&bytes, &node.listen);
     }
 }

@@ -1,8 +1,7 @@
-//! Real nodes to be cruel to.
+//! A harness that runs real nodes for fault tests.
 //!
-//! Every node is a process of the binary under test, on free loopback ports, with its data in a
-//! temporary directory. Whatever happens, they are killed by pid when the test ends; if it ends in
-//! a panic, the ends of their logs are printed.
+//! Every node is a process of the binary under test, on free loopback ports, with its data in a temporary directory.
+//! The harness kills the nodes by pid when the test ends. If the test panics, it prints the tails of their logs.
 #![allow(dead_code, reason = "not every scenario uses every tool")]
 #![allow(clippy::print_stderr, reason = "a failing test shows the logs of its nodes")]
 
@@ -24,7 +23,7 @@ use tempfile::TempDir;
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_quorate");
-/// For whatever should take no time: long enough that only a hang exceeds it on a busy machine.
+/// The timeout for fast operations. Only a hang exceeds it, even on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 const LOG_LINES_SHOWN: usize = 40;
 
@@ -40,7 +39,7 @@ impl Cluster {
         Self::start_with(nodes, &[]).await
     }
 
-    /// The same, with further arguments for each, as `&["--set", "cluster.shards=4"]`.
+    /// Like [`Self::start`], with extra arguments for each node, such as `&["--set", "cluster.shards=4"]`.
     pub async fn start_with(nodes: usize, arguments: &[&str]) -> Self {
         let cluster = Self::plan(nodes, arguments);
         cluster.nodes.iter().for_each(Node::restart);
@@ -48,7 +47,7 @@ impl Cluster {
         cluster
     }
 
-    /// Nodes with addresses and directories, none of them started ([`Node::restart`] does).
+    /// Assigns addresses and directories, but starts no node. [`Node::restart`] starts one.
     pub fn plan(nodes: usize, arguments: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let secret = dir.path().join("secret");
@@ -56,15 +55,15 @@ impl Cluster {
         let mut nodes: Vec<Node> = (1..=nodes).map(|i| Node::new(&format!("n{i}"), dir.path(), &[])).collect();
         let seeds: Vec<&str> = nodes.iter().take(3).map(|node| node.listen.as_str()).collect();
         let (seeds, secret) = (seeds.join(","), secret.display().to_string());
-        // No load balancer has to notice that a node stops, unless a test has one.
+        // Skip the drain delay. Tests with a load balancer override it.
         let common = ["--seeds", &seeds, "--secret-file", &secret, "--set", "http.drain_delay=0s"];
         let options: Vec<String> = common.iter().chain(arguments).map(ToString::to_string).collect();
         nodes.iter_mut().for_each(|node| node.process.options.clone_from(&options));
         Self { nodes, dir }
     }
 
-    /// Another process for this cluster, on free ports and with a data directory of its own; not started. Its name may
-    /// be that of another node.
+    /// Creates another node for this cluster, with free ports and its own data directory, but does not start it. It may
+    /// reuse the name of another node.
     pub fn another(&self, name: &str) -> Node {
         Node::new(name, &self.dir().join("another"), &self.nodes[0].options)
     }
@@ -78,12 +77,12 @@ impl Cluster {
         &self.nodes
     }
 
-    /// From now on the nodes are started by this command, which is given the binary and its arguments.
+    /// Sets a wrapper command that starts the nodes. It receives the binary and its arguments.
     pub fn start_through(&mut self, command: &[String]) {
         self.nodes.iter_mut().for_each(|node| node.through = command.to_vec());
     }
 
-    /// A place for the test's own files.
+    /// A directory for the test's own files.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
@@ -109,10 +108,10 @@ impl Drop for Cluster {
     }
 }
 
-/// A node whose failures end the test.
+/// A node whose methods panic on failure.
 pub struct Node {
     process: local::Node,
-    /// The command that starts the binary; empty: nothing between.
+    /// The wrapper command that starts the binary. Empty if there is none.
     through: Vec<String>,
 }
 
@@ -135,17 +134,17 @@ impl Node {
         Self { process, through: Vec::new() }
     }
 
-    /// Starts it, with the same name, addresses and data as ever. It must not be running.
+    /// Starts the node with its original name, addresses and data. It must not be running.
     pub fn restart(&self) {
         self.restart_with(&[]);
     }
 
-    /// The same, with further arguments this once.
+    /// Like [`Self::restart`], with extra arguments for this start only.
     pub fn restart_with(&self, arguments: &[&str]) {
         self.start(arguments, &[]);
     }
 
-    /// Starts it with these arguments and environment variables besides its own.
+    /// Starts the node with extra arguments and environment variables.
     pub fn start(&self, arguments: &[&str], variables: &[(&str, &OsStr)]) {
         assert!(self.pid().is_none(), "{} is running already", self.name);
         let mut command = match &self.through[..] {
@@ -167,7 +166,7 @@ impl Node {
         self.wait_exit("after SIGTERM").await
     }
 
-    /// Waits until the process has ended, however that comes about.
+    /// Waits until the process exits for any reason.
     pub async fn wait_exit(&self, reason: &str) -> ExitStatus {
         self.ended_within(PATIENCE).await.unwrap_or_else(|error| panic!("{error} {reason}"))
     }
@@ -195,24 +194,24 @@ impl Node {
     }
 }
 
-/// The command that lets what follows it have only so many files open.
+/// A wrapper command that limits the number of open files.
 pub fn with_open_files(limit: u32) -> [String; 3] {
     ["sh".into(), "-c".into(), format!("ulimit -n {limit} && exec \"$0\" \"$@\"")]
 }
 
-/// The binary, untouched by the environment of whoever runs the tests.
+/// A command for the binary that ignores the user's environment settings.
 pub fn quorate(arguments: &[impl AsRef<OsStr>]) -> Command {
     let mut command = local::without_settings(Command::new(BINARY));
     command.args(arguments);
     command
 }
 
-/// Runs the binary to its end, which must come within [`PATIENCE`].
+/// Runs the binary, which must exit within [`PATIENCE`].
 pub async fn run(arguments: &[impl AsRef<OsStr> + Debug]) -> Output {
     run_with(&[], arguments).await
 }
 
-/// The same, with these variables set.
+/// Like [`run`], with these environment variables.
 pub async fn run_with(variables: &[(&str, &str)], arguments: &[impl AsRef<OsStr> + Debug]) -> Output {
     let mut command = tokio::process::Command::from(quorate(arguments));
     command.envs(variables.iter().copied()).stdin(Stdio::null()).kill_on_drop(true);
@@ -220,7 +219,7 @@ pub async fn run_with(variables: &[(&str, &str)], arguments: &[impl AsRef<OsStr>
     ended.unwrap_or_else(|_| panic!("{arguments:?} ends by itself")).expect("starting the binary")
 }
 
-/// Asserts the exit code and that all that was said is one `error: …` line with `words` in it.
+/// Asserts the exit code, and that the only output is one `error: …` line that contains `words`.
 pub fn assert_one_line(output: &Output, code: i32, words: &[&str]) {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(code), "{said}");
@@ -230,7 +229,7 @@ pub fn assert_one_line(output: &Output, code: i32, words: &[&str]) {
     }
 }
 
-/// Copies a directory with all that is in it.
+/// Copies a directory recursively.
 pub fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("a directory") {
@@ -243,12 +242,12 @@ pub fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Asks again and again until `condition` holds; panics with `reason` when `deadline` has passed.
+/// Polls until `condition` holds. Panics with `reason` after `deadline`.
 pub async fn wait_until<F: Future<Output = bool>>(reason: &str, deadline: Duration, mut condition: impl FnMut() -> F) {
     let started = Instant::now();
     while !condition().await {
         assert!(started.elapsed() < deadline, "waited {deadline:?} in vain until {reason}");
-        // Between two questions, not instead of one.
+        // This sleep is only the poll interval.
         tokio::time::sleep(local::POLL).await;
     }
 }

@@ -18,7 +18,7 @@ const DASHBOARD: &str = include_str!("../../cluster-config/grafana-dashboard.jso
 const RUNBOOK: &str = include_str!("../../docs/operations.md");
 const MONITORING: &str = include_str!("../../docs/monitoring.md");
 
-/// Runs promtool in `cluster-config/`. It must find nothing to complain about.
+/// Runs promtool in `cluster-config/`, and asserts that it reports no problem.
 fn promtool(arguments: &[&str], input: Stdio) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster-config");
     let output = Command::new("promtool").args(arguments).current_dir(dir).stdin(input).output();
@@ -90,7 +90,7 @@ async fn an_order_that_is_stuck_shows_its_age() {
         assert_eq!(node.post("/admin/v1/faults", &jump, &[]).await.status, 201);
     }
     wait_until("the order is ten minutes old", PATIENCE, || async {
-        // To the minute.
+        // The tolerance is about a minute.
         (540.0..700.0).contains(&highest(&cluster, "quorate_orders_oldest_seconds").await)
     })
     .await;

@@ -1,4 +1,4 @@
-//! Two of three nodes are gone: the last one says so, and shows what it has.
+//! Two of three nodes are down. The last one reports the lost quorum and still serves local reads.
 
 use crate::{
     audit::audit,
@@ -8,10 +8,10 @@ use crate::{
 use futures::future::join_all;
 use std::time::Duration;
 
-/// Within which a node that cannot write must say so.
+/// A node that cannot write must refuse within this time.
 const SAYS_NO_WITHIN: Duration = Duration::from_secs(3);
 const ORDERS: usize = 12;
-/// What there is to say about two dead peers, however long they stay dead.
+/// The maximum number of log lines about two dead peers, however long they are down.
 const LOG_LINES_MAX: usize = 100;
 
 #[tokio::test]
@@ -25,7 +25,7 @@ async fn without_a_quorum_writes_are_refused_in_time_and_local_reads_answered() 
     let lines_before = lines();
     cluster.node(1).kill9();
     cluster.node(2).kill9();
-    // Thrice: while it may still think itself an owner, in between, and when it knows better.
+    // Three rounds: before, while and after the node notices that it is no longer an owner.
     for round in 0..3 {
         let refused = (0..ORDERS).map(|number| refused_write(&cluster, round, number));
         let codes = join_all(refused).await;
@@ -39,7 +39,7 @@ async fn without_a_quorum_writes_are_refused_in_time_and_local_reads_answered() 
     }
     cluster.wait_ready("when the two are back").await;
     for round in 0..3 {
-        // The outcome was unknown or nothing: with the same key, each takes effect once.
+        // Each write failed or had an unknown outcome. Retried with the same key, it takes effect once.
         for number in 0..ORDERS {
             let mut customer = Customer::new(cluster.nodes(), number);
             placed.push(customer.place(&refused_key(round, number), shop::order(number)).await);

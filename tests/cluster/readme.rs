@@ -1,4 +1,4 @@
-//! The README's session, run top to bottom against `quorate dev`: what it promises is what happens.
+//! Runs the README's session against `quorate dev` and checks the documented output.
 
 use crate::harness::{BINARY, PATIENCE, free_ports, quorate, turn, wait_until};
 use quorate_client::node::Client;
@@ -30,7 +30,7 @@ struct Step {
 fn session() -> Vec<Step> {
     let readme = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md")).expect("README.md");
     let mut steps: Vec<Step> = Vec::new();
-    // Between fences, text and code take turns; a code block begins with its language.
+    // Text and code alternate between fences. A code block starts with its language.
     for block in readme.split("```").skip(1).step_by(2) {
         let (language, body) = block.split_once('\n').expect("a language, then the block");
         match (language, steps.last_mut()) {

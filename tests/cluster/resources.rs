@@ -1,4 +1,4 @@
-//! Clients that take what they can get, files and memory, and give nothing: nodes go on, and so do the others.
+//! Clients try to exhaust file descriptors and memory. The nodes keep serving other clients.
 
 use crate::{
     harness::{BINARY, Cluster, Node, shared_turn, turn, with_open_files},
@@ -12,7 +12,7 @@ use tokio::{
 };
 
 const OPEN_FILES: u32 = 256;
-/// Files of the journal that every node has to open while clients hold all the connections that they can get.
+/// The number of journal segments that every node must open while clients hold all available connections.
 const NEW_SEGMENTS: usize = 2;
 
 #[tokio::test]
@@ -30,7 +30,7 @@ async fn silent_connections_take_no_files_that_the_journal_needs() {
             silent.push(connect(node).await);
         }
     }
-    // A new segment for every few dozen of these.
+    // A few dozen of these orders fill a segment.
     let order = shop::large_order();
     let mut placed = 0;
     while !cluster.nodes().iter().zip(&before).all(|(node, old)| segments(node).difference(old).count() >= NEW_SEGMENTS)
@@ -50,7 +50,7 @@ async fn connect(node: &Node) -> TcpStream {
     TcpStream::connect(address).await.unwrap_or_else(|error| panic!("connecting to {}: {error}", node.name))
 }
 
-/// The files of its journal that are or were in use.
+/// The node's current and past journal segments.
 fn segments(node: &Node) -> BTreeSet<String> {
     let files = fs::read_dir(node.data_dir().join("journal")).expect("the journal's directory");
     let names = files.map(|file| file.expect("an entry").file_name().to_string_lossy().into_owned());
@@ -76,7 +76,7 @@ fn more_connections_than_files_are_refused_by_the_check() {
 }
 
 const STALLED: usize = 64;
-/// Without a bound they would take 256 MiB.
+/// Without a memory limit, the bodies would take 256 MiB in total.
 const BODY: u64 = 4 << 20;
 const MEMORY: u64 = 16 << 20;
 
@@ -87,7 +87,7 @@ async fn bodies_that_stall_take_no_more_memory_than_there_is_for_them() {
     let cluster = Cluster::start_with(1, &set.map(|set| ["--set", set]).concat()).await;
     let node = cluster.node(0);
     shop::stock_up(node).await;
-    // The parts of the program that orders need are in memory after the first one.
+    // The first order pages in the code that orders need.
     place(node, "before").await;
     let before = resident_bytes(node).await;
     let mut clients = JoinSet::new();
@@ -95,7 +95,7 @@ async fn bodies_that_stall_take_no_more_memory_than_there_is_for_them() {
         let stream = connect(node).await;
         clients.spawn(send_all_but_one_byte(stream));
     }
-    // Those that found no room are told so, while the others still stall.
+    // Clients over the limit are refused while the others still stall.
     let refused = clients.join_next().await.expect("clients").expect("no panic");
     assert!(refused.starts_with("HTTP/1.1 503") && refused.contains("body-memory-full"), "{refused}");
     place(node, "meanwhile").await;
@@ -108,7 +108,7 @@ async fn bodies_that_stall_take_no_more_memory_than_there_is_for_them() {
     let with = |status: &str| answers.iter().filter(|answer| answer.starts_with(status)).count();
     let (late, full) = (with("HTTP/1.1 408"), with("HTTP/1.1 503"));
     assert!(late > 0 && late + full == STALLED, "{late} were too late, {full} found no room");
-    // Beside the bodies there are the buffers of each connection, and what is copied while a body grows.
+    // Memory use also includes connection buffers, and copies made while a body grows.
     let taken = most.saturating_sub(before);
     assert!(taken < MEMORY * 4, "{taken} bytes more than before");
 }
@@ -118,7 +118,7 @@ async fn place(node: &Node, key: &str) {
     assert_eq!(answer.status, 201, "{}", answer.text());
 }
 
-/// Answers what the node said to that.
+/// Returns the node's response.
 async fn send_all_but_one_byte(mut stream: TcpStream) -> String {
     let head = format!(
         "POST /v1/orders HTTP/1.1\r\nhost: x\r\nconnection: close\r\nidempotency-key: k\r\n\
@@ -127,12 +127,12 @@ async fn send_all_but_one_byte(mut stream: TcpStream) -> String {
     let (mut reader, mut writer) = stream.split();
     let mut answer = Vec::new();
     let sending = async {
-        // An error means that the node has had enough, which its answer says.
+        // A write error means that the node refused the request. Its response gives the reason.
         _ = writer.write_all(head.as_bytes()).await;
         _ = tokio::io::copy(&mut tokio::io::repeat(b' ').take(BODY - 1), &mut writer).await;
     };
     let (_, read) = tokio::join!(sending, reader.read_to_end(&mut answer));
-    // So does the end of the connection, once there was an answer.
+    // A read error after the response means the same.
     _ = read;
     String::from_utf8_lossy(&answer).into_owned()
 }

@@ -1,4 +1,4 @@
-//! Nodes that stop in order, start in any order, come back, join, or must not.
+//! Graceful stops, starts in any order, restarts, joins and refused joins.
 
 use crate::{
     audit::audit,
@@ -31,7 +31,7 @@ async fn a_cluster_that_was_stopped_starts_again_from_its_disks() {
     confirm(cluster.node(2), "after the restart").await;
 }
 
-/// What is expected is no error: an operator who reads the log must find the ones that matter.
+/// Expected events must not be logged as errors, so that operators can find the real ones.
 #[tokio::test]
 async fn a_rolling_restart_under_load_logs_no_error() {
     let _turn = turn().await;
@@ -130,7 +130,7 @@ async fn a_name_that_is_taken_is_refused_in_one_line() {
     confirm_alive(&cluster).await;
 }
 
-/// Exit code 1 or 2, and beside the log one line that says why.
+/// Asserts exit code 1 or 2, and one line with the reason in addition to the log.
 fn assert_refused(output: &Output, words: &[&str]) {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(matches!(output.status.code(), Some(1 | 2)), "{}: {said}", output.status);

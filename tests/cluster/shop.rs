@@ -1,7 +1,7 @@
-//! Customers of the shop: what they order, how they insist, and what they were told.
+//! Test customers that place orders, retry them and record the responses.
 //!
-//! A customer sends an order with a key of its own to one node after the other until one answers,
-//! and writes down what it said. Whatever is written down here was acknowledged.
+//! A customer sends an order with a unique idempotency key to the nodes in turn until one responds. Only acknowledged
+//! orders are recorded.
 
 use crate::harness::{Cluster, Node, PATIENCE, Response, wait_until};
 use quorate_client::node::Client;
@@ -16,16 +16,16 @@ use std::{
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// What is sold, and how much of it there is. The last one runs out.
+/// The SKUs on sale, with their initial stock. The last one sells out.
 pub const SUPPLY: [(&str, u64); 4] = [("mug", 100_000), ("plate", 100_000), ("bowl", 100_000), ("rare", 40)];
 const RARE: usize = SUPPLY.len() - 1;
 /// Longest wait for an answer before another node is asked. A frozen node never answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two tries at an order that was not answered.
+/// The delay before retrying an unanswered order.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Between two orders of one customer: bounds the load, and what has to be checked afterwards.
+/// The delay between two orders of one customer. It bounds the load and the number of orders to check.
 const ORDER_PAUSE: Duration = Duration::from_secs(1);
-/// Between two looks at the stock while it is being sold.
+/// The interval between stock checks during the load.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 
 /// An acknowledged order.
@@ -48,7 +48,7 @@ impl Placed {
         of_sku.map(|item| item["quantity"].as_u64().expect("a quantity")).sum()
     }
 
-    /// Whether there was always stock for it.
+    /// True if the order contains no SKU that sells out.
     pub fn is_in_stock(&self) -> bool {
         self.sells(SUPPLY[RARE].0) == 0
     }
@@ -58,7 +58,7 @@ impl Placed {
     }
 }
 
-/// Puts [`SUPPLY`] on the shelves.
+/// Sets the stock to [`SUPPLY`].
 pub async fn stock_up(node: &Node) {
     for (sku, on_hand) in SUPPLY {
         let answer = node.put(&format!("/v1/inventory/{sku}"), &json!({"on_hand": on_hand})).await;
@@ -66,8 +66,7 @@ pub async fn stock_up(node: &Node) {
     }
 }
 
-/// The `number`th thing to order: now and then two items, a card that is declined, or one whose
-/// gateway stumbles.
+/// Builds order `number`. Some orders have two items, a declined card, or a card that causes gateway errors.
 pub fn order(number: usize) -> Value {
     let card = ["pm_card_ok", "pm_card_ok", "pm_card_declined", "pm_card_ok", "pm_card_flaky"][number % 5];
     let item = |choice: usize| {
@@ -78,7 +77,7 @@ pub fn order(number: usize) -> Value {
     json!({"customer_id": format!("c{}", number % 7), "currency": "USD", "payment_method": card, "items": items})
 }
 
-/// An order with all the metadata that it may have, to fill journals.
+/// An order with the maximum amount of metadata, to fill journals.
 pub fn large_order() -> Value {
     let metadata: serde_json::Map<String, Value> =
         (0..20).map(|number| (format!("note-{number}"), "x".repeat(500).into())).collect();
@@ -87,7 +86,7 @@ pub fn large_order() -> Value {
     order
 }
 
-/// Someone with a way to each node.
+/// A customer with a client for each node.
 pub struct Customer {
     clients: Vec<Client>,
     next: usize,
@@ -103,7 +102,7 @@ impl Customer {
         Self { clients, next: first }
     }
 
-    /// Orders, asking one node after the other with the same key until one answers.
+    /// Places an order, retrying on each node in turn with the same key.
     pub async fn place(&mut self, key: &str, request: Value) -> Placed {
         let answer = self.order(key, &request).await.json();
         Placed { key: key.to_owned(), request, answer }
@@ -115,7 +114,7 @@ impl Customer {
         answer
     }
 
-    /// The first answer that says what came of it.
+    /// Retries until a response gives a definite outcome.
     pub async fn insist(&mut self, path: &str, request: &Value, headers: &[(&str, &str)]) -> Response {
         let (started, mut said) = (Instant::now(), String::from("nothing"));
         while started.elapsed() < PATIENCE {
@@ -134,7 +133,7 @@ impl Customer {
         panic!("POST {path} {headers:?} was not answered within {PATIENCE:?}; at last {said}");
     }
 
-    /// Sends an acknowledged order again: it must be answered as it was at first.
+    /// Resends an acknowledged order, and checks that it gets the original response.
     pub async fn repeat(&mut self, placed: &Placed) {
         let again = self.order(&placed.key, &placed.request).await;
         assert_eq!(again.json(), placed.answer, "another answer to the same key {}", placed.key);
@@ -160,7 +159,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// `name` makes the keys of this load its own.
+    /// `name` makes the idempotency keys of this load unique.
     pub fn start(cluster: &Cluster, name: &str, customers: usize) -> Self {
         let (acknowledged, stop) = (Arc::new(AtomicUsize::new(0)), CancellationToken::new());
         let mut running = JoinSet::new();
@@ -178,14 +177,14 @@ impl Load {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Waits until so many more orders are acknowledged.
+    /// Waits until `orders` more orders are acknowledged.
     pub async fn wait_more(&self, orders: usize, reason: &str) {
         let enough = self.acknowledged() + orders;
         let reason = format!("{orders} more orders are acknowledged {reason}");
         wait_until(&reason, PATIENCE, || async { self.acknowledged() >= enough }).await;
     }
 
-    /// Lets every customer finish the order it is at.
+    /// Stops the load after every customer finishes its current order.
     pub async fn finish(mut self) -> Vec<Placed> {
         self.stop.cancel();
         let mut all = Vec::new();
@@ -207,7 +206,7 @@ async fn buy(
     while !stop.is_cancelled() {
         let number = all.len();
         let placed = customer.place(&format!("{name}-{number}"), order(first + number)).await;
-        // Some ask again at once, as one does whose answer was lost.
+        // Some customers retry immediately, as if the response was lost.
         if number % 4 == 3 {
             customer.repeat(&placed).await;
         }
@@ -219,11 +218,11 @@ async fn buy(
     all
 }
 
-/// Looks again and again whether something was sold that is not there. Places nothing.
+/// Checks repeatedly that no SKU is oversold. Places no orders.
 async fn watch_stock(clients: Vec<Client>, stop: CancellationToken) -> Vec<Placed> {
     for look in 0.. {
         let (sku, supplied) = SUPPLY[look % SUPPLY.len()];
-        // Without an answer there is nothing to look at.
+        // Skip the check if the node does not respond.
         if let Ok(answer) = clients[look % clients.len()].get(&format!("/v1/inventory/{sku}")).await
             && answer.status == 200
         {
@@ -236,7 +235,7 @@ async fn watch_stock(clients: Vec<Client>, stop: CancellationToken) -> Vec<Place
     Vec::new()
 }
 
-/// CONSERVATION of a SKU, which holds at every moment.
+/// Asserts the CONSERVATION invariant for a SKU. It holds at all times.
 pub fn assert_conserved(stock: &Value, supplied: u64) {
     let level = |name: &str| stock[name].as_u64().unwrap_or_else(|| panic!("{name} of {stock}"));
     assert_eq!(level("on_hand") + level("committed"), supplied, "{stock}");

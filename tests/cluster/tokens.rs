@@ -1,4 +1,4 @@
-//! Access tokens on a real node, from its configuration to the command line that brings one.
+//! Access tokens on a real node, from the configuration to the command-line client.
 
 use crate::harness::{Cluster, run, run_with};
 use std::{fs, process::Output};
@@ -39,7 +39,7 @@ async fn the_command_line_brings_the_token_that_a_node_asks_for() {
     fs::write(&receipts, "0-1-1-00000000\n").expect("writing a receipt");
     let receipts = receipts.to_str().expect("a path");
     assert_ends(&run(&["verify", receipts, "--url", &node.url]).await, 1, "error: unauthorized: ");
-    // Where a client puts it by mistake.
+    // A client may put the token in the query by mistake.
     let in_query = node.http_get(&format!("/v1/orders?access_token={ADMIN}")).await;
     assert_eq!(in_query.status, 401, "{}", in_query.text());
     let log = node.log_text();

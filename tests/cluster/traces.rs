@@ -25,7 +25,7 @@ struct Span {
     node: String,
 }
 
-/// What has arrived at the collector for [`TRACE`].
+/// The spans of [`TRACE`] that the collector has received.
 type Received = Arc<Mutex<BTreeSet<Span>>>;
 
 async fn collect(State(received): State<Received>, body: Bytes) -> StatusCode {

@@ -1,5 +1,4 @@
-//! `quorate verify` against real nodes: what was acknowledged is proven after all of them were
-//! killed, and what was not is refuted.
+//! `quorate verify` against real nodes. After all nodes are killed, it confirms acknowledged writes and rejects others.
 
 use crate::{
     harness::{Cluster, Node, PATIENCE, free_ports, run, shared_turn, wait_until},
@@ -20,7 +19,7 @@ fn report(output: &Output) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{text}{}", String::from_utf8_lossy(&output.stderr)))
 }
 
-/// Orders through all nodes; a line for each, as a client would keep it.
+/// Places orders through all nodes. Returns one line per order, as a client would record it.
 async fn order(nodes: &[Node], count: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for number in 0..count {
@@ -46,7 +45,7 @@ async fn every_receipt_is_proven_after_all_nodes_were_killed_and_a_forged_one_is
 
     let file = cluster.dir().join("receipts.jsonl");
     fs::write(&file, lines.join("\n")).expect("writing");
-    // One URL is enough: it knows the others.
+    // One URL is enough: the command discovers the other nodes.
     let url = cluster.node(1).url.clone();
     let output = verify(&file, &url, &[]).await;
     let proven = report(&output);
@@ -68,7 +67,7 @@ async fn every_receipt_is_proven_after_all_nodes_were_killed_and_a_forged_one_is
         assert_eq!(refuted["problems"][0]["line"], ORDERS + 1, "{refuted}");
     }
 
-    // A majority is enough to prove it, and one node is not.
+    // Verification needs a majority. One node is not enough.
     fs::write(&file, lines.join("\n")).expect("writing");
     let urls: Vec<&str> = cluster.nodes().iter().map(|node| node.url.as_str()).collect();
     cluster.node(2).kill9();

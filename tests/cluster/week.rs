@@ -117,7 +117,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     shop.cluster.node(2).post("/v1/inventory/pot/adjustments", &delivery, &[]).await;
     wait_for(shop.cluster.node(0), &shop.orders["cy"], "confirmed").await;
 
-    // Sunday: the books.
+    // Sunday: reconcile the accounts.
     shop.cluster.node(1).wait_ready("after it was started again").await;
     let table = shop.cluster.node(1).http_get("/v1/orders/export?format=jsonl").await;
     let orders: Vec<Value> = table.text().lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -131,7 +131,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     browser.close().await;
 }
 
-/// Each order has what it costs at the gateway: no more, and no less.
+/// Checks that the gateway charged exactly the amount of each order.
 fn check_books(orders: &[Value], ledger: &Ledger) {
     let by_payment = ledger.by_payment();
     let mut kept = BTreeMap::new();

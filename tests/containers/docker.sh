@@ -68,7 +68,7 @@ echo "QUORATE__CLUSTER__SECRET=$(head -c 32 /dev/urandom | sha256sum | cut -c 1-
 
 healthy() { [[ $(docker inspect --format '{{.State.Health.Status}}' "$(compose ps --quiet "$1")") == healthy ]]; }
 
-# Prints the id of an order. Repeated with the same key, it is the same order. `$curl` has further options of curl.
+# Places an order and prints its id. The same key gives the same order. `$curl` holds extra curl options.
 order() {
     curl -sf --max-time 20 "${curl[@]}" "$1/v1/orders" -H "idempotency-key: $2" -H 'prefer: wait=5' -H "$json" -d '{
         "customer_id": "alice", "currency": "USD", "payment_method": "pm_card_ok",

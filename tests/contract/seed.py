@@ -21,7 +21,7 @@ def send(method, path, body=None, key=None):
     headers = {"content-type": "application/json", "prefer": "wait=10"}
     if key:
         headers["idempotency-key"] = key
-    # As a client does: the same request with the same key, until the cluster is there.
+    # Retry with the same key until the cluster is available, as a client would.
     for attempt in range(10):
         request = urllib.request.Request(URL + path, json.dumps(body or {}).encode(), headers, method=method)
         try:
@@ -97,7 +97,7 @@ for sku in skus:
     send("PUT", f"/v1/inventory/{sku}", {"on_hand": 1_000_000})
 keep("skus", skus)
 
-# What a route uses up is in a list of its own: it finds some, and takes none from another route.
+# Each route that consumes resources gets its own list, so that routes do not take each other's.
 for name, make in {
     "orders": order,
     "orders-to-cancel": order,

@@ -1,6 +1,5 @@
-//! Five thousand orders at a gateway that loses answers, declines and takes its time, with nodes
-//! dying in between. In the end three books are compared, to the unit: what the orders must have
-//! come to, what the nodes say, and what the gateway itself has written down.
+//! Places 5,000 orders while nodes are killed and the gateway loses responses, declines and adds latency. Then compares
+//! the exact amounts in three places: the expected results, the nodes and the gateway's ledger.
 
 mod plan;
 
@@ -29,23 +28,23 @@ use tokio::task::JoinSet;
 
 const ORDERS: usize = 5000;
 const CUSTOMERS: usize = 96;
-/// Orders that have ended while a node is down.
+/// The number of orders that must end while a node is down.
 const ORDERS_WITHOUT: usize = 200;
-/// For a third of them to end, on a machine that has other things to do.
+/// The timeout for a third of the orders to end on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(240);
-/// What is looked at at the same time.
+/// The number of concurrent checks.
 const CLERKS: usize = 32;
 
-/// By the key of the operation, so that it is the same whoever asks: of 5 % the answer is lost, 5 %
+/// Picks a fault from the operation's key, so that it does not depend on the sender. 5 % of responses are lost, and 5 %
 /// are slow.
 fn bad_day(request: &Request, seen: u32) -> Fault {
     let (key, first) = (&request.key, seen == 1);
     match dice(key, 1000) {
         0..40 if first => Fault::LostAfter,
         40..45 if first => Fault::LostBefore,
-        // Refused on the way after it was done: nobody tries again, only the query tells.
+        // The operation succeeds but returns 403. It is not retried, so only a status query finds the result.
         45..49 if first => Fault::After(403),
-        // No attempt is answered: here, too, only the query tells.
+        // All responses are lost. Again, only a status query finds the result.
         49 if seen <= 8 => Fault::LostAfter,
         50..98 if first => Fault::Slow(Duration::from_millis(200 + dice(&format!("{key} slow"), 800))),
         98..100 if first => Fault::Late(REQUEST_TIMEOUT * 3 / 2),
@@ -89,13 +88,13 @@ async fn stock_up(cluster: &Cluster) {
     join_all((0..CLERKS as u64).map(share)).await;
 }
 
-/// An order that has come to its end.
+/// An order in a final status.
 struct Ended {
     plan: Plan,
     order: Value,
 }
 
-/// Customers who take one order after the other, until all are placed.
+/// Customers that take orders from a shared sequence until all are placed.
 struct Shop {
     customers: JoinSet<Vec<Ended>>,
     ended: Arc<AtomicUsize>,
@@ -150,7 +149,7 @@ struct Buyer {
 }
 
 impl Buyer {
-    /// Does with an order what its plan says; returns it as it is in the end.
+    /// Runs an order's plan and returns the final order.
     async fn live(&mut self, plan: &Plan) -> Value {
         if plan.fate == Fate::CancelledAtOnce {
             let placed = self.hasty.place(&plan.key(), plan.request()).await;
@@ -175,7 +174,7 @@ impl Buyer {
         }
     }
 
-    /// The order once it is cancelled; nothing if it was declined or rejected before.
+    /// Returns the cancelled order, or `None` if it was already declined or rejected.
     async fn cancel_in_time(&mut self, plan: &Plan, id: &str) -> Option<Value> {
         let answer = self.try_to(plan, "cancel", &json!({}), id).await;
         let (body, too_late) = (answer.json(), ["compensating", "cancelled", "rejected"].map(Value::from));
@@ -199,8 +198,8 @@ impl Buyer {
     }
 }
 
-/// Every order has ended as its plan lets it; its payment says what the gateway has; both say what
-/// the order must have come to.
+/// Checks that every order ended according to its plan, and that its payment matches both the gateway's ledger and the
+/// expected amounts.
 async fn check_orders(cluster: &Cluster, accounts: &BTreeMap<String, Intent>, orders: &[Ended]) {
     let share = |share: usize| async move {
         let client = cluster.nodes()[share % cluster.nodes().len()].client();
@@ -226,7 +225,7 @@ async fn check_orders(cluster: &Cluster, accounts: &BTreeMap<String, Intent>, or
     assert_eq!(ours, theirs, "authorized, captured and refunded in all");
 }
 
-/// What its payment says was authorized, captured and refunded.
+/// Checks one order. Returns the authorized, captured and refunded amounts of its payment.
 async fn check_order(client: &Client, accounts: &BTreeMap<String, Intent>, ended: &Ended) -> [i64; 3] {
     let Ended { plan, order } = ended;
     let read = answered(client, &format!("/v1/orders/{}", order["id"].as_str().expect("an id"))).await;
@@ -251,7 +250,7 @@ async fn check_order(client: &Client, accounts: &BTreeMap<String, Intent>, ended
     ["amount", "captured", "refunded"].map(|member| payment[member]["amount"].as_i64().expect("units"))
 }
 
-/// What was supplied is there or was sold, on every replica of every SKU.
+/// Checks on every replica that each SKU's supply equals the remaining stock plus the units sold.
 async fn check_stock(cluster: &Cluster, orders: &[Ended]) {
     let (mut sold, mut returned) = (BTreeMap::<String, u64>::new(), BTreeMap::<String, u64>::new());
     for ended in orders {
@@ -284,7 +283,7 @@ async fn check_levels(client: &Client, sku: &str, supplied: u64, sold: u64, retu
     read_until(client, &path, &format!("{sku} has {expected:?}, returned {returned}"), exact).await;
 }
 
-/// The day was as bad as it was meant to be, and every way to end was taken.
+/// Checks that the planned faults occurred and that every final status was reached.
 fn check_day(gateway: &Gateway, orders: &[Ended]) {
     let seen = gateway.seen();
     let repeated = seen.values().filter(|seen| **seen > 1).count();

@@ -1,16 +1,15 @@
-//! The card gateway of nodes that are real processes: how they get to know it, and how what they
-//! say is compared with its books.
+//! Connects real nodes to the test card gateway, and compares their payments with its ledger.
 //!
-//! The gateway lives in the test, so that no kill reaches it: it is the witness.
+//! The gateway runs in the test process, so its ledger survives all node kills.
 
 use crate::{harness::Cluster, https::Https};
 use quorate_test_gateway::{Gateway, Intent};
 use std::{collections::BTreeMap, time::Duration};
 
-/// What a node waits for an answer of the gateway.
+/// The timeout of a node's requests to the gateway.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Three nodes that charge cards at `gateway`, which has its certificate of `https`.
+/// Three nodes that charge cards at `gateway`, whose certificate comes from `https`.
 pub async fn cluster_at(gateway: &Gateway, https: &Https) -> Cluster {
     let more = [
         format!("outbound.ca_file={}", https.ca_file().display()),
@@ -21,7 +20,7 @@ pub async fn cluster_at(gateway: &Gateway, https: &Https) -> Cluster {
     Cluster::start_with(3, &arguments).await
 }
 
-/// What the gateway holds of each payment: one authorization at most, and no offence.
+/// The gateway's intent for each payment. Asserts at most one authorization each, and no protocol violation.
 pub fn accounts(gateway: &Gateway) -> BTreeMap<String, Intent> {
     let ledger = gateway.ledger();
     assert_eq!(ledger.offences, Vec::<String>::new());
@@ -33,7 +32,7 @@ pub fn accounts(gateway: &Gateway) -> BTreeMap<String, Intent> {
     accounts
 }
 
-/// 0 to `sides` − 1, the same for the same `what` for ever.
+/// A deterministic hash of `what`, from 0 to `sides` − 1.
 pub fn dice(what: &str, sides: u64) -> u64 {
     let hash = blake3::hash(what.as_bytes());
     let (first, _) = hash.as_bytes().split_first_chunk().expect("32 bytes");

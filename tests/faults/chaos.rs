@@ -15,7 +15,7 @@ use std::{
 /// CAP_NET_ADMIN and CAP_SYS_ADMIN, as bits of what `/proc` shows.
 const MAY_MAKE_NAMESPACES: u64 = 1 << 12 | 1 << 21;
 
-/// Whether this process may make namespaces, so that one must be made. Others may yet be allowed to.
+/// True if this process has the capabilities to create namespaces. Unprivileged processes may also be allowed to.
 fn is_privileged() -> bool {
     let status = fs::read_to_string("/proc/self/status").expect("/proc");
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:")).expect("capabilities");
@@ -150,7 +150,7 @@ async fn a_run_that_is_killed_takes_its_namespace_along() {
     }
 }
 
-/// What to put before a command so that it can make no network namespace, whoever runs this test.
+/// A command prefix that prevents the creation of network namespaces for any user.
 fn without_namespaces() -> Vec<&'static str> {
     let no_more = "echo 0 > /proc/sys/user/max_net_namespaces && exec \"$0\" \"$@\"";
     let in_user_namespace = vec!["unshare", "--user", "--map-root-user", "sh", "-c", no_more];
@@ -200,7 +200,7 @@ async fn a_process_that_was_not_put_into_a_namespace_changes_nothing_in_the_one_
     assert!(said.contains("not in a network namespace of its own"), "{said}");
 }
 
-/// Processes of nodes whose directories are those of the runner with this process id.
+/// Counts the node processes of the runner with this process id.
 fn nodes_of(runner: u32) -> usize {
     let home = format!("quorate-chaos-{runner}-");
     let processes = fs::read_dir("/proc").expect("/proc").filter_map(Result::ok);

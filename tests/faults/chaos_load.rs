@@ -45,7 +45,7 @@ async fn every_invariant_is_checked_and_holds_when_a_node_is_killed_under_load()
     }
     let verdicts = check_with(&history, &urls, Some(&gateway), QUIET_MAX).await;
     for verdict in &verdicts {
-        // What the nodes do not offer is the only thing that may go unchecked.
+        // A check may be skipped only if the nodes lack the feature.
         assert!(verdict.holds() || is_skipped(verdict), "{verdict:#?}");
     }
     let checked = verdicts.iter().filter(|verdict| verdict.checked > 0).count();

@@ -1,4 +1,4 @@
-//! A data directory has one newest state, and one process: copies of it are refused by name.
+//! Nodes refuse to run on a stale or duplicate copy of a data directory.
 
 use crate::{
     audit::audit,
@@ -8,14 +8,14 @@ use crate::{
 use serde_json::Value;
 use std::fs;
 
-/// Copies the directory of a running node, as it is at one moment.
+/// Takes a point-in-time copy of a running node's directory.
 fn copy_live(node: &Node, to: &std::path::Path) {
     node.pause();
     copy(&node.data_dir(), to);
     node.resume();
 }
 
-/// Puts a copy in the place of the directory of a node that is down.
+/// Replaces the directory of a stopped node with a copy.
 fn set_back(node: &Node, to: &std::path::Path) {
     fs::remove_dir_all(node.data_dir()).expect("removed");
     copy(to, &node.data_dir());
@@ -52,7 +52,7 @@ async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
     assert_eq!(member(cluster.node(0), "n3").await["address"], original.listen, "nobody was told another one");
     load.wait_more(20, "with the original").await;
 
-    // A node that has died is not in its own way.
+    // A killed node can restart: it does not count as its own duplicate.
     original.kill9();
     original.restart();
     original.wait_ready("after its death").await;

@@ -1,11 +1,11 @@
-//! A node of a running cluster is cut off by its own admin interface: an owner, both ways and one way.
-//! Another takes over, writes go on, and the fault ends by itself.
+//! Partitions an owner through its admin interface, in both directions and in one. Another node takes over, writes
+//! continue, and the fault expires.
 
 use crate::harness::{Cluster, Node, PATIENCE, turn, wait_until};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The longest that others may take to own what the one that is cut off owned.
+/// The timeout for other nodes to take over the partitioned node's shards.
 const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(20);
 const SHARDS: usize = 3;
 
@@ -70,7 +70,7 @@ async fn gossip_and_links_between_two_named_nodes_are_cut_and_no_others() {
     for (seen_by, other) in [(a, "n3"), (c, "n1"), (c, "n2"), (b, "n3")] {
         assert_eq!(member(seen_by, other).await["linked"], true, "{} and {other}", seen_by.name);
     }
-    // Who cannot be probed is asked after by way of others: gossip does not call it dead.
+    // Gossip probes the node indirectly through its peers, so it does not mark the node as down.
     assert_ne!(member(a, "n2").await["gossip"], "down");
     for node in cluster.nodes() {
         write(node, &sku, 7).await;
@@ -119,7 +119,7 @@ async fn owned(node: &Node, owner: &Value) -> Vec<u64> {
 async fn sku_of(node: &Node, shard: u64) -> String {
     for number in 0..1000 {
         let sku = format!("cut-{number}");
-        // What does not exist is in no shard that could be asked for.
+        // A SKU must exist before its shard can be queried.
         write(node, &sku, 0).await;
         let entity = node.http_get(&format!("/admin/v1/entities/stock/{sku}")).await.json();
         if entity["shard"] == shard {

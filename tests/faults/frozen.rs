@@ -1,5 +1,5 @@
-//! A node that holds its ports and connections and does nothing: harder to notice than a dead one,
-//! and when it wakes up, it still thinks it owns its shards.
+//! A frozen node keeps its ports and connections but does nothing. It is harder to detect than a dead node, and it
+//! still considers itself an owner when it resumes.
 
 use crate::{
     audit::{audit, read_until},
@@ -16,7 +16,7 @@ use std::{
 };
 
 const SHARDS: usize = 8;
-/// Within which every shard takes writes again.
+/// Every shard must accept writes again within this time.
 const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(15);
 const ON_HAND_BEFORE: u64 = 10;
 const ON_HAND_MEANWHILE: u64 = 77;
@@ -38,7 +38,7 @@ async fn a_frozen_owner_is_replaced_and_shows_nothing_old_when_it_thaws() {
     audit(&cluster, &load.finish().await).await;
 }
 
-/// The clock of a suspended machine says that no time has passed: its owner would trust an old lease.
+/// The clock stops while a machine is suspended, so an owner could trust an expired lease.
 #[tokio::test]
 async fn a_suspended_owner_shows_nothing_old_when_it_resumes() {
     let _turn = turn().await;
@@ -64,18 +64,18 @@ async fn freeze_and_thaw(
     let reason = format!("{name} owns shards before it freezes");
     wait_until(&reason, PATIENCE, || async { !shards_of(victim, &me).await.is_empty() }).await;
     let old_readers: Vec<Client> = one_each.iter().map(|_| victim.client()).collect();
-    // The connections are there before the freeze, the requests come after it.
+    // Open the connections before the freeze, and send the requests after it.
     join_all(old_readers.iter().map(|client| client.get("/livez"))).await;
     victim.pause();
     let frozen = Instant::now();
     join_all(one_each.values().map(|sku| write_until_accepted(witness, sku))).await;
     let reason = format!("{} sees no shard at {name} any more", witness.name);
     wait_until(&reason, TAKEN_OVER_WITHIN, || async { shards_of(witness, &me).await.is_empty() }).await;
-    // These wait in its sockets, to be the first thing that it does when it wakes up.
+    // These requests wait in the node's sockets, so it handles them first when it resumes.
     let paths: Vec<String> = one_each.values().map(|sku| format!("/v1/inventory/{sku}")).collect();
     let waiting = join_all(old_readers.iter().zip(&paths).map(|(client, path)| client.get(path)));
     let thaw = async {
-        // The requests are on their way once the others have been polled.
+        // Yield so that the requests are sent.
         tokio::task::yield_now().await;
         if let Some(clock) = clock {
             clock.add_stopped(frozen.elapsed()).expect("the process's clock is set back");
@@ -84,7 +84,7 @@ async fn freeze_and_thaw(
     };
     let (answers, ()) = tokio::join!(waiting, thaw);
     for (answer, path) in answers.iter().zip(&paths) {
-        // It may well say that it cannot tell.
+        // The node may fail the request instead.
         if let Ok(answer) = answer {
             assert_new_or_refused(answer, path);
         }

@@ -1,4 +1,4 @@
-//! Nodes die without a word, one after the other and all at once, while customers order.
+//! Kills nodes one at a time and all at once while customers place orders.
 
 use crate::{
     audit::audit,
@@ -52,7 +52,7 @@ async fn kill_an_owner(node: &Node, load: &Load, round: usize) {
     load.wait_more(ORDERS_BETWEEN, &format!("with {name} back in round {round}")).await;
 }
 
-/// As the node itself sees it.
+/// The number of shards that the node reports as its own.
 async fn shards_owned(node: &Node) -> u64 {
     let status = node.get("/admin/v1/status").await.map(|answer| answer.json());
     status.ok().and_then(|status| status["shards_owned"].as_u64()).unwrap_or(0)

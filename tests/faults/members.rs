@@ -1,4 +1,4 @@
-//! Members come and go for good: shards move to who joins, and away from who leaves.
+//! Membership changes: shards move to nodes that join, and away from nodes that leave.
 
 use crate::{
     audit::audit_on,
@@ -8,8 +8,7 @@ use crate::{
 use serde_json::{Value, json};
 use std::fs;
 
-/// Checkpoints so often, and so little of the log kept behind them, that who starts from nothing needs
-/// a snapshot.
+/// Frequent checkpoints and short log retention, so that an empty node needs a snapshot.
 const SHORT_LOG: [&str; 4] = ["--set", "shard.checkpoint_interval=500ms", "--set", "replication.entries_kept=1"];
 
 async fn names(node: &Node) -> Vec<String> {
@@ -22,14 +21,14 @@ fn ids(value: &Value) -> Vec<u64> {
     value.as_array().map(|ids| ids.iter().filter_map(Value::as_u64).collect()).unwrap_or_default()
 }
 
-/// A shard that is where it is wanted.
+/// A shard whose placement matches the catalog.
 pub struct Settled {
     pub replicas: Vec<u64>,
     pub owner: u64,
 }
 
-/// All shards, as the node sees them; `None` while one of them is owned by none of its replicas, or the node holds
-/// one of it and knows of other voters.
+/// All shards, as the node sees them. Returns `None` while a shard's owner is not one of its replicas, or a local
+/// replica reports different voters.
 pub async fn settled(node: &Node) -> Option<Vec<Settled>> {
     let shards = node.get("/admin/v1/shards").await.ok()?.json()["data"].as_array()?.clone();
     let settled = |shard: &Value| {
@@ -40,8 +39,8 @@ pub async fn settled(node: &Node) -> Option<Vec<Settled>> {
     shards.iter().map(settled).collect::<Option<Vec<_>>>().filter(|shards| !shards.is_empty())
 }
 
-/// Waits until every shard is on so many of these nodes and on no others, its owner is one of them, each of
-/// them owns something, and whoever holds a replica knows that they vote.
+/// Waits until every shard has `replicas` replicas and an owner, all among the nodes `on`. Each of these nodes must own
+/// a shard, and every replica must know the voters.
 async fn wait_settled(node: &Node, on: &[u64], replicas: usize) {
     let reason = format!("all shards are on {replicas} of the nodes {on:?}, as {} sees it", node.name);
     wait_until(&reason, PATIENCE, || async {
@@ -72,7 +71,7 @@ async fn a_node_that_joins_takes_its_share_and_one_that_leaves_gives_its_own_awa
     }
     load.wait_more(50, "with four nodes").await;
 
-    // Through another node, as often as one likes.
+    // The request works through another node, and is idempotent.
     let leave =
         async || cluster.node(2).post("/admin/v1/members/n1/leave", &json!({}), &[("idempotency-key", "go")]).await;
     let answer = leave().await;
@@ -90,7 +89,7 @@ async fn a_node_that_joins_takes_its_share_and_one_that_leaves_gives_its_own_awa
     assert_eq!(cluster.node(0).wait_exit("as it is no member").await.code(), Some(1));
     assert!(cluster.node(0).log_text().contains("not a member of the cluster any more"));
 
-    // They are three that count: one of them may die.
+    // Three voters remain, so the cluster tolerates one failure.
     cluster.node(1).kill9();
     load.wait_more(50, "with two of the three that are left").await;
     cluster.node(1).restart();
@@ -98,7 +97,7 @@ async fn a_node_that_joins_takes_its_share_and_one_that_leaves_gives_its_own_awa
     let placed = load.finish().await;
     audit_on(&cluster.nodes()[1..], &placed).await;
 
-    // All of them, from what they have on disk.
+    // Restart all nodes from their disks.
     cluster.nodes()[1..].iter().for_each(|node| node.kill9());
     cluster.nodes()[1..].iter().for_each(Node::restart);
     for node in &cluster.nodes()[1..] {
@@ -154,7 +153,7 @@ async fn a_node_that_is_stopped_for_long_is_replaced_by_others_and_gets_its_shar
     let members = cluster.node(0).http_get("/admin/v1/members").await.json();
     assert_eq!((&members["data"][3]["name"], &members["data"][3]["away"]), (&json!("n4"), &json!(true)));
 
-    // With three nodes left there is nobody to take over from the next one, and two are enough.
+    // With three nodes left, no spare can replace the next one that fails, but two are a quorum.
     cluster.node(0).kill9();
     load.wait_more(50, "with two of the three that hold everything").await;
     for node in [cluster.node(0), cluster.node(3)] {
@@ -178,7 +177,7 @@ async fn a_member_that_leaves_while_another_is_down_waits_for_it_and_holds_nobod
     cluster.node(0).kill9();
     let answer = cluster.node(1).post("/admin/v1/members/n3/leave", &json!({}), &[]).await;
     assert_eq!(answer.status, 202, "{}", answer.text());
-    // The two that would be left need each other, and one of them is down.
+    // The two remaining nodes would both be needed for a quorum, and one of them is down.
     load.wait_more(50, "with one dead and one that would like to leave").await;
     assert_eq!(names(cluster.node(1)).await, ["n1", "n2", "n3"]);
     cluster.node(0).restart();
@@ -221,7 +220,7 @@ async fn a_dead_member_is_removed_and_told_so_when_it_comes_back() {
         wait_settled(node, &[1, 2, 4], 3).await;
     }
 
-    // `leave` is of the node that is asked; the last two cannot both go.
+    // `leave` applies to the node at the URL. The last two nodes cannot both leave.
     let output = run(&["leave", "--url", &cluster.node(1).url, "--json"]).await;
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert_eq!(serde_json::from_slice::<Value>(&output.stdout).expect("JSON"), json!({"name": "n2", "left": true}));

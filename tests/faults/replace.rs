@@ -1,5 +1,5 @@
-//! A node whose directory is damaged or lost comes back on an empty one, in its own place, and is
-//! filled from the others.
+//! A node with a damaged or lost directory rejoins with an empty one, replaces its old identity, and catches up from
+//! its peers.
 
 use crate::{
     audit::audit,
@@ -9,8 +9,7 @@ use crate::{
 use serde_json::Value;
 use std::fs;
 
-/// Checkpoints so often, and so little of the log kept behind them, that who starts from nothing needs
-/// a snapshot.
+/// Frequent checkpoints and short log retention, so that an empty node needs a snapshot.
 const SHORT_LOG: [&str; 4] = ["--set", "shard.checkpoint_interval=500ms", "--set", "replication.entries_kept=1"];
 
 async fn members(node: &Node) -> Vec<(u64, String)> {
@@ -56,7 +55,7 @@ async fn a_node_that_lost_its_directory_is_filled_again_under_load_and_then_coun
     load.wait_more(50, "with the new one").await;
     assert_eq!(members(cluster.node(0)).await, [(1, "n1".into()), (2, "n2".into()), (4, "n3".into())]);
 
-    // It votes: with one of the others down, nothing is committed without it.
+    // The new node is a voter: with another node down, every commit needs it.
     cluster.node(0).kill9();
     load.wait_more(50, "with the new one as one of two").await;
     cluster.node(0).restart();
@@ -64,13 +63,13 @@ async fn a_node_that_lost_its_directory_is_filled_again_under_load_and_then_coun
     let placed = load.finish().await;
     audit(&cluster, &placed).await;
 
-    // The flag is of no effect on a directory that is in use.
+    // The flag has no effect on an initialized directory.
     lost.kill9();
     lost.restart_with(&["--replace"]);
     lost.wait_ready("with the flag left on").await;
     assert_eq!(members(lost).await.last(), Some(&(4, "n3".into())));
 
-    // Who was replaced is not let in again.
+    // The replaced node cannot rejoin.
     lost.kill9();
     fs::rename(lost.data_dir(), cluster.dir().join("new")).expect("moved");
     fs::rename(&aside, lost.data_dir()).expect("moved");

@@ -1,5 +1,5 @@
-//! Nodes are restarted one after the other behind HAProxy, as `cluster-config/haproxy.cfg` sets it up, and nobody who
-//! orders meanwhile notices. Needs `haproxy`.
+//! A rolling restart behind HAProxy, configured by `cluster-config/haproxy.cfg`. No client request may fail. Needs
+//! `haproxy`.
 //!
 //! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one, are
 //! upgraded to this one, go back, and are upgraded again.
@@ -20,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 const ROUNDS: usize = 5;
 const CLIENTS: usize = 4;
-/// Between two requests of a client.
+/// The delay between two requests of a client.
 const PAUSE: Duration = Duration::from_millis(20);
-/// For a request to be answered: what takes longer counts as failed.
+/// A request that takes longer than this counts as failed.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than HAProxy takes to notice, which is 1 s.
 const DRAIN_DELAY: &str = "http.drain_delay=1500ms";
@@ -81,7 +81,7 @@ async fn versions_of(node: &Node) -> [serde_json::Value; 2] {
     [own["version"].clone(), own["protocol"].clone()]
 }
 
-/// Sends every request once. Answers how many there were, and what became of those that failed.
+/// Sends every request once. Returns the number of requests and the errors of the failed ones.
 async fn order_and_read(client: Client, number: usize, stop: CancellationToken) -> (usize, Vec<String>) {
     let (mut requests, mut failures) = (0, Vec::new());
     while !stop.is_cancelled() {
@@ -148,7 +148,7 @@ impl Proxy {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        // Both fail only where it is gone already.
+        // Both calls fail only if the process has already exited.
         _ = self.process.kill();
         _ = self.process.wait();
     }

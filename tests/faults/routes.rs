@@ -1,9 +1,8 @@
 //! Every route of /openapi.json on three real nodes: it answers as described through any node, also
 //! while owners are killed and come back.
 //!
-//! A client here does what the contract tells clients to do: no answer, 429, 503 or 504 means the
-//! same request again, with the same key, to the next node. Every answer on the way is compared
-//! with the description; anything else than what is described for that route fails the test.
+//! The clients follow the contract: after no response, 429, 503 or 504, they retry on the next node with the same key.
+//! Every response must match the description of its route.
 
 use crate::harness::{Cluster, Node, PATIENCE, Response, turn};
 use futures::StreamExt;
@@ -25,24 +24,24 @@ use tokio::{
     sync::OnceCell,
 };
 
-/// Routes that are asked at the same time.
+/// The number of routes tested concurrently.
 const CLIENTS: usize = 8;
 /// Longest wait for one answer before the next node is asked.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two tries of one request.
+/// The delay between retries.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Answers after which a node is killed: in the middle of it all.
+/// The number of responses before a node is killed, so that the kill happens mid-round.
 const ANSWERS_BEFORE_A_KILL: usize = 20;
-/// Each round resolves two of them, and one is left to be read.
+/// Each round resolves two dead letters, and one more remains for reads.
 const LETTERS: usize = 2 * (3 * 2 + 3) + 1;
 
 const ORDER: &str = r#"{"customer_id": "cus_1", "currency": "USD", "payment_method": "pm_card_ok", "items": [{"sku": "mug", "quantity": 1, "unit_price": 1999}]}"#;
 const PAYMENT: &str = r#"{"amount": {"amount": 2000, "currency": "USD"}, "payment_method": "pm_card_ok"}"#;
 const RESERVATION: &str = r#"{"items": [{"sku": "mug", "quantity": 1}], "ttl": "15m"}"#;
-/// Where nobody listens, for events that do not happen here.
+/// A webhook endpoint with no listener, subscribed to an event that never occurs here.
 const ENDPOINT: &str = r#"{"url": "http://127.0.0.1:9/hooks", "enabled_events": ["order.needs_attention"]}"#;
 
-/// What the path of a route names, in a state in which the route succeeds.
+/// The resource in a route's path, in a state in which the route succeeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Of {
     Nothing,
@@ -51,20 +50,20 @@ enum Of {
     Authorized,
     Captured,
     Held,
-    /// One for all: there are few.
+    /// One shared endpoint, because their number is limited.
     Endpoint,
     TakenEndpoint,
     Fault,
-    /// A dead letter that stays.
+    /// A dead letter that is only read.
     Letter,
-    /// One that is taken.
+    /// A dead letter that the route consumes.
     TakenLetter,
 }
 
-/// A route, what it is asked for, with which body, and the status that is success.
+/// A route, its resource, the request body and the success status.
 type Line = (&'static str, Of, &'static str, u16);
 
-/// One line a route. A test fails if one is missing.
+/// One line per route. A test fails if one is missing.
 const TABLE: &[Line] = &[
     ("POST /v1/orders", Of::Nothing, ORDER, 201),
     ("GET /v1/orders", Of::Nothing, "", 200),
@@ -118,10 +117,10 @@ const TABLE: &[Line] = &[
     ("GET /problems/{code}", Of::Nothing, "", 200),
     ("GET /admin/v1/status", Of::Nothing, "", 200),
     ("GET /admin/v1/members", Of::Nothing, "", 200),
-    // The nodes are needed: nobody of that name leaves. `members.rs` has some who do.
+    // The test needs all nodes, so it names an unknown member. `members.rs` covers the success case.
     ("POST /admin/v1/members/{name}/leave", Of::Nothing, "{}", 404),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
-    // They hold data, and this is no backup. `backup.rs` has nodes that take one.
+    // The body is not a backup. `backup.rs` covers the success case.
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),
     ("GET /admin/v1/shards", Of::Nothing, "", 200),
     ("GET /admin/v1/entities/{type}/{id}", Of::Confirmed, "", 200),
@@ -130,7 +129,7 @@ const TABLE: &[Line] = &[
     ("GET /admin/v1/receipts/{receipt}", Of::Nothing, "", 200),
     ("GET /admin/v1/state-hashes", Of::Nothing, "", 200),
     ("GET /admin/v1/violations", Of::Nothing, "", 200),
-    // Refused where a node was not started for it.
+    // Refused because fault injection is disabled.
     ("GET /admin/v1/faults", Of::Nothing, "", 403),
     ("POST /admin/v1/faults", Of::Nothing, r#"{"fault": "full-disk", "duration_ms": 10000}"#, 403),
     ("DELETE /admin/v1/faults/{id}", Of::Fault, "", 403),
@@ -144,7 +143,7 @@ const TABLE: &[Line] = &[
     ("POST /admin/v1/dead-letters/{id}/discard", Of::TakenLetter, "{}", 200),
 ];
 
-/// Routes that answer as a stream, too, and what names it.
+/// Routes that can also respond with a stream.
 const STREAMS: &[Line] =
     &[("GET /v1/orders/{id}/events", Of::Confirmed, "", 200), ("GET /admin/v1/events", Of::Nothing, "", 200)];
 
@@ -184,11 +183,11 @@ async fn every_route_answers_as_described_through_any_node_while_nodes_are_kille
     }
 }
 
-/// Clients that share what they know.
+/// Clients with shared state.
 struct Clients<'a> {
     nodes: &'a [Node],
     description: Description,
-    /// Requests so far: the next goes to the next node.
+    /// The number of requests so far, for round-robin node selection.
     asked: AtomicUsize,
     answers: AtomicUsize,
     keys: AtomicUsize,
@@ -225,7 +224,7 @@ impl<'a> Clients<'a> {
         self.send(line.0, &path, line.2, line.3, through).await;
     }
 
-    /// The path of a route, with something in it that was made for it.
+    /// Creates the resource that a route needs, and returns the path.
     async fn path(&self, (route, of, ..): &Line) -> String {
         let (_, template) = route.split_once(' ').expect("a method and a path");
         let id = self.made(*of).await;
@@ -291,7 +290,7 @@ impl<'a> Clients<'a> {
         }
     }
 
-    /// Payments at a gateway that is shut: what the cluster gives up of them.
+    /// Creates payments at an unavailable gateway, and waits for their dead letters.
     async fn wait_letters(&self) {
         for _ in 0..LETTERS {
             self.make("/v1/payments", PAYMENT).await;
@@ -318,7 +317,7 @@ impl<'a> Clients<'a> {
         }
     }
 
-    /// One request with a key of its own, again and again until it succeeds.
+    /// Sends one request with a unique key, and retries until it succeeds.
     async fn send(&self, route: &str, path: &str, body: &str, success: u16, through: Option<usize>) -> Response {
         let key = format!("routes-{}", self.keys.fetch_add(1, Ordering::Relaxed));
         let method: hyper::Method = route.split(' ').next().unwrap_or_default().parse().expect("a method");
@@ -359,7 +358,7 @@ impl<'a> Clients<'a> {
     }
 }
 
-/// Head and first event of a stream, which has no end.
+/// Reads the headers and the first event of an endless stream.
 async fn stream_head(node: &Node, path: String) -> Option<Response> {
     let address = node.url.strip_prefix("http://").expect("an address");
     let reading = async {
@@ -391,7 +390,7 @@ fn response(head: &str, body: &str) -> Response {
     Response { status, headers: lines.filter_map(header).collect(), body: body.to_owned().into() }
 }
 
-/// What /openapi.json says about answers.
+/// The response descriptions in /openapi.json.
 struct Description(Value);
 
 impl Description {
@@ -408,7 +407,7 @@ impl Description {
         paths.flat_map(of_path).collect()
     }
 
-    /// Panics unless this is an answer that the route is described to give.
+    /// Panics unless the response matches the route's description.
     fn check(&self, route: &str, answer: &Response) {
         let (method, path) = route.split_once(' ').expect("a method and a path");
         let operation = &self.0["paths"][path][method.to_lowercase()];

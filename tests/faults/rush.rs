@@ -1,7 +1,7 @@
-//! A rush for the last items, while whoever owns them is killed again and again.
+//! Customers compete for the last items while the stock's owner is killed repeatedly.
 //!
-//! 200 customers order at the same moment what only 50 of them can get, each with a key of its own
-//! and at any node that answers. Exactly 50 get it and are charged once, whoever dies meanwhile.
+//! 200 customers order concurrently through any node, each with a unique key. The stock suffices for 50. Exactly 50
+//! orders must be confirmed and charged once.
 
 use crate::{
     audit::{answered, read_until},
@@ -27,13 +27,13 @@ use tokio::{sync::Barrier, task::JoinSet};
 const CUSTOMERS: usize = 200;
 const WINNERS: usize = 50;
 const PRICE: i64 = 1999;
-/// Orders that are looked at at the same time.
+/// The number of orders checked concurrently.
 const CLERKS: usize = 16;
 
-/// Payments that the gateway takes before the last owner has died.
+/// The number of payments that the gateway accepts before the last kill.
 const LET_THROUGH: usize = WINNERS * 3 / 4;
 
-/// How far the sale has come when the owner of the contested SKU is killed.
+/// The points in the sale at which the owner of the contested SKU is killed.
 const KILLS: [(&str, Reached); 3] = [
     ("the first card was charged", |seen| seen.authorized >= 1),
     ("a third was paid for", |seen| seen.captured >= WINNERS / 3),
@@ -42,7 +42,7 @@ const KILLS: [(&str, Reached); 3] = [
 
 type Reached = fn(&Seen) -> bool;
 
-/// What the gateway has seen of the sale.
+/// The progress of the sale, as the gateway sees it.
 struct Seen {
     authorized: usize,
     captured: usize,
@@ -56,7 +56,7 @@ impl Seen {
     }
 }
 
-/// Some cards take their time; some answers are lost.
+/// Delays some responses and loses others.
 fn busy_day(key: &str, seen: u32) -> Fault {
     match dice(key, 8) {
         0..=2 => Fault::Slow(Duration::from_millis(500)),
@@ -65,8 +65,7 @@ fn busy_day(key: &str, seen: u32) -> Fault {
     }
 }
 
-/// Holds payments back while owners die, so that the sale is still on then, however fast the
-/// machine is.
+/// Holds payments back, so that the sale is still in progress at each kill, even on a fast machine.
 #[derive(Default)]
 struct Turnstile {
     is_open: AtomicBool,
@@ -90,7 +89,7 @@ impl Turnstile {
     }
 }
 
-/// What is on the shelves, and what is left of it when everyone has ordered.
+/// A SKU's initial stock and its expected final stock.
 struct Shelf {
     sku: &'static str,
     on_hand: u64,
@@ -109,7 +108,7 @@ async fn of_200_orders_over_two_skus_in_opposing_lines_exactly_50_are_confirmed_
     rush(&shelves, |number| if number.is_multiple_of(2) { vec!["cup", "saucer"] } else { vec!["saucer", "cup"] }).await;
 }
 
-/// The last of `shelves` is what decides.
+/// The last of `shelves` is the contested SKU.
 async fn rush(shelves: &[Shelf], lines: fn(usize) -> Vec<&'static str>) {
     let _turn = turn().await;
     let turnstile = Arc::new(Turnstile::default());
@@ -140,7 +139,7 @@ async fn rush(shelves: &[Shelf], lines: fn(usize) -> Vec<&'static str>) {
     check(&cluster, &accounts(&gateway), shelves, &orders).await;
 }
 
-/// The node that owns the stock of `sku`, once those who live agree that it is one of them.
+/// Waits until a running node owns the stock of `sku`, and returns it.
 async fn owner_of<'a>(cluster: &'a Cluster, sku: &str) -> &'a Node {
     let found = Mutex::new(None);
     wait_until(&format!("{sku} has an owner that runs"), PATIENCE, || async {
@@ -152,7 +151,7 @@ async fn owner_of<'a>(cluster: &'a Cluster, sku: &str) -> &'a Node {
     found.into_inner().expect("no panic while held").expect("it was waited for")
 }
 
-/// The node that says so itself.
+/// The node that reports itself as the owner.
 async fn find_owner<'a>(cluster: &'a Cluster, sku: &str) -> Option<&'a Node> {
     for node in cluster.nodes() {
         let json = async |path: &str| node.get(path).await.ok().filter(|answer| answer.status == 200).map(|a| a.json());
@@ -169,14 +168,14 @@ async fn find_owner<'a>(cluster: &'a Cluster, sku: &str) -> Option<&'a Node> {
     None
 }
 
-/// Everyone who orders.
+/// All customers of the sale.
 struct Sale {
     customers: JoinSet<Value>,
     ended: Arc<AtomicUsize>,
 }
 
 impl Sale {
-    /// They all come in at once.
+    /// Starts all customers at once.
     fn open(cluster: &Cluster, lines: fn(usize) -> Vec<&'static str>) -> Self {
         let (ended, door) = (Arc::new(AtomicUsize::new(0)), Arc::new(Barrier::new(CUSTOMERS)));
         let mut customers = JoinSet::new();
@@ -233,7 +232,7 @@ async fn check(cluster: &Cluster, accounts: &BTreeMap<String, Intent>, shelves: 
     join_all((0..CLERKS).map(share)).await;
 }
 
-/// Every replica comes to say exactly this.
+/// Waits until every replica shows the expected stock.
 async fn check_stock(cluster: &Cluster, shelf: &Shelf) {
     let left = shelf.on_hand - WINNERS as u64;
     let levels = json!({"on_hand": left, "reserved": 0, "available": left, "committed": WINNERS, "backordered": 0});
@@ -244,7 +243,7 @@ async fn check_stock(cluster: &Cluster, shelf: &Shelf) {
     }
 }
 
-/// Every replica has the order as it was answered, and its payment as the gateway has it.
+/// Checks that every replica's order matches the response, and its payment matches the gateway's ledger.
 async fn check_order(cluster: &Cluster, accounts: &BTreeMap<String, Intent>, order: &Value) {
     let text = |member: &str| order[member].as_str().unwrap_or_else(|| panic!("{member} of {order}"));
     let (id, payment_id) = (text("id"), payment_id(order));

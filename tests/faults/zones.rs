@@ -1,4 +1,4 @@
-//! A zone that dies takes no shard with it.
+//! All shards survive the loss of a zone.
 
 use crate::{
     audit::audit_on,
@@ -10,7 +10,7 @@ use crate::{
 /// Two zones of two nodes, one of one.
 const ZONES: [&str; 5] = ["a", "b", "c", "a", "b"];
 
-/// Whether two of its replicas are in one zone: the ids of nodes are their numbers.
+/// True if two of the shard's replicas are in one zone. Node ids equal node numbers.
 fn shares_a_zone(shard: &Settled) -> bool {
     let mut zones: Vec<&str> = shard.replicas.iter().map(|id| ZONES[*id as usize - 1]).collect();
     zones.sort_unstable();
@@ -36,7 +36,7 @@ async fn a_cluster_that_is_told_its_zones_spreads_over_them_and_outlives_one() {
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "zones", 8);
     load.wait_more(50, "without zones").await;
-    // One after the other, as one would.
+    // Start the nodes one at a time, as an operator would.
     for (node, zone) in cluster.nodes().iter().zip(ZONES) {
         assert!(node.terminate().await.success(), "{}", node.last_words());
         node.restart_with(&["--zone", zone]);

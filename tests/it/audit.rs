@@ -1,5 +1,5 @@
-//! The live auditor: an entity that violates an invariant is frozen, wherever its shard goes, and
-//! nothing else is; replicas that are alike raise no alarm.
+//! The live auditor freezes only the entity that violates an invariant, and the entity stays frozen after a failover.
+//! Identical replicas raise no alarm.
 
 use crate::entities::{Command as Count, Counter};
 use axum::{body::Body, http::Request};
@@ -15,7 +15,7 @@ use tower::ServiceExt;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A box of coins whose lid says how many there are. Shaken, it loses one and does not say so.
+/// An entity that holds coins and their count. Shaking it drops a coin without updating the count.
 struct Coins;
 
 #[derive(Default, Clone, serde::Serialize, serde::Deserialize)]
@@ -66,7 +66,7 @@ fn keyed(key: &str) -> AskOptions {
     AskOptions { idempotency: Some(Idempotency { key: key.into(), fingerprint: [0; 16] }), ..AskOptions::default() }
 }
 
-/// Asks through a node until the answer is something else than that nobody can be reached.
+/// Sends a command through a node, and retries while the owner is unreachable.
 async fn ask(cluster: &Cluster, node: usize, id: &str, act: Act, key: &str) -> Result<u64, Unavailable> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -99,7 +99,7 @@ async fn an_entity_that_breaks_its_own_laws_is_frozen_wherever_its_shard_goes_an
     let cluster = start(&network).await;
     ask(&cluster, 0, "bad", Act::Add, "first").await.expect("fine so far");
     ask(&cluster, 0, "bad", Act::Shake, "shake").await.expect("nobody has looked yet");
-    // Every replica finds it by itself.
+    // Every replica detects the violation independently.
     let deadline = Instant::now() + PATIENCE;
     let found =
         |node: usize| {
@@ -131,7 +131,7 @@ async fn an_entity_that_breaks_its_own_laws_is_frozen_wherever_its_shard_goes_an
         metrics.lines().find(|line| line.starts_with("quorate_invariant_violations_total{invariant=\"conservation\"}"));
     assert!(counted.is_some_and(|line| !line.ends_with(" 0")), "{metrics}");
 
-    // Another node owns the shard: it has come to the same by itself.
+    // After a failover, the new owner has frozen the entity, too.
     let old = owner(&cluster, "bad").await;
     network.isolate(&format!("node-{}", old + 1));
     assert!(is_frozen(ask(&cluster, (old + 1) % 3, "bad", Act::Add, "third").await));
@@ -155,7 +155,7 @@ async fn replicas_that_are_alike_raise_no_alarm_under_load_and_changes_of_owner(
         }
         network.heal_all();
     }
-    // Once all have applied the same, all have the same hash of it.
+    // Replicas that have applied the same entries have the same hash.
     let deadline = Instant::now() + PATIENCE;
     loop {
         let hashes: Vec<_> = (0..3).map(|node| cluster.on_node(node).state_hashes()).collect();

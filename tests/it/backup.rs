@@ -1,4 +1,4 @@
-//! Backups over clusters in memory: money that moves between shards while they are taken.
+//! Backups of in-memory clusters, taken while money moves between shards.
 
 use futures::{StreamExt, future::join_all, stream};
 use quorate::{
@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const ACCOUNTS: usize = 24;
 const OPENED_WITH: i64 = 1000;
 
-/// An account. What it sends is on its way until it has arrived.
+/// An account. Its transfers are in flight until the receiver applies them.
 struct Account;
 
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
@@ -40,7 +40,7 @@ enum Command {
         amount: i64,
     },
     Take(i64),
-    /// By a task, of which the key is noted that it was given.
+    /// Starts a task and records the idempotency key that the task received.
     Write,
     Written(Result<String, String>),
     Remind {
@@ -101,7 +101,7 @@ fn account(number: usize) -> String {
     format!("a{}", number % ACCOUNTS)
 }
 
-/// Letters are written once that is allowed.
+/// Registers the accounts and the letter handler, which succeeds only once `may_write` is set.
 fn bank(builder: Builder, may_write: &Arc<AtomicBool>) -> Builder {
     crate::logs();
     let may_write = may_write.clone();
@@ -115,7 +115,7 @@ async fn start(nodes: usize) -> Cluster {
     bank(Cluster::in_memory(nodes), &Arc::new(AtomicBool::new(true))).start().await.expect("starts")
 }
 
-/// Clusters in memory have four shards if nothing else is said.
+/// In-memory clusters have four shards by default.
 fn with_shards(builder: Builder, shards: u16) -> Builder {
     builder.configure(move |config| config.cluster.shards = shards)
 }
@@ -126,7 +126,7 @@ async fn open_accounts(cluster: &Cluster) {
     }
 }
 
-/// Sends money to and fro until it is told to stop; what is sent is sent once.
+/// Transfers money between accounts until `stop` is set. Each transfer takes effect once.
 async fn send_until(nodes: Vec<Cluster>, first: usize, stop: Arc<AtomicBool>) -> usize {
     let mut sent = 0;
     while !stop.load(Ordering::SeqCst) {
@@ -203,7 +203,7 @@ async fn balances(cluster: &Cluster) -> Vec<i64> {
     join_all(read).await
 }
 
-/// Waits until nothing is on its way any more; what there is then.
+/// Waits until no transfer is in flight, and returns the total balance.
 async fn settled(cluster: &Cluster, nodes: usize) -> i64 {
     let began = Instant::now();
     loop {
@@ -220,7 +220,7 @@ async fn settled(cluster: &Cluster, nodes: usize) -> i64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn whenever_it_is_taken_no_money_is_lost_or_made() {
     let network = Network::new();
-    // Shards of the third node are told long after those of the second, and money goes between these.
+    // The third node's shards get the backup request long after the second node's, while transfers continue.
     network.delay("node-1", "node-3", Duration::from_millis(40));
     let builder = bank(Cluster::in_memory_over(network, 3), &Arc::new(AtomicBool::new(true)));
     let cluster = builder.start().await.expect("starts");
@@ -289,16 +289,16 @@ async fn goes_on_where_it_was(shards: u16) {
         |of: &[quorate::cluster::Recorded<Event>]| of.iter().map(|e| (e.sequence, e.at_ms)).collect::<Vec<_>>();
     let restored = same.history(0, history.len(), Consistency::Linearizable).await.expect("it answers");
     assert_eq!(events(&restored), events(&history));
-    // The task was on its way: whoever is called under its key knows it.
+    // The task was in progress during the backup, so it has the same key in both clusters.
     let old_key = letter(&cluster, account(0), "written in the old cluster").await;
     assert!(old_key.starts_with(&header(&file).cluster.to_string()), "{old_key}");
     assert_eq!(letter(&into, account(0), "written in the new one").await, old_key);
-    // A new task has another, though its number may be one that the old cluster gives out, too.
+    // A new task has a different key, even if the old cluster uses the same task number.
     into.entity::<Account>(account(2)).ask(Command::Write).await.expect("asked");
     cluster.entity::<Account>(account(2)).ask(Command::Write).await.expect("asked");
     let (new, old) = (letter(&into, account(2), "anew").await, letter(&cluster, account(2), "on").await);
     assert_ne!(new, old);
-    // Lists are there, in their order.
+    // Lists are restored in order.
     let listing = quorate::cluster::Listing::of("all", "").limit(100);
     let listed = into.list::<Account>(&listing).await.expect("a page");
     assert_eq!((listed.data.len(), listed.data.is_sorted_by_key(|entry| entry.state.balance)), (ACCOUNTS, true));
@@ -307,7 +307,7 @@ async fn goes_on_where_it_was(shards: u16) {
     }
 }
 
-/// Only tasks, which wait for their handler, are still to be done.
+/// Waits until the only pending work is tasks that wait for their handler.
 async fn settled_but_for_tasks(cluster: &Cluster) {
     let began = Instant::now();
     while !matches!(balances(cluster).await[..], [960, 1040, ..])
@@ -405,7 +405,7 @@ async fn backups_at_one_time_do_not_spoil_each_other() {
     cluster.shutdown().await;
 }
 
-/// Knows other entities than the bank.
+/// An entity type that the bank does not register.
 struct Stranger;
 
 impl Entity for Stranger {

@@ -1,4 +1,4 @@
-//! BOUNDED-CAUSES: what one command leads to is bounded, delays nobody else, and can be stopped.
+//! BOUNDED-CAUSES: the effects of one command are bounded, do not delay other commands, and can be stopped.
 
 use crate::entities::{Command as Count, Counter, wait_value};
 use quorate::{Cluster, Context, Decision, Effect, Entity};
@@ -13,24 +13,24 @@ use tokio::time::Instant;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Tells others, or itself, what it is told to.
+/// Forwards messages to other entities or to itself.
 struct Gossip;
 
 #[derive(Clone, Serialize, Deserialize)]
 enum Word {
-    /// Is told to itself twice.
+    /// The entity sends this to itself twice.
     Double,
-    /// Goes on to the other one, and back.
+    /// The entity and the named one pass this back and forth.
     Pass(String),
-    /// Comes again after so many milliseconds.
+    /// Repeats after this many milliseconds.
     Again(u64),
-    /// So many words for that one.
+    /// Sends `count` messages to the entity `to`.
     Send {
         count: u32,
         to: String,
         word: Box<Word>,
     },
-    /// Is told to that one, and to a counter.
+    /// Sends a message to the named entity and to a counter.
     Answer(String),
     Heard,
 }
@@ -73,7 +73,7 @@ async fn heard(cluster: &Cluster, id: &str) -> u64 {
     cluster.entity::<Gossip>(id).state(Consistency::Linearizable).await.expect("a healthy cluster answers").state
 }
 
-/// Waits until an entity has heard `count` words.
+/// Waits until an entity has received `count` messages.
 async fn wait_heard(cluster: &Cluster, id: &str, count: u64, why: &str) {
     let (gossip, deadline) = (cluster.entity::<Gossip>(id), Instant::now() + PATIENCE);
     let mut version = 0;
@@ -110,7 +110,7 @@ async fn an_entity_that_sends_two_tells_for_each_fills_a_bounded_part_and_others
         assert!(Instant::now() < deadline, "the flood grows up to its limit");
         tokio::task::yield_now().await;
     }
-    // Where the flood is, and elsewhere: with four shards, some of them are beside it.
+    // With four shards, some of these entities share the flooded shard and some do not.
     for round in 1..=20 {
         for id in 0..8 {
             let tell = Count::AddTo { id: format!("to-{id}"), amount: 1 };
@@ -119,7 +119,7 @@ async fn an_entity_that_sends_two_tells_for_each_fills_a_bounded_part_and_others
         for id in 0..8 {
             wait_value(&cluster, &format!("to-{id}"), round, "tells of others are delivered").await;
         }
-        // What was delivered is noted a little later.
+        // Deliveries are recorded with a short delay.
         assert!(outbox(&cluster) < LIMIT + 200, "{}", outbox(&cluster));
     }
     cluster.entity::<Gossip>("flood").ask(Word::Heard).await.expect("it takes what leads to nothing");
@@ -134,7 +134,7 @@ async fn a_chain_of_tells_without_end_ends_in_a_dead_letter() {
     assert!(letter.error.contains("20 effects in a row"), "{}", letter.error);
     assert_eq!(heard(&cluster, "ping").await + heard(&cluster, "pong").await, 1 + 20);
 
-    // Whoever retries it begins a new chain.
+    // A retry starts a new chain.
     cluster.retry_dead_letter(letter.id, None).await.expect("it is there");
     wait_heard(&cluster, "ping", 21, "it goes on").await;
     wait_letter(&cluster, "and ends again").await;

@@ -1,5 +1,5 @@
-//! Values of all shapes that serde knows, through a whole node: decided, committed, checkpointed, and read again
-//! after a restart. What cannot be read again is refused before it is committed.
+//! Passes all serde data shapes through a node: decide, commit, checkpoint, and read after a restart. A value that
+//! cannot be decoded is refused before the commit.
 
 use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
@@ -149,7 +149,7 @@ async fn find<T: Shape>(cluster: &Cluster, count: usize) {
     assert_eq!(history.into_iter().map(|recorded| recorded.event).collect::<Vec<_>>(), state);
 }
 
-/// Asks until there is room. With [`start`]'s configuration that means: until all that was written before is in a
+/// Retries until the shard accepts the command. With [`start`]'s configuration, all earlier writes are then in a
 /// checkpoint.
 async fn ask<E: Entity>(
     entity: &EntityRef<E>,
@@ -267,7 +267,7 @@ async fn find_awkward(cluster: &Cluster) {
     assert!(read("large").await == Awkward { broken: false, large: "7".repeat(LARGE) });
 }
 
-/// Counts, and decides on request what nobody could read or carry out.
+/// A counter that produces undecodable values or invalid effects on request.
 struct Careless;
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

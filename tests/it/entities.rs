@@ -7,7 +7,7 @@ use quorate::{
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// Counts; can be told to count elsewhere, later, or to fail.
+/// A counter that can also add to another counter, add later, or fail.
 pub struct Counter;
 
 #[derive(Default, Clone, Serialize, Deserialize)]
@@ -213,7 +213,7 @@ async fn a_panic_restarts_the_entity_from_its_applied_state() {
     counter.ask(Command::Add(3)).await.unwrap();
     let failed = counter.ask(Command::Panic).await;
     assert!(matches!(failed, Err(AskError::Unavailable(Unavailable::EntityFailed { .. }))), "{failed:?}");
-    // It rests for a moment before it is restarted.
+    // The entity restarts after a short backoff.
     let deadline = tokio::time::Instant::now() + Duration::from_secs(5);
     let value = loop {
         match counter.ask(Command::Add(1)).await {

@@ -1,4 +1,4 @@
-//! The programs in examples/ do what they say.
+//! Runs the programs in examples/ and checks their output.
 
 use axum::http::Method;
 use quorate_client::node::Client;
@@ -27,8 +27,7 @@ async fn example(name: &str) -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut build = Command::new(cargo);
     build.args(["build", "--quiet", "--example", name, "--profile", profile, "--target-dir"]).arg(target_dir);
-    // What cargo tells this test about its package would make a build script (ring's) run again, and
-    // everything above it compile again.
+    // Cargo's package variables for this test would rerun ring's build script and recompile its dependents.
     let of_package = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for (name, _) in std::env::vars().filter(|(name, _)| of_package(name)) {
         build.env_remove(name);
@@ -110,9 +109,9 @@ impl App {
         (answer.status, answer.json())
     }
 
-    /// As Ctrl-C does.
+    /// Stops the app as Ctrl-C does.
     async fn stop(mut self) {
-        // An open connection is a request that may still come.
+        // An open connection would delay the shutdown.
         drop(self.client);
         let pid = self.process.id().expect("it runs");
         let interrupt = format!("kill -INT {pid}");

@@ -48,7 +48,7 @@ use tower::ServiceExt;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// What a node serves, as a client on the same machine gets it.
+/// A node's router, as a client on the same machine sees it.
 pub fn router(node: Cluster) -> Router {
     let client = SocketAddr::from(([127, 0, 0, 1], 1024));
     node.node_router(&quorate::http::Options::default()).layer(MockConnectInfo(client))
@@ -65,7 +65,7 @@ impl Shop {
         Self::start_on(quorate::shop::register(Cluster::in_memory(nodes)), nodes).await
     }
 
-    /// On a builder that knows the shop.
+    /// Starts from a builder on which the shop is registered.
     async fn start_on(builder: Builder, nodes: usize) -> Self {
         crate::logs();
         let cluster = builder.start().await.expect("a cluster in memory starts");
@@ -96,7 +96,7 @@ impl Shop {
         put.await.is(200);
     }
 
-    /// Reads until `done`, and says what was awaited when it does not come.
+    /// Polls `path` until `done` holds. Panics with `reason` on timeout.
     async fn wait_until(&self, path: &str, reason: &str, done: impl Fn(&Value) -> bool) -> Value {
         let began = Instant::now();
         loop {
@@ -134,7 +134,7 @@ impl Send<'_> {
         self.text(&body.to_string())
     }
 
-    /// A body that claims to be JSON.
+    /// Sets a raw body with a JSON content type.
     fn text(self, body: &str) -> Self {
         self.header("content-type", "application/json").raw(body)
     }

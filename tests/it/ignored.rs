@@ -2,14 +2,14 @@
 
 use std::{fs, path::Path, process::Command};
 
-/// Where the documentation has people keep secrets and data, from the repository's root.
+/// The paths where the documentation puts secrets and data, relative to the repository root.
 const PRIVATE: &[&str] =
     &["cluster-config/secret", "certs/ca.key", "quorate-data/n1/data/journal/00000000000000000001.segment"];
 const BUILT: &[&str] = &["target/release/quorate", "sim/target/debug/sim"];
-/// What a build of the image needs.
+/// Files that the image build needs.
 const SOURCES: &[&str] = &["Cargo.toml", "Cargo.lock", "src/main.rs", "src/cli/certs.rs", "cluster-config/node-1.toml"];
 
-/// Which of the paths the ignore file leaves out, by git's rules. Docker's are the same for the patterns that are used.
+/// Returns the paths that the ignore file excludes, by git's rules. Docker's rules agree for these patterns.
 fn ignored<'a>(ignore_file: &str, paths: &[&'a str]) -> Vec<&'a str> {
     let repository = tempfile::tempdir().expect("a temporary directory");
     let git = |arguments: &[&str]| {

@@ -1,10 +1,10 @@
-//! The journal's size on disk is bounded, also by shards to which nobody writes any more.
+//! The journal's size on disk stays bounded, even with idle shards.
 
 use quorate::{Cluster, Context, Decision, Entity, cluster::Consistency};
 use serde::{Deserialize, Serialize};
 use std::{path::Path, time::Duration};
 
-/// Keeps the length of what was written last, in events as large as that.
+/// Stores the length of the last write. Each event is as large as the write.
 struct Page;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ async fn quiet_shards_and_the_catalog_do_not_keep_the_whole_journal() {
     let written = (PAGES * PAGE_BYTES) >> 20;
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     while segments(dir.path()) > 10 {
-        // Segments go when the next one begins.
+        // Old segments are removed when a new one starts.
         cluster.entity::<Page>("busy").ask(Write("x".repeat(PAGE_BYTES))).await.expect("written");
         let held = segments(dir.path());
         assert!(tokio::time::Instant::now() < deadline, "{held} segments of 1 MiB after {written} MiB of writes");

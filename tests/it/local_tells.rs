@@ -22,7 +22,7 @@ struct Parcel {
     last: Last,
 }
 
-/// What the last stop does.
+/// The action of the last stop.
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Last {
     Takes,
@@ -194,7 +194,7 @@ async fn a_tell_whose_receiver_fails_each_time_becomes_a_dead_letter() {
     };
     assert_eq!(&*letter.entity.id, "a:2");
     wait_outbox(&cluster, 0, "nothing else waits").await;
-    // The receiver is well again, and takes what it is told now.
+    // The receiver has recovered and accepts new tells.
     for number in 2..5 {
         cluster.entity::<Stop>("a:1").ask(parcel(number, &["a:2", "a:3"], Last::Takes)).await.expect("it is taken");
     }

@@ -1,4 +1,4 @@
-//! Tests of the whole in one process. Tests with real processes are in tests/cluster.
+//! In-process integration tests. Tests with real processes are in tests/cluster.
 
 mod audit;
 mod backup;
@@ -17,9 +17,9 @@ mod scheduler;
 mod tasks;
 mod traces;
 
-/// With `RUST_LOG=quorate=debug cargo test …` the nodes of a test tell what they do.
+/// Enables node logs, for example with `RUST_LOG=quorate=debug cargo test …`.
 fn logs() {
     let quiet = quorate_telemetry::Options { filter: "off".into(), ..quorate_telemetry::Options::default() };
-    // Whoever comes second finds them set up.
+    // An error means that another test has already initialized logging.
     let _ = quorate_telemetry::init(&quiet, None);
 }

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-/// Where configuration is declared, and how many structs of it are there.
+/// The files that declare configuration, with the number of structs in each.
 const DECLARED: &[(&str, usize)] = &[
     ("crates/runtime/src/config/sections.rs", 2),
     ("crates/shop/src/gateway/options.rs", 1),
@@ -34,7 +34,7 @@ fn a_key_without_a_comment_is_found() {
     assert_eq!(bare_keys(text), (1, vec!["bare"]));
 }
 
-/// The number of structs that people write, and their fields without a comment.
+/// Returns the number of configuration structs, and their undocumented fields.
 fn bare_keys(text: &str) -> (usize, Vec<&str>) {
     let (mut structs, mut bare) = (0, Vec::new());
     for declared in text.split("deny_unknown_fields)]\npub struct ").skip(1) {

@@ -1,4 +1,4 @@
-//! What a cut-off owner may and may not do, on links that the test cuts.
+//! The behavior of an owner during a network partition.
 
 use crate::entities::{Command, Counter};
 use quorate::{
@@ -39,7 +39,7 @@ impl Fixture {
     }
 }
 
-/// Adds through a node, again and again with one key, until it is acknowledged.
+/// Adds through a node, and retries with the same key until it is acknowledged.
 async fn add(cluster: &Cluster, node: usize, id: &str, key: &str, why: &str) -> i64 {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -64,7 +64,7 @@ async fn a_cut_off_owner_acknowledges_nothing_and_reads_nothing_stale() {
     let other = (old + 1) % 3;
     fixture.isolate(old);
 
-    // Through the others the counter goes on; they elect a new owner.
+    // The other nodes elect a new owner and keep serving the counter.
     assert_eq!(add(cluster, other, "c", "during", "the majority goes on").await, 2);
 
     // The old owner must neither acknowledge a write nor serve a linearizable read.
@@ -75,7 +75,7 @@ async fn a_cut_off_owner_acknowledges_nothing_and_reads_nothing_stale() {
     assert!(refused, "{write:?}");
     let read = stranded.state(Consistency::Linearizable).await;
     assert!(matches!(read, Err(Unavailable::NoQuorum { .. })), "{:?}", read.map(|s| s.state.value()));
-    // Its own replica still answers who asks for no more than that.
+    // Its replica still serves local reads.
     assert_eq!(stranded.state(Consistency::Local).await.unwrap().state.value(), 1);
 
     fixture.network.heal_all();

@@ -18,10 +18,10 @@ use std::{
 const PATIENCE: Duration = Duration::from_secs(20);
 const ONE_ATTEMPT: Retry = Retry { attempts_max: 1, backoff_min_ms: 0, backoff_max_ms: 0, attempt_timeout_ms: 0 };
 
-/// Asks for tasks, and notes how they end. What it does with an end, the task's tag says.
+/// Starts tasks and records their results. A task's tag selects how the result is handled.
 struct Desk;
 
-/// Ends that were noted: tag, and what was read of the result.
+/// Recorded results: the tag and the decoded result.
 type Ends = Vec<(String, Result<String, String>)>;
 
 #[derive(Serialize, Deserialize)]
@@ -101,7 +101,7 @@ async fn run(cluster: &Cluster, id: &str, task: TimedTask) {
     cluster.entity::<Desk>(id).ask(Command::Run(task)).await.expect("a healthy cluster takes it");
 }
 
-/// Asks again and again until there is something; the reason is for the failure message.
+/// Polls until `look` returns a value. `why` goes into the failure message.
 async fn eventually<T, F: Future<Output = Option<T>>>(why: &str, mut look: impl FnMut() -> F) -> T {
     let began = Instant::now();
     loop {
@@ -113,7 +113,7 @@ async fn eventually<T, F: Future<Output = Option<T>>>(why: &str, mut look: impl 
     }
 }
 
-/// The ends that a desk has noted, once there are so many.
+/// Waits until a desk has recorded `count` results, and returns them.
 async fn ends(cluster: &Cluster, id: &str, count: usize, why: &str) -> Ends {
     eventually(why, || async {
         let read = cluster.entity::<Desk>(id).state(Consistency::Linearizable).await.ok()?;
@@ -122,7 +122,7 @@ async fn ends(cluster: &Cluster, id: &str, count: usize, why: &str) -> Ends {
     .await
 }
 
-/// All dead letters, once there are so many.
+/// Waits until there are `count` dead letters, and returns them.
 async fn letters(cluster: &Cluster, count: usize, why: &str) -> Vec<DeadLetterStatus> {
     eventually(why, || async {
         let page = cluster.dead_letters(None, 100).await.ok()?;
@@ -147,7 +147,7 @@ fn now_ms() -> u64 {
     u64::try_from(since.as_millis()).expect("before the end of time")
 }
 
-/// A task of another policy than its queue's.
+/// A task that overrides its queue's retry policy.
 fn once(handler: &str, tag: &str) -> TimedTask {
     task(handler, tag).retry(ONE_ATTEMPT)
 }

@@ -1,4 +1,4 @@
-// What a program of the shop does with the generated types.
+// Typical use of the generated types by a shop client.
 import type { components, paths } from "./schema";
 
 type Order = components["schemas"]["Order"];

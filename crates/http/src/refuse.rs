@@ -29,7 +29,7 @@ impl Refusal {
     pub async fn answer(self, stream: Stream, mut http: http1::Builder) {
         http.keep_alive(false).header_read_timeout(REFUSAL_TIMEOUT);
         let answering = http.serve_connection(TokioIo::new(stream), self);
-        // Whether the client has read the answer makes no difference.
+        // Ignore the result: the client does not have to read the response.
         _ = tokio::time::timeout(REFUSAL_TIMEOUT, answering).await;
     }
 

@@ -23,7 +23,7 @@ const CONNECTIONS_MAX: usize = 256;
 /// Maximum number of keys whose requests are counted. Beyond it no failures are caused.
 const SEEN_MAX: usize = 200_000;
 
-/// What happens to one request.
+/// The fault applied to one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     None,
@@ -66,7 +66,7 @@ pub struct Gateway {
     serving: JoinHandle<()>,
 }
 
-/// What all connections share.
+/// State shared by all connections.
 pub struct State {
     faults: Mutex<Box<Faults>>,
     ledger: Mutex<Ledger>,

@@ -1,7 +1,6 @@
-//! What each of the orders is, what happens to it afterwards, and what that must come to.
+//! The content, later actions and expected result of each order.
 //!
-//! All of it follows from the order's number, so that a run can be repeated, and what must be in
-//! the books is known without asking anybody.
+//! The order's number determines all of them, so runs are repeatable and the expected results need no query.
 
 use crate::cards::dice;
 use serde_json::{Value, json};
@@ -10,21 +9,21 @@ use std::collections::BTreeMap;
 pub const SKUS: u64 = 1000;
 /// Digits of the minor unit: 2, 2, 0 and 3. To the gateway they are all whole numbers.
 const CURRENCIES: [&str; 4] = ["USD", "EUR", "JPY", "KWD"];
-/// One SKU of so many runs out.
+/// One in this many SKUs sells out.
 const SCARCE_EVERY: u64 = 20;
 const PLENTY: u64 = 1_000_000;
 const SCARCE: u64 = 8;
 
-/// What becomes of an order once it is placed.
+/// The action taken on an order after it is placed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Kept,
-    /// Cancelled at once, somewhere on its way.
+    /// Cancelled immediately, while it is still in progress.
     CancelledAtOnce,
     /// Cancelled when it is confirmed.
     CancelledLate,
     Sent,
-    /// Sent, and one unit of its first line comes back.
+    /// Shipped, and one unit of its first line is returned.
     ReturnedInPart,
     ReturnedWhole,
 }
@@ -45,7 +44,7 @@ pub struct Plan {
     pub fate: Fate,
 }
 
-/// What an order came to: units that left the shelves and came back, money taken and given back.
+/// The result of an order: units sold and returned, and money charged and refunded.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
     pub sold: BTreeMap<String, u64>,
@@ -57,7 +56,7 @@ pub fn sku(number: u64) -> String {
     format!("sku-{number:04}")
 }
 
-/// How much there is of a SKU at first.
+/// The initial stock of a SKU.
 pub fn supply(number: u64) -> u64 {
     if is_scarce(number) { SCARCE } else { PLENTY }
 }
@@ -78,7 +77,7 @@ impl Plan {
             _ => Fate::Kept,
         };
         let line = |at: u64| {
-            // The first lines go round, so that every SKU is ordered.
+            // First lines use the SKUs round-robin, so that every SKU is ordered.
             let sku = sku(if at == 0 { number as u64 % SKUS } else { roll(&format!("sku {at}"), SKUS) });
             let (quantity, price) = (roll(&format!("quantity {at}"), 3), roll(&format!("price {at}"), 20_000));
             Line { sku, quantity: 1 + quantity, unit_price: 1 + i64::try_from(price).expect("a small number") }
@@ -105,7 +104,7 @@ impl Plan {
         json!({"customer_id": customer, "currency": self.currency, "payment_method": card, "items": items})
     }
 
-    /// What comes back of a [`Fate::ReturnedInPart`].
+    /// The returned items of a [`Fate::ReturnedInPart`].
     pub fn part(&self) -> Value {
         json!({"items": [{"sku": self.lines[0].sku, "quantity": 1}], "reason": "chipped"})
     }
@@ -122,7 +121,7 @@ impl Plan {
         units
     }
 
-    /// What an order that ended as `status` comes to; panics if it cannot end so.
+    /// The expected result of an order that ended as `status`. Panics if the plan does not allow that status.
     pub fn outcome(&self, status: &str) -> Outcome {
         let sold = |returned: BTreeMap<String, u64>, kept| Outcome { sold: self.units(), returned, kept };
         let first = &self.lines[0];

@@ -1,4 +1,4 @@
-//! Backups over HTTP: a shop that is taken while it sells, and put into a new cluster.
+//! Backups over HTTP: backs up a shop under load and restores it into a new cluster.
 
 use super::{PATIENCE, Shop, order};
 use axum::body::{Body, Bytes, to_bytes};
@@ -41,7 +41,7 @@ async fn put(shop: &Shop, node: usize, file: &[u8]) -> super::Answer {
     send.await_answer().await
 }
 
-/// Places orders until it is told to stop; what it was told of each.
+/// Places orders until `stop` is set. Returns the order id for each key.
 async fn sell(shop: &Shop, clerk: usize, stop: &AtomicBool) -> BTreeMap<String, String> {
     let mut placed = BTreeMap::new();
     for number in 0.. {
@@ -75,7 +75,7 @@ async fn list(shop: &Shop, path: &str, id: &str) -> Vec<Value> {
     }
 }
 
-/// Waits until every order has ended, then compares what was sold with what is gone, and what was paid.
+/// Waits until every order has ended, then compares the orders with the stock and the payments.
 async fn check_books(shop: &Shop) -> BTreeMap<String, Value> {
     let began = Instant::now();
     let orders = loop {
@@ -98,7 +98,7 @@ async fn check_books(shop: &Shop) -> BTreeMap<String, Value> {
         assert_eq!((&payment["status"], &payment["amount"]), (&"captured".into(), &order["total"]), "{order}");
     }
     for stock in list(shop, "/v1/inventory", "sku").await {
-        // Stocks are told a moment after an order is confirmed.
+        // The stock is updated shortly after an order is confirmed.
         let path = format!("/v1/inventory/{}", stock["sku"].as_str().expect("a sku"));
         let stock = shop.wait_until(&path, "the units are committed", |stock| stock["reserved"] == 0).await;
         let units = |member: &str| stock[member].as_u64().expect("units");
@@ -138,7 +138,7 @@ async fn a_shop_that_is_taken_while_it_sells_goes_on_elsewhere_and_its_books_agr
         let mut there = restored.body.clone();
         there["was_before"] = true.into();
         assert_eq!(put(&into, 2, file).await.is(200).body, there);
-        // Who asks again under a key from before the cut gets the answer from before the cut.
+        // A retry with a key from before the backup gets the original response.
         let known = placed.iter().find(|(_, id)| orders.contains_key(*id)).expect("one from before");
         let (clerk, number) = known.0.split_once('-').expect("a key");
         let (clerk, number): (usize, usize) = (clerk.parse().expect("one"), number.parse().expect("one"));
@@ -219,7 +219,7 @@ async fn while_it_is_restored_everything_says_so_and_afterwards_all_is_there() {
     }
 }
 
-/// The id of the one order there is, of so many of so many.
+/// Checks that there is exactly one order and that the stock matches. Returns the order's id.
 async fn check_books_of(shop: &Shop, on_hand: u64, sold: u64) -> String {
     let orders = list(shop, "/v1/orders", "id").await;
     let [order] = orders.as_slice() else { panic!("{orders:?}") };
@@ -266,7 +266,7 @@ async fn a_stream_that_nobody_reads_to_its_end_lets_go_of_what_it_held() {
         assert_eq!(response.status(), 200, "the {node}th");
         let first = response.into_body().into_data_stream().next().await.expect("a part").expect("of a backup");
         assert!(first.starts_with(b"QUORATE BACKUP 1\n"));
-        // More at one time are more than are kept, unless those that were dropped are let go.
+        // This loop exceeds the limit on concurrent backups unless abandoned ones are released.
         let all = |status: &Value| status["data"].is_array();
         shop.wait_until("/admin/v1/shards", "the shards", all).await;
     }

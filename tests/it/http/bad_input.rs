@@ -194,7 +194,7 @@ async fn an_id_that_can_name_nothing_is_404() {
     for path in ["/v1/orders/a%20b", "/v1/orders/%C3%A9", "/v1/orders/a%2Fb", "/v1/payments/%00", &long] {
         assert_eq!(shop.get(path).problem().await, refusal(404, "not-found", ""), "{path}");
     }
-    // Not even text.
+    // The id is not valid UTF-8.
     assert_eq!(shop.get("/v1/orders/%FF").problem().await, refusal(400, "bad-request", ""));
     shop.stop().await;
 }
@@ -324,7 +324,7 @@ async fn pages_of_a_trusted_site_can_read_answers_and_send_changes() {
     let tokens = vec![TokenOptions::new("shop", Role::Write, "token-of-the-trusted-site")];
     let options = Options { trusted_origins: vec![site.into()], tokens, ..Options::default() };
     shop.routers[0] = shop.cluster.node_router(&options);
-    // The browser asks first, without a token.
+    // The browser sends a preflight request without a token.
     let ask = |origin: &str| {
         let ask = shop.send("OPTIONS", "/v1/inventory/mug").header("origin", origin);
         let ask = ask.header("access-control-request-method", "PUT");
@@ -341,7 +341,7 @@ async fn pages_of_a_trusted_site_can_read_answers_and_send_changes() {
     let answer = put.await_answer().await.is(200);
     assert_eq!((answer.header("access-control-allow-origin"), answer.header("vary")), (site, "origin"));
     assert!(answer.header("access-control-expose-headers").contains("etag"));
-    // It can read why it is refused, too.
+    // The browser can also read error responses.
     let refused = shop.get("/v1/inventory/mug").header("origin", site).await_answer().await.is(401);
     assert_eq!(refused.header("access-control-allow-origin"), site);
     shop.stop().await;

@@ -9,7 +9,7 @@ pub fn open_at(door: Door, faults: impl Fn(&Request, u32) -> Fault + Send + Sync
     Gateway::serve(door.url(), faults, |state| door.serve(move |stream| state.clone().talk(stream)))
 }
 
-/// The payment shows what the gateway's ledger says, to the unit.
+/// Asserts that the payment's amounts match the gateway's ledger exactly.
 pub fn assert_agrees(intent: Option<&Intent>, payment: &Value) {
     let units = |member: &str| payment[member]["amount"].as_i64().unwrap_or(0);
     let Some(intent) = intent else {

@@ -1,4 +1,4 @@
-//! The console: one document, which anybody may load and nobody may add to. `tests/cluster/console.rs` uses it in a
+//! The console is one public document that allows no injected content. `tests/cluster/console.rs` tests it in a
 //! browser.
 
 use super::Shop;

@@ -1,4 +1,4 @@
-//! `GET /admin/v1/events`: what happens in the cluster as one node sees it.
+//! `GET /admin/v1/events`: cluster events as one node sees them.
 
 use super::{
     PATIENCE, Shop,
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tower::ServiceExt;
 
 const ROUTE: &str = "/admin/v1/events";
-/// Nothing that a test would notice.
+/// A fault with no noticeable effect.
 const NEXT_TO_NOTHING: FaultKind = FaultKind::ClockJump { offset_ms: 1 };
 const LONG: Duration = Duration::from_secs(60);
 
@@ -28,7 +28,7 @@ async fn served(shop: &Shop, node: usize) -> Served {
     Served::start(shop, node, quorate::http::Options::default()).await
 }
 
-/// One node that can be broken on purpose.
+/// One node with fault injection enabled.
 async fn breakable() -> Shop {
     Shop::start_on(quorate::shop::register(Cluster::in_memory(1)).allow_faults(), 1).await
 }
@@ -63,7 +63,7 @@ fn number(id: &str) -> u64 {
     id.rsplit_once('-').and_then(|(_, number)| number.parse().ok()).expect("an event id")
 }
 
-/// The next block's name and data, of an event without an id.
+/// Reads the next event, which must be a reset without an id, and returns its data.
 async fn reset(events: &mut Events) -> Value {
     let block = events.block("a reset").await.expect("it goes on");
     assert!(block.contains("event: reset"), "a reset comes first: {block}");
@@ -135,7 +135,7 @@ async fn a_fault_is_told_when_it_begins_and_when_it_ends_and_a_stream_resumes_be
     let (_, name, event) = resumed.event("what came behind it").await;
     assert_eq!((name.as_str(), &event["data"]["change"]), ("fault", &json!("ended")), "and no snapshot");
     assert_eq!(number(event["id"].as_str().expect("an id")), number(&began) + 1);
-    // The header goes before the parameter of the address that the client began with.
+    // The header takes precedence over the query parameter of the original URL.
     let address = format!("{ROUTE}?starting_after={}", event["id"].as_str().expect("an id"));
     let mut resumed = served.stream(&address, &[("last-event-id", &began)]).await;
     assert_eq!(resumed.event("the same").await.2, event);
@@ -172,14 +172,14 @@ async fn a_reader_that_falls_behind_is_told_so_and_cut_and_holds_up_nobody() {
     let request = Request::get(ROUTE).header("accept", "text/event-stream").body(Body::empty()).expect("a request");
     let response = shop.routers[0].clone().oneshot(request).await.expect("infallible");
     assert_eq!(response.status(), 200);
-    // Nothing is read from the stream but what this asks for.
+    // Read the body directly, so that nothing reads ahead.
     let mut body = response.into_body().into_data_stream();
     let mut text = String::new();
     while !text.contains("event: snapshot") {
         let part = timeout(PATIENCE, body.next()).await.expect("in time").expect("it goes on").expect("no error");
         text.push_str(std::str::from_utf8(&part).expect("UTF-8"));
     }
-    // The node takes no notice of the reader: this returns.
+    // A stalled reader does not block the node.
     break_and_mend(&shop, EVENTS_KEPT);
     let mut rest = String::new();
     while let Some(part) = timeout(PATIENCE, body.next()).await.expect("the end in time") {
@@ -198,7 +198,7 @@ async fn a_node_that_cannot_go_on_says_so_to_who_is_left_to_hear_it() {
     let mut events = served.stream(ROUTE, &[]).await;
     snapshot(&mut events).await;
     shop.cluster.faults().expect("allowed").inject(FaultKind::FullDisk, LONG, None).expect("room for one");
-    // It notices when it next writes.
+    // The node detects the full disk on its next write.
     let written = shop.send("PUT", "/v1/inventory/mug").json(&json!({"on_hand": 1})).await_answer();
     let told = until(&mut events, "fault", |data| data["kind"] == "node_failed");
     let (answer, (_, data)) = tokio::join!(written, told);

@@ -1,5 +1,5 @@
-//! Every POST of the API's description, sent again and again: one effect and one answer, on any
-//! node, at once, and while the owner is cut off.
+//! Repeats every POST route of the API: on every node, concurrently, and while the owner is partitioned. Each must have
+//! one effect and one response.
 
 use super::{PATIENCE, Shop, order, tasks};
 use axum::http::HeaderValue;
@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A request that can be sent, and another one that must not have the same key.
+/// A valid request, and a different request that must not reuse its key.
 struct Ready {
     path: String,
     body: Value,
@@ -24,7 +24,7 @@ impl Ready {
         Self { path: path.to_owned(), body, other: (path.to_owned(), other) }
     }
 
-    /// For routes that take no body: another path then.
+    /// For routes without a body, the second request differs in its path.
     fn of_paths(path: &str, action: &str, other: &str) -> Self {
         let (path, other) = (format!("{path}/{action}"), format!("{path}/{other}"));
         Self { path, body: json!({}), other: (other, json!({})) }
@@ -37,15 +37,15 @@ async fn posts(shop: &Shop) -> Vec<String> {
     let paths = described["paths"].as_object().expect("paths").iter();
     let posts: Vec<String> =
         paths.filter(|(_, methods)| methods.get("post").is_some()).map(|(path, _)| path.clone()).collect();
-    // A fault is its node's own, and so are its keys. Members that leave have tests of their own. A backup changes
-    // nothing, and a restore is known by its file.
+    // Faults and their keys are local to a node. Leaving has separate tests. A backup changes nothing, and a restore is
+    // identified by its file.
     let elsewhere = ["/admin/v1/faults", "/admin/v1/members/{name}/leave", "/admin/v1/backup", "/admin/v1/restore"];
     let posts: Vec<String> = posts.into_iter().filter(|post| !elsewhere.contains(&post.as_str())).collect();
     assert!(posts.len() >= 15, "{posts:?}");
     posts
 }
 
-/// Brings about what a POST needs; `tag` makes it this request's own.
+/// Creates the resources that a POST needs. `tag` makes them unique to this request.
 async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
     let part = |amount: u64| json!({"amount": {"amount": amount, "currency": "USD"}});
     let parcel = |quantity: u64| json!({"items": [{"sku": tag, "quantity": quantity}]});
@@ -149,7 +149,7 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
     }
 }
 
-/// As an entity that operators can stop.
+/// Creates a stock entity and returns its admin path.
 async fn stock(shop: &Shop, tag: &str) -> String {
     put(shop, tag).await;
     format!("/admin/v1/entities/stock/{tag}")
@@ -159,7 +159,7 @@ fn payment(amount: u64) -> Value {
     json!({"amount": {"amount": amount, "currency": "USD"}, "payment_method": "pm_card_ok"})
 }
 
-/// Nobody listens there, and nothing is asked for that happens here.
+/// A webhook endpoint with no listener, subscribed to an event that never occurs here.
 fn endpoint(tag: &str) -> Value {
     json!({"url": format!("http://127.0.0.1:9/{tag}"), "enabled_events": ["order.needs_attention"]})
 }
@@ -200,7 +200,7 @@ async fn put_until(shop: &Shop, path: &str, body: &Value) {
     }
 }
 
-/// Sends until it is answered, and waits until what it began has ended.
+/// Retries until the request succeeds, and waits for the operation to settle.
 async fn insist(shop: &Shop, path: &str, key: &str, body: &Value) -> Value {
     let began = Instant::now();
     loop {
@@ -250,7 +250,7 @@ fn tag(post: &str, phase: &str) -> String {
     format!("{phase}-{}", words.join("-"))
 }
 
-/// What is promised to be the same, of an answer of any status.
+/// The parts of a response that must be identical on a retry, for any status.
 fn promised(answer: &super::Answer) -> (u16, String, String, String) {
     let header = |name: &str| answer.header(name).to_owned();
     (answer.status.as_u16(), answer.text.clone(), header("etag"), header("location"))
@@ -299,7 +299,7 @@ async fn malformed_keys_are_refused(shop: &Shop, post: &str, path: &str, body: &
     }
 }
 
-/// Where the version of what an answer is about can be read.
+/// The path from which to read the version of the response's resource.
 fn resource(path: &str, answer: &super::Answer) -> Option<String> {
     match answer.header("location") {
         "" if path.rsplit_once('/').is_some_and(|(_, last)| last.starts_with("we_")) => Some(path.to_owned()),
@@ -310,7 +310,7 @@ fn resource(path: &str, answer: &super::Answer) -> Option<String> {
     }
 }
 
-/// Waits until no effect is under way anywhere.
+/// Waits until no effect is in flight on any node.
 async fn quiet(shop: &Shop) {
     let look = || {
         let shards: Vec<_> = (0..3).flat_map(|node| shop.cluster.on_node(node).shards()).collect();
@@ -319,7 +319,7 @@ async fn quiet(shop: &Shop) {
     };
     let (began, mut before) = (Instant::now(), look());
     loop {
-        // Between two looks: long enough for what is on its way from one shard to another.
+        // The poll interval is long enough for an effect to reach another shard.
         tokio::time::sleep(Duration::from_millis(50)).await;
         let now = look();
         if now.0 == 0 && now == before {
@@ -361,7 +361,7 @@ async fn concurrent_duplicates_of_every_post_have_one_effect_and_one_answer() {
     quiet(&shop).await;
     for (post, once, many) in sent {
         if let (Some(once), Some(many)) = (once, many) {
-            // As long a history as if it had been sent once. The versions of schedules also contain the time.
+            // The history is as long as after a single request. Schedule versions also contain the time.
             let events = async |path: &str| version(&shop, path).await % 1000;
             assert_eq!(events(&many).await, events(&once).await, "{post}");
         }
@@ -385,7 +385,7 @@ async fn duplicates_of_every_post_have_one_answer_while_each_node_is_cut_off_in_
             (&request.path, join_all((0..6).map(send)).await)
         });
         let healing = async {
-            // The first elections are over by then, or still going on: both must do.
+            // The first elections may or may not have finished. Both cases must work.
             network.isolate(&format!("node-{}", cut + 1));
             tokio::time::sleep(Duration::from_secs(2)).await;
             network.heal_all();
@@ -400,7 +400,7 @@ async fn duplicates_of_every_post_have_one_answer_while_each_node_is_cut_off_in_
     shop.stop().await;
 }
 
-/// Sends until there is an answer that says what happened.
+/// Retries until a response gives a definite outcome.
 async fn until_answered(
     shop: &Shop,
     node: usize,

@@ -1,10 +1,10 @@
-//! Receipts: every write gives one, every replica can be asked about it.
+//! Receipts: every write returns one, and every replica can verify it.
 
 use super::{Answer, Shop, order};
 use serde_json::{Value, json};
 use std::time::Instant;
 
-/// What a node says of a receipt, once its replica has come so far.
+/// A node's verdict on a receipt, once its replica has caught up.
 async fn verdict(shop: &Shop, node: usize, receipt: &str) -> Value {
     let began = Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! Faults on purpose: refused by every node that was not started for them.
+//! Fault injection. Nodes refuse it unless it was enabled at startup.
 
 use super::Shop;
 use quorate::Cluster;
@@ -29,7 +29,7 @@ async fn a_fault_is_listed_until_it_is_ended() {
     let other = json!({"fault": "slow-disk", "delay_ms": 6, "duration_ms": 60_000});
     let reused = shop.send("POST", "/admin/v1/faults").key("k").json(&other).problem().await;
     assert_eq!(reused.1, "idempotency-key-reused");
-    // Slow is not broken.
+    // Writes still succeed despite the delay.
     shop.stock("mug", 1).await;
     let listed = shop.get("/admin/v1/faults").await_answer().await.is(200);
     assert_eq!(listed.body["data"], json!([first.body]));
@@ -64,7 +64,7 @@ async fn a_fault_of_the_network_names_members_and_says_what_it_does() {
     let all = json!({"fault": "loss", "probability": 0.01, "duration_ms": 60_000});
     let all = post(all).await_answer().await.is(201);
     assert_eq!((&all.body["direction"], all.body.get("peers")), (&json!("both"), None));
-    // Slow and lossy is not broken.
+    // Writes still succeed despite delay and packet loss.
     shop.stock("mug", 1).await;
     let nobody = json!({"fault": "cut", "peers": ["node-2", "node-9"], "duration_ms": 1000});
     let refused = post(nobody).await_answer().await.is(422);
@@ -138,7 +138,7 @@ async fn writes_need_disk_space_on_a_majority_and_reads_do_not() {
         tokio::time::timeout(PATIENCE, reached).await.unwrap_or_else(|_| panic!("no write is answered {status}"))
     };
     let first = fill(0).await;
-    // One is not enough to refuse anything, whichever shards it owned.
+    // One full disk does not block writes, whichever shards the node owned.
     for number in 0..100 {
         shop.stock(&format!("sku-{number}"), 1).await;
     }

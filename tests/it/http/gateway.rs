@@ -1,6 +1,5 @@
-//! Payments and orders over a card gateway that speaks HTTP, loses answers, repeats, delays and
-//! fails. However it goes: every payment ends, and the gateway's own books say the same to the
-//! unit.
+//! Payments and orders against an HTTP card gateway that loses responses, repeats, delays and fails. Every payment must
+//! end, and its amounts must match the gateway's ledger exactly.
 
 use super::{
     Answer, Shop,
@@ -38,14 +37,14 @@ fn options(gateway: &Gateway) -> Options {
     }
 }
 
-/// As a node that is configured so makes it.
+/// Starts a shop that is configured to use `gateway`.
 async fn shop_at(gateway: &Gateway, nodes: usize) -> Shop {
     let builder =
         quorate::shop::register_configured(Cluster::in_memory(nodes), &options(gateway), &outbound::Options::default());
     Shop::start_on(builder.expect("valid options"), nodes).await
 }
 
-/// Sends until it is known what came of it; a key makes that safe.
+/// Retries with the same key until the outcome is known.
 async fn surely(shop: &Shop, node: usize, path: &str, key: &str, body: &Value) -> Answer {
     let began = Instant::now();
     loop {
@@ -58,7 +57,7 @@ async fn surely(shop: &Shop, node: usize, path: &str, key: &str, body: &Value) -
     }
 }
 
-/// Reads until the gateway owes no answer.
+/// Polls until the payment has no pending gateway operation.
 async fn settled(shop: &Shop, id: &str, why: &str) -> Value {
     let began = Instant::now();
     loop {
@@ -90,12 +89,12 @@ fn account(gateway: &Gateway, payment_id: &str) -> Option<Intent> {
     first
 }
 
-/// The payment says what the gateway's books say, to the unit.
+/// Asserts that the payment's amounts match the gateway's ledger exactly.
 fn agrees(gateway: &Gateway, payment: &Value) {
     assert_agrees(account(gateway, payment["id"].as_str().expect("an id")).as_ref(), payment);
 }
 
-/// SplitMix64 over the key and the number of the request: the same fault whoever comes first.
+/// SplitMix64 over the key and the attempt number, so that faults do not depend on arrival order.
 fn dice(key: &str, seen: u32) -> u64 {
     let mut z = key.bytes().fold(u64::from(seen), |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -115,14 +114,14 @@ fn bad_day(request: &Request, seen: u32) -> Fault {
         13 => Fault::Instead(409),
         14 => Fault::Instead(429),
         15..=16 => Fault::After(503),
-        // Refused by something on the way, after it was done: unknown at once, and queried.
+        // The operation succeeds but returns 403. The outcome is unknown, so the node queries it.
         17 => Fault::After(403),
         18 => Fault::Slow(REQUEST_TIMEOUT / 3),
         _ => Fault::None,
     }
 }
 
-/// One payment's life, by its number. Answers what it came to.
+/// Runs the payment scenario that `number` selects, and returns the final payment.
 async fn live(shop: &Shop, number: usize) -> Value {
     let amount = 1000 + number as i64;
     let method = if number % 6 == 3 { "pm_card_declined" } else { "pm_any" };
@@ -138,7 +137,7 @@ async fn live(shop: &Shop, number: usize) -> Value {
     match number % 6 {
         0 => _ = then("capture", json!({"amount": usd(amount / 3)})).await,
         1 => {
-            // Side by side: each with a key of its own.
+            // Concurrent refunds, each with its own key.
             let refunds = [300, 200, 100].map(|part| then("refunds", json!({"amount": usd(part)})));
             join_all(refunds).await;
         }
@@ -188,7 +187,7 @@ async fn orders_are_charged_once_while_a_node_is_cut_off_and_the_gateway_has_a_b
         }
     };
     let before = join_all((0..8).map(place)).await;
-    // Whatever that node owns, others take over; what it has begun at the gateway, both try.
+    // Other nodes take over this node's shards. The old and new owners both retry its pending gateway calls.
     network.isolate("node-3");
     let ids: Vec<_> = before.into_iter().chain(join_all((8..16).map(place)).await).collect();
     network.heal_all();
@@ -229,11 +228,11 @@ async fn a_gateway_that_refuses_the_caller_leaves_the_payment_unknown_until_it_i
     let path = format!("/v1/payments/{id}");
     let unknown = shop.wait_until(&path, "it is not declined", |payment| payment["status"] == "unknown").await;
     assert!(unknown["reason"].as_str().is_some_and(|reason| reason.contains("403")), "{unknown}");
-    // On a slow machine the first query may have come already; eight attempts would be a task's all.
+    // On a slow machine the first query may have arrived already. A full retry cycle would be eight attempts.
     assert!(gateway.seen().values().sum::<u32>() <= 2, "trying again at once is of no use");
     let refused = shop.send("POST", &format!("{path}/void")).await_answer().await.is(409);
     assert_eq!((refused.text("code"), refused.text("state")), ("illegal-transition", "unknown"));
-    // Mended: the query finds nothing, so it is sent under its first key.
+    // After recovery the query finds nothing, so the operation is resent with its original key.
     gateway.set_faults(|_, _| Fault::None);
     let paid = settled(&shop, &id, "it is asked for again").await;
     assert_eq!(paid["status"], "captured");
@@ -292,7 +291,7 @@ async fn an_order_waits_for_its_customer_to_confirm_the_payment_and_then_goes_on
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_charge_whose_answers_are_all_refused_on_the_way_is_found_by_its_key() {
-    // Done at once, but nothing but 403 comes back until somebody asks.
+    // The authorization succeeds but returns 403. Only a query finds the result.
     let gateway = Gateway::open(|request, seen| match seen == 1 && request.key.ends_with("authorize") {
         true => Fault::After(403),
         false => Fault::None,
@@ -365,7 +364,7 @@ fn request() -> GatewayRequest {
     }
 }
 
-/// An attempt to authorize, on its own.
+/// Makes a single authorization attempt.
 async fn attempt(gateway: &Gateway, trust: Trust) -> Result<GatewayResponse, Error> {
     HttpGateway::new(&options(gateway), trust).expect("valid options").attempt(&request(), 1).await
 }
@@ -413,7 +412,7 @@ async fn a_gateway_whose_certificate_is_not_good_is_sent_nothing() {
         let Error::Unanswered(text) = &error else { panic!("it may be mended: {error:?}") };
         assert!(text.starts_with("the gateway: cannot be reached: ") && text.contains(why), "{text}");
     }
-    // One who takes the connection and says nothing.
+    // A server that accepts the connection and never responds.
     let mute = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("https://localhost:{}", mute.local_addr().expect("an address").port());
     let silent = Options { base_url: Some(url), connect_timeout: REQUEST_TIMEOUT / 3, ..options(&sound) };

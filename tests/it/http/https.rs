@@ -1,4 +1,4 @@
-//! Certificates for servers of the tests' own, which stand at `localhost`.
+//! Certificates for test servers on `localhost`.
 
 use quorate_client::outbound;
 use quorate_net::transport::tls::Authority;
@@ -19,7 +19,7 @@ use tokio_rustls::{
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// An authority that nobody knows who is not told.
+/// A private certificate authority. Clients must be configured to trust it.
 pub struct Https {
     authority: Authority,
     dir: TempDir,
@@ -34,12 +34,12 @@ impl Https {
         https
     }
 
-    /// Where its certificate is.
+    /// The path of the CA certificate.
     pub fn ca_file(&self) -> PathBuf {
         self.dir.path().join("ca.crt")
     }
 
-    /// For nodes that trust it.
+    /// Outbound options that trust this CA.
     pub fn outbound(&self) -> outbound::Options {
         outbound::Options { ca_file: Some(self.ca_file()) }
     }
@@ -63,14 +63,14 @@ impl Https {
     }
 }
 
-/// Where a server lets in its clients.
+/// A test server's listener, with or without TLS.
 pub struct Door {
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
 }
 
 impl Door {
-    /// Without TLS.
+    /// Listens without TLS.
     pub async fn open() -> Self {
         Self { listener: loopback().await, tls: None }
     }

@@ -11,7 +11,7 @@ async fn the_same_request_again_gets_the_first_answer_again_on_any_node() {
     shop.stock("mug", 10).await;
     let first = shop.send("POST", "/v1/orders").key("k1").json(&order("mug", 2)).await_answer().await.is(201);
     assert_eq!(first.header("idempotent-replayed"), "");
-    // By now the order has moved on; the first answer has not.
+    // The order has changed since, but the stored response has not.
     let path = format!("/v1/orders/{}", first.text("id"));
     shop.wait_until(&path, "the order is confirmed", |order| order["status"] == "confirmed").await;
     for node in 0..3 {

@@ -142,7 +142,7 @@ async fn what_people_changed_is_listed_newest_first() {
         shop.send("POST", "/v1/inventory/mug_blue/adjustments").json(&body).await_answer()
     };
     adjust(-2, "broken".into()).await.is(200);
-    // What orders do between two changes is no part of the list, however much it is.
+    // The list omits events caused by orders, however many there are.
     for n in 0..60 {
         let place = shop.send("POST", "/v1/orders").key(&format!("k{n}")).header("prefer", "wait=30");
         assert_eq!(place.json(&order("mug_blue", 1)).await_answer().await.text("status"), "confirmed");
@@ -159,7 +159,7 @@ async fn what_people_changed_is_listed_newest_first() {
     assert_eq!((&data[3]["type"], &data[3]["data"]["delta"]), (&json!("adjusted"), &json!(-2)));
     assert_eq!(data[4]["data"], json!({"on_hand": 100, "backorder_limit": 0}));
     assert_eq!(data[3]["id"], "evt_mug_blue_2");
-    // Page by page it is the same.
+    // Paging returns the same entries.
     let (mut paged, mut after) = (Vec::new(), String::new());
     loop {
         let page = shop.get(&format!("{path}?limit=2{after}")).await_answer().await.is(200).body;

@@ -5,7 +5,7 @@ use quorate::Cluster;
 use quorate_net::transport::memory::Network;
 use std::{collections::BTreeSet, time::Instant};
 
-/// Places an order for a SKU that there is none of: it is rejected, and stays so.
+/// Places an order for a SKU without stock, so that it ends as rejected.
 async fn place(shop: &Shop, customer: &str, key: &str) -> String {
     let mut order = order("nothing", 1);
     order["customer_id"] = customer.into();
@@ -132,7 +132,7 @@ async fn pages_are_stable_while_orders_come_and_change() {
     assert_eq!(seen.iter().collect::<BTreeSet<_>>().len(), seen.len(), "nothing twice: {seen:?}");
     assert_eq!(seen.into_iter().collect::<BTreeSet<_>>(), there, "nothing skipped; what came later comes before");
 
-    // The one to go on from has left the list meanwhile, and still marks its place.
+    // The cursor's order has left the list, but still works as a cursor.
     shop.wait_until("/v1/orders?status=confirmed&limit=100", "one is left", |page| ids(page).len() == 7).await;
     let confirmed = all(&shop, "/v1/orders?status=confirmed", 100).await;
     shop.send("POST", &format!("/v1/orders/{}/fulfillments", confirmed[2])).await_answer().await.is(200);
@@ -148,7 +148,7 @@ async fn stock_is_listed_by_sku() {
     for (at, sku) in skus.iter().enumerate() {
         shop.stock(sku, at as u64).await;
     }
-    // A SKU that was only asked for is none.
+    // Ordering an unknown SKU does not add it to the list.
     place(&shop, "cus_1", "k").await;
     let mut expected = skus.map(str::to_owned).to_vec();
     expected.sort();
@@ -243,7 +243,7 @@ async fn without_a_quorum_there_is_no_page_but_from_replicas() {
     shop.stop().await;
 }
 
-/// Two at a time, from one node.
+/// Reads a whole list from one node, two entries per page.
 async fn all_of_node(shop: &Shop, node: usize, path: &str) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     loop {

@@ -1,4 +1,4 @@
-//! The routes in an app of one's own: which of them it mounts, and who may use administration there.
+//! The routes embedded in an application: route selection, and access to the admin routes.
 
 use super::{Shop, routes_table::routes};
 use axum::{
@@ -32,7 +32,7 @@ fn code(problem: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_app_has_the_shop_and_the_probes_and_chooses_the_rest() {
     let shop = Shop::start(1).await;
-    // Its own metrics do not collide with those of the node.
+    // The application's metrics do not collide with the node's.
     let mine = || {
         let own = Router::new().route("/metrics", get(|| async { "my own" }));
         own.fallback(|| async { (axum::http::StatusCode::IM_A_TEAPOT, "my own fallback") })
@@ -76,7 +76,7 @@ async fn administration_without_tokens_is_for_this_machine_only() {
     for path in ["/v1/orders", "/readyz", "/metrics", "/console"] {
         assert_eq!(ask(&remote, "GET", path).await.0, 200, "{path}");
     }
-    // Served by an app that does not say where requests come from.
+    // This application does not provide the client's address.
     let (status, problem) = ask(&node, "GET", "/admin/v1/status").await;
     assert_eq!((status, code(&problem).as_str()), (403, "local-only"));
     assert!(problem.contains("into_make_service_with_connect_info"), "{problem}");

@@ -1,4 +1,4 @@
-//! `/v1/payments`: payments of their own, through any node.
+//! `/v1/payments`: standalone payments, through any node.
 
 use super::{Answer, PATIENCE, Shop, order};
 use futures::future::join_all;
@@ -31,7 +31,7 @@ impl Shop {
         create.await_answer().await.is(201)
     }
 
-    /// Capture, void or refund, and waits for the gateway.
+    /// Captures, voids or refunds, and waits for the gateway.
     async fn act(&self, payment: &str, action: &str, body: &Value) -> Answer {
         let path = format!("/v1/payments/{payment}/{action}");
         self.send("POST", &path).header("prefer", "wait=15").json(body).await_answer().await
@@ -233,7 +233,7 @@ async fn an_authorization_that_is_not_captured_in_time_is_let_go() {
         capture: false,
         metadata: Default::default(),
     };
-    // As the route does it, with a validity that a test can wait for.
+    // Send the same command as the route, but with a validity short enough to wait for.
     let create = Command::Ask(body.validate(500).expect("valid"));
     let payment = shop.cluster.entity::<Payment>("pay_short");
     payment.ask(create).await.expect("created");

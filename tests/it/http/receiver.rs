@@ -1,5 +1,5 @@
-//! A receiver of webhooks of the tests' own: an HTTP server on loopback with a temper, which checks
-//! signatures by itself and writes down what comes.
+//! A webhook receiver for tests: a loopback HTTP server with configurable faults. It verifies signatures independently
+//! and records the requests.
 
 use super::https::Door;
 use bytes::Bytes;
@@ -16,24 +16,24 @@ use std::{
 };
 use tokio::task::JoinHandle;
 
-/// What happens to one request.
+/// The fault applied to one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     None,
-    /// This status, and it counts as not taken.
+    /// Responds with this status and does not accept the event.
     Refused(u16),
-    /// The connection breaks before anybody has looked.
+    /// Closes the connection without accepting the event.
     LostBefore,
-    /// It is taken, and the connection breaks.
+    /// Accepts the event, then closes the connection without a response.
     LostAfter,
-    /// It is taken, and the answer comes after this time.
+    /// Accepts the event and responds after this delay.
     Late(Duration),
 }
 
-/// What the temper decides about: the event, and how often it has been seen, from 1.
+/// Picks a fault from the event and its attempt number, starting at 1.
 pub type Temper = dyn Fn(&Value, u32) -> Fault + Send + Sync;
 
-/// A request that was taken.
+/// An accepted request.
 #[derive(Debug, Clone)]
 pub struct Taken {
     pub webhook_id: String,
@@ -74,22 +74,22 @@ impl Receiver {
         Self { url, desk, serving }
     }
 
-    /// One that takes everything.
+    /// A receiver that accepts every request.
     pub async fn willing() -> Self {
         Self::open(|_, _| Fault::None).await
     }
 
-    /// From now on.
+    /// Sets the faults for later requests.
     pub fn change_temper(&self, temper: impl Fn(&Value, u32) -> Fault + Send + Sync + 'static) {
         *self.desk.temper.lock().expect("not poisoned") = Box::new(temper);
     }
 
-    /// In the order in which they came, repetitions included.
+    /// The accepted requests in arrival order, including duplicates.
     pub fn taken(&self) -> Vec<Taken> {
         self.desk.taken.lock().expect("not poisoned").clone()
     }
 
-    /// How often each event was seen, taken or not.
+    /// The number of attempts per event, accepted or not.
     pub fn seen(&self) -> BTreeMap<String, u32> {
         self.desk.seen.lock().expect("not poisoned").clone()
     }
@@ -107,7 +107,7 @@ impl Receiver {
         events.iter().map(|taken| taken.event["type"].as_str().expect("a type").to_owned()).collect()
     }
 
-    /// Waits until `done` of what was taken, and says what was awaited when it does not come.
+    /// Waits until `done` holds. Panics with `reason` on timeout.
     pub async fn wait_until(&self, reason: &str, done: impl Fn(&Self) -> bool) {
         let began = Instant::now();
         while !done(self) {
@@ -125,7 +125,7 @@ impl Drop for Receiver {
 }
 
 impl Taken {
-    /// Which of its signatures this secret makes, by their place.
+    /// The index of the signature that was made with this secret.
     pub fn signed_with(&self, secret: &str) -> Option<usize> {
         let key = decoded(secret.strip_prefix("whsec_").expect("a secret"));
         assert!((24..=64).contains(&key.len()), "{} bytes", key.len());
@@ -184,7 +184,7 @@ fn answered(status: u16) -> Response<Full<Bytes>> {
     response
 }
 
-/// Base64, read without help of those who wrote it.
+/// Decodes Base64 independently of the product's encoder.
 fn decoded(text: &str) -> Vec<u8> {
     let value = |byte: u8| match byte {
         b'A'..=b'Z' => byte - b'A',

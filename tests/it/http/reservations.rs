@@ -57,7 +57,7 @@ async fn what_is_not_to_be_had_is_named_and_nothing_is_held() {
     shop.wait_until("/v1/inventory/cup", "the cup goes back", |stock| stock["reserved"] == 0).await;
     let unknown = make("k2", wanted(&[("none", 1)], "15m")).await_answer().await.is(409);
     assert_eq!((unknown.text("code"), unknown.text("reason")), ("out-of-stock", "unknown-sku"));
-    // The same key is the same answer, even when there would be enough by now.
+    // The same key returns the same response, even though there is now enough stock.
     shop.stock("mug", 10).await;
     let again = make("k1", wanted(&[("cup", 1), ("mug", 3)], "15m")).await_answer().await.is(409);
     assert_eq!((again.text("code"), again.header("idempotent-replayed")), ("out-of-stock", "true"));
@@ -148,8 +148,7 @@ async fn an_unknown_reservation_is_404() {
     shop.stop().await;
 }
 
-/// Many ask for the same SKUs in different orders: no two of them block each other, and what is
-/// held is never more than there is.
+/// Concurrent reservations list the same SKUs in different orders. They must not deadlock or exceed the stock.
 #[tokio::test(flavor = "multi_thread")]
 async fn reservations_over_the_same_skus_neither_deadlock_nor_oversell() {
     let shop = Shop::start(3).await;
@@ -168,7 +167,7 @@ async fn reservations_over_the_same_skus_neither_deadlock_nor_oversell() {
     let answers = join_all((0..60).map(make)).await;
     let held = answers.iter().filter(|answer| answer.status == 201).count();
     let refused = answers.iter().filter(|answer| answer.text("code") == "out-of-stock").count();
-    // Everyone takes the cup first: who has one gets the others as well.
+    // Every reservation takes the cup first. One that gets a cup also gets the other SKUs.
     assert_eq!((held, refused), (20, 40));
     for sku in ["cup", "mug", "pan"] {
         assert_eq!(shop.levels(sku).await, (20, 20, 0), "{sku}");

@@ -1,5 +1,4 @@
-//! The table in docs/shop.md that says which tests show each route: complete, and no test in it is
-//! made up.
+//! Checks that the table of tests in docs/shop.md lists every route and names only existing tests.
 
 use quorate::shop::openapi;
 use serde_json::Value;

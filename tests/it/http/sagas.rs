@@ -1,4 +1,4 @@
-//! `GET /admin/v1/sagas`: what is under way anywhere in the cluster, through any node.
+//! `GET /admin/v1/sagas`: work in progress across the cluster, through any node.
 
 use super::{PATIENCE, Shop, order, paid_with};
 use quorate::{
@@ -20,8 +20,7 @@ use std::{
 
 const ROUTE: &str = "/admin/v1/sagas";
 
-/// Approves; but cards of `pm_stuck` it never answers, and while it is shut it refuses refunds, or does not
-/// answer them.
+/// A gateway that approves payments but never answers for `pm_stuck`. It can be set to refuse or ignore refunds.
 #[derive(Clone, Default)]
 struct Moody {
     refuses_refunds: Arc<AtomicBool>,
@@ -61,7 +60,7 @@ fn ids(page: &Value) -> Vec<&str> {
     page["data"].as_array().expect("a list").iter().map(|saga| saga["id"].as_str().expect("an id")).collect()
 }
 
-/// What is under way of one id.
+/// Waits until the saga with this id satisfies `wanted`.
 async fn wait_saga(shop: &Shop, id: &str, reason: &str, wanted: impl Fn(&Value) -> bool) -> Value {
     let of = |page: &Value| page["data"].as_array().expect("a list").iter().find(|saga| saga["id"] == id).cloned();
     let page = shop.wait_until(ROUTE, reason, |page| of(page).is_some_and(|saga| wanted(&saga))).await;
@@ -148,7 +147,7 @@ async fn what_needs_attention_is_listed_until_somebody_has_helped() {
         let began = Instant::now();
         let page = loop {
             let page = shop.send_to(node, "GET", &route).await_answer().await.is(200).body;
-            // The stock may still be on its way back.
+            // The release of the stock may still be in progress.
             if ids(&page) == [id.as_str()] && page["data"][0]["waits_for"] == json!(["operator"]) {
                 break page;
             }
@@ -158,7 +157,7 @@ async fn what_needs_attention_is_listed_until_somebody_has_helped() {
         assert_eq!(saga["needs_attention"], true);
         assert!(saga["reason"].as_str().is_some_and(|why| why.contains("account_closed")), "{saga}");
     }
-    // As docs/operations.md says: mend it, and cancel it again.
+    // Follow docs/operations.md: fix the cause, then cancel the order again.
     gateway.refuses_refunds.store(false, Ordering::SeqCst);
     cancel().await.is(200);
     shop.wait_until(&format!("/v1/orders/{id}"), "it ends", |order| order["status"] == "cancelled").await;

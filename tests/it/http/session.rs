@@ -1,5 +1,4 @@
-//! The sessions in docs/shop.md, run top to bottom with `curl` against a node: what
-//! they promise is what happens.
+//! Runs the `curl` sessions in docs/shop.md against a node and checks the documented output.
 
 use super::{Shop, routes_table::routes};
 use std::{path::Path, process::Stdio};
@@ -7,8 +6,7 @@ use tokio::{net::TcpListener, process::Command, sync::oneshot};
 
 const SEPARATOR: &str = "----8<----";
 
-/// A part of the document that is run as one session: from a heading to a heading, and how many
-/// steps it has at least.
+/// One session in the document: start heading, end heading and minimum number of steps.
 type Part = (&'static str, &'static str, usize);
 
 const STOCK: Part = ("### Stock by hand", "## Looking after it", 5);
@@ -33,7 +31,7 @@ fn steps(document: &str, from: &str, to: &str) -> Vec<(String, String)> {
 /// The shell blocks of a text, each with what it prints.
 pub fn steps_of(session: &str) -> Vec<(String, String)> {
     let mut steps: Vec<(String, String)> = Vec::new();
-    // Between fences, text and code take turns; a code block begins with its language.
+    // Text and code alternate between fences. A code block starts with its language.
     for block in session.split("```").skip(1).step_by(2) {
         match (block.split_once('\n').expect("a language, then the block"), steps.last_mut()) {
             (("sh", script), _) => steps.push((script.to_owned(), String::new())),
@@ -100,7 +98,7 @@ fn curls(script: &str) -> Vec<(String, String)> {
     commands.map(curl).collect()
 }
 
-/// Whether a path is one of the template. What the shell puts in stands for a parameter only.
+/// True if the path matches the template. A shell substitution matches only a parameter.
 fn is_of(template: &str, path: &str) -> bool {
     let (mut expected, mut given) = (template.split('/'), path.split('/'));
     loop {

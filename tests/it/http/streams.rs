@@ -15,7 +15,7 @@ use tokio::{
     time::timeout,
 };
 
-/// One node's HTTP side on a port of its own.
+/// One node's HTTP server on its own port.
 pub(super) struct Served {
     pub address: SocketAddr,
     pub stop: oneshot::Sender<()>,
@@ -101,7 +101,7 @@ impl Events {
         }
     }
 
-    /// Reads up to and with the event of this name; returns all ids.
+    /// Reads up to and including the event with this name. Returns all ids.
     async fn until(&mut self, name: &str) -> Vec<String> {
         let mut ids = Vec::new();
         loop {
@@ -161,7 +161,7 @@ async fn a_stream_resumes_after_the_last_event_seen_through_any_node() {
         let served = Served::start(&shop, node, quorate::http::Options::default()).await;
         let mut resumed = served.events(&id, &[("last-event-id", &seen[0])]).await;
         assert_eq!(resumed.until("order.confirmed").await, numbered(&id, 4, version), "on node {node}");
-        // The header goes before the parameter of the address that the client began with.
+        // The header takes precedence over the query parameter of the original URL.
         let began = format!("/v1/orders/{id}/events?starting_after={}", numbered(&id, 1, 1)[0]);
         let response = get(served.address, &began, &[("last-event-id", &seen[0])]).await;
         let mut resumed = Events { body: response.into_body(), text: String::new() };
@@ -170,7 +170,7 @@ async fn a_stream_resumes_after_the_last_event_seen_through_any_node() {
     shop.stop().await;
 }
 
-/// The stream is served by a node that does not own the order; the owner is cut off under it.
+/// A node that does not own the order serves the stream. The owner is partitioned while the stream is open.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_goes_on_when_the_owner_changes() {
     let network = Network::new();
@@ -202,7 +202,7 @@ async fn a_stream_goes_on_when_the_owner_changes() {
     let (next, name, _) = events.event("the new owner's event").await;
     assert_eq!((next, name.as_str()), (numbered(&id, version + 1, version + 1)[0].clone(), "order.fulfilled"));
 
-    // The one that was served by the cut-off owner catches up once it is back, without a gap.
+    // The stream from the partitioned owner catches up without a gap after the partition heals.
     network.heal_all();
     let (next, name, _) = left_behind.event("the healed node finds the new owner").await;
     assert_eq!((next, name.as_str()), (numbered(&id, version + 1, version + 1)[0].clone(), "order.fulfilled"));

@@ -1,4 +1,4 @@
-//! Access tokens: each role, each kind of route, and what is not let in.
+//! Access tokens: each role on each kind of route, and rejected requests.
 
 use super::{Answer, Shop, order, routes_table::routes};
 use axum::{
@@ -48,7 +48,7 @@ async fn ask(shop: &Shop, method: &str, path: &str, token: &str) -> Answer {
     shop.send(method, path).header("authorization", &format!("Bearer {token}")).await_answer().await
 }
 
-/// Whether a request gets past the guard. What is let in is not read to its end: a stream has none.
+/// True if a request passes authorization. Accepted responses are not read to the end, because streams are endless.
 async fn is_let_in(shop: &Shop, route: &str, token: Option<&str>) -> bool {
     let (method, template) = route.split_once(' ').expect("a method and a path");
     let mut request = Request::builder().method(method).uri(concrete(template));
@@ -62,11 +62,11 @@ async fn is_let_in(shop: &Shop, route: &str, token: Option<&str>) -> bool {
     }
     let problem = to_bytes(body, 1 << 20).await.expect("a problem in memory");
     let problem: Value = serde_json::from_slice(&problem).expect("JSON");
-    // There are others with the same status.
+    // Other problems use the same status codes.
     problem["code"] != "unauthorized" && problem["code"] != "forbidden"
 }
 
-/// A path of the template.
+/// Builds a path that matches the template.
 fn concrete(template: &str) -> String {
     let path = template.replace("{id}", "x").replace("{sku}", "x").replace("{type}", "order").replace("{name}", "x");
     path.replace("{code}", "no-quorum").replace("{file}", "swagger-ui.css").replace("{receipt}", "0-1-1-00000000")
@@ -134,13 +134,13 @@ async fn who_is_not_known_is_told_so_as_rfc_6750_has_it_and_nothing_else() {
         assert!(answer.header("www-authenticate").ends_with("error=\"invalid_token\""), "{path}");
         assert!(!answer.text.contains("nobody"), "{}", answer.text);
     }
-    // Neither the method, nor the query, nor the body is looked at before.
+    // Authentication precedes validation of the method, the query and the body.
     assert_eq!(shop.send("BREW", "/v1/orders").problem().await.1, "unauthorized");
     assert_eq!(shop.send("DELETE", "/v1/orders").problem().await.1, "unauthorized");
     assert_eq!(shop.get(&format!("/v1/orders?access_token={ADMIN}")).problem().await.1, "unauthorized");
     let large = "x".repeat(2 << 20);
     assert_eq!(shop.send("POST", "/v1/orders").raw(&large).problem().await.1, "unauthorized");
-    // Who is known is told what is the matter.
+    // An authenticated client gets the specific error.
     assert_eq!(ask(&shop, "GET", "/nowhere", READ).await.is(404).text("code"), "route-not-found");
     assert_eq!(ask(&shop, "DELETE", "/v1/orders", WRITE).await.is(405).text("code"), "method-not-allowed");
     shop.stop().await;

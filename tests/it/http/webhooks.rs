@@ -1,4 +1,4 @@
-//! Webhooks: endpoints over HTTP, and what really arrives at a receiver.
+//! Webhooks: the endpoint API, and deliveries to a receiver.
 
 use super::{
     Answer, Shop,
@@ -23,11 +23,11 @@ use std::time::{Duration, Instant};
 
 const ROUTE: &str = "/v1/webhook_endpoints";
 const LETTERS: &str = "/admin/v1/dead-letters";
-/// What happens to an order that is paid with a sound card.
+/// The events of an order that is paid with a valid card.
 const ORDER: [&str; 4] = ["order.created", "order.reserved", "order.authorized", "order.confirmed"];
 const PAYMENT: [&str; 4] = ["payment.created", "payment.authorized", "payment.capturing", "payment.captured"];
 
-/// A shop whose endpoints are tried again soon, and so often.
+/// A shop that retries deliveries quickly, up to `attempts_max` attempts.
 async fn shop(nodes: usize, attempts_max: u32) -> Shop {
     shop_over(Network::new(), nodes, attempts_max).await
 }
@@ -62,7 +62,7 @@ fn path(endpoint: &Value) -> String {
     format!("{ROUTE}/{}", endpoint["id"].as_str().expect("an id"))
 }
 
-/// Places an order, and answers its id.
+/// Places an order and returns its id.
 async fn place(shop: &Shop, node: usize, key: &str) -> String {
     let began = Instant::now();
     loop {
@@ -85,7 +85,7 @@ async fn what_happens_to_an_order_arrives_in_order_and_signed() {
     let shop = shop(3, 100).await;
     let receiver = Receiver::willing().await;
     let endpoint = register(&shop, &receiver, &["*"]).await;
-    // Through another node: it knows the endpoint when the answer has come.
+    // Use another node: it must know the endpoint as soon as the response has arrived.
     let id = place(&shop, 1, "o-1").await;
     let payment = payment_of(&id);
     receiver
@@ -144,7 +144,7 @@ async fn an_endpoint_hears_what_it_asked_for_and_from_then_on() {
     shop.stop().await;
 }
 
-/// SplitMix64 over the id and the number of the request: the same fault whoever comes first.
+/// SplitMix64 over the id and the attempt number, so that faults do not depend on arrival order.
 fn bad_day(event: &Value, seen: u32) -> Fault {
     let id = event["id"].as_str().unwrap_or_default();
     let mut z = id.bytes().fold(u64::from(seen), |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
@@ -173,7 +173,7 @@ async fn everything_arrives_in_order_though_the_receiver_has_a_bad_day_and_a_nod
     };
     let before = join_all((0..8).map(place)).await;
     receiver.wait_until("some have begun", |it| it.taken().len() > 8).await;
-    // Whatever that node owns, orders and deliveries, others take over.
+    // Other nodes take over this node's orders and deliveries.
     network.isolate("node-3");
     let ids: Vec<_> = before.into_iter().chain(join_all((8..16).map(place)).await).collect();
     network.heal_all();
@@ -199,7 +199,7 @@ async fn a_receiver_that_never_answers_holds_up_no_other() {
         (Receiver::open(|_, _| Fault::Late(Duration::from_secs(600))).await, Receiver::willing().await);
     register(&shop, &stuck, &["order.created"]).await;
     register(&shop, &willing, &["order.created"]).await;
-    // More than one endpoint may have under way at a time.
+    // More orders than the limit on concurrent deliveries per endpoint.
     let orders = quorate::shop::webhooks::CONCURRENCY + 8;
     let one = |number: usize| {
         let shop = &shop;
@@ -269,7 +269,7 @@ async fn what_is_given_up_is_a_dead_letter_and_what_follows_it_waits() {
     shop.wait_until(&format!("/v1/orders/{id}"), "the order does not wait", confirmed).await;
     assert_eq!(receiver.seen().len(), 1, "nothing overtakes it");
 
-    // Retried in vain: given up anew. Discarded: left out, and the next one is tried.
+    // A failed retry creates a new dead letter. Discarding it skips the event, and delivery continues.
     resolve(&shop, &first, "retry").await;
     let second = letter(&shop, "it is given up again", Some(&first["id"])).await;
     receiver.change_temper(|event, _| match event["type"] == "order.reserved" {
@@ -308,7 +308,7 @@ async fn the_log_shows_what_an_endpoint_accepted_and_everything_can_be_sent_agai
         |it: &Receiver| it.taken().iter().filter(|taken| taken.event["data"]["object"]["id"] == id).count();
     receiver.wait_until("both events come again", |it| of_the_order(it) == 4).await;
 
-    // A test event is sent once, and the log says what came of it.
+    // A test event is sent once, and the log records the result.
     receiver.change_temper(|_, _| Fault::Refused(500));
     shop.send("POST", &send).await_answer().await.is(200);
     let failed = |body: &Value| body["data"][0]["status"] == "failed";
@@ -407,7 +407,7 @@ async fn endpoints_are_made_read_changed_and_deleted_through_any_node() {
     let listed = shop.send_to(1, "GET", ROUTE).await_answer().await.is(200).body;
     assert_eq!(listed, json!({"data": [changed.body], "has_more": false}));
 
-    // Operators see how it is kept, and no secret.
+    // Operators can see the stored state, but no secret.
     let inside = shop.get("/admin/v1/entities/webhook_endpoints/all").await_answer().await.is(200);
     assert!(inside.text.contains("<redacted>") && !inside.text.contains(made.text("secret")), "{}", inside.text);
 
@@ -444,7 +444,7 @@ async fn a_receiver_with_https_hears_all_and_one_that_is_not_trusted_hears_nothi
     };
     shop.wait_until("/admin/v1/tasks", "what waits says why", waits).await;
     assert!(stranger.seen().is_empty(), "not a word went there");
-    // It moves to where it is trusted, and hears what waited.
+    // After the endpoint moves to a trusted URL, it receives the backlog.
     change(&shop, &other, json!({"url": trusted.url})).await.is(200);
     let both = |receiver: &Receiver| receiver.seen().values().filter(|seen| **seen >= 2).count() == ORDER.len();
     trusted.wait_until("the other endpoint's events come here, too", both).await;

@@ -1,11 +1,11 @@
-//! What is given up: always visible, and retried or discarded once.
+//! Dead letters are always visible, and are retried or discarded once.
 
 use super::*;
 use parking_lot::Mutex;
 use quorate::cluster::{AskError, EffectId, Idempotency, ResolveError, Resolved, TaskContext, TaskError};
 use std::{collections::BTreeSet, sync::Arc};
 
-/// Fails until it is mended; notes the keys it is given.
+/// An external service that fails until it is repaired. It records the idempotency keys that it receives.
 #[derive(Clone, Default)]
 struct Outside {
     works: Arc<AtomicBool>,
@@ -31,7 +31,7 @@ impl Outside {
     }
 }
 
-/// What is refused is given up soon, and not after a quarter of an hour.
+/// Makes refused deliveries become dead letters quickly, instead of after 15 minutes.
 fn impatient(builder: Builder) -> Builder {
     builder.configure(|config| {
         config.shard.refusals_max = 3;
@@ -166,7 +166,7 @@ async fn a_tell_that_its_receiver_cannot_take_becomes_a_letter_and_can_be_retrie
     assert!(of("unheard_of").error.contains("no entity type `unheard_of` is registered"), "{letters:?}");
     assert!(of("desk").error.contains("failed while deciding"), "{letters:?}");
     PASSING_FAILS.store(false, Ordering::SeqCst);
-    // An entity that has failed refuses commands for a moment, and here a few refusals are enough to give up again.
+    // A failed entity refuses commands briefly, and here a few refusals would create another dead letter.
     let is_back = async || {
         let asked = cluster.entity::<Desk>("frail").ask(Command::Unwanted).await;
         matches!(asked, Err(AskError::Rejected(_))).then_some(())

@@ -1,4 +1,4 @@
-//! How many at once, how fast, how often, when, and where.
+//! Task queues: concurrency, rate limits, retries, timing and placement.
 
 use super::*;
 use parking_lot::Mutex;
@@ -8,7 +8,7 @@ use quorate_telemetry::names;
 use std::sync::{Arc, atomic::AtomicUsize};
 use tokio::sync::Semaphore;
 
-/// What happened to a handler: the attempts it was given, in their order.
+/// The attempts that a handler received, in order.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<Attempt>>>);
 
@@ -20,7 +20,7 @@ struct Attempt {
 }
 
 impl Log {
-    /// How many there were with this one.
+    /// Records an attempt and returns the number of attempts so far.
     fn note(&self, context: &TaskContext) -> usize {
         let mut attempts = self.0.lock();
         attempts.push(Attempt { context: context.clone(), begun: Instant::now(), begun_at_ms: now_ms() });
@@ -39,7 +39,7 @@ impl Log {
     }
 }
 
-/// The handler: notes, answers with whom the mail went to.
+/// The handler: records the attempt and returns the recipient.
 async fn send(log: Log, context: TaskContext, mail: Mail) -> Result<String, TaskError> {
     log.note(&context);
     Ok(mail.to)
@@ -147,7 +147,7 @@ async fn the_rate_of_the_cluster_holds_over_all_its_nodes() {
     for id in &ids {
         ends(&cluster, id, 1, "done").await;
     }
-    // Each node begins one at once; a shard that changes hands may add one more.
+    // Each node starts one task immediately. A shard that changes its owner may add one more.
     let at_once = u32::try_from(NODES + 4).expect("few");
     for (i, begun) in (1_u32..).zip(log.begun()) {
         let earliest = Duration::from_millis(25) * i.saturating_sub(at_once);
@@ -241,11 +241,11 @@ async fn what_is_not_done_by_its_deadline_is_given_up() {
     let began = Instant::now();
     run(&cluster, "of-queue", task("never", "a")).await;
     let (_, result) = &ends(&cluster, "of-queue", 1, "the queue's deadline").await[0];
-    // Less than a backoff before it, as no further attempt would have begun in time.
+    // The task may fail up to one backoff before the deadline, because no later attempt would start in time.
     assert!(began.elapsed() >= Duration::from_millis(900), "{:?}", began.elapsed());
     let error = result.as_ref().expect_err("given up");
     assert_eq!(error, "not done by its deadline; the last attempt: not today");
-    // Its own deadline counts before its queue's; it is over before the task may begin.
+    // The task's deadline overrides the queue's, and expires before the task is due.
     let in_an_hour = now_ms() + 3_600_000;
     run(&cluster, "own", task("never", "b").run_at_ms(in_an_hour).deadline_ms(in_an_hour)).await;
     let (_, result) = &ends(&cluster, "own", 1, "no attempt fits before the deadline").await[0];
@@ -306,7 +306,7 @@ async fn a_task_survives_the_node_that_ran_it_and_keeps_its_key() {
         let attempt = noting.note(&context);
         async move {
             if attempt == 1 {
-                // On the node that is about to be lost.
+                // This attempt runs on the node that is about to fail.
                 std::future::pending::<()>().await;
             }
             Ok(mail.to)

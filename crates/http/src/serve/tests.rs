@@ -170,7 +170,7 @@ async fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
     let mut client = connect(running.address).await;
     send(&mut client, "/endless").await;
     timeout(PATIENCE, running.dropped.notified()).await.expect("the answer given up");
-    // What was already sent can be read. Then the connection ends, although the response has no end.
+    // The client can read the data already sent. Then the connection closes, although the response is endless.
     _ = timeout(PATIENCE, client.read_to_end(&mut Vec::new())).await.expect("the end of the connection");
 }
 

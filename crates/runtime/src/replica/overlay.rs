@@ -211,7 +211,7 @@ mod tests {
         PutNew(u8),
         /// Only if the key is present.
         Delete(u8),
-        /// Whether or not the key is present.
+        /// Deletes the key even if it is absent.
         Erase(u8),
         Begin,
         Written,

@@ -221,7 +221,7 @@ proptest! {
         let hold = reservation::Command::Hold(NewReservation { items: legs, ttl_ms: 5000 });
         let first = std::iter::once((hold, 0));
         let kept = tell_all::<Reservation>("res_1", first.chain(commands).collect());
-        // What was granted is committed or released once.
+        // A granted reservation is committed or released once.
         let ends = |fact: &reservation::Fact| {
             use reservation::Fact::{Committed, Expired, Refused, Released};
             matches!(fact, Committed | Expired | Released | Refused { .. })

@@ -1,4 +1,4 @@
-//! Tasks of entities that workers outside do.
+//! Tasks that entities create and external workers run.
 
 use super::*;
 use quorate::{
@@ -8,7 +8,7 @@ use quorate::{
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
-/// Has its pictures made by a queue.
+/// An entity that enqueues tasks to produce its pictures.
 struct Album;
 
 #[derive(Serialize, Deserialize)]

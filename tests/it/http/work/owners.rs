@@ -1,4 +1,4 @@
-//! What happens to tasks and schedules when the owner of their shard goes away.
+//! Tasks and schedules when the owner of their shard fails.
 
 use super::*;
 use futures::future::join_all;
@@ -9,7 +9,7 @@ use std::{
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Sends until there is an answer that says what happened.
+/// Retries until a response gives a definite outcome.
 async fn insist(shop: &Shop, node: usize, method: &str, path: &str, key: &str, body: &Value) -> Answer {
     let began = Instant::now();
     loop {
