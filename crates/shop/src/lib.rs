@@ -16,7 +16,7 @@
 //! | [`payment`] | one charge: authorize, capture, void, refund |
 //! | [`gateway`] | the card gateway interface, the built-in sandbox, and a gateway over HTTP |
 //! | [`webhooks`] | endpoints outside the cluster that receive events |
-//! | `in_progress` | orders, payments and reservations that wait for their next step |
+//! | [`in_progress`] | orders, payments and reservations that wait for their next step |
 //! | [`mod@app`] | registers all this with a cluster, and defines the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.
@@ -34,7 +34,7 @@ mod fields;
 pub mod fuzzing;
 pub mod gateway;
 mod history;
-mod in_progress;
+pub mod in_progress;
 mod lists;
 pub mod money;
 pub mod openapi;

@@ -10,7 +10,7 @@ mod identity;
 mod placement;
 mod types;
 
-pub use entity::{CATALOG_ID, Catalog, Command, Founding, OLD_DIRECTORY_FIX, Rejection, Reply, State};
+pub use entity::{CATALOG_ID, Catalog, Command, Founding, OLD_DIRECTORY_FIX, Rejection, Reply};
 pub use identity::{Identity, LastStart, View, load_instance};
 pub use placement::plan;
 pub use types::{Incarnation, LogEnd, Member, Placement, Start};

@@ -30,11 +30,8 @@ mod tasks;
 mod timers;
 mod turns;
 
-pub use cut::{CutAnswer, CutAsk, HOLD_MAX};
+pub use cut::{CutAnswer, CutAsk};
 pub use host::{Parts, ShardHost};
-pub use inspection::{
-    Answer, Ask, DeadEffect, DeadLetterStatus, PAGE_MAX, Resolution, ShardRequest, TaskState, TaskStatus,
-};
+pub use inspection::{Answer, Ask, ShardRequest};
 pub use other_shards::OtherShards;
 pub use services::Services;
-pub use task_queues::Queues;

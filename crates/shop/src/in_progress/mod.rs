@@ -5,8 +5,8 @@
 //! settled. Such orders are in a list of their own, [`UNDER_WAY`], together with payments and
 //! reservations. The payment of an order is a step of that order and is not listed.
 
-pub mod metrics;
-pub mod routes;
+pub(crate) mod metrics;
+pub(crate) mod routes;
 
 use super::{
     gateway::messages::Operation,

@@ -21,15 +21,15 @@
 
 pub mod announcement;
 pub(crate) mod copy;
-pub(crate) mod delivery;
-pub(crate) mod endpoints;
+pub mod delivery;
+pub mod endpoints;
 pub(crate) mod events;
 pub(crate) mod request;
 pub(crate) mod routes;
-pub(crate) mod secret;
+pub mod secret;
 pub(crate) mod sender;
 pub(crate) mod tap;
-pub(crate) mod view;
+pub mod view;
 
 pub use endpoints::{ALL, ENDPOINTS_MAX, Endpoint, Endpoints};
 pub use request::{CreateEndpoint, RotateSecret, SendEvents, UpdateEndpoint};

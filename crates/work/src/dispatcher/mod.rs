@@ -23,7 +23,7 @@ mod window;
 
 pub use complete::{Complete, DoneTask, complete};
 pub use enqueue::{Enqueue, Enqueued, NewTask, enqueue};
-pub use lease::{LeaseRequest, Leased, LeasedTask, WAITING_MAX};
+pub use lease::{LeaseRequest, Leased, LeasedTask};
 
 use crate::{
     queues::Queue,
