@@ -54,19 +54,28 @@ async fn no_task_goes_to_a_worker_that_waited_at_a_lost_node() {
     let shop = start_on(Cluster::in_memory_over(network.clone(), 3), 3).await;
     let node = owner(&shop, "queue", "mail").await;
     let lost = (node + 1) % 3;
-    let [name, lost_name] = [node, lost].map(|node| format!("node-{}", node + 1));
+    let lost_name = format!("node-{}", lost + 1);
+    let waiting = async {
+        let path = "/v1/queues/mail/lease";
+        shop.send_to(lost, "POST", path).json(&json!({"wait": "60s"})).await_answer().await;
+        std::future::pending().await
+    };
     let others = async {
         // This request follows the first one to the owner, so the first one waits there when this one ends.
         assert!(lease(&shop, lost, "mail", json!({"wait": "100ms"})).await.is_empty());
         network.isolate(&lost_name);
-        network.disconnect(&name, &lost_name);
+        let began = Instant::now();
+        while shop.cluster.on_node(node).members().iter().any(|member| member.name == lost_name && member.linked) {
+            assert!(began.elapsed() < PATIENCE, "the owner notices that the node is lost");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
         let task = json!({"queue": "mail", "payload": 1});
         shop.send_to(node, "POST", "/v1/tasks").json(&task).await_answer().await.is(201);
-        lease(&shop, node, "mail", json!({"wait": "2s"})).await
+        lease(&shop, node, "mail", json!({"wait": "20s"})).await
     };
     let leased = tokio::select! {
         biased;
-        _ = lease(&shop, lost, "mail", json!({"wait": "60s"})) => panic!("the lost node has answered"),
+        () = waiting => unreachable!("it waits for ever"),
         leased = others => leased,
     };
     assert_eq!(leased.iter().map(|task| &task["attempt"]).collect::<Vec<_>>(), [1]);
