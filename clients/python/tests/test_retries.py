@@ -148,3 +148,12 @@ def test_two_requests_that_fail_together_go_to_the_same_next_node():
 def test_nodes_need_an_address(urls):
     with pytest.raises(ValueError, match=r"http://127\.0\.0\.1:8080"):
         Nodes(urls)
+
+
+def test_the_next_request_leaves_a_node_that_used_up_the_time_of_one():
+    answers = Answers(httpx.ReadTimeout("frozen"), httpx.Response(200, json={}))
+    caller = Caller(Nodes(NODES), answers, token=None, timeout=0.0)
+    with pytest.raises(NodesUnreachableError):
+        run_blocking(caller.send("GET", "/v1/tasks"))
+    run_blocking(caller.send("GET", "/v1/tasks"))
+    assert len(set(answers.hosts)) == 2

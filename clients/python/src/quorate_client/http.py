@@ -193,7 +193,8 @@ class Caller:
         headers = {**self._headers, **(headers or {})}
         if content is not None:
             headers.setdefault("content-type", "application/json")
-        times = httpx.Timeout(ATTEMPT_TIMEOUT + wait, connect=CONNECT_TIMEOUT, pool=None).as_dict()
+        attempt = ATTEMPT_TIMEOUT if timeout is None else min(ATTEMPT_TIMEOUT, max(timeout, 1.0))
+        times = httpx.Timeout(attempt + wait, connect=min(CONNECT_TIMEOUT, attempt), pool=None).as_dict()
         deadline = time.monotonic() + (self.timeout if timeout is None else timeout) + wait
         retries = Retries(deadline=deadline, nodes=len(self.nodes.urls))
         while True:
@@ -216,10 +217,10 @@ class Caller:
                     raise error
             except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
                 error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
+            self.nodes.leave(node)
             pause = retries.pause(error, time.monotonic())
             if pause is None:
                 raise error
-            self.nodes.leave(node)
             if pause:
                 await self.io.sleep(pause)
 

@@ -78,8 +78,8 @@ class AsyncResult(Generic[R]):
 
     async def _get(self, timeout: float | None) -> R:
         await self
-        # The request may have to wait for a connection, or for a frozen node.
-        limit = None if timeout is None else timeout + LAST_ANSWER
+        # The request's own time limit starts only when it has a connection.
+        limit = None if timeout is None else timeout + 2 * LAST_ANSWER
         try:
             return cast(R, await asyncio.wait_for(ended(self._app.caller, self.id, timeout), limit))
         except asyncio.TimeoutError as error:
@@ -108,11 +108,11 @@ async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
     while True:
         left = max(deadline - time.monotonic(), 0.0)
         wait = int(min(WAIT_MAX, left))
-        retries = min(caller.timeout, left - wait)
+        limit = max(left - wait, LAST_ANSWER)
         try:
-            task = await caller.read(TaskInfo, f"/v1/tasks/{task_id}", wait=wait, timeout=retries)
+            task = await caller.read(TaskInfo, f"/v1/tasks/{task_id}", wait=wait, timeout=min(limit, caller.timeout))
         except (NodesUnreachableError, UnavailableError) as error:
-            if retries == caller.timeout:
+            if caller.timeout < limit:
                 raise
             raise TimeoutError(f"no node told the status of {task_id} within {timeout} s") from error
         if task["status"] == "succeeded":

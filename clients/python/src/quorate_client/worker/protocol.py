@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from typing import TypedDict, cast
 
 from typing_extensions import NotRequired
 
+from ..errors import ConflictError
 from ..http import Caller, encode
 from ..spans import span_text
 from ..types import LeasedTask, TaskInfo
@@ -67,7 +69,9 @@ class Protocol:
         return await self._change(task, "fail", body)
 
     async def release(self, task: Leased) -> None:
-        await self._change(task, "release", {"lease_token": task.token})
+        # The lease is gone if the task was cancelled, or if the answer to an earlier attempt was lost.
+        with contextlib.suppress(ConflictError):
+            await self._change(task, "release", {"lease_token": task.token})
 
     async def extend(self, task: Leased) -> None:
         asked_at = time.monotonic()
