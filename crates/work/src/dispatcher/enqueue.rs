@@ -16,7 +16,6 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::sync::oneshot;
 
 /// Pause before a task is asked again whose creation has an unknown outcome.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
@@ -119,12 +118,8 @@ impl Creation {
             created_at_ms: 0,
         });
         let Some(key) = new.unique_key else { return self.ask(&id, tasks::Command::Create(spec)).await };
-        let (answer, answered) = oneshot::channel();
-        let dispatcher = self.dispatcher.clone();
-        // A task of its own: it goes on if the client gives up, and keeps the lock until the outcome is known.
-        dispatcher.shard.spawn(async move { _ = answer.send(self.run_unique(&id, &key, spec).await) });
-        let lost = Unavailable::OutcomeUnknown { shard: dispatcher.shard.id() };
-        answered.await.unwrap_or(Err(lost.into()))
+        // The lock of the key must be kept until the outcome is known.
+        self.dispatcher.clone().detached(async move { self.run_unique(&id, &key, spec).await }).await
     }
 
     async fn run_unique(self, id: &str, key: &str, spec: Box<Spec>) -> Result<Enqueued, Refused> {

@@ -71,11 +71,17 @@ impl Drop for Waiting<'_> {
 }
 
 impl Dispatcher {
-    pub(super) async fn lease(&self, request: LeaseRequest) -> Result<Leased, Refused> {
-        let _waiting = Waiting::begin(&self.waiting)?;
+    pub(super) async fn lease(self: &Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
         let Some(idempotency) = request.idempotency.clone() else {
+            let _waiting = Waiting::begin(&self.waiting)?;
             return Ok(Leased { tasks: self.wait_and_lease(&request).await?, replayed: false });
         };
+        // Its leases must be stored under the key even if the caller is lost, because it may ask again.
+        self.detached(self.clone().lease_once(request, idempotency)).await
+    }
+
+    async fn lease_once(self: Arc<Self>, request: LeaseRequest, idempotency: Idempotency) -> Result<Leased, Refused> {
+        let _waiting = Waiting::begin(&self.waiting)?;
         let _one_at_a_time = self.locks.lock(format!("lease {} {}", request.queue, idempotency.key)).await;
         if let Some(queues::Reply::Leases(kept)) = self.shard.kept_reply::<Queue>(&request.queue, &idempotency)? {
             return Ok(Leased { tasks: self.leased_before(&request.queue, kept)?, replayed: true });

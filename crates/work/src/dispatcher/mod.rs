@@ -44,7 +44,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 /// Maximum number of commands to tasks that are in progress. It is lower than the usual `shard.commands_in_flight`, so
 /// that batches wait for their turn, and are not refused in part.
@@ -152,6 +152,16 @@ impl Dispatcher {
 
     fn cluster(&self) -> Result<Cluster, Unavailable> {
         self.node.cluster().ok_or(Unavailable::ShuttingDown)
+    }
+
+    /// Runs `work` in a task of its own, so that it goes on if the caller gives up.
+    async fn detached<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T, Refused>> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let (answer, answered) = oneshot::channel();
+        self.shard.spawn(async move { _ = answer.send(work.await) });
+        answered.await.unwrap_or(Err(Unavailable::OutcomeUnknown { shard: self.shard.id() }.into()))
     }
 
     /// Sends a command to a task of this shard, when there is a place for it.
