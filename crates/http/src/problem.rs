@@ -1,7 +1,7 @@
 //! Every error response of this API: RFC 9457 problems, their codes, and the only place where an error of
 //! the runtime becomes an HTTP status.
 //!
-//! A handler returns a [`Problem`]. It travels as a response extension to [`super::envelope`], which
+//! A handler returns a [`Problem`]. It travels as a response extension to `envelope`, which
 //! knows the trace id and renders it. A problem never contains internal detail: that is logged where it
 //! happened.
 

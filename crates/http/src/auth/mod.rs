@@ -11,7 +11,7 @@
 //!
 //! Invariants: requests are compared with digests, in constant time; a token is never shown; tokens that
 //! cannot be used let nobody in, unless others were in use before. Without tokens there is no such layer
-//! and no cost per request, and [`local`] guards administration.
+//! and no cost per request, and `local` guards administration.
 
 pub mod access;
 pub(crate) mod local;

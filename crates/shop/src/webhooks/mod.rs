@@ -8,11 +8,11 @@
 //!   endpoints ── changed ── watch on every node          └────────── progress ◀───────────┘
 //! ```
 //!
-//! - [`endpoints`] is the one entity that holds all endpoints. Every node keeps a [`copy`] of it.
-//! - [`tap`] adds a message for each endpoint that wants an event to the log entry that holds the event.
+//! - [`endpoints`] is the one entity that holds all endpoints. Every node keeps a `copy` of it.
+//! - `tap` adds a message for each endpoint that wants an event to the log entry that holds the event.
 //!   Without endpoints it adds nothing.
 //! - [`delivery`], one per endpoint and subject, has the subject's events sent one after the other, in
-//!   order. [`sender`] reads them from the subject's history.
+//!   order. `sender` reads them from the subject's history.
 //! - [`announcement`] is for an owner whose copy is missing or too old: it looks up the endpoints later.
 //!
 //! Guarantees: an event is sent at least once, always under the same id. For one subject and one

@@ -7,7 +7,7 @@
 //!                          └──── lease lost ─────┴───────────────▶ failed ──▶ dead letter
 //! ```
 //!
-//! Tasks share a shard with their queue. The [dispatcher](crate::dispatcher) at the owner of that shard sends them
+//! Tasks share a shard with their queue. The dispatcher at the owner of that shard sends them
 //! [`Command::Lease`] and, when their time has come, [`Command::Wake`]. Workers send the other commands. An ended task
 //! keeps its result for the queue's retention, and is then deleted.
 
