@@ -83,7 +83,8 @@ class AsyncResult(Generic[R]):
         try:
             return cast(R, await asyncio.wait_for(ended(self._app.caller, self.id, timeout), limit))
         except asyncio.TimeoutError as error:
-            raise TimeoutError(str(error) or f"no node told the status of {self.id} within {timeout} s") from error
+            # Since Python 3.11 this also catches the error of `ended`, which has a message.
+            raise TimeoutError(str(error) or unanswered(self.id, timeout)) from error
 
     def wait(self, timeout: float | None = None) -> R:
         """Blocks until the task has ended, and returns its result. For code without an event loop."""
@@ -102,6 +103,10 @@ class AsyncResult(Generic[R]):
             )
 
 
+def unanswered(task_id: str, timeout: float | None) -> str:
+    return f"no node told the status of {task_id} within {timeout} s"
+
+
 async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
     """The result of a task, once it has ended."""
     deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
@@ -114,7 +119,7 @@ async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
         except (NodesUnreachableError, UnavailableError) as error:
             if caller.timeout < limit:
                 raise
-            raise TimeoutError(f"no node told the status of {task_id} within {timeout} s") from error
+            raise TimeoutError(unanswered(task_id, timeout)) from error
         if task["status"] == "succeeded":
             return task.get("result")
         if task["status"] == "failed":

@@ -245,7 +245,7 @@ class Worker:
             task.run.cancel()
 
     async def _finish(self) -> None:
-        """Returns the tasks that have not started. The others fail if they are not done after the grace period."""
+        """Releases the tasks that have not started. The others fail if they are not done after the grace period."""
         while self._waiting:
             if not (task := self._waiting.popleft()).is_given_back:
                 task.is_done = True
