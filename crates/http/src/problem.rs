@@ -124,6 +124,8 @@ codes! {
         "Nothing happened. Free disk space on the nodes, or give them larger disks: writes then work again automatically. Reads still work.";
     OutcomeUnknown "outcome-unknown" GATEWAY_TIMEOUT "It is not known whether the change was made"
         "Send the request again with the same Idempotency-Key: the change is made once, however often it is sent.";
+    Upgrading "upgrading" SERVICE_UNAVAILABLE "The request needs a version that not all nodes run yet"
+        "Nothing happened. Upgrade, start or remove the nodes that `detail` names, and send the request again.";
 }
 
 impl Code {

@@ -69,11 +69,7 @@ pub fn app(gateway: &gateway::Options) -> App {
         routes: routes().layer(Extension(AuthorizationValidity(gateway.authorization_validity))),
         admin_routes: Router::new().route("/admin/v1/sagas", get(in_progress::routes::sagas)),
         description: Some(openapi::description()),
-        console: vec![
-            include_str!("console/orders.js"),
-            include_str!("console/stock.js"),
-            include_str!("console/webhooks.js"),
-        ],
+        console: crate::console::scripts(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Validation errors of a request: all wrong fields at once, each with its JSON path.
 
-use quorate_entity::EntityKey;
+use crate::stock::sku;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -49,12 +49,25 @@ impl Checks {
         }
     }
 
-    /// Requires a valid entity id of at most `bytes_max` bytes.
-    pub fn id(&mut self, field: impl Into<String>, value: &str, bytes_max: usize) {
-        if value.len() > bytes_max || EntityKey::new("", value).is_err() {
-            let detail = format!("must have 1 to {bytes_max} visible ASCII characters, none of them '/'");
+    /// Like [`Checks::text`], for a field that may be absent. A blank one counts as absent, because forms send it so.
+    pub fn optional_text(
+        &mut self,
+        field: impl Into<String>,
+        value: Option<String>,
+        chars_max: usize,
+    ) -> Option<String> {
+        let value = value.filter(|value| !value.trim().is_empty())?;
+        self.text(field, &value, chars_max);
+        Some(value)
+    }
+
+    /// Requires a valid SKU, and returns it as it is stored.
+    pub fn sku(&mut self, field: impl Into<String>, value: &str) -> String {
+        let normal = sku::normal(value);
+        if let Err(detail) = sku::check(&normal) {
             self.wrong(field, detail);
         }
+        normal
     }
 
     /// Checks the key-value pairs that a client stores with a resource for its own use.

@@ -27,9 +27,12 @@
 //! docs/shop.md draws the state machines.
 
 pub mod app;
+mod console;
 mod currencies;
 mod draft;
+mod dry_run;
 mod fields;
+mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod gateway;
@@ -42,6 +45,7 @@ pub mod order;
 pub mod payment;
 pub mod reservation;
 pub mod stock;
+pub mod tail;
 pub mod webhooks;
 
 #[cfg(test)]

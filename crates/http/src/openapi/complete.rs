@@ -21,8 +21,10 @@ use axum::http::Method;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
-/// Ids and SKUs: [`quorate_entity::EntityKey`] accepts no others.
+/// Ids: [`quorate_entity::EntityKey`] accepts no others.
 const NAME: &str = "^[!-.0-~]+$";
+/// SKUs: any text without control characters.
+const SKU: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
 /// An idempotency key, bare or quoted, as `headers::idempotency_key` reads it.
 const KEY: &str = r#"^([!#-~][!-~]{0,254}|"([!#-\[\]-~]|\\["\\]){1,255}")$"#;
 /// A version. Other tags are well-formed but never match.
@@ -105,7 +107,7 @@ fn complete_parameter(parameter: &mut Value) {
     let place = parameter["in"].as_str().unwrap_or_default();
     let name = parameter["name"].as_str().unwrap_or_default();
     let exact = match (place, name) {
-        ("path", "sku") => json!({"type": "string", "pattern": NAME, "minLength": 1, "maxLength": 64}),
+        ("path", "sku") => json!({"type": "string", "pattern": SKU, "minLength": 1, "maxLength": 64}),
         ("path", "id") => json!({"type": "string", "pattern": NAME, "minLength": 1, "maxLength": 255}),
         ("path", "receipt") => json!({"type": "string", "pattern": RECEIPT}),
         ("header", "Idempotency-Key") => json!({"type": "string", "pattern": KEY, "minLength": 1}),

@@ -72,7 +72,7 @@ pub struct Peer {
 
 /// The versions of the protocol between nodes that this build speaks: its own, and that of the releases before it. See
 /// docs/protocol.md for what each one has changed.
-pub const PROTOCOLS: RangeInclusive<u16> = 1..=2;
+pub const PROTOCOLS: RangeInclusive<u16> = 1..=3;
 
 /// The state of the link with a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

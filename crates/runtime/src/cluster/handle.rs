@@ -108,6 +108,11 @@ impl Cluster {
         self.node().members()
     }
 
+    /// The newest protocol version that every member speaks. During a rolling upgrade, it is that of the older build.
+    pub fn common_protocol(&self) -> u16 {
+        self.node().common_protocol()
+    }
+
     /// Every shard, as seen from this node.
     pub fn shards(&self) -> Vec<ShardStatus> {
         self.node().shards()

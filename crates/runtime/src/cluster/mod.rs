@@ -6,6 +6,7 @@ mod audit;
 pub mod backup;
 mod builder;
 mod clocks;
+mod common_protocol;
 mod disk;
 mod down_members;
 mod entity_ref;

@@ -11,7 +11,7 @@ use super::{
     audit::{self, Differences},
     builder::StartError,
     clocks::{self, Comparison},
-    disk, down_members,
+    common_protocol, disk, down_members,
     events::{self, Fault, Feed},
     faults::FaultSwitch,
     health::{self, Health},
@@ -298,6 +298,7 @@ impl Node {
         let links = self.transport.links();
         self.spawn(clocks::synchronize(self.clone()));
         self.spawn(health::watch(self.clone()));
+        self.spawn(common_protocol::remember(self.clone()));
         self.spawn(leadership::react_to_broken_links(self.clone(), links));
         self.spawn(leadership::balance(self.clone()));
         self.spawn(leadership::learn_owners(self.clone()));

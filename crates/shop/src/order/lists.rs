@@ -1,5 +1,5 @@
-//! The lists that contain an order, newest first: all orders, those of its customer, with its number, with one of its SKUs
-//! or metadata, and with its status; and, while a return is being restocked or refunded, what is in progress.
+//! The lists that contain an order, newest first: all orders, those of its customer or e-mail address, with its number,
+//! with one of its SKUs or metadata, and with its status; and, while a return is being restocked or refunded, what is in progress.
 
 use super::{Refund, State, Status};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
@@ -11,6 +11,8 @@ pub const CUSTOMER: &str = "customer";
 pub const STATUS: &str = "status";
 pub const NUMBER: &str = "number";
 pub const SKU: &str = "sku";
+/// Of the address in lower case.
+pub const EMAIL: &str = "email";
 /// Of `key=value`.
 pub const METADATA: &str = "metadata";
 
@@ -27,6 +29,7 @@ impl State {
         let skus: BTreeSet<&str> = details.items.iter().map(|item| item.sku.as_str()).collect();
         rows.extend(skus.into_iter().map(|sku| Row::new(SKU, sku.to_owned(), order)));
         rows.extend(details.metadata.iter().map(|(key, value)| Row::new(METADATA, format!("{key}={value}"), order)));
+        rows.extend(details.contact.email.iter().map(|email| Row::new(EMAIL, email.to_lowercase(), order)));
         if self.is_taking_back() {
             rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, self.status.name(), order)]);
         }

@@ -65,6 +65,16 @@ pub enum Command {
     },
     /// From a client: change what is known of the customer, or the client's own data.
     Update(Box<Update>),
+    /// From payment: a refund failed after it had succeeded. Without an id, it is the refund of a reversal.
+    RefundFailedLate {
+        refund_id: Option<String>,
+        reason: String,
+    },
+    /// From payment: the customer disputes the charge, or the dispute has ended.
+    DisputeChanged {
+        needs_attention: bool,
+        reason: String,
+    },
 }
 
 /// New values for some fields. In [`Update::metadata`], `None` removes a member.

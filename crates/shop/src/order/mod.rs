@@ -68,7 +68,7 @@ pub struct Order;
 impl Entity for Order {
     const TYPE: &'static str = "order";
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 1;
+    const LISTS_VERSION: u16 = 2;
 
     type State = State;
     type Command = Command;

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     fields::{Checks, FieldError},
-    stock::{Leg, SKU_BYTES_MAX},
+    stock::Leg,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -46,7 +46,7 @@ pub struct ReturnOrder {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ParcelLine {
-    #[schema(min_length = 1, max_length = 64, pattern = "^[!-.0-~]+$", example = "mug-blue")]
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
@@ -78,9 +78,9 @@ fn check_items(checks: &mut Checks, items: Option<Vec<ParcelLine>>) -> Vec<Leg> 
         checks.wrong("items", detail);
     }
     let leg = |(at, item): (usize, ParcelLine)| {
-        checks.id(format!("items[{at}].sku"), &item.sku, SKU_BYTES_MAX);
+        let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
         let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
-        Leg { sku: item.sku, quantity: quantity as u32 }
+        Leg { sku, quantity: quantity as u32 }
     };
     items.into_iter().take(LINES_MAX).enumerate().map(leg).collect()
 }

@@ -7,7 +7,6 @@ use crate::{
     money::AMOUNT_MAX,
     openapi::{metadata, metadata_changes},
     payment::Amount,
-    stock::SKU_BYTES_MAX,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
@@ -71,7 +70,7 @@ pub struct PlaceOrder {
 #[serde(deny_unknown_fields)]
 #[schema(as = OrderItem)]
 pub struct PlaceItem {
-    #[schema(min_length = 1, max_length = 64, pattern = "^[!-.0-~]+$", example = "mug-blue")]
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
@@ -266,10 +265,10 @@ fn check_items(checks: &mut Checks, items: Vec<PlaceItem>) -> Vec<Item> {
         checks.wrong("items", format!("must have 1 to {LINES_MAX} lines, has {}", items.len()));
     }
     let item = |(at, item): (usize, PlaceItem)| {
-        checks.id(format!("items[{at}].sku"), &item.sku, SKU_BYTES_MAX);
+        let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
         let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
         let unit_price = checks.range(format!("items[{at}].unit_price"), item.unit_price, 0, AMOUNT_MAX);
-        Item { sku: item.sku, quantity: quantity as u32, unit_price }
+        Item { sku, quantity: quantity as u32, unit_price }
     };
     // Report errors for at most `LINES_MAX` lines, even if the body has far more.
     items.into_iter().take(LINES_MAX).enumerate().map(item).collect()

@@ -12,7 +12,7 @@ use crate::{
     draft::Draft,
     fields::Checks,
     payment::{self, Payment},
-    stock::{self, Answer, Owner, Stock},
+    stock::{self, Answer, Owner},
 };
 use quorate_entity::{Context, Decision, Effect};
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Saga<'_> {
             return Err(Rejection::NotFound);
         }
         match command {
-            Command::Place(_) => {}
+            Command::Place(_) | Command::RefundFailedLate { .. } | Command::DisputeChanged { .. } => {}
             Command::Cancel { reason } => return self.cancel(reason),
             Command::Stock(answer) => self.stock_answered(answer),
             Command::PaymentDeclined { reason } => self.payment_declined(reason),
@@ -279,7 +279,7 @@ impl Saga<'_> {
     }
 
     pub(super) fn tell_stock(&mut self, sku: String, command: &stock::Command) {
-        self.draft.effect(Effect::tell::<Stock>(sku, command));
+        self.draft.effect(stock::tell(&sku, command));
     }
 
     pub(super) fn tell_payment(&mut self, command: &payment::Command) {

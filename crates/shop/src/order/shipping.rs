@@ -4,7 +4,7 @@
 //! A line refers to its SKU by the index among the order's reservations. This keeps the state small:
 //! every stored reply contains all of it.
 
-use super::{GivenBack, PaymentTrack, Reservation, State, Status, amounts, suffix};
+use super::{GivenBack, PaymentTrack, Reservation, State, Status, StockTrack, amounts, suffix};
 use crate::stock::Leg;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -172,6 +172,12 @@ impl State {
             ordered.quantity.saturating_sub(self.shipping.fulfilled(leg) + self.shipping.cancelled(leg))
         };
         self.reservations.iter().enumerate().map(left).collect()
+    }
+
+    /// The units of a SKU that are sold and wait for a shipment.
+    pub fn unshipped(&self, sku: &str) -> u32 {
+        let leg = self.reservations.iter().position(|leg| leg.sku == sku);
+        leg.filter(|_| self.stock == StockTrack::Committed).map_or(0, |leg| self.left_to_fulfill()[leg])
     }
 
     /// By leg: the number of units that were shipped and have not come back.

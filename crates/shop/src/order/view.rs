@@ -104,7 +104,7 @@ pub struct ReservationView {
 /// A number of units of one SKU of the order, summed over its lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ParcelItem {
-    #[schema(min_length = 1, max_length = 64, pattern = "^[!-.0-~]+$", example = "mug-blue")]
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
     #[schema(minimum = 1)]
     pub quantity: u32,

@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Action, State, Status};
+use super::{Action, Payer, State, Status};
 use crate::{
     Currency, Money,
     gateway::messages::{GatewayResponse, NextAction, Operation},
@@ -30,6 +30,8 @@ pub enum Command {
     RefundQueryDue { number: u16, round: u32 },
     /// From its order: refund a part of the captured amount, once per `refund_id`.
     RefundPart { order_id: String, refund_id: String, amount: Money },
+    /// Like `Charge`, with what the gateway needs to know of the customer.
+    ChargeFor(Charge, Payer),
 }
 
 /// A client's request for a standalone payment.
@@ -208,9 +210,10 @@ impl Command {
     /// The order that sent the command, if an order did.
     pub(super) fn order_id(&self) -> Option<&str> {
         match self {
-            Self::Charge(Charge { order_id, .. }) | Self::Reverse { order_id } | Self::RefundPart { order_id, .. } => {
-                Some(order_id)
-            }
+            Self::Charge(Charge { order_id, .. })
+            | Self::ChargeFor(Charge { order_id, .. }, _)
+            | Self::Reverse { order_id }
+            | Self::RefundPart { order_id, .. } => Some(order_id),
             Self::GatewayAnswered { .. }
             | Self::QueryDue { .. }
             | Self::Ask(_)

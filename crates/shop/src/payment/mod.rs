@@ -31,6 +31,7 @@ mod ask;
 mod expiry;
 mod messages;
 mod parts;
+mod payer;
 mod refund;
 mod request;
 pub(crate) mod routes;
@@ -39,6 +40,7 @@ mod status;
 mod view;
 
 pub use messages::{Ask, Charge, Command, Event, Fact, NewPayment, Rejection, Reply};
+pub use payer::Payer;
 pub use refund::{Refund, RefundStatus};
 pub use request::{Amount, CreatePayment, PartOfPayment, VoidPayment};
 pub use state::{InFlight, State};
@@ -105,7 +107,7 @@ impl Entity for Payment {
             return Decision::reject(Rejection::OtherOrder);
         }
         match command {
-            Command::Charge(charge) => step.charge(charge),
+            Command::Charge(charge) | Command::ChargeFor(charge, _) => step.charge(charge),
             Command::Reverse { order_id } => step.reverse(order_id),
             Command::GatewayAnswered { tag, result } => step.gateway_answered(&tag, result),
             Command::QueryDue { round } => step.query_due(round),

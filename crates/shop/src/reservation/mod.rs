@@ -26,7 +26,7 @@ pub use view::ReservationView;
 
 use super::{
     draft::Draft,
-    stock::{self, Answer, Owner, Stock},
+    stock::{self, Answer, Owner},
 };
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 
@@ -198,7 +198,7 @@ impl ReservationDecider<'_> {
     }
 
     fn tell_stock(&mut self, sku: String, command: &stock::Command) {
-        self.draft.effect(Effect::tell::<Stock>(sku, command));
+        self.draft.effect(stock::tell(&sku, command));
     }
 }
 

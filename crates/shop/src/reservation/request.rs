@@ -4,7 +4,7 @@ use super::Command;
 use crate::{
     fields::{Checks, FieldError},
     order::{LINES_MAX, QUANTITY_MAX},
-    stock::{Leg, SKU_BYTES_MAX},
+    stock::Leg,
 };
 use quorate_http::time::duration_ms;
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ pub struct MakeReservation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReserveItem {
-    #[schema(min_length = 1, max_length = 64, pattern = "^[!-.0-~]+$", example = "mug-blue")]
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
@@ -63,9 +63,9 @@ impl MakeReservation {
             checks.wrong("items", format!("must have 1 to {LINES_MAX} lines, has {}", self.items.len()));
         }
         let item = |(at, item): (usize, ReserveItem)| {
-            checks.id(format!("items[{at}].sku"), &item.sku, SKU_BYTES_MAX);
+            let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
             let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
-            Leg { sku: item.sku, quantity: quantity as u32 }
+            Leg { sku, quantity: quantity as u32 }
         };
         let items = self.items.into_iter().take(LINES_MAX).enumerate().map(item).collect();
         let ttl_ms = check_ttl(&mut checks, &self.ttl);

@@ -1,16 +1,17 @@
 //! Decisions on one leg of an owner's chain: reserve, commit, undo.
 
 use super::{
-    Answer, Command, Event, Owner, Reply, Route, State, Stock, Undo, UndoLeg, serve::StockDraft, state::Admission,
+    Answer, Command, Event, Owner, Reply, Route, State, Stock, Undo, UndoLeg, serve::StockDraft, sku, state::Admission,
+    tell,
 };
 use quorate_entity::{Context, Decision, Effect};
 
 pub(super) fn reserve(state: &State, route: Route, may_wait: bool, context: &Context<'_>) -> Decision<Stock> {
-    let Some(leg) = route.leg_of(context.id) else {
+    let sku = sku::of_entity_id(context.id).into_owned();
+    let Some(leg) = route.leg_of(&sku) else {
         return Decision::reply(Reply::Ack);
     };
     let (owner, quantity, done) = (route.owner.clone(), leg.quantity, route.done);
-    let sku = context.id.to_owned();
     // Already granted: the answer may have been lost, so pass the chain on again.
     if state.open.contains(&owner) {
         return Decision::reply(Reply::Ack).with(next_reserve(route, may_wait));
@@ -35,32 +36,30 @@ pub(super) fn reserve(state: &State, route: Route, may_wait: bool, context: &Con
 
 fn next_reserve(route: Route, may_wait: bool) -> Effect {
     match route.next() {
-        Ok((sku, route)) => Effect::tell::<Stock>(sku, &Command::Reserve { route, may_wait }),
+        Ok((sku, route)) => tell(&sku, &Command::Reserve { route, may_wait }),
         Err(owner) => owner.tell(Answer::Reserved),
     }
 }
 
 pub(super) fn commit(state: &State, owner: Owner, context: &Context<'_>) -> Decision<Stock> {
     // An undo may have arrived first.
-    let Some(quantity) = state.open.get(&owner) else {
+    if !state.open.contains(&owner) {
         return Decision::reply(Reply::Ack);
-    };
+    }
     let mut draft = StockDraft::of(state);
-    draft.open -= 1;
-    draft.levels.commit(u64::from(quantity));
-    draft.events.push(Event::Committed { owner });
+    draft.commit(owner);
     // Others may have waited only because of the limit on open reservations.
     draft.serve(context).accept()
 }
 
 pub(super) fn give_back(state: &State, undo: Undo, context: &Context<'_>) -> Decision<Stock> {
-    let Some(leg) = undo.legs.first().filter(|leg| leg.sku == context.id) else {
+    let Some(leg) = undo.legs.first().filter(|leg| sku::entity_id(&leg.sku) == context.id) else {
         return Decision::reply(Reply::Ack);
     };
     let mut draft = StockDraft::of(state);
     undo_leg(&mut draft, state, &undo, leg);
     draft.effects.push(match undo.next() {
-        Ok((sku, undo)) => Effect::tell::<Stock>(sku, &Command::Undo(undo)),
+        Ok((sku, undo)) => tell(&sku, &Command::Undo(undo)),
         Err(owner) => owner.tell(Answer::Undone),
     });
     draft.serve(context).accept()

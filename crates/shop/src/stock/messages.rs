@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Levels, Owner};
+use super::{Levels, Owner, Survey};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -35,6 +35,47 @@ pub enum Command {
         /// Create the SKU if it is new.
         create: bool,
     },
+    /// A change by people. Unlike `Put`, `Update` and `Adjust`, it makes a stock without sales keep track of its
+    /// unshipped units, and its reply has them.
+    Supply(Supply),
+    /// From an order: sold units no longer wait for a shipment. `id` names their parcel or cancellation.
+    Clear { owner: Owner, id: String, quantity: u32 },
+    /// Begin to keep track of the unshipped units.
+    Track(Survey),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Supply {
+    Set(Setting),
+    Adjust { delta: i64, reason: String },
+}
+
+/// New levels. Those that are absent stay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setting {
+    pub units: Option<Units>,
+    pub backorder_limit: Option<u64>,
+    /// Create the SKU if it is new.
+    pub create: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Units {
+    /// Units that are not sold.
+    OnHand(u64),
+    /// Units on the shelf, including those that are sold and not shipped.
+    Counted(u64),
+}
+
+/// The effect of a change by people.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    Created,
+    Changed,
+    Unchanged,
 }
 
 /// The remaining legs of an owner's chain, the current one first.
@@ -130,6 +171,23 @@ pub enum Event {
         return_id: String,
         quantity: u32,
     },
+    /// Like `Put`. A stock that does not keep track of its unshipped units has none, and begins to.
+    Set {
+        on_hand: u64,
+        backorder_limit: u64,
+        previous: u64,
+        /// The count of the shelf from which `on_hand` was computed.
+        counted: Option<u64>,
+    },
+    /// Sold units were shipped or cancelled.
+    Cleared {
+        id: String,
+        quantity: u32,
+    },
+    /// The stock begins to keep track of its unshipped units.
+    Tracked {
+        unshipped: u64,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +197,8 @@ pub enum Reply {
     Levels(Levels),
     /// To commands from other entities. They get their answer as a separate command.
     Ack,
+    /// To `Supply`: the levels after the command.
+    Supplied { levels: Levels, unshipped: Option<u64>, outcome: Outcome },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -154,6 +214,12 @@ pub enum Rejection {
     TooMany { on_hand_max: u64 },
     #[error("{short} units would be owed to backorders; the backorder limit is {limit}")]
     BelowBackorderLimit { short: u64, limit: u64 },
+    #[error(
+        "a count of {counted} is less than the {unshipped} that are sold and not shipped; cancel the missing units first"
+    )]
+    BelowUnshipped { counted: u64, unshipped: u64 },
+    #[error("the stock does not know its unshipped units yet; send the count again with a new key")]
+    UnshippedUnknown,
 }
 
 impl Rejection {
@@ -165,16 +231,20 @@ impl Rejection {
             Self::InsufficientStock { .. } => "insufficient-stock",
             Self::TooMany { .. } => "stock-limit",
             Self::BelowBackorderLimit { .. } => "backorder-limit",
+            Self::BelowUnshipped { .. } => "below-unshipped",
+            Self::UnshippedUnknown => "unshipped-unknown",
         }
     }
 }
 
 impl Event {
-    /// The number of the previous change by people, 0 if there is none; `None` if this event is not `Put`
-    /// or `Adjusted`.
+    /// The number of the previous change by people, 0 if there is none; `None` if this event is no
+    /// such change.
     pub fn supply(&self) -> Option<u64> {
         match self {
-            Self::Put { previous, .. } | Self::Adjusted { previous, .. } => Some(*previous),
+            Self::Put { previous, .. } | Self::Set { previous, .. } | Self::Adjusted { previous, .. } => {
+                Some(*previous)
+            }
             _ => None,
         }
     }

@@ -22,6 +22,9 @@
 //! | module | contents |
 //! |---|---|
 //! | `supply` | decides changes by people |
+//! | `change` | sends those changes, for routes and imports |
+//! | `shelf`, `survey` | the units that are sold and not shipped |
+//! | `sku` | valid SKUs, and their entity ids |
 //! | `legs` | decides one leg of a chain |
 //! | `commits` | waits for commits, for the responses to clients |
 //! | `restock` | decides returns from customers |
@@ -33,6 +36,7 @@
 //! `backordered = Σ waiting`. A decision costs O(log n) in the number of open reservations and
 //! backorders, plus the cost of those that it opens or ends itself.
 
+pub mod change;
 mod commits;
 mod legs;
 mod messages;
@@ -43,21 +47,29 @@ mod requests;
 mod restock;
 pub(crate) mod routes;
 mod serve;
+mod shelf;
+pub mod sku;
 mod state;
 mod supply;
+mod survey;
 
-pub(crate) use commits::until_committed;
-pub use messages::{Command, Event, Leg, Rejection, Reply, Restock, Route, Undo, UndoLeg};
+pub(crate) use commits::{until_cleared, until_committed};
+pub use messages::{
+    Command, Event, Leg, Outcome, Rejection, Reply, Restock, Route, Setting, Supply, Undo, UndoLeg, Units,
+};
 pub use open::Open;
 pub use owner::{Answer, Owner};
 pub use queue::{Queue, Waiting};
 pub use requests::{
-    AdjustStock, ImportStock, ImportedStock, PutStock, RefusedRow, SKU_BYTES_MAX, StockRow, StockView, UpdateStock,
+    AdjustStock, ImportStock, ImportedStock, PutStock, RefusedRow, SKU_BYTES_MAX, SetStock, StockRow, StockView,
+    UpdateStock,
 };
 pub use restock::RETURNS_REMEMBERED;
+pub use shelf::{Shelf, Survey};
 pub use state::{Levels, State};
 
-use quorate_entity::{Codec, Context, Decision, Entity, Row};
+use crate::tail::Tail;
+use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 use std::borrow::Cow;
 
 /// The list of all SKUs that were ever put.
@@ -73,7 +85,7 @@ pub const BACKORDERS_MAX: usize = 2048;
 /// Maximum number of backorders that one decision serves. The next decision follows at once for the rest.
 pub const SERVE_BATCH_MAX: usize = 64;
 
-/// The entity; its id is the SKU.
+/// The entity; its id is [`sku::entity_id`] of the SKU.
 pub struct Stock;
 
 impl Entity for Stock {
@@ -88,14 +100,17 @@ impl Entity for Stock {
     type Rejection = Rejection;
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
+        let set = |on_hand: Option<u64>, backorder_limit, create| {
+            let setting = Setting { units: on_hand.map(Units::OnHand), backorder_limit, create };
+            supply::decide_plain(state, Supply::Set(setting), context)
+        };
         match command {
-            Command::Put { on_hand, backorder_limit } => supply::put(state, on_hand, backorder_limit, context),
-            Command::Update { create: false, .. } if !state.levels.listed => Decision::reject(Rejection::NotFound),
-            Command::Update { on_hand, backorder_limit, .. } => {
-                let on_hand = on_hand.unwrap_or(state.levels.on_hand);
-                supply::put(state, on_hand, backorder_limit.unwrap_or(state.levels.backorder_limit), context)
-            }
-            Command::Adjust { delta, reason } => supply::adjust(state, delta, reason, context),
+            Command::Put { on_hand, backorder_limit } => set(Some(on_hand), Some(backorder_limit), true),
+            Command::Update { on_hand, backorder_limit, create } => set(on_hand, backorder_limit, create),
+            Command::Adjust { delta, reason } => supply::decide_plain(state, Supply::Adjust { delta, reason }, context),
+            Command::Supply(supply) => supply::decide(state, supply, context),
+            Command::Clear { owner, id, quantity } => shelf::clear(state, owner, id, quantity, context),
+            Command::Track(survey) => shelf::track(state, survey),
             Command::Reserve { route, may_wait } => legs::reserve(state, route, may_wait, context),
             Command::Commit(owner) => legs::commit(state, owner, context),
             Command::Undo(undo) => legs::give_back(state, undo, context),
@@ -108,17 +123,22 @@ impl Entity for Stock {
         state.apply(event);
     }
 
-    /// Sorted by SKU, which is the entity's id.
+    /// Sorted by the entity's id, and so by SKU.
     fn rows(state: &State) -> Vec<Row> {
         if state.levels.listed { vec![Row::new(LIST, "", 0)] } else { Vec::new() }
     }
 
     /// Lists hold only the levels. Reservations and backorders can take most of a megabyte.
     fn listed(state: &State) -> Cow<'_, State> {
-        Cow::Owned(State { levels: state.levels, ..State::default() })
+        Cow::Owned(State { levels: state.levels, shelf: Tail(state.shelf.without_parcels()), ..State::default() })
     }
 
     fn check(state: &State) -> Result<(), String> {
         state.check()
     }
+}
+
+/// Sends a command to the stock of a SKU.
+pub(crate) fn tell(sku: &str, command: &Command) -> Effect {
+    Effect::tell::<Stock>(sku::entity_id(sku), command)
 }

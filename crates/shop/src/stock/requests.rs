@@ -1,6 +1,6 @@
 //! Request and response bodies of /v1/inventory.
 
-use super::{Command, Levels, ON_HAND_MAX, State, Stock};
+use super::{Command, Levels, ON_HAND_MAX, Setting, State, Stock, Units, sku};
 use crate::{
     fields::{Checks, FieldError},
     openapi::delta,
@@ -10,14 +10,34 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use utoipa::ToSchema;
 
-/// The longest SKU, in bytes.
+/// The longest SKU that is its own entity id, in bytes. See [`sku`].
 pub const SKU_BYTES_MAX: usize = 64;
 /// Maximum number of rows of an import.
 const ROWS_MAX: usize = 10_000;
 /// The longest reason of an adjustment, in characters.
 const REASON_CHARS_MAX: usize = 500;
 
-/// Body of `PUT /v1/inventory/{sku}`.
+/// Body of `PUT` and `PATCH /v1/inventory/{sku}`. `PUT` needs `on_hand` or `counted`; neither takes both.
+// Numbers are signed so that a negative one is reported as an error of its field.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"on_hand": 100}))]
+pub struct SetStock {
+    /// Units that are not sold.
+    #[serde(default)]
+    #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
+    pub on_hand: Option<i64>,
+    /// Units on the shelf. It sets `on_hand` to `counted` − `unshipped`.
+    #[serde(default)]
+    #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
+    pub counted: Option<i64>,
+    /// Maximum number of units by which `available` can be negative. If absent, `PUT` sets 0 and `PATCH` keeps it.
+    #[serde(default)]
+    #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
+    pub backorder_limit: Option<i64>,
+}
+
+/// A `PUT` of stock, without a count.
 // Numbers are signed so that a negative one is reported as an error of its field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -31,7 +51,7 @@ pub struct PutStock {
     pub backorder_limit: Option<i64>,
 }
 
-/// Body of `PATCH /v1/inventory/{sku}`. Fields that are absent stay.
+/// A `PATCH` of stock, without a count. Fields that are absent stay.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"on_hand": 100}))]
@@ -103,7 +123,7 @@ pub struct AdjustStock {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Stock, example = json!({
     "sku": "mug-blue", "on_hand": 98, "reserved": 3, "available": 95, "committed": 2, "backordered": 0,
-    "backorder_limit": 0, "version": 9
+    "backorder_limit": 0, "unshipped": 2, "version": 9
 }))]
 pub struct StockView {
     pub sku: String,
@@ -117,11 +137,34 @@ pub struct StockView {
     pub backordered: u64,
     /// Maximum number of units by which `available` can be negative.
     pub backorder_limit: u64,
+    /// Units that are sold and still on the shelf. After an upgrade from format 2, it is absent while the SKU's orders
+    /// cannot be added up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unshipped: Option<u64>,
     /// Units that customers returned. Absent if there are none.
     #[serde(default, skip_serializing_if = "is_none")]
     #[schema(value_type = Option<u64>)]
     pub returned: u64,
     pub version: u64,
+}
+
+impl SetStock {
+    /// `replaces` is true for a `PUT`.
+    pub fn validate(self, replaces: bool) -> Result<Setting, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let mut units = |field: &str, value: Option<i64>| {
+            value.map(|value| checks.range(field, value, 0, ON_HAND_MAX as i64) as u64)
+        };
+        let (on_hand, counted) = (units("on_hand", self.on_hand), units("counted", self.counted));
+        let backorder_limit = units("backorder_limit", self.backorder_limit).or(replaces.then_some(0));
+        match (on_hand, counted) {
+            (Some(_), Some(_)) => checks.wrong("counted", "must not be given together with `on_hand`"),
+            (None, None) if replaces => checks.wrong("on_hand", "missing field `on_hand`; give it or `counted`"),
+            _ => {}
+        }
+        let units = counted.map(Units::Counted).or(on_hand.map(Units::OnHand));
+        checks.finish(Setting { units, backorder_limit, create: replaces })
+    }
 }
 
 impl PutStock {
@@ -155,7 +198,7 @@ impl StockRow {
         }
         let (mut seen, mut commands) = (HashSet::new(), Vec::new());
         for (at, row) in rows.into_iter().take(ROWS_MAX).enumerate() {
-            checks.id(format!("items[{at}].sku"), &row.sku, SKU_BYTES_MAX);
+            checks.sku(format!("items[{at}].sku"), &row.sku);
             let most = ON_HAND_MAX as i64;
             let on_hand = checks.range(format!("items[{at}].on_hand"), row.on_hand, 0, most) as u64;
             let limit = row
@@ -172,13 +215,17 @@ impl StockRow {
 
 impl AdjustStock {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        self.check().map(|(delta, reason)| Command::Adjust { delta, reason })
+    }
+
+    pub(super) fn check(self) -> Result<(i64, String), Vec<FieldError>> {
         let mut checks = Checks::default();
         let most = ON_HAND_MAX as i64;
         if checks.range("delta", self.delta, -most, most) == 0 {
             checks.wrong("delta", "must not be 0");
         }
         checks.text("reason", &self.reason, REASON_CHARS_MAX);
-        checks.finish(Command::Adjust { delta: self.delta, reason: self.reason })
+        checks.finish((self.delta, self.reason))
     }
 }
 
@@ -187,14 +234,14 @@ impl Shown for Stock {
     const NAMED: &'static str = "stock item";
 
     fn view(id: &str, state: &State, version: u64) -> Option<StockView> {
-        StockView::of(id, state, version)
+        StockView::of(&sku::of_entity_id(id), state, version)
     }
 }
 
 impl StockView {
     /// `None` for a SKU that was never put.
     pub fn of(sku: &str, state: &State, version: u64) -> Option<Self> {
-        Self::of_levels(sku, &state.levels, version)
+        Self::of_levels(sku, &state.levels, version).map(|view| Self { unshipped: state.unshipped(), ..view })
     }
 
     /// From the reply to `Put` or `Adjust`.
@@ -207,6 +254,7 @@ impl StockView {
             committed: levels.committed,
             backordered: levels.backordered,
             backorder_limit: levels.backorder_limit,
+            unshipped: levels.unshipped(),
             returned: levels.returned,
             version,
         })

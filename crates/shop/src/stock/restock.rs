@@ -5,7 +5,7 @@
 //! [`RETURNS_REMEMBERED`] returns. The runtime already applies every effect exactly once. This covers a
 //! sender that sends the same return again.
 
-use super::{Command, Event, Reply, Restock, State, Stock, serve::StockDraft};
+use super::{Command, Event, Owner, Reply, Restock, State, Stock, serve::StockDraft, sku, tell};
 use crate::order::{self, Order};
 use quorate_entity::{Context, Decision, Effect};
 
@@ -13,11 +13,13 @@ use quorate_entity::{Context, Decision, Effect};
 pub const RETURNS_REMEMBERED: usize = 128;
 
 pub(super) fn restock(state: &State, mut restock: Restock, context: &Context<'_>) -> Decision<Stock> {
-    let Some(leg) = restock.legs.first().filter(|leg| leg.sku == context.id) else {
+    let Some(leg) = restock.legs.first().filter(|leg| sku::entity_id(&leg.sku) == context.id) else {
         return Decision::reply(Reply::Ack);
     };
     let (order_id, return_id, quantity) = (restock.order_id.clone(), restock.return_id.clone(), leg.quantity);
     let mut draft = StockDraft::of(state);
+    // A cancellation can overtake the commit of its units.
+    draft.commit(Owner::order(&order_id));
     if !state.returns.contains(&return_id) {
         draft.levels.take_back(u64::from(quantity));
         draft.events.push(Event::Returned { order_id: order_id.clone(), return_id: return_id.clone(), quantity });
@@ -25,7 +27,7 @@ pub(super) fn restock(state: &State, mut restock: Restock, context: &Context<'_>
     restock.legs.remove(0);
     // Pass it on even if this stock knows the return: the next ones may not.
     draft.effects.push(match restock.legs.first().map(|leg| leg.sku.clone()) {
-        Some(sku) => Effect::tell::<Stock>(sku, &Command::Restock(restock)),
+        Some(sku) => tell(&sku, &Command::Restock(restock)),
         None => Effect::tell::<Order>(order_id, &order::Command::ReturnRestocked { return_id }),
     });
     draft.serve(context).accept()

@@ -1,12 +1,15 @@
 //! `/v1/inventory`.
 
 use crate::{
-    AdjustStock, PutStock, Stock, StockView,
+    AdjustStock, Stock, StockView,
     app::invalid,
+    fields::Checks,
     history,
     openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse, WriteHeaders},
     stock::{
-        Command, Event, ImportStock, ImportedStock, RefusedRow, Rejection, Reply, SKU_BYTES_MAX, StockRow, UpdateStock,
+        Event, ImportStock, ImportedStock, RefusedRow, Rejection, SetStock, Setting, StockRow,
+        change::{self, Changed},
+        sku,
     },
 };
 use axum::{
@@ -15,13 +18,12 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::{StreamExt, stream};
-use quorate_entity::EntityKey;
 use quorate_http::{
     Api,
     change::{Change, Form},
     conditions::Conditions,
-    extract::{Params, entity_id, invalid as invalid_parameter},
-    problem::{Code, FieldError, Problem},
+    extract::{Params, invalid as invalid_parameter},
+    problem::{Code, Problem},
     reply::{self, List},
     resource::Get,
     table::Rows,
@@ -34,34 +36,34 @@ const IMPORTS_IN_PROGRESS: usize = 64;
 /// Events read at a time while searching for changes by people.
 const WINDOW: u64 = 100;
 
-/// Set the number of units on hand of a SKU. Creates the SKU if it is new.
+/// Set the units of a SKU: those on hand, or the count of its shelf. Creates the SKU if it is new.
 ///
 /// With `If-None-Match: *`, the request succeeds only if the SKU is new.
 #[utoipa::path(
     put, operation_id = "put_stock", path = "/v1/inventory/{sku}", tag = "inventory",
-    params(("sku" = String, Path, description = "1 to 64 visible ASCII characters", example = "mug-blue"), WriteHeaders),
-    request_body = PutStock,
+    params(("sku" = String, Path, description = "1 to 64 characters, percent-encoded", example = "mug-blue"), WriteHeaders),
+    request_body = SetStock,
     responses(
         (status = 200, description = "The stock after it", body = StockView),
         (status = 409, response = ProblemResponse),
     )
 )]
-pub async fn put(Path(sku): Path<String>, stock: Form<PutStock>) -> Result<Response, Problem> {
-    change(new_sku(sku)?, stock.check(PutStock::validate)?).await
+pub async fn put(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Response, Problem> {
+    set(new_sku(&sku)?, stock.check(|stock| stock.validate(true))?).await
 }
 
 /// Change the units on hand or the backorder limit of a SKU, and leave the other one as it is.
 #[utoipa::path(
     patch, operation_id = "update_stock", path = "/v1/inventory/{sku}", tag = "inventory",
     params(("sku" = String, Path, example = "mug-blue"), WriteHeaders),
-    request_body = UpdateStock,
+    request_body = SetStock,
     responses(
         (status = 200, description = "The stock after it", body = StockView),
         (status = 409, response = ProblemResponse),
     )
 )]
-pub async fn update(Path(sku): Path<String>, stock: Form<UpdateStock>) -> Result<Response, Problem> {
-    change(entity_id("stock item", sku)?, stock.check(UpdateStock::validate)?).await
+pub async fn update(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Response, Problem> {
+    set(known_sku(&sku)?, stock.check(|stock| stock.validate(false))?).await
 }
 
 /// Set the units on hand of many SKUs.
@@ -126,26 +128,21 @@ pub async fn import(
     )
 )]
 pub async fn adjust(Path(sku): Path<String>, stock: Form<AdjustStock>) -> Result<Response, Problem> {
-    change(entity_id("stock item", sku)?, stock.check(AdjustStock::validate)?).await
+    let (sku, stock) = (known_sku(&sku)?, stock.check(AdjustStock::check)?);
+    change::allow_skus(&stock.api.cluster, [sku.as_str()])?;
+    let options = stock.ask_options();
+    respond(&sku, change::adjust(&stock.api.cluster, &sku, stock.value, options).await)
 }
 
-async fn change(sku: String, change: Change<Command>) -> Result<Response, Problem> {
-    let options = change.ask_options();
-    let stock = change.api.cluster.entity::<Stock>(sku.as_str());
-    let answer = stock
-        .ask_with(change.value, options)
-        .await
-        .map_err(|error| Problem::of_ask(error, |reason| rejected(&sku, &reason)))?;
-    let view = match answer.reply {
-        Reply::Levels(levels) => StockView::of_levels(&sku, &levels, answer.version),
-        Reply::Ack => None,
-    };
-    let view = view.ok_or_else(|| {
-        tracing::error!(%sku, "a stock answered a change without its levels");
-        Problem::new(Code::Internal, "the stock item gave no answer")
-    })?;
-    let written = reply::written(StatusCode::OK, &view, answer.version, answer.replayed);
-    Ok(reply::with_receipt(written, answer.receipt))
+async fn set(sku: String, stock: Change<Setting>) -> Result<Response, Problem> {
+    change::allow(&stock.api.cluster, &sku, &stock.value)?;
+    respond(&sku, change::set(&stock.api.cluster, &sku, stock.value, stock.ask_options()).await)
+}
+
+fn respond(sku: &str, changed: Result<Changed, AskError<Rejection>>) -> Result<Response, Problem> {
+    let Changed { view, replayed, receipt, .. } =
+        changed.map_err(|error| Problem::of_ask(error, |reason| rejected(sku, &reason)))?;
+    Ok(reply::with_receipt(reply::written(StatusCode::OK, &view, view.version, replayed), receipt))
 }
 
 /// List the changes that people made to the stock of a SKU, newest first: the audit trail.
@@ -163,7 +160,7 @@ pub async fn adjustments(
 ) -> Result<axum::Json<List<history::Event>>, Problem> {
     let mut params = Params::of(&uri)?;
     let consistency = reply::consistency(&mut params)?;
-    let sku = entity_id("stock item", sku)?;
+    let sku = known_sku(&sku)?;
     // An event's id omits the prefix of the entity's id. A SKU has no prefix, so add one.
     let prefixed = format!("sku_{sku}");
     let asked = history::Asked::of(&mut params, &prefixed)?;
@@ -186,8 +183,16 @@ struct Trail<'a> {
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum ManualChange {
-    Put { on_hand: u64, backorder_limit: u64 },
-    Adjusted { delta: i64, reason: String },
+    Put {
+        on_hand: u64,
+        backorder_limit: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        counted: Option<u64>,
+    },
+    Adjusted {
+        delta: i64,
+        reason: String,
+    },
 }
 
 impl Trail<'_> {
@@ -218,7 +223,7 @@ impl Trail<'_> {
             let previous = seen.and_then(|seen| seen.event.supply());
             return previous.ok_or_else(|| invalid_parameter("starting_after", "is no adjustment of this stock item"));
         }
-        let stock = self.api.cluster.entity::<Stock>(self.sku).state(self.consistency).await?.state;
+        let stock = self.api.cluster.entity::<Stock>(sku::entity_id(self.sku)).state(self.consistency).await?.state;
         let listed = stock.levels.listed.then_some(stock.last_supply);
         listed.ok_or_else(|| Problem::not_found("stock item", self.sku))
     }
@@ -226,7 +231,7 @@ impl Trail<'_> {
     /// The last [`WINDOW`] events up to number `last`.
     async fn window(&self, last: u64) -> Result<Vec<Recorded<Event>>, Problem> {
         let after = last.saturating_sub(WINDOW);
-        let stock = self.api.cluster.entity::<Stock>(self.sku);
+        let stock = self.api.cluster.entity::<Stock>(sku::entity_id(self.sku));
         Ok(stock.history(after, (last - after) as usize, self.consistency).await?)
     }
 }
@@ -234,7 +239,10 @@ impl Trail<'_> {
 impl ManualChange {
     fn of(event: Event) -> Option<Self> {
         match event {
-            Event::Put { on_hand, backorder_limit, .. } => Some(Self::Put { on_hand, backorder_limit }),
+            Event::Put { on_hand, backorder_limit, .. } => Some(Self::Put { on_hand, backorder_limit, counted: None }),
+            Event::Set { on_hand, backorder_limit, counted, .. } => {
+                Some(Self::Put { on_hand, backorder_limit, counted })
+            }
             Event::Adjusted { delta, reason, .. } => Some(Self::Adjusted { delta, reason }),
             _ => None,
         }
@@ -251,16 +259,24 @@ impl ManualChange {
     )
 )]
 pub async fn read(Path(sku): Path<String>, get: Get) -> Result<Response, Problem> {
-    get.entity::<Stock>(sku).await
+    let sku = known_sku(&sku)?;
+    let found = get.api.cluster.entity::<Stock>(sku::entity_id(&sku)).state(get.consistency).await?;
+    let view = StockView::of(&sku, &found.state, found.version);
+    let mut view = [view.ok_or_else(|| Problem::not_found("stock item", &sku))?];
+    change::complete(&get.api.cluster, &mut view).await;
+    Ok(get.respond(&view[0], found.version, found.applied_index))
 }
 
 /// Checks the name of a SKU that may be new. A bad name is an error in the request here, not a 404.
-fn new_sku(sku: String) -> Result<String, Problem> {
-    if sku.len() <= SKU_BYTES_MAX && EntityKey::new("", sku.as_str()).is_ok() {
-        return Ok(sku);
-    }
-    let detail = format!("must have 1 to {SKU_BYTES_MAX} visible ASCII characters, none of them '/'");
-    Err(Problem::validation(vec![FieldError { field: "sku".into(), detail }]))
+fn new_sku(sku: &str) -> Result<String, Problem> {
+    let mut checks = Checks::default();
+    let sku = checks.sku("sku", sku);
+    checks.finish(sku).map_err(invalid)
+}
+
+/// Checks the name of a SKU that must exist.
+fn known_sku(sku: &str) -> Result<String, Problem> {
+    new_sku(sku).map_err(|_| Problem::not_found("stock item", &sku.chars().take(sku::CHARS_MAX).collect::<String>()))
 }
 
 fn rejected(sku: &str, reason: &Rejection) -> Problem {
@@ -269,6 +285,8 @@ fn rejected(sku: &str, reason: &Rejection) -> Problem {
         Rejection::BelowReserved { .. }
         | Rejection::InsufficientStock { .. }
         | Rejection::TooMany { .. }
+        | Rejection::BelowUnshipped { .. }
+        | Rejection::UnshippedUnknown
         | Rejection::BelowBackorderLimit { .. } => {
             Problem::new(Code::Conflict, reason.to_string()).with("reason", reason.code().into())
         }
@@ -281,11 +299,11 @@ mod tests {
 
     #[test]
     fn a_sku_that_cannot_be_a_name_is_a_field_error() {
-        for bad in ["", "a b", "é", &"x".repeat(SKU_BYTES_MAX + 1)] {
-            let problem = new_sku(bad.to_owned()).expect_err("refused");
+        for bad in ["", " ", "a\tb", &"x".repeat(sku::CHARS_MAX + 1)] {
+            let problem = new_sku(bad).expect_err("refused");
             assert_eq!((problem.code, problem.errors[0].field.as_str()), (Code::ValidationFailed, "sku"), "{bad:?}");
         }
-        assert!(new_sku("mug-blue".into()).is_ok());
+        assert!(new_sku("mug-blue").is_ok());
     }
 
     #[test]

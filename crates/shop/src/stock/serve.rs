@@ -1,7 +1,7 @@
 //! Backorders are served as soon as units are free, in the same decision that freed them. Only a long
 //! queue takes more than one decision.
 
-use super::{Answer, Command, Event, Levels, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock};
+use super::{Answer, Command, Event, Levels, Owner, RESERVATIONS_MAX, Reply, SERVE_BATCH_MAX, State, Stock, sku};
 use quorate_entity::{Context, Decision, Effect};
 
 /// A decision that is being built: the levels and counts as they will be after it. The state itself, with
@@ -23,6 +23,15 @@ impl<'a> StockDraft<'a> {
         Self { state, levels, open, gone: None, events: Vec::new(), effects: Vec::new() }
     }
 
+    /// Commits the units that an owner holds, if it holds any.
+    pub fn commit(&mut self, owner: Owner) {
+        if let Some(quantity) = self.state.open.get(&owner) {
+            self.open -= 1;
+            self.levels.commit(u64::from(quantity));
+            self.events.push(Event::Committed { owner });
+        }
+    }
+
     /// Serves the queue in order, as far as the free units suffice. Never skips an owner.
     pub fn serve(mut self, context: &Context<'_>) -> Self {
         let mut owners = Vec::new();
@@ -38,7 +47,7 @@ impl<'a> StockDraft<'a> {
             }
             self.levels.serve(quantity);
             self.open += 1;
-            let answer = Answer::Served { done: waiting.done, sku: context.id.to_owned() };
+            let answer = Answer::Served { done: waiting.done, sku: sku::of_entity_id(context.id).into_owned() };
             self.effects.push(waiting.owner.tell(answer));
             owners.push(waiting.owner.clone());
         }
@@ -49,11 +58,11 @@ impl<'a> StockDraft<'a> {
     }
 
     pub fn accept(self) -> Decision<Stock> {
-        Decision::accept(self.events, Reply::Ack).with_all(self.effects)
+        self.accept_with(Reply::Ack)
     }
 
-    pub fn accept_with_levels(self) -> Decision<Stock> {
-        Decision::accept(self.events, Reply::Levels(self.levels)).with_all(self.effects)
+    pub fn accept_with(self, reply: Reply) -> Decision<Stock> {
+        Decision::accept(self.events, reply).with_all(self.effects)
     }
 }
 

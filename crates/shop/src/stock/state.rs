@@ -1,7 +1,7 @@
 //! The state of a stock: its levels, its open reservations and its backorders.
 
-use super::{BACKORDERS_MAX, Event, Open, Owner, Queue, RESERVATIONS_MAX, Waiting};
-use crate::order::Refusal;
+use super::{BACKORDERS_MAX, Event, Open, Owner, Queue, RESERVATIONS_MAX, Shelf, Waiting};
+use crate::{order::Refusal, tail::Tail};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -18,6 +18,8 @@ pub struct State {
     pub last_supply: u64,
     /// The ids of the last returns that were restocked, oldest first.
     pub returns: VecDeque<String>,
+    #[serde(default)]
+    pub shelf: Tail<Shelf>,
 }
 
 /// The counters of one SKU.
@@ -58,6 +60,11 @@ impl Levels {
     /// Units that are on hand and not reserved. Backorders are served from them.
     pub fn free(&self) -> u64 {
         self.on_hand.saturating_sub(self.reserved)
+    }
+
+    /// The unshipped units, if the levels alone show them: a stock without sales has none.
+    pub(super) fn unshipped(&self) -> Option<u64> {
+        (self.committed == 0).then_some(0)
     }
 
     pub(super) fn put(&mut self, on_hand: u64, backorder_limit: u64) {
@@ -118,12 +125,16 @@ impl State {
             Event::Committed { owner } => {
                 let quantity = self.close(owner);
                 self.levels.commit(quantity);
+                self.shelf.add(owner, quantity as i64);
             }
             Event::Released { owner } => {
                 let quantity = self.close(owner);
                 self.levels.release(quantity);
             }
-            Event::Restocked { quantity, .. } => self.levels.restock(u64::from(*quantity)),
+            Event::Restocked { owner, quantity } => {
+                self.levels.restock(u64::from(*quantity));
+                self.shelf.add(owner, -i64::from(*quantity));
+            }
             Event::Backordered { owner, quantity, done } => {
                 self.levels.backordered += u64::from(*quantity);
                 self.waiting.push(Waiting { owner: owner.clone(), quantity: *quantity, done: *done });
@@ -135,6 +146,13 @@ impl State {
                 }
             }
             Event::Returned { return_id, quantity, .. } => self.take_in(return_id, *quantity),
+            Event::Set { on_hand, backorder_limit, .. } => {
+                self.levels.put(*on_hand, *backorder_limit);
+                self.last_supply = self.version;
+                self.shelf.track(0);
+            }
+            Event::Cleared { id, quantity } => self.shelf.clear(id, *quantity),
+            Event::Tracked { unshipped } => self.shelf.track(*unshipped),
         }
     }
 

@@ -1,37 +1,106 @@
 //! Changes by people: the units on hand, and the limit for backorders.
 
-use super::{Event, ON_HAND_MAX, Rejection, Reply, State, Stock, serve::StockDraft};
+use super::{
+    Event, ON_HAND_MAX, Rejection, Reply, State, Stock, Supply,
+    messages::{Outcome, Setting, Units},
+    serve::StockDraft,
+};
 use quorate_entity::{Context, Decision};
 
-pub(super) fn put(state: &State, on_hand: u64, backorder_limit: u64, context: &Context<'_>) -> Decision<Stock> {
+/// Decides a change that came as a command of format 2. It is stored and answered in that format.
+pub(super) fn decide_plain(state: &State, supply: Supply, context: &Context<'_>) -> Decision<Stock> {
+    match draft(state, supply, context) {
+        Ok(draft) => {
+            let reply = Reply::Levels(draft.levels);
+            draft.accept_with(reply)
+        }
+        Err(rejection) => Decision::reject(rejection),
+    }
+}
+
+pub(super) fn decide(state: &State, supply: Supply, context: &Context<'_>) -> Decision<Stock> {
+    let counted = match supply {
+        Supply::Set(Setting { units: Some(Units::Counted(counted)), .. }) => Some(counted),
+        _ => None,
+    };
+    let mut draft = match draft(state, supply, context) {
+        Ok(draft) => draft,
+        Err(rejection) => return Decision::reject(rejection),
+    };
+    let outcome = match (state.levels.listed, draft.events.is_empty()) {
+        (false, _) => Outcome::Created,
+        (true, false) => Outcome::Changed,
+        (true, true) => Outcome::Unchanged,
+    };
+    let begins_tracking = !state.shelf.is_tracked() && state.unshipped().is_some();
+    if let Some(event) = draft.events.first_mut().filter(|_| begins_tracking || counted.is_some())
+        && let Event::Put { on_hand, backorder_limit, previous } = *event
+    {
+        *event = Event::Set { on_hand, backorder_limit, previous, counted };
+    }
+    let reply = Reply::Supplied { levels: draft.levels, unshipped: state.unshipped(), outcome };
+    draft.accept_with(reply)
+}
+
+/// The reply that a setting would get.
+pub(super) fn preview(state: &State, setting: Setting, id: &str) -> Result<Reply, Rejection> {
+    let context = Context { id, version: state.version, now_ms: 0, random: 0 };
+    match decide(state, Supply::Set(setting), &context) {
+        Decision::Accept { reply, .. } => Ok(reply),
+        Decision::Reject(rejection) => Err(rejection),
+    }
+}
+
+fn draft<'a>(state: &'a State, supply: Supply, context: &Context<'_>) -> Result<StockDraft<'a>, Rejection> {
+    match supply {
+        Supply::Set(setting) => set(state, setting, context),
+        Supply::Adjust { delta, reason } => adjust(state, delta, reason, context),
+    }
+}
+
+fn set<'a>(state: &'a State, setting: Setting, context: &Context<'_>) -> Result<StockDraft<'a>, Rejection> {
+    if !setting.create && !state.levels.listed {
+        return Err(Rejection::NotFound);
+    }
+    let on_hand = match setting.units {
+        None => state.levels.on_hand,
+        Some(Units::OnHand(on_hand)) => on_hand,
+        Some(Units::Counted(counted)) => {
+            let unshipped = state.unshipped().ok_or(Rejection::UnshippedUnknown)?;
+            counted.checked_sub(unshipped).ok_or(Rejection::BelowUnshipped { counted, unshipped })?
+        }
+    };
     if on_hand > ON_HAND_MAX {
-        return Decision::reject(Rejection::TooMany { on_hand_max: ON_HAND_MAX });
+        return Err(Rejection::TooMany { on_hand_max: ON_HAND_MAX });
     }
     if on_hand < state.levels.reserved {
-        return Decision::reject(Rejection::BelowReserved { on_hand, reserved: state.levels.reserved });
+        return Err(Rejection::BelowReserved { on_hand, reserved: state.levels.reserved });
     }
+    let backorder_limit = setting.backorder_limit.unwrap_or(state.levels.backorder_limit);
     let mut draft = StockDraft::of(state);
     draft.levels.put(on_hand, backorder_limit);
     // A repeated PUT changes nothing and records no event.
     if draft.levels == state.levels {
-        return Decision::reply(Reply::Levels(draft.levels));
+        return Ok(draft);
     }
     draft.events.push(Event::Put { on_hand, backorder_limit, previous: state.last_supply });
-    draft.serve(context).accept_with_levels()
+    Ok(draft.serve(context))
 }
 
-pub(super) fn adjust(state: &State, delta: i64, reason: String, context: &Context<'_>) -> Decision<Stock> {
+fn adjust<'a>(
+    state: &'a State,
+    delta: i64,
+    reason: String,
+    context: &Context<'_>,
+) -> Result<StockDraft<'a>, Rejection> {
     if !state.levels.listed {
-        return Decision::reject(Rejection::NotFound);
+        return Err(Rejection::NotFound);
     }
     let available = state.levels.available().max(0) as u64;
     // Reserved units cannot be removed.
     let on_hand = state.levels.on_hand.checked_add_signed(delta).filter(|on_hand| *on_hand >= state.levels.reserved);
-    let Some(on_hand) = on_hand else {
-        return Decision::reject(Rejection::InsufficientStock { available });
-    };
-    if on_hand > ON_HAND_MAX {
-        return Decision::reject(Rejection::TooMany { on_hand_max: ON_HAND_MAX });
+    if on_hand.ok_or(Rejection::InsufficientStock { available })? > ON_HAND_MAX {
+        return Err(Rejection::TooMany { on_hand_max: ON_HAND_MAX });
     }
     let mut draft = StockDraft::of(state);
     draft.levels.adjust(delta);
@@ -39,8 +108,8 @@ pub(super) fn adjust(state: &State, delta: i64, reason: String, context: &Contex
     // An increase is accepted even if the backorders exceed the limit: the limit may have been lowered
     // since they were made.
     if delta < 0 && left < 0 && left.unsigned_abs() > limit {
-        return Decision::reject(Rejection::BelowBackorderLimit { short: left.unsigned_abs(), limit });
+        return Err(Rejection::BelowBackorderLimit { short: left.unsigned_abs(), limit });
     }
     draft.events.push(Event::Adjusted { delta, reason, previous: state.last_supply });
-    draft.serve(context).accept_with_levels()
+    Ok(draft.serve(context))
 }

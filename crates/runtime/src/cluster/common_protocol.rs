@@ -1,0 +1,60 @@
+//! The newest protocol version that every member speaks. It says which stored forms all of them can read.
+//!
+//! A link shows the version of a member. A node has no link to a member that was down when the node started, so it keeps
+//! the last common version on disk and assumes that one for such a member.
+
+use super::{
+    every_second::{every_second, next_check},
+    node::Node,
+};
+use quorate_net::transport::PROTOCOLS;
+use quorate_storage::Write;
+use std::sync::Arc;
+
+/// The key in the state store, beside those of the node's identity.
+const KEY: &[u8] = b"identity:common-protocol";
+
+impl Node {
+    pub(super) fn common_protocol(&self) -> u16 {
+        let versions: Vec<_> = self.members().into_iter().map(|member| member.protocol).collect();
+        lowest(&versions, || self.stored_protocol())
+    }
+
+    fn stored_protocol(&self) -> u16 {
+        let stored = self.storage.get(KEY).ok().flatten().and_then(|bytes| <[u8; 2]>::try_from(&bytes[..]).ok());
+        stored.map_or(*PROTOCOLS.start(), u16::from_be_bytes)
+    }
+}
+
+/// Stores the common version whenever it changes.
+pub(super) async fn remember(node: Arc<Node>) {
+    let (mut tick, mut links) = (every_second(), node.transport.links());
+    let mut stored = node.stored_protocol();
+    while next_check(&mut tick, &mut links).await {
+        let common = node.common_protocol();
+        if common != stored {
+            let value = common.to_be_bytes().to_vec().into();
+            match node.storage.write(Write::State(vec![(KEY.to_vec(), Some(value))])).await {
+                Ok(()) => stored = common,
+                Err(error) => tracing::debug!(%error, "the common protocol version cannot be stored"),
+            }
+        }
+    }
+}
+
+fn lowest(versions: &[Option<u16>], assumed: impl Fn() -> u16) -> u16 {
+    versions.iter().map(|version| version.unwrap_or_else(&assumed)).min().unwrap_or_else(&assumed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn member_without_a_link_has_the_stored_version() {
+        assert_eq!(lowest(&[Some(3), Some(2), Some(3)], || 3), 2);
+        assert_eq!(lowest(&[Some(3), None], || 2), 2);
+        assert_eq!(lowest(&[Some(3), None], || 3), 3);
+        assert_eq!(lowest(&[Some(3), Some(3)], || 1), 3);
+    }
+}

@@ -1,0 +1,41 @@
+//! What the gateway needs to know of the customer, besides the payment method.
+
+use crate::fields::{Checks, PAYMENT_METHOD_CHARS_MAX};
+use serde::{Deserialize, Serialize};
+
+const RETURN_URL_CHARS_MAX: usize = 2048;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Payer {
+    /// The gateway's id of the customer who has saved the payment method.
+    pub gateway_customer: Option<String>,
+    /// The page or app to which the bank sends the customer after a confirmation.
+    pub return_url: Option<String>,
+}
+
+impl Payer {
+    pub fn is_empty(&self) -> bool {
+        self.gateway_customer.is_none() && self.return_url.is_none()
+    }
+
+    /// Checks both fields. A blank one counts as absent, because forms send it so.
+    pub(crate) fn check(self, checks: &mut Checks) -> Self {
+        let gateway_customer =
+            checks.optional_text("gateway_customer", self.gateway_customer, PAYMENT_METHOD_CHARS_MAX);
+        let return_url = checks.optional_text("return_url", self.return_url, RETURN_URL_CHARS_MAX);
+        if return_url.as_deref().is_some_and(|url| !is_absolute_url(url)) {
+            checks.wrong("return_url", "must be an absolute URL without spaces, such as https://shop.example/paid");
+        }
+        Self { gateway_customer, return_url }
+    }
+}
+
+/// Apps have schemes of their own, so any scheme is accepted.
+fn is_absolute_url(url: &str) -> bool {
+    let is_scheme = |scheme: &str| {
+        scheme.starts_with(|c: char| c.is_ascii_alphabetic())
+            && scheme.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
+    };
+    let has_parts = url.split_once("://").is_some_and(|(scheme, rest)| is_scheme(scheme) && !rest.is_empty());
+    has_parts && !url.contains(char::is_whitespace)
+}

@@ -1,0 +1,122 @@
+//! Sends the changes that people make to a stock, in the newest form that every member can read.
+
+pub use super::{
+    messages::{Outcome, Setting, Units},
+    survey::complete,
+};
+
+use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
+use crate::format;
+use quorate_http::problem::Problem;
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
+
+/// A stock after a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Changed {
+    pub view: StockView,
+    pub outcome: Outcome,
+    /// True if this is the first answer to the idempotency key again.
+    pub replayed: bool,
+    pub receipt: Option<Receipt>,
+}
+
+/// Refuses a setting that a member of the cluster could not read.
+pub fn allow(cluster: &Cluster, sku: &str, setting: &Setting) -> Result<(), Problem> {
+    match setting.units {
+        Some(Units::Counted(_)) => format::require(cluster, "`counted`"),
+        _ => allow_skus(cluster, [sku]),
+    }
+}
+
+/// Refuses SKUs that a member of the cluster could not read.
+pub fn allow_skus<'a>(cluster: &Cluster, skus: impl IntoIterator<Item = &'a str>) -> Result<(), Problem> {
+    match skus.into_iter().all(sku::is_plain) {
+        true => Ok(()),
+        false => format::require(cluster, "a SKU with spaces, slashes or letters outside ASCII"),
+    }
+}
+
+/// Sets the levels of a SKU. Call [`allow`] first.
+pub async fn set(
+    cluster: &Cluster,
+    sku: &str,
+    setting: Setting,
+    options: AskOptions,
+) -> Result<Changed, AskError<Rejection>> {
+    let Setting { units, backorder_limit, create } = setting;
+    match units {
+        Some(Units::Counted(_)) => {
+            let options = prepare_count(cluster, sku, options).await?;
+            ask(cluster, sku, Command::Supply(Supply::Set(setting)), options).await
+        }
+        _ if format::is_reached(cluster) => ask(cluster, sku, Command::Supply(Supply::Set(setting)), options).await,
+        _ => {
+            let on_hand = units.map(|(Units::OnHand(units) | Units::Counted(units))| units);
+            ask(cluster, sku, Command::Update { on_hand, backorder_limit, create }, options).await
+        }
+    }
+}
+
+/// Adds units to a stock, or removes them.
+pub async fn adjust(
+    cluster: &Cluster,
+    sku: &str,
+    (delta, reason): (i64, String),
+    options: AskOptions,
+) -> Result<Changed, AskError<Rejection>> {
+    let command = match format::is_reached(cluster) {
+        true => Command::Supply(Supply::Adjust { delta, reason }),
+        false => Command::Adjust { delta, reason },
+    };
+    ask(cluster, sku, command, options).await
+}
+
+/// What [`set`] would answer now. Changes nothing.
+pub async fn preview(cluster: &Cluster, sku: &str, setting: Setting) -> Result<Changed, AskError<Rejection>> {
+    let id = sku::entity_id(sku);
+    let mut found = cluster.entity::<Stock>(id.as_ref()).state(Consistency::Linearizable).await?;
+    if found.state.unshipped().is_none()
+        && let Some(survey) = survey::of(cluster, sku, usize::MAX).await?
+    {
+        found.state.shelf.track(survey.unshipped);
+    }
+    let reply = supply::preview(&found.state, setting, &id).map_err(AskError::Rejected)?;
+    let (view, outcome) = shown(sku, reply, found.version)?;
+    Ok(Changed { view, outcome, replayed: false, receipt: None })
+}
+
+/// A count needs the unshipped units. If the stock must learn them first, that event does not fail the client's condition.
+async fn prepare_count(cluster: &Cluster, sku: &str, options: AskOptions) -> Result<AskOptions, AskError<Rejection>> {
+    let found = cluster.entity::<Stock>(sku::entity_id(sku)).state(Consistency::Linearizable).await?;
+    if found.state.unshipped().is_some() {
+        return Ok(options);
+    }
+    survey::start_tracking(cluster, sku).await?;
+    let if_version = options.if_version.map(|version| version + u64::from(version == found.version));
+    Ok(AskOptions { if_version, ..options })
+}
+
+async fn ask(
+    cluster: &Cluster,
+    sku: &str,
+    command: Command,
+    options: AskOptions,
+) -> Result<Changed, AskError<Rejection>> {
+    let answer = cluster.entity::<Stock>(sku::entity_id(sku)).ask_with(command, options).await?;
+    let (mut view, outcome) = shown(sku, answer.reply, answer.version)?;
+    complete(cluster, std::slice::from_mut(&mut view)).await;
+    Ok(Changed { view, outcome, replayed: answer.replayed, receipt: answer.receipt })
+}
+
+fn shown(sku: &str, reply: Reply, version: u64) -> Result<(StockView, Outcome), Unavailable> {
+    let shown = match reply {
+        Reply::Supplied { levels, unshipped, outcome } => {
+            StockView::of_levels(sku, &levels, version).map(|view| (StockView { unshipped, ..view }, outcome))
+        }
+        // Format 2 does not say whether anything changed.
+        Reply::Levels(levels) => StockView::of_levels(sku, &levels, version)
+            .map(|view| (view, if version == 1 { Outcome::Created } else { Outcome::Changed })),
+        Reply::Ack => None,
+    };
+    shown.ok_or_else(|| Unavailable::Invalid { detail: format!("the stock of {sku} answered without its levels") })
+}
