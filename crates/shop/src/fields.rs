@@ -22,6 +22,15 @@ pub struct FieldError {
     pub detail: String,
 }
 
+/// The text without the white space around it; `None` if nothing is left.
+pub fn filled(text: String) -> Option<String> {
+    match text.trim() {
+        "" => None,
+        trimmed if trimmed.len() == text.len() => Some(text),
+        trimmed => Some(trimmed.to_owned()),
+    }
+}
+
 /// Collects the validation errors of a request.
 #[derive(Debug, Default)]
 pub struct Checks(Vec<FieldError>);
@@ -56,7 +65,7 @@ impl Checks {
         value: Option<String>,
         chars_max: usize,
     ) -> Option<String> {
-        let value = value.filter(|value| !value.trim().is_empty())?;
+        let value = value.and_then(filled)?;
         self.text(field, &value, chars_max);
         Some(value)
     }

@@ -175,7 +175,7 @@ fn steps_of_order(state: &order::State) -> Vec<Step> {
         _ => None,
     };
     let returns = &state.shipping.returns;
-    let restock = returns.iter().any(|back| !back.restocked).then_some(Step::Restock);
+    let restock = state.is_restocking().then_some(Step::Restock);
     let refund = returns.iter().any(|back| back.refund == Refund::Pending).then_some(Step::Refund);
     let operator = (state.status == order::Status::NeedsAttention).then_some(Step::Operator);
     [operator, stock, payment, restock, refund].into_iter().flatten().collect()

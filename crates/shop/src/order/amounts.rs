@@ -1,36 +1,61 @@
-//! The total of an order, and the amounts of its refunds.
+//! The total of an order. [`super::shares`] divides it for refunds.
 //!
 //! ```text
 //! total = goods + shipping + tax − discounts
 //! ```
-//!
-//! Goods that come back are refunded with their share of the tax and the discounts, but without the shipping. All goods
-//! together then refund exactly `total − shipping`, however many returns there are.
 
-use super::{Details, Item};
+use super::{Details, Item, LINES_MAX, Target};
 use crate::{fields::Checks, money::AMOUNT_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// Maximum number of adjustments without a SKU.
 pub const ADJUSTMENTS_MAX: usize = 20;
+/// Maximum number of adjustments with a SKU: a tax and a discount for each line.
+const SKU_ADJUSTMENTS_MAX: usize = 2 * LINES_MAX;
 const NAME_CHARS_MAX: usize = 100;
 
 /// A line of the total that is not an item.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Adjustment {
+    #[serde(rename = "type")]
+    pub kind: AdjustmentKind,
+    #[serde(default)]
+    pub name: Option<String>,
+    /// Minor units of the order's currency. A discount is subtracted from the total.
+    pub amount: i64,
+}
+
+/// A line of the total that is not an item. A tax or discount without `sku` and `on` belongs to the whole order.
 // The amount is signed so that a negative one is reported as an error of its field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(example = json!({"type": "shipping", "name": "Express", "amount": 490}))]
-pub struct Adjustment {
+#[schema(as = Adjustment, example = json!({"type": "shipping", "name": "Express", "amount": 490}))]
+pub struct AdjustmentForm {
     #[serde(rename = "type")]
     #[schema(inline)]
     pub kind: AdjustmentKind,
     /// As the customer sees it, for example `VAT 19 %`.
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 100, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 100, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub name: Option<String>,
     /// Minor units of the order's currency. A discount is subtracted from the total.
     #[schema(minimum = 0, maximum = 999_999_999_999_999_u64)]
     pub amount: i64,
+    /// The tax or discount belongs to the lines of this SKU, and is refunded with them.
+    #[serde(default)]
+    #[schema(max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    pub sku: Option<String>,
+    /// The tax or discount belongs to shipping, and is refunded with it.
+    #[serde(default)]
+    #[schema(inline)]
+    pub on: Option<On>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum On {
+    Shipping,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -53,7 +78,7 @@ pub fn goods(items: &[Item]) -> Option<i64> {
 /// The total in minor units.
 pub(super) fn total(items: &[Item], adjustments: &[Adjustment]) -> Result<i64, String> {
     let goods = goods(items).ok_or_else(|| format!("the total must be at most {AMOUNT_MAX} minor units"))?;
-    // At most 21 amounts of at most AMOUNT_MAX: far from 2^63.
+    // A few hundred amounts of at most AMOUNT_MAX: far from 2^63.
     let total = goods + adjustments.iter().map(Adjustment::signed).sum::<i64>();
     match total {
         0..=AMOUNT_MAX => Ok(total),
@@ -62,36 +87,49 @@ pub(super) fn total(items: &[Item], adjustments: &[Adjustment]) -> Result<i64, S
     }
 }
 
-pub(super) fn check(adjustments: &[Adjustment], checks: &mut Checks) {
-    if adjustments.len() > ADJUSTMENTS_MAX {
-        checks.wrong("adjustments", format!("must have at most {ADJUSTMENTS_MAX} lines, has {}", adjustments.len()));
-    }
-    for (at, line) in adjustments.iter().take(ADJUSTMENTS_MAX).enumerate() {
-        checks.range(format!("adjustments[{at}].amount"), line.amount, 0, AMOUNT_MAX);
-        if let Some(name) = &line.name {
-            checks.text(format!("adjustments[{at}].name"), name, NAME_CHARS_MAX);
-        }
+/// Checks the number of adjustments.
+pub(super) fn check_count(count: usize, targets: &[Target]) -> Result<(), String> {
+    let of_skus = targets.iter().take(count).filter(|target| matches!(target, Target::Sku(_))).count();
+    match (count - of_skus, of_skus) {
+        (..=ADJUSTMENTS_MAX, ..=SKU_ADJUSTMENTS_MAX) => Ok(()),
+        _ => Err(format!(
+            "must have at most {ADJUSTMENTS_MAX} lines and {SKU_ADJUSTMENTS_MAX} more with a `sku`, has {count}"
+        )),
     }
 }
 
+pub(super) fn check(forms: Vec<AdjustmentForm>, checks: &mut Checks) -> (Vec<Adjustment>, Vec<Target>) {
+    let count = forms.len();
+    let line = |(at, form): (usize, AdjustmentForm)| {
+        let amount = checks.range(format!("adjustments[{at}].amount"), form.amount, 0, AMOUNT_MAX);
+        let name = checks.optional_text(format!("adjustments[{at}].name"), form.name, NAME_CHARS_MAX);
+        let sku = form.sku.filter(|sku| !sku.trim().is_empty());
+        let target = match (sku, form.on) {
+            (None, None) => Target::Order,
+            (None, Some(On::Shipping)) => Target::Shipping,
+            (Some(sku), None) => Target::Sku(checks.sku(format!("adjustments[{at}].sku"), &sku)),
+            (Some(_), Some(_)) => {
+                checks.wrong(format!("adjustments[{at}].on"), "must not be given together with `sku`");
+                Target::Order
+            }
+        };
+        (Adjustment { kind: form.kind, name, amount }, target)
+    };
+    let forms = forms.into_iter().take(ADJUSTMENTS_MAX + SKU_ADJUSTMENTS_MAX);
+    let (adjustments, targets): (Vec<_>, Vec<_>) = forms.enumerate().map(line).unzip();
+    if let Err(detail) = check_count(count, &targets) {
+        checks.wrong("adjustments", detail);
+    }
+    (adjustments, targets)
+}
+
 impl Adjustment {
-    fn signed(&self) -> i64 {
+    pub(super) fn signed(&self) -> i64 {
         if self.kind == AdjustmentKind::Discount { -self.amount } else { self.amount }
     }
 }
 
 impl Details {
-    /// The refund for goods at this price, if goods at the price of `before` were refunded earlier.
-    pub(super) fn refund_for(&self, before: i64, price: i64) -> i64 {
-        let shipping = self.adjustments.iter().filter(|line| line.kind == AdjustmentKind::Shipping);
-        let total = self.total.amount();
-        let refundable = (total - shipping.map(|line| line.amount).sum::<i64>()).clamp(0, total);
-        let goods = goods(&self.items).unwrap_or(0).max(1);
-        let share = |price: i64| i128::from(price) * i128::from(refundable) / i128::from(goods);
-        // Both shares are at most the total.
-        (share(before + price) - share(before)) as i64
-    }
-
     /// The price of `quantity` units of a SKU after the first `before` units, in minor units. If a SKU is on several lines
     /// at different prices, units count from the first line on.
     pub(super) fn price(&self, sku: &str, before: u32, quantity: u32) -> i64 {

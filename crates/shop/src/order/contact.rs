@@ -1,6 +1,6 @@
 //! How to reach the customer, and where to send the order.
 
-use crate::fields::Checks;
+use crate::fields::{Checks, filled};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -22,32 +22,43 @@ pub struct Contact {
 pub struct Address {
     /// Person or company.
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub name: Option<String>,
     #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub line1: String,
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub line2: Option<String>,
     #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub city: String,
     /// State, province or county.
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub state: Option<String>,
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 32, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 32, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub postal_code: Option<String>,
-    /// ISO 3166-1 alpha-2 code.
-    #[schema(pattern = "^[A-Z]{2}$")]
+    /// ISO 3166-1 alpha-2 code. It is stored in capitals.
+    #[schema(pattern = "^[A-Za-z]{2}$")]
     pub country: String,
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 32, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 32, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub phone: Option<String>,
 }
 
 impl Contact {
-    pub(super) fn check(&self, checks: &mut Checks) {
+    /// Tidies what a customer has typed into a form, and checks it. Blank fields and blank addresses count as absent.
+    pub(super) fn checked(self, checks: &mut Checks) -> Self {
+        let contact = Self {
+            email: self.email.and_then(filled),
+            shipping_address: self.shipping_address.and_then(Address::tidy),
+            billing_address: self.billing_address.and_then(Address::tidy),
+        };
+        contact.check(checks);
+        contact
+    }
+
+    fn check(&self, checks: &mut Checks) {
         if let Some(email) = &self.email {
             let is_fine = |c: char| c != '@' && c != ' ' && c != '\u{a0}' && !c.is_control();
             let is_address = email.split_once('@').is_some_and(|(name, host)| {
@@ -68,6 +79,23 @@ impl Contact {
 }
 
 impl Address {
+    /// `None` if nothing is filled in but the country, which forms preselect.
+    fn tidy(self) -> Option<Self> {
+        let address = Self {
+            name: self.name.and_then(filled),
+            line1: self.line1.trim().to_owned(),
+            line2: self.line2.and_then(filled),
+            city: self.city.trim().to_owned(),
+            state: self.state.and_then(filled),
+            postal_code: self.postal_code.and_then(filled),
+            country: self.country.trim().to_ascii_uppercase(),
+            phone: self.phone.and_then(filled),
+        };
+        let Self { name, line1, line2, city, state, postal_code, phone, .. } = &address;
+        let has_optional = [name, line2, state, postal_code, phone].into_iter().any(Option::is_some);
+        (has_optional || !line1.is_empty() || !city.is_empty()).then_some(address)
+    }
+
     fn check(&self, field: &str, checks: &mut Checks) {
         let texts = [
             ("name", self.name.as_deref(), LINE_CHARS_MAX),
@@ -84,7 +112,7 @@ impl Address {
             }
         }
         if self.country.len() != 2 || !self.country.bytes().all(|letter| letter.is_ascii_uppercase()) {
-            checks.wrong(format!("{field}.country"), "must be an ISO 3166-1 code of two capital letters, such as GB");
+            checks.wrong(format!("{field}.country"), "must be an ISO 3166-1 code of two letters, such as GB");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The events of an order as clients read them. Each has the type under which webhooks announce it.
 
-use super::{Event as Decided, State};
+use super::{Event as Decided, Fact, State};
 use crate::{
     Order,
     history::Event,
@@ -8,6 +8,7 @@ use crate::{
 };
 use quorate_http::problem::Problem;
 use quorate_runtime::cluster::{Consistency, EntityRef, Recorded};
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Events read at a time.
@@ -65,9 +66,27 @@ impl Events {
         let Recorded { sequence, at_ms, event } = recorded;
         let word = apply::<Order>(&mut self.state, event);
         self.read = *sequence;
-        let mut shown = Event::of(self.order.id(), *sequence, *at_ms, &event.fact)?;
+        let mut shown = Event::of(self.order.id(), *sequence, *at_ms, &fact_json(&event.fact))?;
         let kind = type_of::<Order>(word.unwrap_or(&shown.kind));
         shown.step = Some(std::mem::replace(&mut shown.kind, kind));
         Ok(shown)
+    }
+}
+
+/// Clients see one kind of step for a placed order, and one for a return, whatever the stored form.
+fn fact_json(fact: &Fact) -> Value {
+    match fact {
+        Fact::PlacedWith(details, extras) => {
+            let mut data = json!(details);
+            extras.add_to(&mut data);
+            json!({"placed": data})
+        }
+        Fact::ReturnedWith(given, terms) => {
+            let mut data = json!(given);
+            data["restock"] = terms.restock.into();
+            data["refund_shipping"] = terms.refund_shipping.into();
+            json!({"returned": data})
+        }
+        fact => json!(fact),
     }
 }

@@ -1,7 +1,7 @@
 //! Fulfillment of an order, in one or several shipments.
 
-use super::{Action, FULFILLMENTS_MAX, Fact, Rejection, saga::Saga};
-use crate::stock::Leg;
+use super::{Action, FULFILLMENTS_MAX, Fact, Rejection, saga::Saga, shipping::fulfillment_id};
+use crate::stock::{self, Leg, Owner};
 use std::collections::BTreeMap;
 
 impl Saga<'_> {
@@ -9,14 +9,22 @@ impl Saga<'_> {
         self.may(Action::Fulfill)?;
         let left = self.draft.state.left_to_fulfill();
         let items = self.choose(Action::Fulfill, items, &left)?;
-        let sends: u64 = items.iter().map(|item| u64::from(item.quantity)).sum();
-        let completes = sends == left.iter().map(|left| u64::from(*left)).sum::<u64>();
+        let count = self.draft.state.shipping.fulfillments.len();
         // The last fulfillment that is allowed completes the order, so that no order stays partially fulfilled.
-        if !completes && self.draft.state.shipping.fulfillments.len() + 1 >= FULFILLMENTS_MAX {
+        if !is_all(&items, &left) && count + 1 >= FULFILLMENTS_MAX {
             return Err(Rejection::TooManyFulfillments { max: FULFILLMENTS_MAX });
         }
+        self.clear_shelves(&fulfillment_id(self.context.id, count), &items);
         self.emit(Fact::Fulfilled { items, tracking });
         Ok(())
+    }
+
+    /// Tells the stocks that these units no longer wait for a shipment.
+    pub(super) fn clear_shelves(&mut self, id: &str, items: &[Leg]) {
+        for Leg { sku, quantity } in items {
+            let (owner, id) = (Owner::order(self.context.id), id.to_owned());
+            self.tell_stock(sku.clone(), &stock::Command::Clear { owner, id, quantity: *quantity });
+        }
     }
 
     /// Returns the items that the client named, merged per SKU and sorted, or everything that is left if
@@ -42,4 +50,9 @@ impl Saga<'_> {
         };
         asked.into_iter().map(check).collect()
     }
+}
+
+/// True if the chosen items are everything that is left.
+pub(super) fn is_all(items: &[Leg], left: &[u32]) -> bool {
+    items.iter().map(|item| u64::from(item.quantity)).sum::<u64>() == left.iter().copied().map(u64::from).sum::<u64>()
 }

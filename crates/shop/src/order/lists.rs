@@ -1,7 +1,7 @@
 //! The lists that contain an order, newest first: all orders, those of its customer or e-mail address, with its number,
 //! with one of its SKUs or metadata, and with its status; and, while a return is being restocked or refunded, what is in progress.
 
-use super::{Refund, State, Status};
+use super::{State, Status};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
 use quorate_entity::{Row, newest_first};
 use std::collections::BTreeSet;
@@ -38,7 +38,7 @@ impl State {
 
     /// True if a return is in progress although the status does not show it.
     fn is_taking_back(&self) -> bool {
-        let pending = self.shipping.returns.iter().any(|back| !back.restocked || back.refund == Refund::Pending);
+        let pending = self.is_restocking() || self.shipping.is_refunding();
         pending && self.status != Status::NeedsAttention
     }
 }

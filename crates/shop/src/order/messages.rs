@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Action, Contact, Details, NewOrder, State, Status};
+use super::{Action, Contact, Details, Extras, NewOrder, State, Status};
 use crate::{
     Money,
     stock::{Answer, Leg},
@@ -75,6 +75,32 @@ pub enum Command {
         needs_attention: bool,
         reason: String,
     },
+    /// Like `Place`.
+    PlaceWith(Box<NewOrder>, Box<Extras>),
+    /// Like `Return`.
+    ReturnWith {
+        items: Vec<Leg>,
+        reason: Option<String>,
+        terms: ReturnTerms,
+    },
+    /// From a client: these units will not be shipped.
+    CancelItems {
+        items: Vec<Leg>,
+        reason: String,
+    },
+}
+
+/// The choices of a return.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReturnTerms {
+    /// The items go back into stock.
+    pub restock: bool,
+    /// The refund includes the shipping.
+    pub refund_shipping: bool,
+}
+
+impl ReturnTerms {
+    pub const USUAL: Self = Self { restock: true, refund_shipping: false };
 }
 
 /// New values for some fields. In [`Update::metadata`], `None` removes a member.
@@ -211,6 +237,19 @@ pub enum Fact {
         contact: Box<Contact>,
         metadata: BTreeMap<String, String>,
     },
+    /// Like `Placed`.
+    PlacedWith(Arc<Details>, Arc<Extras>),
+    /// Like `Returned`.
+    ReturnedWith(GivenBack, ReturnTerms),
+    /// A refund of an order that is unwound failed after it had succeeded. `refunded` minor units stay refunded.
+    ReversalFailed {
+        refunded: i64,
+        reason: String,
+    },
+    /// The customer disputes the charge; `None` once that needs no more attention.
+    DisputeChanged {
+        attention: Option<String>,
+    },
 }
 
 /// The amount that a customer gets back.
@@ -268,10 +307,12 @@ pub enum Rejection {
     /// The last fulfillment that is allowed must include everything that is left.
     #[error("an order is sent in at most {max} fulfillments; send everything that is left with this one")]
     TooManyFulfillments { max: usize },
-    #[error("an order takes at most {max} returns and refunds")]
+    #[error("an order takes at most {max} returns and refunds, and after them only one of everything that is left")]
     TooManyReturns { max: usize },
     #[error("{asked} cannot be refunded: {left} are left")]
     MoreThanPaid { asked: Money, left: Money },
+    #[error("single items can be cancelled only while an order is confirmed or partially fulfilled; it is {from}")]
+    ItemsNotCancellable { from: Status },
 }
 
 impl Rejection {
@@ -287,6 +328,7 @@ impl Rejection {
             Self::TooManyFulfillments { .. } => "too-many-fulfillments",
             Self::TooManyReturns { .. } => "too-many-returns",
             Self::MoreThanPaid { .. } => "more-than-paid",
+            Self::ItemsNotCancellable { .. } => "items-not-cancellable",
         }
     }
 }

@@ -27,33 +27,40 @@ mod amounts;
 mod backorder;
 mod contact;
 mod events;
+mod extras;
 mod fulfill;
 pub(crate) mod lists;
 mod messages;
 mod parcel_requests;
 pub(crate) mod parcel_routes;
+mod plain;
 mod request;
 mod returns;
 pub(crate) mod routes;
 mod saga;
+mod setbacks;
+mod shares;
 mod shipping;
 mod state;
 mod status;
 mod stream;
 mod view;
 
-pub use amounts::{Adjustment, AdjustmentKind};
+pub use amounts::{Adjustment, AdjustmentForm, AdjustmentKind, On};
 pub use contact::{Address, Contact};
+pub use extras::{Extras, Target};
 pub use messages::{
-    Command, Ending, Event, Fact, GivenBack, Reason, RefundOutcome, Refusal, Rejection, Reply, Reversal, Update,
+    Command, Ending, Event, Fact, GivenBack, Reason, RefundOutcome, Refusal, Rejection, Reply, ReturnTerms, Reversal,
+    Update,
 };
-pub use parcel_requests::{FulfillOrder, ParcelLine, ReturnOrder};
+pub use parcel_requests::{CancelForm, FulfillOrder, ParcelLine, ReturnForm};
+pub use plain::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder};
 pub use request::{
-    CUSTOMER_ID_CHARS_MAX, CancelOrder, Item, LINES_MAX, NewOrder, PlaceItem, PlaceOrder, QUANTITY_MAX,
-    RESERVATION_TTL_MS, RefundOrder, UpdateOrder,
+    CUSTOMER_ID_CHARS_MAX, Item, ItemForm, LINES_MAX, NewOrder, OrderForm, QUANTITY_MAX, RESERVATION_TTL_MS,
+    RefundOrder, UpdateOrder,
 };
 pub use shipping::{FULFILLMENTS_MAX, Fulfillment, Line, RETURNS_MAX, Refund, Return, ReturnKind, Shipping};
-pub use state::{Details, PaymentTrack, Reservation, ReservationStatus, State, StockTrack};
+pub use state::{Details, Later, PaymentTrack, Reservation, ReservationStatus, State, StockTrack};
 pub use status::{Action, Status};
 pub use view::{FulfillmentStatus, FulfillmentView, OrderView, ParcelItem, RefundView, ReservationView, ReturnView};
 

@@ -1,8 +1,8 @@
-//! The bodies of `POST /v1/orders/{id}/fulfillments` and `/returns`.
+//! The bodies of `POST /v1/orders/{id}/fulfillments`, `/returns` and `/cancel`.
 
 use super::{
-    Command,
-    request::{LINES_MAX, QUANTITY_MAX},
+    Command, ReturnTerms,
+    request::{LINES_MAX, QUANTITY_MAX, REASON_CHARS_MAX},
 };
 use crate::{
     fields::{Checks, FieldError},
@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 const TRACKING_CHARS_MAX: usize = 64;
-const REASON_CHARS_MAX: usize = 500;
 
 /// Body of `POST /v1/orders/{id}/fulfillments`; it may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -24,20 +23,43 @@ pub struct FulfillOrder {
     pub items: Option<Vec<ParcelLine>>,
     /// The carrier's tracking number.
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub tracking: Option<String>,
 }
 
 /// Body of `POST /v1/orders/{id}/returns`; it may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ReturnOrder {
+#[schema(as = ReturnOrder)]
+pub struct ReturnForm {
     /// The items that came back. If absent, everything that was shipped and has not come back.
     #[serde(default)]
     #[schema(min_items = 1, max_items = 100)]
     pub items: Option<Vec<ParcelLine>>,
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    pub reason: Option<String>,
+    /// `false` leaves the items out of stock, for example because they are broken.
+    #[serde(default)]
+    #[schema(default = true)]
+    pub restock: Option<bool>,
+    /// `true` also refunds what was paid for shipping, with its tax. Shipping is refunded only once.
+    #[serde(default)]
+    #[schema(default = false)]
+    pub refund_shipping: Option<bool>,
+}
+
+/// Body of `POST /v1/orders/{id}/cancel`; it may be empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = CancelOrder)]
+pub struct CancelForm {
+    /// Units of a paid order that will not be shipped. If absent, everything that is not shipped.
+    #[serde(default)]
+    #[schema(min_items = 1, max_items = 100)]
+    pub items: Option<Vec<ParcelLine>>,
+    #[serde(default)]
+    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub reason: Option<String>,
 }
 
@@ -56,17 +78,36 @@ impl FulfillOrder {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
-        check_text(&mut checks, "tracking", self.tracking.as_deref(), TRACKING_CHARS_MAX);
-        checks.finish(Command::Fulfill { items, tracking: self.tracking })
+        let tracking = checks.optional_text("tracking", self.tracking, TRACKING_CHARS_MAX);
+        checks.finish(Command::Fulfill { items, tracking })
     }
 }
 
-impl ReturnOrder {
+impl ReturnForm {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
-        check_text(&mut checks, "reason", self.reason.as_deref(), REASON_CHARS_MAX);
-        checks.finish(Command::Return { items, reason: self.reason })
+        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        let terms =
+            ReturnTerms { restock: self.restock != Some(false), refund_shipping: self.refund_shipping == Some(true) };
+        checks.finish(match terms {
+            ReturnTerms::USUAL => Command::Return { items, reason },
+            _ => Command::ReturnWith { items, reason, terms },
+        })
+    }
+}
+
+impl CancelForm {
+    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let items = check_items(&mut checks, self.items);
+        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        let reason = reason.unwrap_or_else(|| "requested".to_owned());
+        checks.finish(if items.is_empty() {
+            Command::Cancel { reason }
+        } else {
+            Command::CancelItems { items, reason }
+        })
     }
 }
 
@@ -83,10 +124,4 @@ fn check_items(checks: &mut Checks, items: Option<Vec<ParcelLine>>) -> Vec<Leg> 
         Leg { sku, quantity: quantity as u32 }
     };
     items.into_iter().take(LINES_MAX).enumerate().map(leg).collect()
-}
-
-fn check_text(checks: &mut Checks, field: &str, text: Option<&str>, chars_max: usize) {
-    if let Some(text) = text {
-        checks.text(field, text, chars_max);
-    }
 }

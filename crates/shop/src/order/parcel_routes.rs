@@ -1,8 +1,12 @@
 //! `/v1/orders/{id}/fulfillments` and `/returns`: items shipped to a customer, and items that came back.
 
-use super::routes::change;
+use super::{
+    ReturnForm,
+    routes::{change, change_or_preview},
+};
 use crate::{
-    FulfillOrder, OrderView, ReturnOrder,
+    FulfillOrder, OrderView,
+    dry_run::DryRun,
     openapi::{ProblemResponse, SettleHeaders},
 };
 use axum::{extract::Path, response::Response};
@@ -33,16 +37,16 @@ pub async fn fulfill(
     change(id, order, FulfillOrder::validate).await
 }
 
-/// Record a return: its items are restocked and their price is refunded.
+/// Record a return: its items are restocked, and what was paid for them is refunded.
 ///
 /// The order must have been fulfilled. With `Prefer: wait=5`, responds once the refund is made, or after
 /// 5 s with the current state. If the gateway declines the refund, the order becomes `needs_attention`;
 /// cancel the order to retry the refund.
 #[utoipa::path(
     post, operation_id = "return_order", path = "/v1/orders/{id}/returns", tag = "orders",
-    params(("id" = String, Path), SettleHeaders),
+    params(("id" = String, Path), DryRun, SettleHeaders),
     request_body(
-        content = Option<ReturnOrder>,
+        content = Option<ReturnForm>,
         example = json!({"items": [{"sku": "mug-blue", "quantity": 1}], "reason": "chipped"}),
     ),
     responses(
@@ -56,7 +60,8 @@ pub async fn fulfill(
 )]
 pub async fn take_back(
     Path(id): Path<String>,
-    OptionalChange(order): OptionalChange<ReturnOrder>,
+    dry_run: DryRun,
+    OptionalChange(order): OptionalChange<ReturnForm>,
 ) -> Result<Response, Problem> {
-    change(id, order, ReturnOrder::validate).await
+    change_or_preview(id, dry_run, order, ReturnForm::validate).await
 }

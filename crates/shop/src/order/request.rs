@@ -1,12 +1,15 @@
 //! The bodies of `POST /v1/orders` and of the changes to an order, and the validated order.
 
-use super::{Address, Adjustment, Command, Contact, Details, Update, amounts, number};
+use super::{
+    Address, Adjustment, AdjustmentForm, Command, Contact, Details, Extras, Target, Update, amounts, number,
+    shares::Shares,
+};
 use crate::{
     Currency, Money,
     fields::{Checks, FieldError, PAYMENT_METHOD_CHARS_MAX},
     money::AMOUNT_MAX,
     openapi::{metadata, metadata_changes},
-    payment::Amount,
+    payment::{Amount, Payer},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
@@ -15,7 +18,8 @@ use utoipa::ToSchema;
 pub const LINES_MAX: usize = 100;
 /// Maximum number of units on one line.
 pub const QUANTITY_MAX: i64 = 1_000_000;
-const REASON_CHARS_MAX: usize = 500;
+pub(super) const REASON_CHARS_MAX: usize = 500;
+const NAME_CHARS_MAX: usize = 255;
 /// The longest customer id, in characters.
 pub const CUSTOMER_ID_CHARS_MAX: usize = 128;
 /// Time in which a customer must confirm the payment, if the gateway requires that, in milliseconds.
@@ -25,19 +29,19 @@ pub const RESERVATION_TTL_MS: u64 = 15 * 60 * 1000;
 // Numbers are signed so that a negative one is reported as an error of its field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(example = json!({
+#[schema(as = PlaceOrder, example = json!({
     "customer_id": "cus_1", "currency": "USD", "payment_method": "pm_card_ok",
     "items": [{"sku": "mug-blue", "quantity": 2, "unit_price": 1999}]
 }))]
-pub struct PlaceOrder {
+pub struct OrderForm {
     #[schema(min_length = 1, max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub customer_id: String,
     #[schema(min_items = 1, max_items = 100)]
-    pub items: Vec<PlaceItem>,
-    /// Shipping, tax and discounts.
+    pub items: Vec<ItemForm>,
+    /// Shipping, tax and discounts: at most 20, and 200 more with a `sku`.
     #[serde(default)]
-    #[schema(max_items = 20)]
-    pub adjustments: Vec<Adjustment>,
+    #[schema(max_items = 220)]
+    pub adjustments: Vec<AdjustmentForm>,
     #[schema(value_type = Currency)]
     pub currency: String,
     /// Required unless the total is 0. The sandbox gateway knows `pm_card_ok`, `pm_card_declined`,
@@ -52,7 +56,7 @@ pub struct PlaceOrder {
     #[serde(default)]
     #[schema(
         max_length = 254,
-        pattern = r"^[^@\u0000-\u0020\u007f-\u00a0]+@[^@\u0000-\u0020\u007f-\u00a0]+$",
+        pattern = r"^([^@\u0000-\u0020\u007f-\u00a0]+@[^@\u0000-\u0020\u007f-\u00a0]+)?$",
         example = "ada@example.com"
     )]
     pub email: Option<String>,
@@ -64,28 +68,31 @@ pub struct PlaceOrder {
     #[serde(default)]
     #[schema(schema_with = metadata)]
     pub metadata: BTreeMap<String, String>,
+    /// The gateway's id of the customer who has saved `payment_method`.
+    #[serde(default)]
+    #[schema(max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    pub gateway_customer: Option<String>,
+    /// The page to which the bank sends the customer after 3-D Secure.
+    #[serde(default)]
+    #[schema(max_length = 2048)]
+    pub return_url: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = OrderItem)]
-pub struct PlaceItem {
+pub struct ItemForm {
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
+    /// The product's name, as the customer saw it.
+    #[serde(default)]
+    #[schema(max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    pub name: Option<String>,
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
     /// Minor units of the order's currency.
     #[schema(minimum = 0, maximum = 999_999_999_999_999_u64, example = 1999)]
     pub unit_price: i64,
-}
-
-/// Body of `POST /v1/orders/{id}/cancel`; it may be empty.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct CancelOrder {
-    #[serde(default)]
-    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
-    pub reason: Option<String>,
 }
 
 /// Body of `PATCH /v1/orders/{id}`. Fields that are absent stay, and `null` removes one.
@@ -94,7 +101,7 @@ pub struct CancelOrder {
 #[schema(example = json!({"email": "ada@example.com", "metadata": {"gift": "yes"}}))]
 pub struct UpdateOrder {
     #[serde(default, deserialize_with = "given")]
-    #[schema(value_type = Option<String>, max_length = 254, pattern = r"^[^@\u0000-\u0020\u007f-\u00a0]+@[^@\u0000-\u0020\u007f-\u00a0]+$")]
+    #[schema(value_type = Option<String>, max_length = 254, pattern = r"^([^@\u0000-\u0020\u007f-\u00a0]+@[^@\u0000-\u0020\u007f-\u00a0]+)?$")]
     pub email: Option<Option<String>>,
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Address>)]
@@ -122,7 +129,7 @@ pub struct RefundOrder {
     #[serde(default)]
     pub amount: Option<Amount>,
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub reason: Option<String>,
 }
 
@@ -149,54 +156,48 @@ pub struct Item {
     pub unit_price: i64,
 }
 
-impl PlaceOrder {
+impl OrderForm {
     /// Reports all wrong fields at once.
-    pub fn validate(self) -> Result<NewOrder, Vec<FieldError>> {
+    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
+        let (order, extras) = self.check()?;
+        Ok(match extras.is_empty() {
+            true => Command::Place(Box::new(order)),
+            false => Command::PlaceWith(Box::new(order), Box::new(extras)),
+        })
+    }
+
+    pub(super) fn check(self) -> Result<(NewOrder, Extras), Vec<FieldError>> {
         let mut checks = Checks::default();
         checks.text("customer_id", &self.customer_id, CUSTOMER_ID_CHARS_MAX);
-        let currency = self.currency.parse::<Currency>();
+        let currency = self.currency.trim().to_ascii_uppercase().parse::<Currency>();
         if let Err(unknown) = &currency {
             checks.wrong("currency", unknown.to_string());
         }
-        let items = check_items(&mut checks, self.items);
-        amounts::check(&self.adjustments, &mut checks);
-        let is_free = match amounts::total(&items, &self.adjustments) {
-            Ok(total) => total == 0,
-            Err(wrong) => {
-                checks.wrong(if amounts::goods(&items).is_none() { "items" } else { "adjustments" }, wrong);
-                false
-            }
-        };
+        let (items, names) = check_items(&mut checks, self.items);
+        let (adjustments, targets) = amounts::check(self.adjustments, &mut checks);
+        let is_free = check_total(&mut checks, &items, &adjustments, &targets) == Some(0);
         if !is_free || !self.payment_method.is_empty() {
             checks.text("payment_method", &self.payment_method, PAYMENT_METHOD_CHARS_MAX);
         }
-        let Self { email, shipping_address, billing_address, .. } = self;
-        let contact = Contact { email, shipping_address, billing_address };
-        contact.check(&mut checks);
+        let Self { email, shipping_address, billing_address, gateway_customer, return_url, .. } = self;
+        let contact = Contact { email, shipping_address, billing_address }.checked(&mut checks);
+        let payer = Payer { gateway_customer, return_url }.check(&mut checks);
         checks.metadata(&self.metadata);
         let Ok(currency) = currency else {
             return checks.finish(()).and(Err(Vec::new()));
         };
-        checks.finish(NewOrder {
+        let order = NewOrder {
             customer_id: self.customer_id,
             items,
-            adjustments: self.adjustments,
+            adjustments,
             currency,
             payment_method: self.payment_method,
             backorder: self.backorder,
             contact,
             metadata: self.metadata,
             reservation_ttl_ms: RESERVATION_TTL_MS,
-        })
-    }
-}
-
-impl CancelOrder {
-    pub fn validate(self) -> Result<Command, Vec<FieldError>> {
-        let mut checks = Checks::default();
-        let reason = self.reason.unwrap_or_else(|| "requested".to_owned());
-        checks.text("reason", &reason, REASON_CHARS_MAX);
-        checks.finish(Command::Cancel { reason })
+        };
+        checks.finish((order, Extras { names, targets, payer }))
     }
 }
 
@@ -206,13 +207,19 @@ impl UpdateOrder {
         let mut checks = Checks::default();
         let set = metadata.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
         checks.metadata(&set.collect());
+        let given = (email.is_some(), shipping_address.is_some(), billing_address.is_some());
         let contact = Contact {
-            email: email.clone().flatten(),
-            shipping_address: shipping_address.clone().flatten(),
-            billing_address: billing_address.clone().flatten(),
+            email: email.flatten(),
+            shipping_address: shipping_address.flatten(),
+            billing_address: billing_address.flatten(),
         };
-        contact.check(&mut checks);
-        let update = Update { email, shipping_address, billing_address, metadata };
+        let contact = contact.checked(&mut checks);
+        let update = Update {
+            email: given.0.then_some(contact.email),
+            shipping_address: given.1.then_some(contact.shipping_address),
+            billing_address: given.2.then_some(contact.billing_address),
+            metadata,
+        };
         checks.finish(Command::Update(Box::new(update)))
     }
 }
@@ -221,17 +228,15 @@ impl RefundOrder {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.and_then(|amount| amount.check(&mut checks));
-        if let Some(reason) = &self.reason {
-            checks.text("reason", reason, REASON_CHARS_MAX);
-        }
-        checks.finish(Command::Refund { amount, reason: self.reason })
+        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        checks.finish(Command::Refund { amount, reason })
     }
 }
 
 impl NewOrder {
     /// The order's details if it is placed now. Repeats the checks that the entity relies on, because a
-    /// command may not come from [`PlaceOrder::validate`].
-    pub(super) fn into_details(self, id: &str, now_ms: u64) -> Result<Details, String> {
+    /// command may not come from [`OrderForm::validate`].
+    pub(super) fn into_details(self, targets: &[Target], id: &str, now_ms: u64) -> Result<Details, String> {
         if self.items.is_empty() || self.items.len() > LINES_MAX {
             return Err(format!("an order has 1 to {LINES_MAX} lines"));
         }
@@ -239,10 +244,14 @@ impl NewOrder {
         if !self.items.iter().all(|item| sound(item) && item.unit_price >= 0) {
             return Err("a quantity or price is out of range".to_owned());
         }
-        if self.adjustments.len() > amounts::ADJUSTMENTS_MAX || self.adjustments.iter().any(|line| line.amount < 0) {
+        amounts::check_count(self.adjustments.len(), targets).map_err(|detail| format!("adjustments {detail}"))?;
+        if self.adjustments.iter().any(|line| !(0..=AMOUNT_MAX).contains(&line.amount)) {
             return Err("an adjustment is out of range".to_owned());
         }
         let total = amounts::total(&self.items, &self.adjustments)?;
+        if !targets.is_empty() {
+            Shares::of(&self.items, &self.adjustments, targets).map_err(|(_, detail)| detail)?;
+        }
         let total = Money::new(total, self.currency).map_err(|e| e.to_string())?;
         Ok(Details {
             number: number(id),
@@ -260,16 +269,35 @@ impl NewOrder {
     }
 }
 
-fn check_items(checks: &mut Checks, items: Vec<PlaceItem>) -> Vec<Item> {
+/// The total in minor units; `None` if it is out of range.
+fn check_total(checks: &mut Checks, items: &[Item], adjustments: &[Adjustment], targets: &[Target]) -> Option<i64> {
+    let total = amounts::total(items, adjustments);
+    match &total {
+        Err(wrong) => checks.wrong(if amounts::goods(items).is_none() { "items" } else { "adjustments" }, wrong),
+        Ok(_) if adjustments.is_empty() => {}
+        Ok(_) => {
+            if let Err((at, detail)) = Shares::of(items, adjustments, targets) {
+                let member = if targets[at] == Target::Shipping { "on" } else { "sku" };
+                checks.wrong(format!("adjustments[{at}].{member}"), detail);
+            }
+        }
+    }
+    total.ok()
+}
+
+/// The items and their names.
+fn check_items(checks: &mut Checks, items: Vec<ItemForm>) -> (Vec<Item>, Vec<Option<String>>) {
     if items.is_empty() || items.len() > LINES_MAX {
         checks.wrong("items", format!("must have 1 to {LINES_MAX} lines, has {}", items.len()));
     }
-    let item = |(at, item): (usize, PlaceItem)| {
+    let item = |(at, item): (usize, ItemForm)| {
         let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
         let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
         let unit_price = checks.range(format!("items[{at}].unit_price"), item.unit_price, 0, AMOUNT_MAX);
-        Item { sku, quantity: quantity as u32, unit_price }
+        let name =
+            item.name.and_then(|name| checks.optional_text(format!("items[{at}].name"), Some(name), NAME_CHARS_MAX));
+        (Item { sku, quantity: quantity as u32, unit_price }, name)
     };
     // Report errors for at most `LINES_MAX` lines, even if the body has far more.
-    items.into_iter().take(LINES_MAX).enumerate().map(item).collect()
+    items.into_iter().take(LINES_MAX).enumerate().map(item).unzip()
 }

@@ -11,7 +11,11 @@
 //! with it its gateway key.
 
 use super::{
-    Action, Fact, GivenBack, RETURNS_MAX, Refund, RefundOutcome, Rejection, ReturnKind, saga::Saga, shipping::return_id,
+    Action, Fact, GivenBack, RETURNS_MAX, Refund, RefundOutcome, Rejection, ReturnKind, ReturnTerms, Status,
+    fulfill::is_all,
+    saga::Saga,
+    shares::{Back, Shares},
+    shipping::return_id,
 };
 use crate::{
     Money, payment,
@@ -19,26 +23,57 @@ use crate::{
 };
 
 impl Saga<'_> {
-    pub(super) fn take_back(&mut self, items: Vec<Leg>, reason: Option<String>) -> Result<(), Rejection> {
+    pub(super) fn take_back(
+        &mut self,
+        items: Vec<Leg>,
+        reason: Option<String>,
+        mut terms: ReturnTerms,
+    ) -> Result<(), Rejection> {
         self.may(Action::Return)?;
-        let items = self.choose(Action::Return, items, &self.draft.state.left_to_return())?;
-        let price = self.price_of(&items, ReturnKind::Return);
-        self.give_back(ReturnKind::Return, items, price, None, reason)
+        let left = self.draft.state.left_to_return();
+        let items = self.choose(Action::Return, items, &left)?;
+        self.check_count(is_all(&items, &left))?;
+        terms.refund_shipping &= self.draft.state.later.shipping_refund.is_none();
+        let (price, paid) = self.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
+        let given = self.given_back(items, price, paid, reason)?;
+        if terms.restock {
+            self.restock(&given);
+        }
+        self.refund_for(if terms == ReturnTerms::USUAL {
+            Fact::Returned(given)
+        } else {
+            Fact::ReturnedWith(given, terms)
+        });
+        Ok(())
     }
 
-    /// Cancels what was not shipped of an order.
-    pub(super) fn cancel_rest(&mut self, reason: String) -> Result<(), Rejection> {
-        let items = self.choose(Action::Cancel, Vec::new(), &self.draft.state.left_to_fulfill())?;
-        let price = self.price_of(&items, ReturnKind::Cancellation);
-        self.give_back(ReturnKind::Cancellation, items, price, None, Some(reason))
+    /// Cancels units that are not shipped; all of them if `items` is empty. If nothing is left to ship and nothing was
+    /// shipped, that cancels the order, and so refunds the shipping too.
+    pub(super) fn cancel_items(&mut self, items: Vec<Leg>, reason: String) -> Result<(), Rejection> {
+        self.may(Action::Cancel)?;
+        let (from, left) = (self.draft.state.status, self.draft.state.left_to_fulfill());
+        let items = self.choose(Action::Cancel, items, &left)?;
+        let is_last = is_all(&items, &left);
+        match from {
+            Status::NeedsAttention => return Err(Rejection::ItemsNotCancellable { from }),
+            Status::PartiallyFulfilled => {}
+            _ if is_last => return self.cancel(reason),
+            Status::Confirmed => {}
+            _ => return Err(Rejection::ItemsNotCancellable { from }),
+        }
+        self.check_count(is_last)?;
+        let (price, paid) = self.value_of(&items, ReturnKind::Cancellation, false)?;
+        let given = self.given_back(items, price, paid, Some(reason))?;
+        self.restock(&given);
+        self.clear_shelves(&given.return_id, &given.items);
+        self.refund_for(Fact::RestCancelled(given));
+        Ok(())
     }
 
     /// Refunds an amount without a return.
     pub(super) fn refund(&mut self, amount: Option<Money>, reason: Option<String>) -> Result<(), Rejection> {
         self.may(Action::Refund)?;
-        let details = self.details().ok_or(Rejection::NotFound)?;
-        let left = Money::new(self.draft.state.left_to_refund(), details.total.currency());
-        let left = left.map_err(|error| Rejection::Invalid { detail: error.to_string() })?;
+        let left = self.money(self.draft.state.left_to_refund())?;
         let asked = amount.unwrap_or(left);
         if asked.currency() != left.currency() {
             return Err(Rejection::Invalid { detail: format!("the order is in {}", left.currency()) });
@@ -46,40 +81,57 @@ impl Saga<'_> {
         if asked.amount() == 0 || asked.amount() > left.amount() {
             return Err(Rejection::MoreThanPaid { asked, left });
         }
-        self.give_back(ReturnKind::Refund, Vec::new(), 0, Some(asked.amount()), reason)
+        self.check_count(asked == left)?;
+        let given = self.given_back(Vec::new(), 0, asked.amount(), reason)?;
+        self.refund_for(Fact::RefundRequested(given));
+        Ok(())
     }
 
-    /// `amount` is the refund, if it is not the items' share of what was paid.
-    fn give_back(
-        &mut self,
-        kind: ReturnKind,
+    /// The limit never keeps a customer from the rest of their goods or money.
+    fn check_count(&self, is_last: bool) -> Result<(), Rejection> {
+        match is_last || self.draft.state.shipping.returns.len() < RETURNS_MAX {
+            true => Ok(()),
+            false => Err(Rejection::TooManyReturns { max: RETURNS_MAX }),
+        }
+    }
+
+    fn given_back(
+        &self,
         items: Vec<Leg>,
         price: i64,
-        amount: Option<i64>,
+        paid: i64,
         reason: Option<String>,
-    ) -> Result<(), Rejection> {
+    ) -> Result<GivenBack, Rejection> {
         let state = &self.draft.state;
-        let (at, details) = (state.shipping.returns.len(), self.details().ok_or(Rejection::NotFound)?);
-        if at >= RETURNS_MAX {
-            return Err(Rejection::TooManyReturns { max: RETURNS_MAX });
-        }
-        let amount = amount.unwrap_or_else(|| details.refund_for(state.shipping.price_of_returns(), price));
         // Money that was refunded without a return is not refunded again.
-        let refund = Money::new(amount.min(state.left_to_refund()), details.total.currency());
-        let refund = refund.map_err(|error| Rejection::Invalid { detail: error.to_string() })?;
-        let return_id = return_id(self.context.id, at);
-        let given = GivenBack { return_id: return_id.clone(), items: items.clone(), price, refund, reason };
-        self.emit(match kind {
-            ReturnKind::Return => Fact::Returned(given),
-            ReturnKind::Cancellation => Fact::RestCancelled(given),
-            ReturnKind::Refund => Fact::RefundRequested(given),
-        });
-        if let Some(first) = items.first().map(|leg| leg.sku.clone()) {
-            let order_id = self.context.id.to_owned();
-            self.tell_stock(first, &stock::Command::Restock(Restock { order_id, return_id, legs: items }));
+        let refund = self.money(paid.min(state.left_to_refund()))?;
+        Ok(GivenBack {
+            return_id: return_id(self.context.id, state.shipping.returns.len()),
+            items,
+            price,
+            refund,
+            reason,
+        })
+    }
+
+    fn money(&self, amount: i64) -> Result<Money, Rejection> {
+        let currency = self.details().ok_or(Rejection::NotFound)?.total.currency();
+        Money::new(amount, currency).map_err(|error| Rejection::Invalid { detail: error.to_string() })
+    }
+
+    fn restock(&mut self, given: &GivenBack) {
+        if let Some(first) = given.items.first() {
+            let (order_id, return_id) = (self.context.id.to_owned(), given.return_id.clone());
+            let restock = Restock { order_id, return_id, legs: given.items.clone() };
+            self.tell_stock(first.sku.clone(), &stock::Command::Restock(restock));
         }
+    }
+
+    /// Records a new return, cancellation or refund, and requests its money.
+    fn refund_for(&mut self, fact: Fact) {
+        let at = self.draft.state.shipping.returns.len();
+        self.emit(fact);
         self.ask_for_refund(at);
-        Ok(())
     }
 
     pub(super) fn return_restocked(&mut self, return_id: String) {
@@ -120,22 +172,31 @@ impl Saga<'_> {
         }
     }
 
-    /// The price of these units, in minor units. Returned units count from the first line on, and cancelled ones from the
-    /// last line back, so that no unit is refunded twice.
-    fn price_of(&self, items: &[Leg], kind: ReturnKind) -> i64 {
-        let (state, Some(details)) = (&self.draft.state, self.details()) else { return 0 };
-        let price = |item: &Leg| {
-            let Some(leg) = state.reservations.iter().position(|leg| leg.sku == item.sku) else { return 0 };
-            let before = match kind {
-                ReturnKind::Cancellation => state.reservations[leg].quantity - item.quantity,
-                _ => state.shipping.returned(leg),
-            };
-            details.price(&item.sku, before, item.quantity)
+    /// The price of these units and what was paid for them, in minor units. Returned units count from the first line on,
+    /// and cancelled ones from the last line back, so that no unit is refunded twice.
+    fn value_of(&self, items: &[Leg], kind: ReturnKind, with_shipping: bool) -> Result<(i64, i64), Rejection> {
+        let (state, details) = (&self.draft.state, self.details().ok_or(Rejection::NotFound)?);
+        let targets = state.later.extras.as_ref().map_or(&[][..], |extras| &extras.targets);
+        let shares = Shares::of(&details.items, &details.adjustments, targets);
+        let shares = shares.map_err(|(_, detail)| Rejection::Invalid { detail })?;
+        let value_with = |items: &[Leg]| {
+            let back = state.reservations.iter().enumerate().map(|(at, leg)| {
+                let more = items.iter().find(|item| item.sku == leg.sku).map_or(0, |item| item.quantity);
+                let more = |of: ReturnKind| if of == kind { more } else { 0 };
+                let returned = state.shipping.returned(at) + more(ReturnKind::Return);
+                let cancelled = state.shipping.cancelled(at) + more(ReturnKind::Cancellation);
+                let price =
+                    details.price(&leg.sku, 0, returned) + details.price(&leg.sku, leg.quantity - cancelled, cancelled);
+                Back { sku: &leg.sku, price, is_all: returned + cancelled == leg.quantity }
+            });
+            let back: Vec<_> = back.collect();
+            (back.iter().map(|back| back.price).sum::<i64>(), shares.paid_for(&back))
         };
-        items.iter().map(price).sum()
+        let (before, after) = (value_with(&[]), value_with(items));
+        Ok((after.0 - before.0, after.1 - before.1 + if with_shipping { shares.shipping } else { 0 }))
     }
 
-    fn return_at(&self, is_meant: impl Fn(&String, &super::Return) -> bool) -> Option<usize> {
+    pub(super) fn return_at(&self, is_meant: impl Fn(&String, &super::Return) -> bool) -> Option<usize> {
         let mut all = self.draft.state.shipping.returns.iter().enumerate();
         all.find(|(at, back)| is_meant(&return_id(self.context.id, *at), back)).map(|(at, _)| at)
     }

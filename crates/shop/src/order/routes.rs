@@ -1,15 +1,17 @@
 //! `/v1/orders`.
 
-use super::{events::Events, stream};
+use super::{CancelForm, OrderForm, events::Events, stream};
 use crate::{
-    CancelOrder, FieldError, Order, OrderView, PlaceOrder, RefundOrder, UpdateOrder,
+    FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
     app::invalid,
-    history,
+    dry_run::{self, DryRun},
+    format, history,
     openapi::{
         ConsistencyParam, CreateHeaders, PageParams, ProblemResponse, SettleHeaders, StreamHeaders, StreamedEvent,
         WriteHeaders,
     },
     order::{Command, Rejection, Reply},
+    stock::change::allow_skus,
 };
 use axum::{
     Extension,
@@ -38,7 +40,7 @@ const ROUTE: &str = "/v1/orders";
 #[utoipa::path(
     post, operation_id = "place_order", path = "/v1/orders", tag = "orders",
     params(CreateHeaders),
-    request_body = PlaceOrder,
+    request_body = OrderForm,
     responses(
         (status = 201, description = "The order", body = OrderView, headers(
             ("location" = String, description = "Path of the order"),
@@ -49,22 +51,22 @@ const ROUTE: &str = "/v1/orders";
         (status = 409, response = ProblemResponse),
     )
 )]
-pub async fn place(order: Form<PlaceOrder>) -> Result<Response, Problem> {
+pub async fn place(order: Form<OrderForm>) -> Result<Response, Problem> {
     // The key determines the order's id, so a retry reaches the same order through any node.
     let id = identity::derived_id("ord_", ROUTE, order.conditions().required_key()?);
-    let order = order.check(PlaceOrder::validate)?;
-    let mut response = write(&id, order.map(|order| Command::Place(Box::new(order))), StatusCode::CREATED).await?;
+    let mut response = write(&id, order.check(OrderForm::validate)?, StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
 }
 
 /// Cancel an order, or what was not shipped of it: its stock and money are returned.
 ///
-/// On an order that needs attention, this retries the steps that could not finish.
+/// With `items`, only these units of a paid order are cancelled. On an order that needs attention, a cancel without `items`
+/// retries the steps that could not finish, and acknowledges a dispute.
 #[utoipa::path(
     post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
-    params(("id" = String, Path), SettleHeaders),
-    request_body(content = Option<CancelOrder>, example = json!({"reason": "changed my mind"})),
+    params(("id" = String, Path), DryRun, SettleHeaders),
+    request_body(content = Option<CancelForm>, example = json!({"reason": "changed my mind"})),
     responses(
         (status = 200, description = "The order, on its way back", body = OrderView),
         (status = 409, response = ProblemResponse),
@@ -72,9 +74,10 @@ pub async fn place(order: Form<PlaceOrder>) -> Result<Response, Problem> {
 )]
 pub async fn cancel(
     Path(id): Path<String>,
-    OptionalChange(order): OptionalChange<CancelOrder>,
+    dry_run: DryRun,
+    OptionalChange(order): OptionalChange<CancelForm>,
 ) -> Result<Response, Problem> {
-    change(id, order, CancelOrder::validate).await
+    change_or_preview(id, dry_run, order, CancelForm::validate).await
 }
 
 /// Refund money without a return: a part of what was paid, or all of it.
@@ -179,7 +182,36 @@ pub(super) async fn change<T>(
     write(&id, change.try_map(command).map_err(invalid)?, StatusCode::OK).await
 }
 
+/// Like [`change`]. A dry run answers with the order as it would be, at its present version.
+pub(super) async fn change_or_preview<T>(
+    id: String,
+    DryRun { dry_run }: DryRun,
+    request: Change<T>,
+    command: fn(T) -> Result<Command, Vec<FieldError>>,
+) -> Result<Response, Problem> {
+    if !dry_run {
+        return change(id, request, command).await;
+    }
+    let (id, command) = (entity_id("order", id)?, command(request.value).map_err(invalid)?);
+    let decided = dry_run::reply::<Order>(&request.api.cluster, &id, command).await;
+    let (before, reply) = decided.map_err(|error| Problem::of_ask(error, |reason| rejected(&id, &reason)))?;
+    let Reply::Order(after) = reply else { return Err(resource::no_answer::<Order>(&id)) };
+    let mut view = OrderView::of(&id, &after, before.version).ok_or_else(|| resource::no_answer::<Order>(&id))?;
+    view.would_refund = Money::new(before.state.refundable() - after.refundable(), view.currency).ok();
+    Ok(reply::written(StatusCode::OK, &view, before.version, false))
+}
+
 async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<Response, Problem> {
+    let cluster = &change.api.cluster;
+    match &change.value {
+        Command::Place(order) => allow_skus(cluster, order.items.iter().map(|item| item.sku.as_str()))?,
+        Command::PlaceWith(..) => {
+            format::require(cluster, "an order with `name`, `sku`, `on`, `gateway_customer` or `return_url`")?
+        }
+        Command::ReturnWith { .. } => format::require(cluster, "a return with `restock` or `refund_shipping`")?,
+        Command::CancelItems { .. } => format::require(cluster, "a cancel with `items`")?,
+        _ => {}
+    }
     let shown = |reply| match reply {
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
@@ -202,7 +234,9 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
         Rejection::NotInOrder { .. } => Problem::field(Code::ValidationFailed, "items", reason.to_string()),
         Rejection::MoreThanLeft { sku, left, .. } => conflict(reason).with("sku", json!(sku)).with("left", json!(left)),
-        Rejection::TooManyFulfillments { .. } | Rejection::TooManyReturns { .. } => conflict(reason),
+        Rejection::TooManyFulfillments { .. }
+        | Rejection::TooManyReturns { .. }
+        | Rejection::ItemsNotCancellable { .. } => conflict(reason),
         Rejection::MoreThanPaid { left, .. } => conflict(reason).with("left", json!(left)),
     }
 }

@@ -5,8 +5,8 @@
 //! an order that is being unwound as far as the settled tracks allow.
 
 use super::{
-    Action, Command, Details, Ending, Event, Fact, ID_BYTES_MAX, NewOrder, Order, PaymentTrack, Rejection, Reply,
-    State, Status, StockTrack, Update, payment_id,
+    Action, Command, Details, Ending, Event, Extras, Fact, ID_BYTES_MAX, NewOrder, Order, PaymentTrack, Rejection,
+    Reply, ReturnTerms, State, Status, StockTrack, Update, payment_id,
 };
 use crate::{
     draft::Draft,
@@ -22,6 +22,9 @@ pub(super) fn decide(state: &State, command: Command, context: &Context<'_>) -> 
     let full_reply = matches!(
         command,
         Command::Place(_)
+            | Command::PlaceWith(..)
+            | Command::ReturnWith { .. }
+            | Command::CancelItems { .. }
             | Command::Cancel { .. }
             | Command::Fulfill { .. }
             | Command::Return { .. }
@@ -46,14 +49,11 @@ pub(super) struct Saga<'a> {
 
 impl Saga<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
-        if let Command::Place(order) = command {
-            return self.place(*order);
-        }
-        if self.draft.state.details.is_none() {
-            return Err(Rejection::NotFound);
-        }
         match command {
-            Command::Place(_) | Command::RefundFailedLate { .. } | Command::DisputeChanged { .. } => {}
+            Command::Place(order) => return self.place(*order, None),
+            Command::PlaceWith(order, extras) => return self.place(*order, Some(*extras)),
+            _ if self.draft.state.details.is_none() => return Err(Rejection::NotFound),
+            Command::CancelItems { items, reason } => return self.cancel_items(items, reason),
             Command::Cancel { reason } => return self.cancel(reason),
             Command::Stock(answer) => self.stock_answered(answer),
             Command::PaymentDeclined { reason } => self.payment_declined(reason),
@@ -62,11 +62,16 @@ impl Saga<'_> {
             Command::PaymentUnresolved { reason } => self.payment_unresolved(reason),
             Command::ReservationDue => self.reservation_due(),
             Command::Fulfill { items, tracking } => return self.fulfill(items, tracking),
-            Command::Return { items, reason } => return self.take_back(items, reason),
+            Command::Return { items, reason } => return self.take_back(items, reason, ReturnTerms::USUAL),
+            Command::ReturnWith { items, reason, terms } => return self.take_back(items, reason, terms),
             Command::Refund { amount, reason } => return self.refund(amount, reason),
             Command::Update(update) => return self.update(*update),
             Command::ReturnRestocked { return_id } => self.return_restocked(return_id),
             Command::RefundSettled { refund_id, outcome } => self.refund_settled(&refund_id, outcome),
+            Command::RefundFailedLate { refund_id, reason } => self.refund_failed_late(refund_id, reason),
+            Command::DisputeChanged { needs_attention, reason } => {
+                self.dispute_changed(needs_attention.then_some(reason));
+            }
             Command::PaymentActionRequired => {
                 if self.draft.state.payment == PaymentTrack::Authorizing {
                     self.emit(Fact::PaymentActionRequired);
@@ -92,7 +97,7 @@ impl Saga<'_> {
         }
     }
 
-    fn place(&mut self, order: NewOrder) -> Result<(), Rejection> {
+    fn place(&mut self, order: NewOrder, extras: Option<Extras>) -> Result<(), Rejection> {
         if self.draft.state.details.is_some() {
             return Err(Rejection::AlreadyExists);
         }
@@ -100,18 +105,26 @@ impl Saga<'_> {
             return Err(Rejection::Invalid { detail: format!("an order id has at most {ID_BYTES_MAX} bytes") });
         }
         let now_ms = self.context.now_ms;
-        let details = order.into_details(self.context.id, now_ms).map_err(|detail| Rejection::Invalid { detail })?;
-        self.emit(Fact::Placed(Arc::new(details)));
+        let targets = extras.as_ref().map_or(&[][..], |extras| &extras.targets);
+        let details = order.into_details(targets, self.context.id, now_ms);
+        let details = Arc::new(details.map_err(|detail| Rejection::Invalid { detail })?);
+        self.emit(match extras {
+            None => Fact::Placed(details),
+            Some(extras) => Fact::PlacedWith(details, Arc::new(extras)),
+        });
         self.reserve_from(0);
         Ok(())
     }
 
-    fn cancel(&mut self, reason: String) -> Result<(), Rejection> {
+    pub(super) fn cancel(&mut self, reason: String) -> Result<(), Rejection> {
         self.may(Action::Cancel)?;
         match self.draft.state.status {
-            Status::PartiallyFulfilled => return self.cancel_rest(reason),
+            Status::PartiallyFulfilled => return self.cancel_items(Vec::new(), reason),
             Status::NeedsAttention if self.draft.state.ending.is_some() => self.emit(Fact::CompensationResumed),
-            Status::NeedsAttention => self.retry_refunds(),
+            Status::NeedsAttention => {
+                self.retry_refunds();
+                self.dispute_changed(None);
+            }
             _ => self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) }),
         }
         Ok(())
@@ -167,7 +180,11 @@ impl Saga<'_> {
                 amount: details.total,
                 payment_method: details.payment_method.clone(),
             };
-            self.tell_payment(&payment::Command::Charge(charge));
+            let payer = self.draft.state.later.extras.as_ref().map(|extras| &extras.payer);
+            self.tell_payment(&match payer.filter(|payer| !payer.is_empty()) {
+                None => payment::Command::Charge(charge),
+                Some(payer) => payment::Command::ChargeFor(charge, payer.clone()),
+            });
         }
     }
 
@@ -238,12 +255,15 @@ impl Saga<'_> {
         }
     }
 
-    /// Advances an order that is being unwound: returns its stock, reverses its payment, and then ends it.
+    /// Advances an order that is being unwound: returns its stock, reverses its payment, and then ends it. Earlier
+    /// cancellations and refunds settle first, so that these two steps cannot overtake them.
     fn compensate(&mut self) {
         if self.draft.state.ending.is_none() {
             return;
         }
-        if matches!(self.draft.state.stock, StockTrack::Held | StockTrack::Committed | StockTrack::Waiting) {
+        let has_stock =
+            matches!(self.draft.state.stock, StockTrack::Held | StockTrack::Committed | StockTrack::Waiting);
+        if has_stock && !self.draft.state.is_restocking() {
             self.give_stock_back();
         }
         let status = self.draft.state.status;
@@ -251,7 +271,7 @@ impl Saga<'_> {
             return;
         }
         let payment = self.draft.state.payment;
-        if !payment.is_clear() && payment != PaymentTrack::Reversing {
+        if !payment.is_clear() && payment != PaymentTrack::Reversing && !self.draft.state.shipping.is_refunding() {
             self.emit(Fact::ReversalStarted);
             self.tell_payment(&payment::Command::Reverse { order_id: self.context.id.to_owned() });
         }

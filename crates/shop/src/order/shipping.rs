@@ -11,7 +11,8 @@ use utoipa::ToSchema;
 
 /// Maximum number of fulfillments of one order. The last one must complete the order.
 pub const FULFILLMENTS_MAX: usize = 20;
-/// Maximum number of returns, refunds without a return, and cancellations of one order.
+/// Maximum number of returns, refunds without a return, and cancellations of one order. Beyond it, each of the three is
+/// still possible for everything that is left.
 pub const RETURNS_MAX: usize = 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,9 +113,13 @@ impl Shipping {
         units(self.returns.iter().filter(|back| back.kind == kind).flat_map(|back| &back.lines), leg)
     }
 
-    /// The price of all items that were given back, before tax and discounts, in minor units.
-    pub(super) fn price_of_returns(&self) -> i64 {
-        self.returns.iter().map(|back| back.price).sum()
+    /// The sum of the refunds that were made, in minor units.
+    pub(super) fn refunded(&self) -> i64 {
+        self.returns.iter().filter(|back| back.refund == Refund::Succeeded).map(|back| back.amount).sum()
+    }
+
+    pub(super) fn is_refunding(&self) -> bool {
+        self.returns.iter().any(|back| back.refund == Refund::Pending)
     }
 
     /// The sum of all refunds, finished or not, in minor units.
@@ -191,6 +196,25 @@ impl State {
         self.details.as_ref().map_or(0, |details| details.total.amount() - self.shipping.refunds())
     }
 
+    /// The money that went back to the customer, in minor units. The reversal of an unwound order refunds all the rest.
+    pub fn refunded(&self) -> i64 {
+        match (&self.details, self.payment) {
+            (Some(details), PaymentTrack::Refunded) => details.total.amount(),
+            _ => self.later.refunded.unwrap_or_else(|| self.shipping.refunded()),
+        }
+    }
+
+    /// The money that a refund or a cancellation can still give back, in minor units.
+    pub fn refundable(&self) -> i64 {
+        if self.stock == StockTrack::Committed && self.ending.is_none() { self.left_to_refund() } else { 0 }
+    }
+
+    /// True if items of a return or a cancellation are on their way back into stock.
+    pub fn is_restocking(&self) -> bool {
+        let mut returns = self.shipping.returns.iter().enumerate();
+        returns.any(|(at, back)| !back.restocked && !self.later.written_off.contains(&at))
+    }
+
     pub(super) fn fulfilled(&mut self, items: &[Leg], tracking: Option<&str>, at_ms: u64) {
         let lines = self.lines(items);
         self.shipping.fulfillments.push(Fulfillment { lines, tracking: tracking.map(str::to_owned), at_ms });
@@ -236,29 +260,26 @@ impl State {
         self.look_after_refunds();
     }
 
-    /// Updates the status, the payment and the attention message to match the refunds.
-    fn look_after_refunds(&mut self) {
+    /// Updates the status, the payment and the attention message to match the refunds and a dispute.
+    pub(super) fn look_after_refunds(&mut self) {
         if self.ending.is_some() {
             // The order is being unwound, which reverses the whole payment.
             return;
         }
-        let returns = &self.shipping.returns;
-        let stuck = returns.iter().any(|back| back.refund.is_stuck());
-        let pending = returns.iter().any(|back| back.refund == Refund::Pending);
-        let given_back: i64 =
-            returns.iter().filter(|back| back.refund == Refund::Succeeded).map(|back| back.amount).sum();
+        let stuck = self.shipping.returns.iter().any(|back| back.refund.is_stuck());
         let total = self.details.as_ref().map_or(0, |details| details.total.amount());
-        self.payment = match given_back {
+        self.payment = match self.shipping.refunded() {
             _ if stuck => PaymentTrack::Unknown,
-            _ if pending => PaymentTrack::Refunding,
+            _ if self.shipping.is_refunding() => PaymentTrack::Refunding,
             _ if total == 0 => PaymentTrack::NotRequired,
             all if all >= total => PaymentTrack::Refunded,
             0 => PaymentTrack::Captured,
             _ => PaymentTrack::PartiallyRefunded,
         };
-        self.status = if stuck { Status::NeedsAttention } else { self.shipping_status() };
+        self.status =
+            if stuck || self.later.dispute.is_some() { Status::NeedsAttention } else { self.shipping_status() };
         if !stuck {
-            self.attention = None;
+            self.attention = self.later.dispute.clone();
         }
     }
 

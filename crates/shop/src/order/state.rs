@@ -1,9 +1,10 @@
 //! The state of an order, and how each event changes it.
 
-use super::{Adjustment, Contact, Ending, Event, Fact, Item, Refund, ReturnKind, Reversal, Shipping, Status};
+use super::{Adjustment, Contact, Ending, Event, Extras, Fact, Item, Refund, ReturnKind, Reversal, Shipping, Status};
 use crate::{
     Money,
     stock::{Leg, Owner, Route, Undo, UndoLeg},
+    tail::Tail,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
@@ -28,6 +29,23 @@ pub struct State {
     pub due_ms: Option<u64>,
     /// Fulfillments and returns.
     pub shipping: Shipping,
+    #[serde(default)]
+    pub later: Tail<Later>,
+}
+
+/// The part of the state that events of format 3 change.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Later {
+    pub extras: Option<Arc<Extras>>,
+    /// The indexes of the returns whose items stay out of stock.
+    pub written_off: Vec<usize>,
+    /// The index of the return that refunds the shipping.
+    pub shipping_refund: Option<usize>,
+    /// The minor units that stay refunded after a refund of an unwound order has failed late.
+    pub refunded: Option<i64>,
+    /// Why a dispute needs attention.
+    pub dispute: Option<String>,
 }
 
 /// The order as it was placed.
@@ -163,11 +181,7 @@ impl State {
                     Reversal::AuthorizationExpired => PaymentTrack::AuthorizationExpired,
                 }
             }
-            Fact::AttentionNeeded { reason } => {
-                self.status = Status::NeedsAttention;
-                self.payment = PaymentTrack::Unknown;
-                self.attention = Some(reason.clone());
-            }
+            Fact::AttentionNeeded { reason } => self.need_attention(reason),
             Fact::CompensationResumed => {
                 self.status = Status::Compensating;
                 self.attention = None;
@@ -202,6 +216,24 @@ impl State {
                     details.metadata.clone_from(metadata);
                 }
             }
+            Fact::PlacedWith(details, extras) => {
+                self.place(details);
+                self.later.extras = Some(Arc::clone(extras));
+            }
+            Fact::ReturnedWith(given, terms) => {
+                let at = self.shipping.returns.len();
+                self.later.written_off.extend((!terms.restock).then_some(at));
+                self.later.shipping_refund = self.later.shipping_refund.or(terms.refund_shipping.then_some(at));
+                self.give_back(ReturnKind::Return, given, event.at_ms);
+            }
+            Fact::ReversalFailed { refunded, reason } => {
+                self.later.refunded = Some(*refunded);
+                self.need_attention(reason);
+            }
+            Fact::DisputeChanged { attention } => {
+                self.later.dispute.clone_from(attention);
+                self.look_after_refunds();
+            }
         }
     }
 
@@ -229,19 +261,26 @@ impl State {
         Some((first, Route { owner: Owner::order(order_id), done, legs }))
     }
 
-    /// The chain that undoes every SKU that is held, backordered or committed; `None` if there is none.
+    /// The chain that undoes every SKU that is held, backordered or committed; `None` if there is none. Units that were
+    /// cancelled before are back in stock already.
     pub(super) fn undo(&self, order_id: &str) -> Option<(String, Undo)> {
-        let leg = |r: &Reservation| {
+        let leg = |(r, quantity): (&Reservation, u32)| {
             let is_committed = match r.status {
                 ReservationStatus::Held | ReservationStatus::Backordered => false,
                 ReservationStatus::Committed => true,
                 _ => return None,
             };
-            Some(UndoLeg { sku: r.sku.clone(), quantity: r.quantity, is_committed })
+            (quantity > 0).then(|| UndoLeg { sku: r.sku.clone(), quantity, is_committed })
         };
-        let legs: Vec<_> = self.reservations.iter().filter_map(leg).collect();
+        let legs: Vec<_> = self.reservations.iter().zip(self.left_to_fulfill()).filter_map(leg).collect();
         let first = legs.first()?.sku.clone();
         Some((first, Undo { owner: Owner::order(order_id), legs }))
+    }
+
+    fn need_attention(&mut self, reason: &str) {
+        self.status = Status::NeedsAttention;
+        self.payment = PaymentTrack::Unknown;
+        self.attention = Some(reason.to_owned());
     }
 
     fn place(&mut self, details: &Arc<Details>) {

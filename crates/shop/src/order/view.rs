@@ -1,8 +1,8 @@
 //! An order as the API shows it.
 
 use super::{
-    Address, Adjustment, Fulfillment, Item, Line, Order, PaymentTrack, PlaceItem, Reason, Refund, ReservationStatus,
-    Return, ReturnKind, State, Status, amounts, payment_id,
+    Address, Adjustment, AdjustmentForm, Extras, Fulfillment, Item, ItemForm, Line, Order, PaymentTrack, Reason,
+    Refund, ReservationStatus, Return, ReturnKind, State, Status, amounts, payment_id,
     shipping::{fulfillment_id, return_id},
     suffix,
 };
@@ -11,12 +11,13 @@ use crate::{
     stock::{self, Owner},
 };
 use quorate_http::{Api, resource::Shown, time::rfc3339};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(remote = "Self")]
 #[schema(as = Order)]
 pub struct OrderView {
     #[schema(example = "ord_6h303vaz912sekgbtnhkqjstc6")]
@@ -32,23 +33,30 @@ pub struct OrderView {
     #[schema(inline)]
     pub fulfillment_status: FulfillmentStatus,
     pub customer_id: String,
-    #[schema(value_type = Vec<PlaceItem>)]
+    #[schema(value_type = Vec<ItemForm>)]
     pub items: Vec<Item>,
     pub currency: Currency,
     /// The price of all items.
     pub subtotal: Money,
+    #[schema(value_type = Vec<AdjustmentForm>)]
     pub adjustments: Vec<Adjustment>,
     /// `subtotal` + shipping + tax − discounts.
     pub total: Money,
-    /// Sum of the refunds that were made.
+    /// The money that went back to the customer, by refunds or because the order was cancelled.
     pub refunded: Money,
+    /// The money that was paid, and is neither refunded nor about to be.
+    #[serde(default)]
+    pub refundable: Option<Money>,
+    /// Only in the answer to a dry run: the money that the request would give back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub would_refund: Option<Money>,
     /// One per SKU, once the stock has granted it.
     pub reservations: Vec<ReservationView>,
     /// Shipments, oldest first.
     pub fulfillments: Vec<FulfillmentView>,
     /// Returns, oldest first.
     pub returns: Vec<ReturnView>,
-    /// Items that will not be sent, because the rest of the order was cancelled.
+    /// Items that will not be sent, because they were cancelled.
     pub cancellations: Vec<ReturnView>,
     /// Refunds without a return, oldest first.
     pub refunds: Vec<RefundView>,
@@ -63,6 +71,13 @@ pub struct OrderView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub billing_address: Option<Address>,
     pub metadata: BTreeMap<String, String>,
+    /// The JSON has the names of items and the targets of adjustments in their lines.
+    #[serde(skip)]
+    pub extras: Option<Arc<Extras>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway_customer: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub return_url: Option<String>,
     /// Why it was (or is about to be) rejected, cancelled or expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
@@ -128,13 +143,19 @@ pub struct ReturnView {
     #[schema(example = "ret_6h303vaz912sekgbtnhkqjstc6_1")]
     pub id: String,
     pub items: Vec<ParcelItem>,
-    /// The price of its items, with their share of tax and discounts.
+    /// What was paid for its items: their price, with their tax and discounts.
     pub refund: Money,
     /// `declined` by the gateway; `unresolved` if the outcome is unknown.
     #[schema(inline)]
     pub refund_status: Refund,
     /// True once its items are back in stock.
     pub restocked: bool,
+    /// `false` if its items stay out of stock. Otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restock: Option<bool>,
+    /// `true` if `refund` includes the shipping. Otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refund_shipping: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     #[schema(format = DateTime)]
@@ -165,7 +186,7 @@ impl OrderView {
             let of_kind = state.shipping.returns.iter().enumerate().filter(move |(_, back)| back.kind == kind);
             of_kind.map(|(at, back)| ReturnView::of(id, at, back, state)).collect::<Option<Vec<_>>>()
         };
-        let made = state.shipping.returns.iter().filter(|back| back.refund == Refund::Succeeded);
+        let payer = state.later.extras.as_ref().map(|extras| &extras.payer);
         let refunds = returns(ReturnKind::Refund)?.into_iter().map(RefundView::of).collect();
         Some(Self {
             id: id.to_owned(),
@@ -179,7 +200,9 @@ impl OrderView {
             subtotal: money(amounts::goods(&details.items)?)?,
             adjustments: details.adjustments.clone(),
             total: details.total,
-            refunded: money(made.map(|back| back.amount).sum())?,
+            refunded: money(state.refunded())?,
+            refundable: money(state.refundable()),
+            would_refund: None,
             reservations: reservations(id, state, state.held_until_ms()),
             fulfillments: numbered(&state.shipping.fulfillments, |at, parcel| {
                 FulfillmentView::of(id, at, parcel, state)
@@ -193,6 +216,9 @@ impl OrderView {
             shipping_address: details.contact.shipping_address.clone(),
             billing_address: details.contact.billing_address.clone(),
             metadata: details.metadata.clone(),
+            extras: state.later.extras.clone(),
+            gateway_customer: payer.and_then(|payer| payer.gateway_customer.clone()),
+            return_url: payer.and_then(|payer| payer.return_url.clone()),
             reason: state.ending.as_ref().map(|ending| ending.reason.clone()),
             attention: state.attention.clone(),
             version,
@@ -206,6 +232,21 @@ impl OrderView {
     pub fn is_settled(&self) -> bool {
         let acts = self.payment_status == PaymentTrack::RequiresAction;
         acts || self.status.is_settled() && self.payment_status != PaymentTrack::Refunding
+    }
+}
+
+impl Serialize for OrderView {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let Some(extras) = &self.extras else { return Self::serialize(self, to) };
+        let mut json = Self::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
+        extras.add_to(&mut json);
+        json.serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for OrderView {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Self::deserialize(from)
     }
 }
 
@@ -225,6 +266,10 @@ impl Shown for Order {
         if view.status == Status::Confirmed {
             let skus = view.items.iter().map(|item| item.sku.as_str());
             stock::until_committed(&api.cluster, &Owner::order(id), skus, deadline).await;
+        }
+        if let Some(parcel) = view.fulfillments.last().filter(|parcel| parcel.created_at == view.updated_at) {
+            let skus = parcel.items.iter().map(|item| item.sku.as_str());
+            stock::until_cleared(&api.cluster, &parcel.id, skus, deadline).await;
         }
     }
 }
@@ -262,6 +307,8 @@ impl ReturnView {
             refund: Money::new(back.amount, state.details.as_ref()?.total.currency()).ok()?,
             refund_status: back.refund,
             restocked: back.restocked,
+            restock: state.later.written_off.contains(&at).then_some(false),
+            refund_shipping: (state.later.shipping_refund == Some(at)).then_some(true),
             reason: back.reason.clone(),
             created_at: rfc3339(back.at_ms),
         })

@@ -52,6 +52,9 @@ const FIRST_EVENTS: usize = 8;
 )]
 pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Problem> {
     let change = reservation.check(MakeReservation::validate)?;
+    if let Command::Hold(wanted) = &change.value {
+        stock::change::allow_skus(&change.api.cluster, wanted.items.iter().map(|leg| leg.sku.as_str()))?;
+    }
     // The key determines the reservation's id, so a retry reaches the same reservation through any node.
     let id = match &change.conditions.key {
         Some(key) => identity::derived_id("res_", ROUTE, key),

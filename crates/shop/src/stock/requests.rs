@@ -37,6 +37,23 @@ pub struct SetStock {
     pub backorder_limit: Option<i64>,
 }
 
+// Generated clients know the two bodies by these names.
+#[derive(ToSchema)]
+#[schema(as = PutStock, example = json!({"on_hand": 100}))]
+pub(super) struct PutStockBody(
+    #[expect(dead_code, reason = "it only describes")]
+    #[schema(inline)]
+    SetStock,
+);
+
+#[derive(ToSchema)]
+#[schema(as = UpdateStock, example = json!({"on_hand": 100}))]
+pub(super) struct UpdateStockBody(
+    #[expect(dead_code, reason = "it only describes")]
+    #[schema(inline)]
+    SetStock,
+);
+
 /// A `PUT` of stock, without a count.
 // Numbers are signed so that a negative one is reported as an error of its field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -1,5 +1,6 @@
 //! `/v1/inventory`.
 
+use super::requests::{PutStockBody, UpdateStockBody};
 use crate::{
     AdjustStock, Stock, StockView,
     app::invalid,
@@ -42,7 +43,7 @@ const WINDOW: u64 = 100;
 #[utoipa::path(
     put, operation_id = "put_stock", path = "/v1/inventory/{sku}", tag = "inventory",
     params(("sku" = String, Path, description = "1 to 64 characters, percent-encoded", example = "mug-blue"), WriteHeaders),
-    request_body = SetStock,
+    request_body = PutStockBody,
     responses(
         (status = 200, description = "The stock after it", body = StockView),
         (status = 409, response = ProblemResponse),
@@ -56,7 +57,7 @@ pub async fn put(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Respo
 #[utoipa::path(
     patch, operation_id = "update_stock", path = "/v1/inventory/{sku}", tag = "inventory",
     params(("sku" = String, Path, example = "mug-blue"), WriteHeaders),
-    request_body = SetStock,
+    request_body = UpdateStockBody,
     responses(
         (status = 200, description = "The stock after it", body = StockView),
         (status = 409, response = ProblemResponse),

@@ -76,7 +76,9 @@ impl Announced for Order {
     fn word(before: Mark, event: &order::Event, after: Mark) -> Option<&'static str> {
         match event.fact {
             // Every shipment and every return is an event, even if the status stays the same.
-            order::Fact::Fulfilled { .. } | order::Fact::Returned { .. } => Some(after.status),
+            order::Fact::Fulfilled { .. } | order::Fact::Returned(_) | order::Fact::ReturnedWith(..) => {
+                Some(after.status)
+            }
             _ => before.change(after),
         }
     }

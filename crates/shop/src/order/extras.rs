@@ -1,0 +1,51 @@
+//! The optional parts of an order that [`super::Details`] has no place for. Its bytes are those of format 2.
+
+use crate::payment::Payer;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Extras {
+    /// The product name of each line of the items. Lines beyond its end have none.
+    pub names: Vec<Option<String>>,
+    /// What each adjustment belongs to. Adjustments beyond its end belong to the whole order.
+    pub targets: Vec<Target>,
+    pub payer: Payer,
+}
+
+/// The part of an order that a tax or a discount belongs to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    Order,
+    /// The lines of this SKU.
+    Sku(String),
+    Shipping,
+}
+
+impl Extras {
+    /// True if format 2 can store the order.
+    pub fn is_empty(&self) -> bool {
+        let is_spread = |target: &Target| *target == Target::Order;
+        self.names.iter().all(Option::is_none) && self.targets.iter().all(is_spread) && self.payer.is_empty()
+    }
+
+    /// Adds the extras to JSON that shows the order's `items` and `adjustments`.
+    pub(super) fn add_to(&self, order: &mut Value) {
+        let mut set = |place: String, name: &str, text: &str| {
+            if let Some(Value::Object(members)) = order.pointer_mut(&place) {
+                members.insert(name.to_owned(), text.into());
+            }
+        };
+        for (at, name) in self.names.iter().enumerate() {
+            name.iter().for_each(|name| set(format!("/items/{at}"), "name", name));
+        }
+        for (at, target) in self.targets.iter().enumerate() {
+            match target {
+                Target::Order => {}
+                Target::Sku(sku) => set(format!("/adjustments/{at}"), "sku", sku),
+                Target::Shipping => set(format!("/adjustments/{at}"), "on", "shipping"),
+            }
+        }
+    }
+}

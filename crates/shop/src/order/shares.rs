@@ -1,0 +1,131 @@
+//! What the customer paid for each part of an order. A refund returns exactly that.
+//!
+//! - A tax or discount of one SKU stays with its lines, and one of shipping stays with shipping.
+//! - Those of the whole order are spread over the goods by price. A discount that is too large for the goods is a coupon
+//!   for shipping: it is taken from shipping first.
+//! - Refunds are differences of running sums, so the parts add up to the whole, however many returns there are.
+
+use super::{Adjustment, AdjustmentKind, Item, Target};
+use std::collections::BTreeMap;
+
+/// The total of an order, divided into shipping and goods.
+pub(super) struct Shares<'a> {
+    /// Shipping with its tax and discounts, in minor units.
+    pub shipping: i64,
+    goods: Part,
+    /// Empty if no adjustment belongs to a SKU. The goods are then one part.
+    skus: BTreeMap<&'a str, Part>,
+}
+
+/// Minor units.
+#[derive(Debug, Clone, Copy, Default)]
+struct Part {
+    price: i64,
+    paid: i64,
+}
+
+/// Units of one SKU that are given back, by their price before tax and discounts.
+pub(super) struct Back<'a> {
+    pub sku: &'a str,
+    pub price: i64,
+    /// True if no unit of the SKU is left.
+    pub is_all: bool,
+}
+
+impl<'a> Shares<'a> {
+    /// The amounts must be in range ([`super::amounts::total`]). The error names an adjustment that cannot be meant.
+    pub fn of(items: &'a [Item], adjustments: &[Adjustment], targets: &'a [Target]) -> Result<Self, (usize, String)> {
+        let mut skus: BTreeMap<&str, Part> = BTreeMap::new();
+        for item in items {
+            let part = skus.entry(&item.sku).or_default();
+            part.price += item.unit_price * i64::from(item.quantity);
+            part.paid = part.price;
+        }
+        let lines = || adjustments.iter().enumerate().map(|(at, line)| (at, line, targets.get(at)));
+        let (mut shipping, mut tax, mut discount) = (0, 0, 0);
+        for (at, line, target) in lines() {
+            match (line.kind, target) {
+                (AdjustmentKind::Shipping, Some(Target::Sku(_))) => {
+                    return Err((at, "only a tax or a discount can belong to a SKU".to_owned()));
+                }
+                (_, Some(Target::Sku(sku))) => {
+                    let part = skus.get_mut(sku.as_str()).ok_or((at, format!("there is no {sku} in the order")))?;
+                    part.paid += line.signed();
+                }
+                (AdjustmentKind::Shipping, _) | (_, Some(Target::Shipping)) => shipping += line.signed(),
+                (AdjustmentKind::Tax, _) => tax += line.amount,
+                (AdjustmentKind::Discount, _) => discount += line.amount,
+            }
+        }
+        for (at, _, target) in lines().filter(|(_, line, _)| line.kind == AdjustmentKind::Discount) {
+            match target {
+                Some(Target::Shipping) if shipping < 0 => {
+                    return Err((at, "the discounts on shipping are more than the shipping".to_owned()));
+                }
+                Some(Target::Sku(sku)) if skus[sku.as_str()].paid < 0 => {
+                    return Err((at, format!("the discounts on {sku} are more than its lines")));
+                }
+                _ => {}
+            }
+        }
+        let (price, own) = skus.values().fold((0, 0), |(price, own), part| (price + part.price, own + part.paid));
+        let is_for_shipping = discount > own + tax || (discount > own && discount == shipping);
+        let on_shipping = if is_for_shipping { discount.min(shipping) } else { 0 };
+        let goods = Part { price, paid: own + tax - (discount - on_shipping) };
+        if targets.iter().any(|target| matches!(target, Target::Sku(_))) {
+            spread(&mut skus, goods, own);
+        } else {
+            skus.clear();
+        }
+        Ok(Self { shipping: shipping - on_shipping, goods, skus })
+    }
+
+    /// What was paid for these units, in minor units.
+    pub fn paid_for(&self, back: &[Back<'_>]) -> i64 {
+        if self.skus.is_empty() {
+            return self.goods.paid_for(back.iter().map(|back| back.price).sum(), back.iter().all(|back| back.is_all));
+        }
+        let paid = |back: &Back<'_>| self.skus.get(back.sku).map(|part| part.paid_for(back.price, back.is_all));
+        back.iter().filter_map(paid).sum()
+    }
+}
+
+impl Part {
+    /// Goods without a price can have tax. It comes back with their last unit.
+    fn paid_for(self, price: i64, is_all: bool) -> i64 {
+        if is_all { self.paid } else { share(self.paid, price, self.price) }
+    }
+}
+
+/// Spreads the tax and discounts of the whole order over the SKUs, by price. If that would leave a SKU with less than
+/// nothing, as beside a gift, it spreads them by what each SKU costs with its own adjustments. `own` is the sum of those.
+fn spread(skus: &mut BTreeMap<&str, Part>, goods: Part, own: i64) {
+    let by_price = divide(goods.paid - own, skus.values().map(|part| part.price));
+    let fits = skus.values().zip(&by_price).all(|(part, share)| part.paid + share >= 0);
+    if fits {
+        skus.values_mut().zip(by_price).for_each(|(part, share)| part.paid += share);
+    } else {
+        let by_cost = divide(goods.paid, skus.values().map(|part| part.paid));
+        skus.values_mut().zip(by_cost).for_each(|(part, paid)| part.paid = paid);
+    }
+}
+
+/// Divides an amount by weights, without a remainder. If no weight is above 0, the last one takes all.
+fn divide(amount: i64, weights: impl Iterator<Item = i64> + Clone) -> Vec<i64> {
+    let (whole, mut weighed, mut given) = (weights.clone().sum(), 0, 0);
+    let next = |weight| {
+        weighed += weight;
+        let before = std::mem::replace(&mut given, share(amount, weighed, whole));
+        given - before
+    };
+    let mut shares: Vec<_> = weights.map(next).collect();
+    if let Some(last) = shares.last_mut() {
+        *last += amount - given;
+    }
+    shares
+}
+
+/// `amount` × `part` / `whole`, rounded towards 0. `part` is at most `whole`.
+fn share(amount: i64, part: i64, whole: i64) -> i64 {
+    (i128::from(amount) * i128::from(part) / i128::from(whole.max(1))) as i64
+}
