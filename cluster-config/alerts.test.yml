@@ -139,6 +139,15 @@ tests:
       - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateOrderNeedsAttention"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
+  - name: QuorateGatewayErrors
+    interval: 1m
+    input_series:
+      - { series: 'quorate_gateway_errors_total{job="quorate", instance="a"}', values: "0x9 1x30" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 9m, exp_samples: [] }
+      - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="QuorateGatewayErrors"}', value: 1 }] }
+      - { expr: *firing, eval_time: 27m, exp_samples: [] }
+
   - name: QuorateOutboxStuck
     interval: 1m
     input_series:

@@ -106,6 +106,14 @@ groups:
           summary: "{{ $value }} orders need an operator"
           runbook: docs/operations.md#quorateorderneedsattention
 
+      - alert: QuorateGatewayErrors
+        # A payment that is held up asks again at least every 10 minutes.
+        expr: sum by (job) (increase(quorate_gateway_errors_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The card gateway refuses the shop's requests, or a payment needs an operator"
+          runbook: docs/operations.md#quorategatewayerrors
+
       - alert: QuorateOutboxStuck
         expr: max by (job) (quorate_outbox_oldest_seconds) > 300
         for: 1m

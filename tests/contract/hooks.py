@@ -53,7 +53,7 @@ RULES = {
     "damaged-backup": {None},
     # Another resource's id is well-formed, too.
     "invalid-parameter": {"starting_after", "ttl", "queue"},
-    "invalid-header": {"last-event-id"},
+    "invalid-header": {"last-event-id", "Stripe-Signature"},
     "validation-failed": {
         "items",  # the total of an order; a SKU that is not in the order
         "adjustments",  # the total of an order with them

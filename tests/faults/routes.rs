@@ -81,6 +81,9 @@ const TABLE: &[Line] = &[
     ("POST /v1/payments/{id}/capture", Of::Authorized, "{}", 200),
     ("POST /v1/payments/{id}/void", Of::Authorized, "{}", 200),
     ("POST /v1/payments/{id}/refunds", Of::Captured, "{}", 200),
+    // The event has no signature, and the outcome of the payment is known. `it/http/stripe.rs` covers the success cases.
+    ("POST /v1/gateway/stripe", Of::Nothing, "{}", 400),
+    ("POST /admin/v1/payments/{id}/settle", Of::Authorized, r#"{"outcome": "failed"}"#, 409),
     ("GET /v1/inventory", Of::Nothing, "", 200),
     ("GET /v1/inventory/export", Of::Nothing, "", 200),
     ("POST /v1/inventory/import", Of::Nothing, r#"{"items": [{"sku": "mug", "on_hand": 1000000}]}"#, 200),

@@ -27,6 +27,7 @@ mod sagas;
 mod session;
 mod stopped;
 mod streams;
+mod stripe;
 mod tasks;
 mod tokens;
 mod webhooks;

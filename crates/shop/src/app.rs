@@ -5,7 +5,7 @@
 
 use crate::{
     FieldError, Order, Payment, Reservation, Stock,
-    gateway::{self, HttpGateway, PaymentGateway, Sandbox, messages},
+    gateway::{self, HttpGateway, PaymentGateway, Sandbox, StripeGateway, stripe},
     in_progress, lists, openapi, order, payment, reservation, stock, webhooks,
 };
 use axum::{
@@ -37,15 +37,14 @@ pub fn register_trusting(builder: Builder, gateway: impl PaymentGateway, trust: 
         .entity::<Payment>()
         .entity::<Stock>()
         .entity::<Reservation>()
-        .task_handler(messages::HANDLER, gateway::handler(gateway))
         .extend(|node| node.owner_task(in_progress::metrics::measure));
-    webhooks::register(builder, trust)
+    webhooks::register(gateway::task::register(builder, gateway), trust)
 }
 
 /// Registers the shop's entities and webhooks as configured in the sections `[gateway]` and `[outbound]`.
 ///
 /// # Errors
-/// The first invalid setting of an HTTP gateway, or a file in `outbound` that cannot be used.
+/// The first invalid setting of the gateway, or a file in `outbound` that cannot be used.
 pub fn register_configured(
     builder: Builder,
     gateway: &gateway::Options,
@@ -56,6 +55,7 @@ pub fn register_configured(
     Ok(match gateway.kind {
         gateway::Kind::Sandbox => register_trusting(builder, Sandbox, trust),
         gateway::Kind::Http => register_trusting(builder, HttpGateway::new(gateway, trust.clone())?, trust),
+        gateway::Kind::Stripe => register_trusting(builder, StripeGateway::new(gateway, trust.clone())?, trust),
     })
 }
 
@@ -66,8 +66,12 @@ pub struct AuthorizationValidity(pub Duration);
 /// The shop's part of the HTTP interface.
 pub fn app(gateway: &gateway::Options) -> App {
     App {
-        routes: routes().layer(Extension(AuthorizationValidity(gateway.authorization_validity))),
-        admin_routes: Router::new().route("/admin/v1/sagas", get(in_progress::routes::sagas)),
+        routes: routes()
+            .merge(stripe::routes::routes(gateway))
+            .layer(Extension(AuthorizationValidity(gateway.authorization_validity))),
+        admin_routes: Router::new()
+            .route("/admin/v1/sagas", get(in_progress::routes::sagas))
+            .route("/admin/v1/payments/{id}/settle", post(payment::routes::settle)),
         description: Some(openapi::description()),
         console: crate::console::scripts(),
     }

@@ -59,6 +59,8 @@ pub const DEAD_LETTERS: &str = "quorate_dead_letters";
 pub const ORDERS_OLDEST_SECONDS: &str = "quorate_orders_oldest_seconds";
 /// Gauge {shard}: on the owner, 0 elsewhere.
 pub const ORDERS_NEEDING_ATTENTION: &str = "quorate_orders_needing_attention";
+/// Counter.
+pub const GATEWAY_ERRORS: &str = "quorate_gateway_errors_total";
 /// Counter {outcome}: `delivered`, `failed`.
 pub const WEBHOOK_REQUESTS: &str = "quorate_webhook_requests_total";
 /// Histogram.
@@ -154,6 +156,7 @@ pub(super) fn describe() {
         "Age of the oldest order in progress, 0 below a minute, by shard"
     );
     describe_gauge!(ORDERS_NEEDING_ATTENTION, "Orders that need an operator, by shard");
+    describe_counter!(GATEWAY_ERRORS, "Attempts at the card gateway that failed in a way that needs an operator");
     describe_counter!(WEBHOOK_REQUESTS, "Requests to webhook endpoints, by outcome");
     describe_histogram!(WEBHOOK_SECONDS, Unit::Seconds, "Time one request to a webhook endpoint took");
     describe_gauge!(GOSSIP_MEMBERS, "Other members as gossip sees them, by state");

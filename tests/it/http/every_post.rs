@@ -38,8 +38,16 @@ async fn posts(shop: &Shop) -> Vec<String> {
     let posts: Vec<String> =
         paths.filter(|(_, methods)| methods.get("post").is_some()).map(|(path, _)| path.clone()).collect();
     // Faults and their keys are local to a node. Leaving has separate tests. A backup changes nothing, and a restore is
-    // identified by its file.
-    let elsewhere = ["/admin/v1/faults", "/admin/v1/members/{name}/leave", "/admin/v1/backup", "/admin/v1/restore"];
+    // identified by its file. Stripe's events have no keys, and only an unknown payment can be settled: stripe.rs repeats
+    // both.
+    let elsewhere = [
+        "/admin/v1/faults",
+        "/admin/v1/members/{name}/leave",
+        "/admin/v1/backup",
+        "/admin/v1/restore",
+        "/v1/gateway/stripe",
+        "/admin/v1/payments/{id}/settle",
+    ];
     let posts: Vec<String> = posts.into_iter().filter(|post| !elsewhere.contains(&post.as_str())).collect();
     assert!(posts.len() >= 15, "{posts:?}");
     posts

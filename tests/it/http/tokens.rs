@@ -23,8 +23,8 @@ const READ: &str = "token-of-the-one-who-reads";
 const WRITE: &str = "token-of-the-one-who-writes";
 const WRITE_2: &str = "token-that-follows-the-other";
 const ADMIN: &str = "token-of-the-one-who-may-all";
-/// The probes, and a page that holds no data and asks for the token.
-const OPEN: [&str; 6] = ["/livez", "/healthz", "/readyz", "/startupz", "/console", "/"];
+/// The probes, a page that holds no data and asks for the token, and a route that checks signatures.
+const OPEN: [&str; 7] = ["/livez", "/healthz", "/readyz", "/startupz", "/console", "/", "/v1/gateway/stripe"];
 
 fn tokens() -> Vec<TokenOptions> {
     vec![

@@ -34,6 +34,8 @@ const TABLE: &[(Methods, &str, Access)] = &[
     (Reading, "/console", Open),
     // Leads to it.
     (Reading, "/", Open),
+    // Stripe has no token. The route checks the signature of each event.
+    (Any, "/v1/gateway/stripe", Open),
     // The shop.
     (Reading, "/v1/*", Needs(Read)),
     (Any, "/v1/*", Needs(Write)),

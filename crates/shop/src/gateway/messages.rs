@@ -60,6 +60,14 @@ pub enum GatewayResponse {
     /// Only to an authorization: the customer must confirm the payment first, for example with 3-D
     /// Secure. `reference` is the gateway's id of the authorization.
     ActionRequired { reference: String, next_action: NextAction },
+    /// Only to an authorization: the gateway has created it under this id, and no money has moved. The payment stores
+    /// the id and sends the operation again.
+    Prepared { reference: String },
+    /// The gateway has accepted the operation under this id, and decides later. The payment queries until it has.
+    Pending { reference: String },
+    /// Only to an authorization that [is unwanted](super::Progress::is_unwanted): the card was not charged, and cannot
+    /// be charged any more. `reference` is the id from `Prepared`, if there was one.
+    Abandoned { reference: Option<String> },
 }
 
 /// The data that a customer needs to confirm a payment, for example with 3-D Secure.
@@ -92,6 +100,11 @@ impl GatewayRequest {
 }
 
 impl GatewayResponse {
+    /// True for the responses that only [`super::PaymentGateway::attempt_with`] can give.
+    pub(super) fn needs_progress(&self) -> bool {
+        matches!(self, Self::Prepared { .. } | Self::Pending { .. } | Self::Abandoned { .. })
+    }
+
     /// Encodes the result of the task.
     pub fn encode(&self) -> Result<Vec<u8>, codec::Error> {
         wire::encode("gateway response", self)

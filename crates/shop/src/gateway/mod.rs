@@ -3,32 +3,38 @@
 //! ```text
 //! payment ─▶ durable task "payment-gateway" ─▶ handler ─▶ PaymentGateway::attempt ─┬─▶ Sandbox (in this process)
 //!    ▲                                            │                                ├─▶ HttpGateway ─▶ HTTP/1.1
+//!    │                                            │                                ├─▶ StripeGateway ─▶ HTTP/1.1
 //!    └─── GatewayAnswered, under the same key ────┘                                └─▶ one of your own
 //! ```
 //!
 //! - [`PaymentGateway`] is one attempt at one operation. The runtime repeats attempts, even if the node
 //!   dies between them. If none of them got an answer, the payment queries the gateway later.
-//! - [`Sandbox`] runs the pure [`crate::gateway::cards`]. [`HttpGateway`] calls a gateway with an API
-//!   like Stripe's. [`Options`] selects one of them for a node. An app with its own gateway passes it to
-//!   [`crate::register_with`].
+//! - [`Sandbox`] runs the pure [`crate::gateway::cards`]. [`HttpGateway`] calls a generic gateway, and
+//!   [`StripeGateway`] calls Stripe. [`Options`] selects one of them for a node. An app with its own gateway
+//!   passes it to [`crate::register_with`].
 //!
-//! Invariants: ONE-KEY-PER-CHARGE (a request carries [`GatewayRequest::key`] and no key made here); an
-//! unknown outcome is never reported as declined. This module keeps no state except idle connections.
+//! Invariants: ONE-KEY-PER-CHARGE (a request that could move money twice carries [`GatewayRequest::key`] and no key
+//! made here); NO-SECOND-CHARGE (it is sent again only while the gateway still knows that key); an unknown outcome is
+//! never reported as declined. This module keeps no state except idle connections.
 
 pub mod cards;
+mod connection;
 mod http;
 pub mod messages;
 mod options;
+mod progress;
 mod sandbox;
+pub(crate) mod stripe;
+pub(crate) mod task;
 
 pub use http::{Call, HttpGateway, attempt_through};
 pub use options::{Kind, Options};
+pub use progress::Progress;
 pub use sandbox::Sandbox;
+pub use stripe::StripeGateway;
+pub use task::handler;
 
 use crate::gateway::messages::{GatewayRequest, GatewayResponse};
-use futures::future::BoxFuture;
-use quorate_runtime::cluster::{TaskContext, TaskError};
-use std::sync::Arc;
 
 /// A card gateway.
 ///
@@ -64,6 +70,25 @@ pub trait PaymentGateway: Send + Sync + 'static {
         request: &GatewayRequest,
         attempt: u32,
     ) -> impl Future<Output = Result<GatewayResponse, Error>> + Send;
+
+    /// True if [`Self::attempt_with`] is to be called in place of [`Self::attempt`]. Each attempt then reads the
+    /// payment's history.
+    fn needs_progress(&self) -> bool {
+        false
+    }
+
+    /// Like [`Self::attempt`], with the age of the operation, the payer, and the ids that the gateway has reported. Only
+    /// this method can answer `Prepared`, `Pending` and `Abandoned`.
+    ///
+    /// # Errors
+    /// Any result that is not the gateway's own answer about the operation.
+    fn attempt_with(
+        &self,
+        request: &GatewayRequest,
+        progress: &Progress,
+    ) -> impl Future<Output = Result<GatewayResponse, Error>> + Send {
+        self.attempt(request, progress.attempt)
+    }
 }
 
 /// The reason why an attempt has no answer. In both cases, the operation may have taken place.
@@ -74,30 +99,7 @@ pub enum Error {
     Unanswered(String),
     /// The gateway refuses the request itself, for example because of a wrong API key or address. An
     /// immediate retry is useless. The payment stays `unknown` and queries again later, when an operator
-    /// may have fixed the cause.
+    /// may have fixed the cause. It is logged as an error, and counted for an alert.
     #[error("{0}")]
     Fatal(String),
-}
-
-/// Wraps a gateway in a task handler.
-pub fn handler<G: PaymentGateway>(
-    gateway: G,
-) -> impl Fn(TaskContext, Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, TaskError>> + Send + Sync + 'static {
-    let gateway = Arc::new(gateway);
-    move |context, payload| {
-        let gateway = gateway.clone();
-        Box::pin(async move {
-            // A payload that cannot be read now cannot be read later either.
-            let request = GatewayRequest::decode(&payload).map_err(fatal)?;
-            match gateway.attempt(&request, context.attempt).await {
-                Ok(response) => response.encode().map_err(fatal),
-                Err(Error::Unanswered(why)) => Err(TaskError::Retry(why)),
-                Err(Error::Fatal(why)) => Err(TaskError::Fatal(why)),
-            }
-        })
-    }
-}
-
-fn fatal(error: impl ToString) -> TaskError {
-    TaskError::Fatal(error.to_string())
 }

@@ -1,6 +1,9 @@
 //! The configuration section `[gateway]`: the card gateway that a node uses.
 
-use super::http::{BaseUrl, bearer};
+use super::{
+    connection::{BaseUrl, bearer},
+    stripe,
+};
 use crate::payment::ATTEMPT_TIMEOUT_MS;
 use quorate_runtime::config::{Invalid, Secret};
 use serde::{Deserialize, Serialize};
@@ -8,14 +11,17 @@ use std::time::Duration;
 
 const VALIDITY_MIN: Duration = Duration::from_secs(60);
 const VALIDITY_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+/// A tenth of it is the margin, which must be longer than an attempt.
+const KEY_LIFETIME_MIN: Duration = Duration::from_secs(120);
 
 /// The card gateway and the connection to it. Must be the same on every node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// `sandbox` is embedded and moves no money. `http` is the gateway at `base_url`.
+    /// `sandbox` is embedded and moves no money. `stripe` is Stripe. `http` is a generic gateway at `base_url`.
     pub kind: Kind,
     /// The address of the gateway, as `https://host` or `http://host:port`, with or without a path before `/v1`.
+    /// Optional for Stripe.
     pub base_url: Option<String>,
     /// The API key, sent as `Authorization: Bearer …`.
     pub api_key: Option<Secret>,
@@ -29,6 +35,12 @@ pub struct Options {
     /// gateway holds an authorization. After this time, the authorization is voided.
     #[serde(with = "humantime_serde")]
     pub authorization_validity: Duration,
+    /// Time for which the gateway remembers an idempotency key. After it, an operation with an unknown outcome is not
+    /// sent again.
+    #[serde(with = "humantime_serde")]
+    pub key_lifetime: Duration,
+    /// The signing secret of Stripe's webhooks, `whsec_…`. Without it, `POST /v1/gateway/stripe` refuses every event.
+    pub webhook_secret: Option<Secret>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +49,7 @@ pub enum Kind {
     #[default]
     Sandbox,
     Http,
+    Stripe,
 }
 
 impl Default for Options {
@@ -48,6 +61,8 @@ impl Default for Options {
             connect_timeout: Duration::from_secs(2),
             request_timeout: Duration::from_secs(8),
             authorization_validity: Duration::from_secs(7 * 24 * 3600),
+            key_lifetime: Duration::from_secs(24 * 3600),
+            webhook_secret: None,
         }
     }
 }
@@ -64,7 +79,7 @@ impl Options {
                 "an http gateway needs an address",
                 "set `base_url` to https://HOST",
             ),
-            (Kind::Http, Some(url)) => {
+            (Kind::Http | Kind::Stripe, Some(url)) => {
                 if let Err(why) = BaseUrl::parse(url) {
                     refuse(&["gateway.base_url"], &why, "write it as https://HOST or http://HOST:PORT");
                 }
@@ -72,14 +87,14 @@ impl Options {
             (Kind::Sandbox, Some(_)) => refuse(
                 &["gateway.kind", "gateway.base_url"],
                 "the sandbox has no address, and would charge nobody",
-                "set `kind` to \"http\" to use it, or leave `base_url` out",
+                "set `kind` to \"http\" or \"stripe\" to use it, or leave `base_url` out",
             ),
-            (Kind::Sandbox, None) => {}
+            (Kind::Sandbox | Kind::Stripe, None) => {}
         }
         match &self.api_key {
-            None if self.kind == Kind::Http => refuse(
+            None if self.kind != Kind::Sandbox => refuse(
                 &["gateway.kind", "gateway.api_key"],
-                "an http gateway needs a key",
+                if self.kind == Kind::Stripe { "Stripe needs a key" } else { "an http gateway needs a key" },
                 "set QUORATE__GATEWAY__API_KEY in the node's environment, or `api_key` in a file that only its user can read",
             ),
             Some(key) if bearer(key).is_none() => refuse(
@@ -110,7 +125,23 @@ impl Options {
                 "choose 1m to 366days; card networks hold most authorizations for 7days",
             );
         }
+        if self.key_lifetime < KEY_LIFETIME_MIN {
+            refuse(&["gateway.key_lifetime"], "too short", "choose at least 2m; Stripe remembers a key for 24h");
+        }
+        // Anyone could sign with an empty secret.
+        if self.webhook_secret.as_ref().is_some_and(|secret| bearer(secret).is_none()) {
+            refuse(
+                &["gateway.webhook_secret"],
+                "it is no signing secret",
+                "give the endpoint's `whsec_…`, without blanks or line breaks, or leave it out",
+            );
+        }
         found
+    }
+
+    /// `base_url`, or the default of the kind.
+    pub(super) fn address(&self) -> Option<&str> {
+        self.base_url.as_deref().or((self.kind == Kind::Stripe).then_some(stripe::BASE_URL))
     }
 }
 
@@ -141,6 +172,15 @@ mod tests {
         assert_eq!(blamed(|o| o.base_url = None), [["gateway.kind", "gateway.base_url"]]);
         assert_eq!(blamed(|o| o.api_key = None), [["gateway.kind", "gateway.api_key"]]);
         assert_eq!(blamed(|o| o.kind = Kind::Sandbox), [["gateway.kind", "gateway.base_url"]]);
+    }
+
+    #[test]
+    fn stripe_needs_only_a_key() {
+        let stripe = Options { kind: Kind::Stripe, base_url: None, ..http() };
+        assert_eq!((stripe.problems(), stripe.address()), (Vec::new(), Some("https://api.stripe.com")));
+        assert_eq!(blamed(|o| (o.kind, o.api_key) = (Kind::Stripe, None)), [["gateway.kind", "gateway.api_key"]]);
+        assert_eq!(blamed(|o| o.webhook_secret = Some(Secret::new(""))), [["gateway.webhook_secret"]]);
+        assert_eq!(blamed(|o| o.key_lifetime = Duration::from_secs(119)), [["gateway.key_lifetime"]]);
     }
 
     #[test]

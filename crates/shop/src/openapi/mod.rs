@@ -10,7 +10,8 @@ pub use quorate_http::openapi::*;
 pub use schemas::*;
 
 use crate::{
-    in_progress::routes as in_progress_routes, lists, order, payment, reservation, stock, webhooks as webhook_endpoints,
+    gateway::stripe, in_progress::routes as in_progress_routes, lists, order, payment, reservation, stock,
+    webhooks as webhook_endpoints,
 };
 use std::sync::LazyLock;
 use utoipa::{OpenApi, openapi::extensions::Extensions};
@@ -36,7 +37,7 @@ use utoipa::{OpenApi, openapi::extensions::Extensions};
         lists::inventory, lists::export_inventory,
         order::parcel_routes::fulfill, order::parcel_routes::take_back,
         payment::routes::create, payment::routes::read, payment::routes::capture, payment::routes::void,
-        payment::routes::refund,
+        payment::routes::refund, payment::routes::settle, stripe::routes::receive,
         stock::routes::put, stock::routes::update, stock::routes::import, stock::routes::read, stock::routes::adjust, stock::routes::adjustments,
         reservation::routes::make, reservation::routes::read, reservation::routes::commit,
         reservation::routes::release, reservation::routes::extend,

@@ -1,15 +1,19 @@
 //! Client requests for a standalone payment: create, capture, void, refund.
 
-use super::{Action, Ask, Fact, ID_BYTES_MAX, NewPayment, Rejection, Status, Step, refund::refund_id};
+use super::{Action, Ask, Fact, ID_BYTES_MAX, NewPayment, Payer, Rejection, Status, Step, refund::refund_id};
 use crate::Money;
 
 impl Step<'_> {
     pub(super) fn ask(&mut self, ask: Ask) -> Result<(), Rejection> {
         match ask {
-            Ask::Create(payment) => self.create(payment),
+            Ask::Create(payment) => self.create(payment, Payer::default()),
+            Ask::CreateFor(payment, payer) => self.create(payment, payer),
+            Ask::Settle(settlement) => self.settle_by_hand(settlement),
             Ask::Capture { amount } => {
                 self.may(Action::Capture)?;
-                self.capture_part(amount)
+                self.emit(self.capture_of(amount)?);
+                self.run_in_flight();
+                Ok(())
             }
             Ask::Void => {
                 self.may(Action::Void)?;
@@ -25,7 +29,7 @@ impl Step<'_> {
         }
     }
 
-    fn create(&mut self, payment: Box<NewPayment>) -> Result<(), Rejection> {
+    fn create(&mut self, payment: Box<NewPayment>, payer: Payer) -> Result<(), Rejection> {
         if self.draft.state.exists() {
             return Err(Rejection::AlreadyExists);
         }
@@ -37,12 +41,12 @@ impl Step<'_> {
             let detail = "a payment has an amount above 0 and an authorization that is valid for a while";
             return Err(Rejection::Invalid { detail: detail.to_owned() });
         }
-        self.emit(Fact::Created(payment));
-        self.run_in_flight();
+        self.begin(Fact::Created(payment), payer);
         Ok(())
     }
 
-    fn capture_part(&mut self, amount: Option<Money>) -> Result<(), Rejection> {
+    /// The event that begins a capture of `amount`, or of all that is authorized.
+    pub(super) fn capture_of(&self, amount: Option<Money>) -> Result<Fact, Rejection> {
         let Some(authorized) = self.draft.state.amount else { return Err(Rejection::NotFound) };
         let amount = self.in_own_currency(amount.unwrap_or(authorized))?;
         if amount.amount() > authorized.amount() {
@@ -51,9 +55,7 @@ impl Step<'_> {
         if amount.amount() == 0 {
             return Err(Rejection::Invalid { detail: "to capture nothing, void the payment".to_owned() });
         }
-        self.emit(if amount == authorized { Fact::CaptureRequested } else { Fact::PartCaptureRequested { amount } });
-        self.run_in_flight();
-        Ok(())
+        Ok(if amount == authorized { Fact::CaptureRequested } else { Fact::PartCaptureRequested { amount } })
     }
 
     /// Checks that a client can request `action` now: the payment is standalone, the transition table

@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Action, Payer, State, Status};
+use super::{Action, Dispute, Notice, Payer, State, Status};
 use crate::{
     Currency, Money,
     gateway::messages::{GatewayResponse, NextAction, Operation},
@@ -32,6 +32,8 @@ pub enum Command {
     RefundPart { order_id: String, refund_id: String, amount: Money },
     /// Like `Charge`, with what the gateway needs to know of the customer.
     ChargeFor(Charge, Payer),
+    /// From the gateway itself, about the authorization with this id.
+    GatewayNotified { authorization: String, notice: Notice },
 }
 
 /// A client's request for a standalone payment.
@@ -49,6 +51,20 @@ pub enum Ask {
     Refund {
         amount: Option<Money>,
     },
+    /// Like `Create`, with what the gateway needs to know of the customer.
+    CreateFor(Box<NewPayment>, Payer),
+    /// From an operator, also about the payment of an order.
+    Settle(Settlement),
+}
+
+/// The outcome of an unknown operation, as an operator has found it at the gateway.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settlement {
+    /// A partial refund; `None` for the payment's operation in progress.
+    pub refund_id: Option<String>,
+    pub succeeded: bool,
+    /// The gateway's id of the authorization or the refund.
+    pub reference: Option<String>,
 }
 
 /// A payment that belongs to no order.
@@ -148,6 +164,24 @@ pub enum Fact {
         reference: String,
         next_action: NextAction,
     },
+    /// Follows the event that began the payment.
+    PayerNamed(Payer),
+    /// The gateway has created the authorization under this id. No money has moved yet.
+    AuthorizationPrepared {
+        reference: String,
+    },
+    /// The gateway has accepted an operation under this id, and decides later.
+    GatewayPending {
+        operation: Operation,
+        number: u16,
+        reference: String,
+    },
+    /// The refund with this number in its key has failed after it had succeeded.
+    RefundFailedLate {
+        number: u16,
+        reason: String,
+    },
+    DisputeChanged(Dispute),
 }
 
 /// Other entities get their answer from a payment as a separate command.
@@ -185,6 +219,8 @@ pub enum Rejection {
     TooManyRefunds { max: u16 },
     #[error("{detail}")]
     Invalid { detail: String },
+    #[error("only an operation whose outcome is unknown can be settled; a refund needs its `refund_id`")]
+    NothingUnknown,
 }
 
 impl Rejection {
@@ -202,6 +238,7 @@ impl Rejection {
             Self::ExceedsCaptured { .. } => "exceeds-captured",
             Self::TooManyRefunds { .. } => "too-many-refunds",
             Self::Invalid { .. } => "invalid",
+            Self::NothingUnknown => "nothing-unknown",
         }
     }
 }
@@ -216,6 +253,7 @@ impl Command {
             | Self::RefundPart { order_id, .. } => Some(order_id),
             Self::GatewayAnswered { .. }
             | Self::QueryDue { .. }
+            | Self::GatewayNotified { .. }
             | Self::Ask(_)
             | Self::ExpiryDue
             | Self::RefundQueryDue { .. } => None,

@@ -25,25 +25,38 @@
 //! [`Status::RequiresAction`] and queries the gateway until the customer has confirmed, or until the
 //! payment is voided.
 //!
+//! A gateway can report its id of an operation before the outcome, and the payment then follows that id (`follow`). It
+//! can also report facts by itself ([`Notice`]). An operator can settle an outcome that stays unknown.
+//!
 //! Invariants: ONE-KEY-PER-CHARGE; `refunded + pending refunds ≤ captured ≤ authorized`.
 
 mod ask;
+mod dispute;
 mod expiry;
+mod follow;
+mod history;
+mod late_failure;
 mod messages;
+mod notice;
 mod parts;
 mod payer;
 mod refund;
 mod request;
 pub(crate) mod routes;
+mod settle;
 mod state;
 mod status;
 mod view;
 
-pub use messages::{Ask, Charge, Command, Event, Fact, NewPayment, Rejection, Reply};
+pub use dispute::{DISPUTES_MAX, Dispute, DisputeStatus};
+pub(crate) use history::History;
+pub use messages::{Ask, Charge, Command, Event, Fact, NewPayment, Rejection, Reply, Settlement};
+pub use notice::Notice;
 pub use payer::Payer;
 pub use refund::{Refund, RefundStatus};
 pub use request::{Amount, CreatePayment, PartOfPayment, VoidPayment};
-pub use state::{InFlight, State};
+pub(crate) use state::{AUTHORIZATION_EXPIRED, BY_AUTHORIZATION};
+pub use state::{Extra, InFlight, State};
 pub use status::{Action, Status};
 pub use view::{PaymentView, RefundView};
 
@@ -56,7 +69,6 @@ use super::{
     order::{self, Order, Reversal},
 };
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Retry, Row, TaskOutcome};
-use state::AUTHORIZATION_EXPIRED;
 use std::collections::BTreeMap;
 
 /// Number of successive unanswered queries after which the order is notified, each time.
@@ -76,8 +88,11 @@ const RETRY: Retry =
     Retry { attempts_max: 8, backoff_min_ms: 100, backoff_max_ms: 10_000, attempt_timeout_ms: ATTEMPT_TIMEOUT_MS };
 /// Maximum length of a stored gateway reason or task error, in bytes.
 const REASON_BYTES_MAX: usize = 200;
-/// Maximum number of partial refunds of one payment, including those that were refused.
+/// Maximum number of partial refunds of one payment, including those that were refused. Beyond it, a payment
+/// still takes a refund of all that is left, and the refunds of its order.
 pub const REFUNDS_MAX: u16 = 100;
+/// Maximum number of refunds of any kind. It keeps the state small enough for a reply.
+pub const LAST_REFUNDS_MAX: u16 = 150;
 /// Maximum length of a standalone payment's id, in bytes. The gateway key is the id followed by the step.
 pub const ID_BYTES_MAX: usize = 64;
 
@@ -107,7 +122,9 @@ impl Entity for Payment {
             return Decision::reject(Rejection::OtherOrder);
         }
         match command {
-            Command::Charge(charge) | Command::ChargeFor(charge, _) => step.charge(charge),
+            Command::Charge(charge) => step.charge(charge, Payer::default()),
+            Command::ChargeFor(charge, payer) => step.charge(charge, payer),
+            Command::GatewayNotified { authorization, notice } => step.notified(authorization, notice),
             Command::Reverse { order_id } => step.reverse(order_id),
             Command::GatewayAnswered { tag, result } => step.gateway_answered(&tag, result),
             Command::QueryDue { round } => step.query_due(round),
@@ -151,13 +168,21 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
-    fn charge(&mut self, charge: Charge) {
+    fn charge(&mut self, charge: Charge, payer: Payer) {
         // The payment already exists, or was reversed before this command arrived. The order has been or
         // will be answered.
         if self.draft.state.exists() {
             return;
         }
-        self.emit(Fact::ChargeRequested(charge));
+        self.begin(Fact::ChargeRequested(charge), payer);
+    }
+
+    /// Emits the first event of a payment, and sends its authorization.
+    fn begin(&mut self, first: Fact, payer: Payer) {
+        self.emit(first);
+        if !payer.is_empty() {
+            self.emit(Fact::PayerNamed(payer));
+        }
         self.run_in_flight();
     }
 
@@ -190,6 +215,9 @@ impl Step<'_> {
             Ok(GatewayResponse::ActionRequired { reference, next_action }) => {
                 return self.action_required(reference, next_action, in_flight);
             }
+            Ok(GatewayResponse::Prepared { reference }) => return self.prepared(reference, in_flight),
+            Ok(GatewayResponse::Pending { reference }) => return self.pending(reference, in_flight),
+            Ok(GatewayResponse::Abandoned { reference }) => return self.abandoned(reference, in_flight),
             // The gateway never received the operation, so sending it now under the same key cannot repeat it.
             Ok(GatewayResponse::NotFound) if round == in_flight.round => {
                 return self.run(in_flight.operation, in_flight);
@@ -197,6 +225,11 @@ impl Step<'_> {
             Err(error) if round == in_flight.round => return self.unanswered(error, in_flight),
             Ok(GatewayResponse::NotFound) | Err(_) => return,
         };
+        self.ended(outcome, in_flight);
+    }
+
+    /// Handles the final result of any operation: the gateway's id of it, or the reason of its refusal.
+    fn ended(&mut self, outcome: Result<String, String>, in_flight: InFlight) {
         match self.draft.state.refund_of(in_flight).map(|refund| refund.id.clone()) {
             Some(refund_id) => self.refund_settled(refund_id, outcome),
             None => self.settled(outcome, in_flight),

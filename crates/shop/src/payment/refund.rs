@@ -3,7 +3,10 @@
 //! A refund counts against the captured amount from the moment it is opened until the gateway refuses it.
 //! So `refunded + pending ≤ captured` holds, in whatever order the answers arrive.
 
-use super::{Fact, InFlight, Payment, QUERIES_BEFORE_NOTICE, REFUNDS_MAX, Rejection, State, Step, query_wait_ms};
+use super::{
+    Fact, InFlight, LAST_REFUNDS_MAX, Payment, QUERIES_BEFORE_NOTICE, REFUNDS_MAX, Rejection, State, Step,
+    query_wait_ms,
+};
 use crate::{Money, gateway::messages::Operation};
 use quorate_entity::Effect;
 use serde::{Deserialize, Serialize};
@@ -44,7 +47,12 @@ impl Refund {
         InFlight { operation: Operation::Refund, number: self.number, round: self.round }
     }
 
-    fn settle(&mut self, status: RefundStatus, reason: Option<&str>) {
+    /// The name of the timer of its next query.
+    pub(super) fn timer(&self) -> String {
+        format!("query-refund-{}", self.number)
+    }
+
+    pub(super) fn settle(&mut self, status: RefundStatus, reason: Option<&str>) {
         self.status = status;
         self.reason = reason.map(str::to_owned);
     }
@@ -119,10 +127,13 @@ impl Step<'_> {
     /// checked that the payment's status allows a refund.
     pub(super) fn open_refund(&mut self, refund_id: String, amount: Option<Money>) -> Result<(), Rejection> {
         let state = &self.draft.state;
-        if state.refunds.len() >= usize::from(REFUNDS_MAX) {
-            return Err(Rejection::TooManyRefunds { max: REFUNDS_MAX });
-        }
         let left = self.part(state.refundable())?;
+        // An order limits the number of its refunds itself.
+        let may_be_last = state.order_id.is_some() || amount.is_none_or(|amount| amount == left);
+        let max = if may_be_last { LAST_REFUNDS_MAX } else { REFUNDS_MAX };
+        if state.refunds.len() >= usize::from(max) {
+            return Err(Rejection::TooManyRefunds { max });
+        }
         let amount = self.in_own_currency(amount.unwrap_or(left))?;
         if amount.amount() == 0 || amount.amount() > left.amount() {
             return Err(Rejection::ExceedsCaptured { amount, left });
@@ -151,10 +162,11 @@ impl Step<'_> {
     pub(super) fn refund_unanswered(&mut self, refund_id: String, error: String, number: u16) {
         let id = refund_id.clone();
         self.emit(Fact::RefundUnknown { refund_id, error });
-        let Some(round) = self.draft.state.refunds.iter().find(|r| r.number == number).map(|r| r.round) else { return };
+        let Some(refund) = self.draft.state.refunds.iter().find(|refund| refund.number == number) else { return };
+        let (round, timer) = (refund.round, refund.timer());
         let at_ms = self.context.now_ms + query_wait_ms(round);
         let due = super::Command::RefundQueryDue { number, round };
-        self.draft.effect(Effect::schedule::<Payment>(format!("query-refund-{number}"), at_ms, &due));
+        self.draft.effect(Effect::schedule::<Payment>(timer, at_ms, &due));
         if round.is_multiple_of(QUERIES_BEFORE_NOTICE) {
             self.report_refund(&id);
         }

@@ -4,10 +4,14 @@
 //! read: everything else is done by the order.
 
 use crate::{
-    CreatePayment, FieldError, Payment, PaymentView,
+    FieldError, Payment, PaymentView,
     app::{AuthorizationValidity, invalid},
+    format,
     openapi::{ConsistencyParam, CreateHeaders, ProblemResponse, SettleHeaders},
-    payment::{Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment},
+    payment::{
+        Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment,
+        request::{CreatePaymentBody, SettlePayment},
+    },
 };
 use axum::{Extension, extract::Path, http::StatusCode, response::Response};
 use quorate_http::{
@@ -28,7 +32,7 @@ const ROUTE: &str = "/v1/payments";
 #[utoipa::path(
     post, operation_id = "create_payment", path = "/v1/payments", tag = "payments",
     params(CreateHeaders),
-    request_body = CreatePayment,
+    request_body = CreatePaymentBody,
     responses(
         (status = 201, description = "The payment", body = PaymentView, headers(
             ("location" = String, description = "Path of the payment"),
@@ -39,14 +43,17 @@ const ROUTE: &str = "/v1/payments";
         (status = 409, response = ProblemResponse),
     )
 )]
-pub async fn create(
+pub(crate) async fn create(
     Extension(AuthorizationValidity(valid)): Extension<AuthorizationValidity>,
-    payment: Form<CreatePayment>,
+    payment: Form<CreatePaymentBody>,
 ) -> Result<Response, Problem> {
     // The key determines the payment's id, so a retry reaches the same payment through any node.
     let id = identity::derived_id("pay_", ROUTE, payment.conditions().required_key()?);
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
     let payment = payment.check(|payment| payment.validate(valid_ms))?;
+    if matches!(payment.value, Ask::CreateFor(..)) {
+        format::require(&payment.api.cluster, "`gateway_customer` or `return_url`")?;
+    }
     let mut response = write(&id, payment.map(Command::Ask), StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
@@ -118,6 +125,24 @@ pub async fn refund(
     change(id, payment, |part| Ok(Ask::Refund { amount: part.validate()? })).await
 }
 
+/// Settle an operation whose outcome is unknown.
+///
+/// For an operator who has looked the operation up at the gateway. The payment and its order continue as if the gateway
+/// had answered so. Nothing checks the outcome: a wrong `failed` can make a customer pay, or be refunded, twice.
+#[utoipa::path(
+    post, operation_id = "settle_payment", path = "/admin/v1/payments/{id}/settle", tag = "administration",
+    params(("id" = String, Path), SettleHeaders),
+    request_body = SettlePayment,
+    responses(
+        (status = 200, description = "The payment", body = PaymentView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub(crate) async fn settle(Path(id): Path<String>, settlement: Change<SettlePayment>) -> Result<Response, Problem> {
+    format::require(&settlement.api.cluster, "settling a payment")?;
+    change(id, settlement, SettlePayment::validate).await
+}
+
 /// Changes a payment that exists.
 async fn change<T>(
     id: String,
@@ -160,6 +185,7 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         }
         Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
         Rejection::OtherOrder
+        | Rejection::NothingUnknown
         | Rejection::OperationInProgress { .. }
         | Rejection::ExceedsAuthorized { .. }
         | Rejection::ExceedsCaptured { .. }

@@ -1,11 +1,12 @@
 //! The state of a payment, and how each event changes it.
 
-use super::{Charge, Event, Fact, NewPayment, Refund, Status};
+use super::{Charge, Dispute, Event, Fact, NewPayment, Payer, Refund, Status};
 use crate::{
     Money,
     gateway::messages::{NextAction, Operation},
     in_progress::{UNDER_WAY, UNDER_WAY_AS},
     order::lists::{ALL, STATUS},
+    tail::Tail,
 };
 use quorate_entity::{Row, newest_first};
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,8 @@ pub struct State {
     pub reverse_wanted: bool,
     /// The gateway operation whose outcome is awaited.
     pub in_flight: Option<InFlight>,
-    /// Number of voids and refunds that the gateway refused. After a refusal, the next attempt gets a new key.
+    /// Number of voids and refunds that the gateway refused, and of refunds of reversals that were followed by a late
+    /// failure. After each of them, the next attempt gets a new key.
     pub reversals_declined: u16,
     /// Why it was declined, or why its outcome is unknown.
     pub reason: Option<String>,
@@ -45,10 +47,26 @@ pub struct State {
     pub captures_declined: u16,
     /// True if the void in progress was started because the authorization expired.
     pub expiring: bool,
-    /// Partial refunds, oldest first; at most [`super::REFUNDS_MAX`].
+    /// Partial refunds, oldest first; at most [`super::LAST_REFUNDS_MAX`].
     pub refunds: Vec<Refund>,
     /// Data that the customer needs to confirm the payment; `None` once they have.
     pub next_action: Option<NextAction>,
+    pub tail: Tail<Extra>,
+}
+
+/// The parts of a payment's state that most payments do not have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Extra {
+    pub payer: Payer,
+    /// The gateway gave the id of the authorization before its outcome. Its notices find the payment by that id.
+    pub is_prepared: bool,
+    /// The operations that the gateway decides later, each with the number in its key.
+    pub pending: Vec<(Operation, u16)>,
+    /// The refunds of reversals that still stood after the last late failure: the number in the key, and the amount.
+    pub reversals: Vec<(u16, i64)>,
+    /// In the order of their last change; at most [`super::DISPUTES_MAX`].
+    pub disputes: Vec<Dispute>,
 }
 
 /// One gateway operation in progress.
@@ -79,7 +97,9 @@ impl InFlight {
 }
 
 /// The gateway's reason code for an authorization that expired before it was captured.
-pub(super) const AUTHORIZATION_EXPIRED: &str = "authorization_expired";
+pub(crate) const AUTHORIZATION_EXPIRED: &str = "authorization_expired";
+/// The list of payments by the gateway's id of a prepared authorization.
+pub(crate) const BY_AUTHORIZATION: &str = "authorization";
 
 impl State {
     pub(super) fn apply(&mut self, event: &Event) {
@@ -116,12 +136,7 @@ impl State {
                 // If the customer has just confirmed the payment, the next query finds it captured, and it is refunded.
                 self.reverse_wanted &= self.next_action.is_some();
                 self.expiring = false;
-                let back = match self.next_action {
-                    Some(_) => Status::RequiresAction,
-                    None if self.captured > 0 => Status::Captured,
-                    None => Status::Authorized,
-                };
-                self.settle_for(back, reason);
+                self.settle_for(self.status_before_reversal(), reason);
             }
             Fact::OutcomeUnknown { error } => {
                 self.status = Status::Unknown;
@@ -148,6 +163,24 @@ impl State {
                 self.next_action = Some(next_action.clone());
                 self.settle(Status::RequiresAction);
             }
+            Fact::PayerNamed(payer) => self.tail.payer = payer.clone(),
+            Fact::AuthorizationPrepared { reference } => {
+                self.authorization = Some(reference.clone());
+                self.tail.is_prepared = true;
+            }
+            Fact::GatewayPending { operation, number, reference } => self.note_pending(*operation, *number, reference),
+            Fact::RefundFailedLate { number, reason } => self.take_refund_back(*number, reason),
+            Fact::DisputeChanged(dispute) => self.note_dispute(dispute),
+        }
+        self.prune_pending();
+    }
+
+    /// The status in which the void or the reversal's refund in progress began.
+    pub(super) fn status_before_reversal(&self) -> Status {
+        match self.next_action {
+            Some(_) => Status::RequiresAction,
+            None if self.captured > 0 => Status::Captured,
+            None => Status::Authorized,
         }
     }
 
@@ -185,6 +218,9 @@ impl State {
         if self.order_id.is_none() && under_way {
             rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, self.status.name(), order)]);
         }
+        if let Some(authorization) = self.authorization.as_ref().filter(|_| self.tail.is_prepared) {
+            rows.push(Row::new(BY_AUTHORIZATION, authorization.clone(), order));
+        }
         rows
     }
 
@@ -206,9 +242,13 @@ impl State {
 
     /// The operation and the round of the task with this tag; `None` if its answer is no longer expected.
     pub(super) fn awaited(&self, tag: &str) -> Option<(InFlight, u32)> {
+        self.all_awaited().find_map(|in_flight| in_flight.round_of(tag).map(|round| (in_flight, round)))
+    }
+
+    /// The operations that the gateway has not settled yet, including partial refunds.
+    pub(super) fn all_awaited(&self) -> impl Iterator<Item = InFlight> {
         let refunds = self.refunds.iter().filter(|refund| refund.is_pending()).map(Refund::in_flight);
-        let mut all = self.awaiting_gateway().into_iter().chain(refunds);
-        all.find_map(|in_flight| in_flight.round_of(tag).map(|round| (in_flight, round)))
+        self.awaiting_gateway().into_iter().chain(refunds)
     }
 
     /// The amount of a gateway operation.

@@ -55,7 +55,9 @@ impl Status {
             Authorized => &[Capturing, Voided, AuthorizationExpired, Unknown],
             Capturing => &[Captured, Authorized, AuthorizationExpired, Unknown],
             Captured => &[Unknown],
-            Unknown => &[Authorized, Declined, Captured, Voided, AuthorizationExpired, RequiresAction],
+            Unknown => {
+                &[Authorized, Declined, Captured, Voided, AuthorizationExpired, RequiresAction, Authorizing, Capturing]
+            }
             Declined | Voided | AuthorizationExpired => &[],
         }
     }

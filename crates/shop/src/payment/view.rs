@@ -1,6 +1,6 @@
 //! A payment as the API shows it.
 
-use super::{Payment, Refund, RefundStatus, State, Status};
+use super::{Dispute, Payment, Refund, RefundStatus, State, Status};
 use crate::{
     Money,
     gateway::messages::{NextAction, Operation},
@@ -28,6 +28,18 @@ pub struct PaymentView {
     pub refunds: Vec<RefundView>,
     #[schema(example = "pm_card_ok")]
     pub payment_method: String,
+    /// The gateway's id of the customer who has saved the payment method.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway_customer: Option<String>,
+    /// The page to which the bank sends the customer after a confirmation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub return_url: Option<String>,
+    /// The id of Stripe's PaymentIntent, as soon as it exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway_reference: Option<String>,
+    /// The customer's complaint to their bank, if there is one. Of several, an open one is shown first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dispute: Option<Dispute>,
     pub metadata: BTreeMap<String, String>,
     /// The operation that the gateway has not answered yet: `authorize`, `capture`, `void` or `refund`. Does not
     /// include the entries of `refunds`.
@@ -83,6 +95,10 @@ impl PaymentView {
             refunded: part(state.refunded),
             refunds: state.refunds.iter().map(|refund| RefundView::of(refund, part(refund.amount))).collect(),
             payment_method: state.payment_method.clone(),
+            gateway_customer: state.tail.payer.gateway_customer.clone(),
+            return_url: state.tail.payer.return_url.clone(),
+            gateway_reference: state.authorization.clone().filter(|_| state.tail.is_prepared),
+            dispute: state.dispute().cloned(),
             metadata: state.metadata.clone(),
             in_progress: state.in_flight.map(|in_flight| in_flight.operation),
             next_action: state.next_action.clone(),

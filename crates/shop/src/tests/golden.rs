@@ -150,6 +150,19 @@ fn payment_events() -> Vec<payment::Event> {
                 client_secret: None,
             },
         },
+        PayerNamed(payment::Payer {
+            gateway_customer: Some("cus_1".into()),
+            return_url: Some("https://shop.example/paid".into()),
+        }),
+        AuthorizationPrepared { reference: reference() },
+        GatewayPending { operation: crate::gateway::messages::Operation::Refund, number: 2, reference: "re_1".into() },
+        RefundFailedLate { number: 2, reason: reason() },
+        DisputeChanged(payment::Dispute {
+            id: "dp_1".into(),
+            status: payment::DisputeStatus::Lost,
+            reason: "fraudulent".into(),
+            amount: Some(money(3998)),
+        }),
     ];
     facts.into_iter().map(|fact| payment::Event { at_ms: AT_MS, fact }).collect()
 }

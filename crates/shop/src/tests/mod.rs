@@ -5,6 +5,7 @@ mod backorders;
 mod entities;
 mod gateway;
 mod golden;
+mod notices;
 mod parcels;
 mod payments;
 mod random_orders;

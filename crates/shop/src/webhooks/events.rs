@@ -62,6 +62,9 @@ const EXTENDED: &str = "extended";
 const REFUNDED: &str = "refunded";
 const REFUND_FAILED: &str = "refund_failed";
 const CAPTURE_DECLINED: &str = "capture_declined";
+const DISPUTED: &str = "disputed";
+const DISPUTE_WON: &str = "dispute_won";
+const DISPUTE_LOST: &str = "dispute_lost";
 
 impl Announced for Order {
     fn words() -> Vec<&'static str> {
@@ -95,7 +98,7 @@ impl Announced for Order {
 
 impl Announced for Payment {
     fn words() -> Vec<&'static str> {
-        let own = [REFUNDED, REFUND_FAILED, CAPTURE_DECLINED];
+        let own = [REFUNDED, REFUND_FAILED, CAPTURE_DECLINED, DISPUTED, DISPUTE_WON, DISPUTE_LOST];
         payment::Status::ALL.into_iter().map(payment::Status::name).chain(own).collect()
     }
 
@@ -106,7 +109,12 @@ impl Announced for Payment {
     fn word(before: Mark, event: &payment::Event, after: Mark) -> Option<&'static str> {
         match event.fact {
             payment::Fact::Refunded { .. } | payment::Fact::RefundSucceeded { .. } => Some(REFUNDED),
-            payment::Fact::RefundFailed { .. } => Some(REFUND_FAILED),
+            payment::Fact::RefundFailed { .. } | payment::Fact::RefundFailedLate { .. } => Some(REFUND_FAILED),
+            payment::Fact::DisputeChanged(ref dispute) => Some(match dispute.status {
+                payment::DisputeStatus::Open => DISPUTED,
+                payment::DisputeStatus::Won => DISPUTE_WON,
+                payment::DisputeStatus::Lost => DISPUTE_LOST,
+            }),
             payment::Fact::CaptureDeclined { .. } => Some(CAPTURE_DECLINED),
             _ => before.change(after),
         }

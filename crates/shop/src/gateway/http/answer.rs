@@ -4,6 +4,8 @@
 //! |---|---|
 //! | 2xx with an `id` | approved, if its `status` (where there is one) is a final one |
 //! | 2xx, `requires_action`, to an authorization | the customer must confirm the payment |
+//! | 2xx, `processing` or `pending` | accepted: follow it by its id |
+//! | 4xx about our parameters or our key | unknown, and an immediate retry is useless |
 //! | 402; any other 4xx with `error.code`, except to a query | declined: `error.decline_code`, else `error.code` |
 //! | 404 to a query | the gateway never received the key |
 //! | 408, 409, 425, 429, 5xx; 2xx that is not final or not readable | unknown: retry under the same key |
@@ -23,33 +25,59 @@ use serde_json::Value;
 const WORD_CHARS_MAX: usize = 100;
 /// Maximum length of a URL or secret for the customer, in characters.
 const ACTION_CHARS_MAX: usize = 2048;
+/// Codes that are about the shop's request, key or account, and not about one payment. So are all `parameter…` codes.
+const OWN_FAULTS: [&str; 10] = [
+    "account_invalid",
+    "api_key_expired",
+    "idempotency_error",
+    "idempotency_key_in_use",
+    "invalid_api_key",
+    "livemode_mismatch",
+    "platform_api_key_expired",
+    "secret_key_required",
+    "testmode_charges_only",
+    "tls_version_unsupported",
+];
+
+/// The response for an operation that the gateway has accepted and not decided yet.
+pub fn pending(status: StatusCode, body: &[u8]) -> Option<GatewayResponse> {
+    let body: Value = serde_json::from_slice(body).ok().filter(|_| status.is_success())?;
+    let is_pending = matches!(body["status"].as_str(), Some("processing" | "pending"));
+    word(&body["id"]).filter(|_| is_pending).map(|reference| GatewayResponse::Pending { reference })
+}
 
 pub fn classify(request: &GatewayRequest, status: StatusCode, body: &[u8]) -> Result<GatewayResponse, Error> {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     match status {
         status if status.is_success() => done(request, &body),
-        StatusCode::PAYMENT_REQUIRED => {
+        StatusCode::PAYMENT_REQUIRED if !is_own_fault(status, &body["error"]) => {
             let reason = reason(&body["error"]).unwrap_or_else(|| "card_declined".to_owned());
             Ok(GatewayResponse::Declined { reason })
         }
         StatusCode::NOT_FOUND if request.operation == Operation::Query => Ok(GatewayResponse::NotFound),
-        StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_EARLY | StatusCode::TOO_MANY_REQUESTS => {
-            Err(unanswered(status))
-        }
-        status if status.is_server_error() => Err(unanswered(status)),
-        status => {
-            let about_who_asks = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
-            match reason(&body["error"]) {
-                Some(reason) if !about_who_asks && request.operation != Operation::Query => {
-                    Ok(GatewayResponse::Declined { reason })
-                }
-                code => {
-                    let code = code.unwrap_or_else(|| "no code".into());
-                    Err(Error::Fatal(format!("the gateway refuses the request: {} ({code})", status.as_u16())))
-                }
+        status if is_temporary(status) => Err(unanswered(status)),
+        status => match reason(&body["error"]) {
+            Some(reason) if !is_own_fault(status, &body["error"]) && request.operation != Operation::Query => {
+                Ok(GatewayResponse::Declined { reason })
             }
-        }
+            code => {
+                let code = code.unwrap_or_else(|| "no code".into());
+                Err(Error::Fatal(format!("the gateway refuses the request: {} ({code})", status.as_u16())))
+            }
+        },
     }
+}
+
+/// True if the same request may get another answer later.
+pub fn is_temporary(status: StatusCode) -> bool {
+    status.is_server_error() || matches!(status.as_u16(), 408 | 409 | 425 | 429)
+}
+
+/// True if an error is about the shop's own request or key.
+pub fn is_own_fault(status: StatusCode, error: &Value) -> bool {
+    let is_own = |code: &str| code.starts_with("parameter") || OWN_FAULTS.contains(&code);
+    let is_about_the_caller = matches!(status.as_u16(), 401 | 403) || status.is_redirection();
+    is_about_the_caller || ["code", "type"].into_iter().filter_map(|member| error[member].as_str()).any(is_own)
 }
 
 fn unanswered(status: StatusCode) -> Error {
@@ -86,18 +114,18 @@ fn done(request: &GatewayRequest, body: &Value) -> Result<GatewayResponse, Error
     }
 }
 
-fn reason(error: &Value) -> Option<String> {
+pub fn reason(error: &Value) -> Option<String> {
     word(&error["decline_code"]).or_else(|| word(&error["code"]))
 }
 
-fn next_action(body: &Value) -> NextAction {
+pub fn next_action(body: &Value) -> NextAction {
     let action = &body["next_action"];
     let kind = word(&action["type"]).unwrap_or_else(|| "confirm".to_owned());
     let url = [&action[&kind]["url"], &action["url"]].into_iter().find_map(|url| text(url, ACTION_CHARS_MAX));
     NextAction { kind, url, client_secret: text(&body["client_secret"], ACTION_CHARS_MAX) }
 }
 
-fn word(value: &Value) -> Option<String> {
+pub fn word(value: &Value) -> Option<String> {
     text(value, WORD_CHARS_MAX)
 }
 
@@ -212,6 +240,14 @@ mod tests {
             let found = answer(operation, status, body);
             let Err(Error::Fatal(text)) = found else { panic!("{status}: {found:?}") };
             assert!(text.contains(&status.to_string()) && text.contains("no"), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_error_in_our_own_request_is_no_decline() {
+        for error in [r#"{"code":"parameter_unknown"}"#, r#"{"type":"idempotency_error","code":"mismatch"}"#] {
+            let found = answer(Operation::Authorize, 400, &format!(r#"{{"error":{error}}}"#));
+            assert!(matches!(found, Err(Error::Fatal(_))), "{error}: {found:?}");
         }
     }
 

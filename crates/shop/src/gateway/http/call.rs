@@ -1,8 +1,11 @@
 //! Translates an operation into a path and a form.
 
-use crate::gateway::{
-    Error,
-    messages::{GatewayRequest, Operation, operation_of},
+use crate::{
+    gateway::{
+        Error,
+        messages::{GatewayRequest, Operation, operation_of},
+    },
+    payment::Payer,
 };
 use bytes::Bytes;
 use hyper::Method;
@@ -36,6 +39,23 @@ impl Call {
         let reference = request.authorization.as_deref().filter(|_| asks)?;
         let path = format!("/v1/payment_intents/{}", escaped(reference));
         Some(Self { method: Method::GET, path, form: Form::default() })
+    }
+
+    /// Asks for the current state of a pending operation by the id that the gateway gave it.
+    pub(super) fn for_reference(request: &GatewayRequest, reference: &str) -> Self {
+        let objects = if operation_of(&request.key) == Some(Operation::Refund) { "refunds" } else { "payment_intents" };
+        Self { method: Method::GET, path: format!("/v1/{objects}/{}", escaped(reference)), form: Form::default() }
+    }
+
+    /// Like [`Self::of`]. An authorization also names the payer.
+    pub(super) fn for_payer(request: &GatewayRequest, payer: &Payer) -> Result<Self, Error> {
+        let mut call = Self::of(request)?;
+        for (name, value) in [("customer", &payer.gateway_customer), ("return_url", &payer.return_url)] {
+            if let Some(value) = value.as_ref().filter(|_| request.operation == Operation::Authorize) {
+                call.form.field(name, value);
+            }
+        }
+        Ok(call)
     }
 
     /// # Errors
@@ -81,7 +101,7 @@ fn authorization(request: &GatewayRequest) -> Result<&str, Error> {
 }
 
 impl Form {
-    fn field(&mut self, name: &str, value: &str) {
+    pub(crate) fn field(&mut self, name: &str, value: &str) {
         if !self.0.is_empty() {
             self.0.push('&');
         }
@@ -100,8 +120,8 @@ fn form_encoded(text: &str) -> String {
     encoded(text, |byte| byte.is_ascii_alphanumeric() || b"*-._".contains(&byte)).replace("%20", "+")
 }
 
-/// Escapes `text` as one segment of a path.
-fn escaped(text: &str) -> String {
+/// Escapes `text` as one segment of a path, or as a value in a query.
+pub fn escaped(text: &str) -> String {
     encoded(text, |byte| byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte))
 }
 
@@ -129,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authorization_is_a_form_that_stripe_would_recognise() {
+    fn an_authorization_is_a_form_with_the_payments_id() {
         let call = call(Operation::Authorize);
         assert_eq!((call.method, call.path.as_str()), (Method::POST, "/v1/payment_intents"));
         let expected = "amount=1999&currency=kwd&payment_method=pm+card%2F%C3%B6%2B%26%3D&capture=false\

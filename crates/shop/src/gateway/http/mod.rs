@@ -1,36 +1,35 @@
-//! A card gateway over HTTP/1.1 with an API like Stripe's: requests are forms, responses are JSON, and
-//! every change has an idempotency key.
+//! A generic card gateway over HTTP/1.1: requests are forms, responses are JSON, and every change has an
+//! idempotency key, by which the gateway can also be queried.
 //!
 //! ```text
-//! request ─▶ call (path and form) ─▶ outbound (connections, timeouts) ─▶ answer (its meaning)
+//! request ─▶ call (path and form) ─▶ connection (timeouts) ─▶ answer (its meaning)
 //! ```
 //!
 //! It sends each request once ([`quorate_client::outbound`]). The runtime makes the retries, under the same key.
+//!
+//! NO-SECOND-CHARGE: after [`Options::key_lifetime`], an operation is only queried. If the gateway does not know
+//! its key then, an operator settles it.
 
-mod answer;
-mod call;
+pub(super) mod answer;
+pub(super) mod call;
 
 pub use call::Call;
 
-use super::{Error, Options, PaymentGateway};
-use crate::gateway::messages::{GatewayRequest, GatewayResponse};
+use super::{
+    Error, Options, PaymentGateway, Progress,
+    connection::Connection,
+    messages::{GatewayRequest, GatewayResponse, Operation},
+};
 use bytes::Bytes;
-use hyper::{Method, Request, StatusCode, header};
-use quorate_client::outbound::{BadUrl, Client, HttpUrl, Origin, Trust};
-use quorate_runtime::config::{Invalid, Secret};
-use quorate_telemetry::Traceparent;
+use hyper::StatusCode;
+use quorate_client::outbound::Trust;
+use quorate_runtime::config::Invalid;
 use std::time::Duration;
-
-const IDEMPOTENCY_KEY: &str = "idempotency-key";
-const TRACEPARENT: &str = "traceparent";
-const ONLY: &str = "it may contain only host, port and path";
 
 /// The client for one gateway. Requests run concurrently.
 pub struct HttpGateway {
-    base: BaseUrl,
-    bearer: header::HeaderValue,
-    client: Client,
-    request_timeout: Duration,
+    connection: Connection,
+    key_lifetime: Duration,
 }
 
 impl HttpGateway {
@@ -40,50 +39,56 @@ impl HttpGateway {
     /// # Errors
     /// The first of [`Options::problems`].
     pub fn new(options: &Options, trust: Trust) -> Result<Self, Invalid> {
-        if let Some(problem) = options.problems().into_iter().next() {
-            return Err(problem);
-        }
-        let incomplete = || {
-            Invalid::new(
-                &["gateway.kind", "gateway.base_url", "gateway.api_key"],
-                "not an http gateway",
-                "set all three",
-            )
-        };
-        let base = options.base_url.as_deref().and_then(|url| BaseUrl::parse(url).ok()).ok_or_else(incomplete)?;
-        let bearer = options.api_key.as_ref().and_then(bearer).ok_or_else(incomplete)?;
-        let client = Client::new(trust, options.connect_timeout);
-        Ok(Self { base, bearer, client, request_timeout: options.request_timeout })
+        Ok(Self { connection: Connection::new(options, trust, &[])?, key_lifetime: options.key_lifetime })
     }
 
-    fn request(&self, key: &str, call: Call) -> Result<Request<Bytes>, Error> {
-        let uri = format!("{}{}{}", self.base.origin.url(), self.base.prefix, call.path);
-        let mut request = Request::builder()
-            .method(call.method.clone())
-            .uri(uri)
-            .header(header::ACCEPT, "application/json")
-            .header(header::AUTHORIZATION, self.bearer.clone());
-        if let Some(trace) = Traceparent::current() {
-            request = request.header(TRACEPARENT, trace.to_string());
+    /// Makes the calls one after the other, until one finds the operation.
+    async fn find(&self, request: &GatewayRequest, calls: Vec<Call>) -> Result<GatewayResponse, Error> {
+        for call in calls {
+            let (status, body) = self.connection.exchange(&request.key, call).await?;
+            let answer = match answer::pending(status, &body) {
+                Some(pending) => Ok(pending),
+                None => answer::classify(request, status, &body),
+            };
+            let is_refusal = matches!(answer, Err(Error::Fatal(_)) | Ok(GatewayResponse::Declined { .. }));
+            if is_refusal && !status.is_success() && status != StatusCode::PAYMENT_REQUIRED {
+                let body = self.connection.for_the_log(&String::from_utf8_lossy(&body));
+                tracing::warn!(key = %request.key, status = status.as_u16(), %body, "the gateway refused a request");
+            }
+            if answer != Ok(GatewayResponse::NotFound) {
+                return answer;
+            }
         }
-        if call.method == Method::POST {
-            let form = "application/x-www-form-urlencoded";
-            request = request.header(header::CONTENT_TYPE, form).header(IDEMPOTENCY_KEY, key);
-        }
-        request.body(call.form.into_body()).map_err(|error| Error::Fatal(format!("cannot be sent: {error}")))
+        Ok(GatewayResponse::NotFound)
     }
 }
 
 impl PaymentGateway for HttpGateway {
     async fn attempt(&self, request: &GatewayRequest, _: u32) -> Result<GatewayResponse, Error> {
-        let mut answer = Ok(GatewayResponse::NotFound);
-        for call in Call::all(request)? {
-            answer = self.call(request, call).await;
-            if answer != Ok(GatewayResponse::NotFound) {
-                break;
-            }
+        match self.find(request, Call::all(request)?.collect()).await? {
+            GatewayResponse::Pending { .. } => Err(Error::Unanswered("at the gateway it is still pending".into())),
+            answer => Ok(answer),
         }
-        answer
+    }
+
+    fn needs_progress(&self) -> bool {
+        true
+    }
+
+    async fn attempt_with(&self, request: &GatewayRequest, progress: &Progress) -> Result<GatewayResponse, Error> {
+        let may_send = progress.reference.is_none() && progress.key_is_known(self.key_lifetime);
+        if may_send && request.operation != Operation::Query {
+            return self.find(request, vec![Call::for_payer(request, &progress.payer)?]).await;
+        }
+        let query = GatewayRequest { operation: Operation::Query, ..request.clone() };
+        let by_id = progress.reference.as_deref().map(|reference| Call::for_reference(&query, reference));
+        match self.find(&query, by_id.into_iter().chain(Call::all(&query)?).collect()).await? {
+            GatewayResponse::NotFound if !may_send => Err(Error::Fatal(
+                "the gateway may have forgotten this operation, so it is not sent again: an operator must settle it"
+                    .into(),
+            )),
+            answer => Ok(answer),
+        }
     }
 }
 
@@ -106,72 +111,4 @@ pub fn attempt_through(
         }
     }
     answer
-}
-
-impl HttpGateway {
-    async fn call(&self, request: &GatewayRequest, call: Call) -> Result<GatewayResponse, Error> {
-        let outgoing = self.request(&request.key, call)?;
-        let limit = self.request_timeout;
-        let exchange = tokio::time::timeout(limit, self.client.exchange(outgoing)).await;
-        let late = |_| Error::Unanswered(format!("the gateway did not answer within {limit:?}"));
-        let lost = |error| Error::Unanswered(format!("the gateway: {error}"));
-        let (status, body) = exchange.map_err(late)?.map_err(lost)?;
-        let answer = answer::classify(request, status, &body);
-        if let Err(Error::Fatal(why)) = &answer {
-            // An operator must fix this. The payment waits until then.
-            let body = String::from_utf8_lossy(&body[..body.len().min(500)]);
-            tracing::warn!(key = %request.key, operation = %request.operation, %body, "{why}");
-        }
-        answer
-    }
-}
-
-/// The address of a gateway.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct BaseUrl {
-    origin: Origin,
-    /// The path before `/v1`: empty, or `/…` without a trailing slash.
-    prefix: String,
-}
-
-impl BaseUrl {
-    /// The error says why `url` is not a base URL.
-    pub fn parse(url: &str) -> Result<Self, String> {
-        let address = HttpUrl::parse(url).map_err(|bad| match bad {
-            BadUrl::Credentials => "credentials go into `gateway.api_key`".to_owned(),
-            BadUrl::Fragment => ONLY.to_owned(),
-            other => other.to_string(),
-        })?;
-        let HttpUrl { origin, path_and_query } = address;
-        match path_and_query.contains('?') {
-            true => Err(ONLY.to_owned()),
-            false => Ok(Self { origin, prefix: path_and_query.trim_end_matches('/').to_owned() }),
-        }
-    }
-}
-
-/// The `Authorization` header; `None` for a key that is not valid in a header.
-pub(super) fn bearer(key: &Secret) -> Option<header::HeaderValue> {
-    let key = key.expose();
-    if key.is_empty() || !key.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return None;
-    }
-    let mut value = header::HeaderValue::from_str(&format!("Bearer {key}")).ok()?;
-    // Keeps the key out of debug output.
-    value.set_sensitive(true);
-    Some(value)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_may_have_a_path_and_no_port() {
-        let parsed =
-            |url: &str| BaseUrl::parse(url).map(|base| (base.origin.address(), base.prefix)).expect("a base URL");
-        assert_eq!(parsed("http://pay.example"), ("pay.example:80".into(), String::new()));
-        assert_eq!(parsed("http://127.0.0.1:8443/stripe/"), ("127.0.0.1:8443".into(), "/stripe".into()));
-        assert_eq!(parsed("https://[::1]/a/b"), ("[::1]:443".into(), "/a/b".into()));
-    }
 }

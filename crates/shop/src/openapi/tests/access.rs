@@ -36,10 +36,11 @@ fn every_route_is_decided_on_and_every_line_decides_on_a_route() {
 }
 
 #[test]
-fn nothing_is_open_but_the_probes_and_the_consoles_page() {
+fn nothing_is_open_but_the_probes_the_consoles_page_and_stripes_webhooks() {
     let open: BTreeSet<String> =
         routes().into_iter().filter(|(method, path)| of(method, path) == Open).map(|(_, path)| path).collect();
-    let expected = ["/", "/console", "/healthz", "/livez", "/readyz", "/startupz"].map(str::to_owned);
+    let expected =
+        ["/", "/console", "/healthz", "/livez", "/readyz", "/startupz", "/v1/gateway/stripe"].map(str::to_owned);
     assert_eq!(open, BTreeSet::from(expected));
     assert_eq!(of(&Method::POST, "/console"), Needs(Admin));
 }

@@ -1,0 +1,208 @@
+//! Requests to Stripe, and the meaning of its errors.
+//!
+//! | error | meaning |
+//! |---|---|
+//! | 408, 409, 425, 429, 5xx | unknown: try again |
+//! | 402, `card_error` | declined |
+//! | a code of [`REFUSALS`], or a fault of the payment method or the customer | declined, and logged |
+//! | any other | our request or our key is wrong: an operator must act |
+
+use super::StripeGateway;
+use crate::gateway::{
+    Call, Error, Options,
+    connection::Connection,
+    http::{
+        answer::{is_own_fault, is_temporary, reason, word},
+        call::Form,
+    },
+    messages::GatewayResponse,
+};
+use hyper::{Method, StatusCode};
+use quorate_client::outbound::Trust;
+use quorate_runtime::config::Invalid;
+use serde_json::Value;
+
+/// Codes with which Stripe refuses one payment or refund, and not the shop.
+const REFUSALS: [&str; 21] = [
+    "amount_too_large",
+    "amount_too_small",
+    "balance_insufficient",
+    "card_decline_rate_limit_exceeded",
+    "charge_already_refunded",
+    "charge_disputed",
+    "charge_exceeds_source_limit",
+    "charge_exceeds_transaction_limit",
+    "charge_expired_for_capture",
+    "charge_not_refundable",
+    "expired_payment_method",
+    "insufficient_funds",
+    "invalid_charge_amount",
+    "payment_intent_authentication_failure",
+    "payment_intent_payment_attempt_failed",
+    "payment_method_currency_mismatch",
+    "payment_method_customer_decline",
+    "payment_method_provider_decline",
+    "payment_method_restricted",
+    "payment_method_unexpected_state",
+    "refund_disputed_payment",
+];
+
+pub(super) struct Api(Connection);
+
+/// A response of Stripe that is no success.
+#[derive(Debug)]
+pub(super) struct Failure {
+    status: StatusCode,
+    /// The member `error` of the body.
+    error: Value,
+}
+
+impl Api {
+    pub fn new(options: &Options, trust: Trust) -> Result<Self, Invalid> {
+        Connection::new(options, trust, &[("stripe-version", StripeGateway::API_VERSION)]).map(Self)
+    }
+
+    /// Reads an object or a list.
+    pub async fn get(&self, path: String) -> Result<Value, Error> {
+        let call = Call { method: Method::GET, path, form: Form::default() };
+        self.send("", call).await?.map_err(|failure| failure.into_error())
+    }
+
+    /// The outer error means that no response arrived.
+    pub async fn post(&self, path: String, form: Form, key: &str) -> Result<Result<Value, Failure>, Error> {
+        self.send(key, Call { method: Method::POST, path, form }).await
+    }
+
+    async fn send(&self, key: &str, call: Call) -> Result<Result<Value, Failure>, Error> {
+        let path = call.path.clone();
+        let (status, body) = self.0.exchange(key, call).await?;
+        let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if status.is_success() {
+            return match body.is_object() {
+                true => Ok(Ok(body)),
+                false => Err(Error::Unanswered("Stripe's answer cannot be read".into())),
+            };
+        }
+        let failure = Failure { status, error: body.get_mut("error").map(Value::take).unwrap_or_default() };
+        if !failure.is_card_error() && !is_temporary(status) {
+            // The rest of the error can hold the intent, with its client secret.
+            let said = self.0.for_the_log(failure.text("message"));
+            tracing::warn!(%key, %path, %said, "Stripe refused a request: {}", failure.summary());
+        }
+        Ok(Err(failure))
+    }
+}
+
+impl Failure {
+    /// True if the customer's bank refused.
+    pub fn is_card_error(&self) -> bool {
+        let is_about_the_card = self.status == StatusCode::PAYMENT_REQUIRED || self.text("type") == "card_error";
+        is_about_the_card && !self.says_nothing()
+    }
+
+    /// True for a 404 that does not say whether the route or an object is missing.
+    pub fn is_bare_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND && self.text("code").is_empty()
+    }
+
+    /// True if the server does not know this parameter.
+    pub fn is_about_unknown(&self, parameter: &str) -> bool {
+        let is_unknown = ["", "parameter_unknown"].contains(&self.text("code"));
+        self.status == StatusCode::BAD_REQUEST && is_unknown && self.text("message").contains(parameter)
+    }
+
+    /// A decline, if Stripe definitely refuses this payment. `inputs` are the parameters whose values come from the
+    /// shop's client.
+    pub fn into_answer(self, inputs: &[&str]) -> Result<GatewayResponse, Error> {
+        let is_refusal = REFUSALS.contains(&self.text("code")) || inputs.contains(&self.text("param"));
+        let fallback = match (self.is_card_error(), is_refusal && !self.says_nothing()) {
+            (true, _) => "card_declined".to_owned(),
+            (false, true) => format!("invalid_{}", self.text("param")),
+            (false, false) => return Err(self.into_error()),
+        };
+        Ok(GatewayResponse::Declined { reason: reason(&self.error).unwrap_or(fallback) })
+    }
+
+    pub fn into_error(self) -> Error {
+        match is_temporary(self.status) {
+            true => Error::Unanswered(format!("Stripe answered {}", self.status.as_u16())),
+            false => Error::Fatal(format!("Stripe refuses the request: {}", self.summary())),
+        }
+    }
+
+    /// True if the response says nothing about the payment.
+    fn says_nothing(&self) -> bool {
+        // Only the message tells that a test key was used for a live object, or the reverse.
+        let is_other_mode = self.text("message").contains("a similar object exists in");
+        is_temporary(self.status) || is_own_fault(self.status, &self.error) || is_other_mode
+    }
+
+    fn summary(&self) -> String {
+        let code = word(&self.error["code"]).or_else(|| word(&self.error["type"])).unwrap_or_else(|| "no code".into());
+        let parameter = word(&self.error["param"]).map(|name| format!(": {name}")).unwrap_or_default();
+        format!("{} ({code}{parameter})", self.status.as_u16())
+    }
+
+    fn text(&self, member: &str) -> &str {
+        self.error[member].as_str().unwrap_or_default()
+    }
+}
+
+/// The id of an object in a response.
+pub(super) fn id_of(object: &Value) -> Result<String, Error> {
+    word(&object["id"]).ok_or_else(|| Error::Unanswered("Stripe's answer has no id".into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn answer(status: u16, error: Value) -> Result<GatewayResponse, Error> {
+        Failure { status: StatusCode::from_u16(status).expect("a status"), error }.into_answer(&["payment_method"])
+    }
+
+    #[test]
+    fn a_refusal_of_this_payment_is_a_decline() {
+        for (status, error, reason) in [
+            (402, json!({"type": "card_error", "code": "card_declined", "decline_code": "lost_card"}), "lost_card"),
+            (402, json!({"type": "card_error"}), "card_declined"),
+            (400, json!({"code": "amount_too_small", "param": "amount"}), "amount_too_small"),
+            (400, json!({"code": "resource_missing", "param": "payment_method"}), "resource_missing"),
+            (400, json!({"type": "invalid_request_error", "param": "payment_method"}), "invalid_payment_method"),
+        ] {
+            assert_eq!(answer(status, error), Ok(GatewayResponse::Declined { reason: reason.into() }));
+        }
+    }
+
+    #[test]
+    fn an_error_in_our_request_or_key_is_never_a_decline() {
+        let other_mode = "No such PaymentMethod; a similar object exists in live mode, but a test mode key was used.";
+        for (status, error) in [
+            (400, json!({"code": "parameter_unknown", "param": "capture"})),
+            (400, json!({"code": "parameter_missing", "param": "payment_method"})),
+            (400, json!({"type": "idempotency_error"})),
+            (400, json!({"code": "resource_missing", "param": "payment_method", "message": other_mode})),
+            (400, json!({"code": "a_code_of_next_year"})),
+            (400, Value::Null),
+            (401, json!({"code": "api_key_expired"})),
+            (402, json!({"code": "testmode_charges_only"})),
+            (403, json!({"type": "card_error"})),
+            (404, json!({"code": "resource_missing", "param": "intent"})),
+        ] {
+            let found = answer(status, error.clone());
+            assert!(
+                matches!(&found, Err(Error::Fatal(why)) if why.contains(&status.to_string())),
+                "{error}: {found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_overloaded_or_failing_server_leaves_the_outcome_unknown() {
+        for status in [409, 429, 500, 503] {
+            let found = answer(status, json!({"type": "card_error", "code": "amount_too_small"}));
+            assert!(matches!(found, Err(Error::Unanswered(_))), "{status}: {found:?}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Reads an event of Stripe. It uses only members that all recent versions of the API have, because a webhook endpoint
+//! has a version of its own.
+
+use super::{amount::from_stripe, refund};
+use crate::{
+    Money,
+    gateway::{
+        http::answer::{reason, word},
+        messages::GatewayResponse,
+    },
+    payment::{Dispute, DisputeStatus, Notice},
+};
+use serde_json::Value;
+
+/// An event about a PaymentIntent.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Event {
+    pub intent: String,
+    /// The payment that the metadata names. People can edit metadata, so it is only a hint.
+    pub payment_id: Option<String>,
+    pub subject: Subject,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Subject {
+    Payment(Notice),
+    /// A refund has ended. `key` is our key from its metadata, and `outcome` holds the reason of a failure.
+    Refund {
+        id: String,
+        key: Option<String>,
+        amount: Option<Money>,
+        outcome: Result<(), String>,
+    },
+}
+
+impl Event {
+    /// `None` for an event that means nothing for a payment.
+    pub fn read(event: &Value) -> Option<Self> {
+        let object = &event["data"]["object"];
+        let (family, happened) = event["type"].as_str()?.rsplit_once('.')?;
+        let subject = match family {
+            "payment_intent" => Subject::Payment(of_intent(happened, object)),
+            "refund" | "charge.refund" => of_refund(object)?,
+            "charge.dispute" => Subject::Payment(Notice::Disputed(dispute(object)?)),
+            "charge" => Subject::Payment(Notice::Changed),
+            _ => return None,
+        };
+        let intent = word(&object[if family == "payment_intent" { "id" } else { "payment_intent" }])?;
+        Some(Self { intent, payment_id: word(&object["metadata"]["payment_id"]), subject })
+    }
+}
+
+fn of_intent(happened: &str, intent: &Value) -> Notice {
+    match happened {
+        "succeeded" => {
+            let received = if intent["amount_received"].is_null() { "amount" } else { "amount_received" };
+            money(intent, received).map_or(Notice::Changed, |amount| Notice::Captured { amount })
+        }
+        "canceled" => Notice::Cancelled {
+            expired: matches!(intent["cancellation_reason"].as_str(), Some("automatic" | "expired")),
+            reason: reason(&intent["last_payment_error"]).unwrap_or_else(|| "canceled".into()),
+        },
+        _ => Notice::Changed,
+    }
+}
+
+fn of_refund(object: &Value) -> Option<Subject> {
+    let outcome = match refund::outcome(object).ok()? {
+        GatewayResponse::Approved { .. } => Ok(()),
+        GatewayResponse::Declined { reason } => Err(reason),
+        _ => return Some(Subject::Payment(Notice::Changed)),
+    };
+    let key = word(&object["metadata"][refund::KEY]);
+    Some(Subject::Refund { id: word(&object["id"])?, key, amount: money(object, "amount"), outcome })
+}
+
+fn dispute(object: &Value) -> Option<Dispute> {
+    let status = match object["status"].as_str() {
+        Some("won" | "warning_closed") => DisputeStatus::Won,
+        Some("lost" | "prevented") => DisputeStatus::Lost,
+        _ => DisputeStatus::Open,
+    };
+    let reason = word(&object["reason"]).unwrap_or_else(|| "general".into());
+    Some(Dispute { id: word(&object["id"])?, status, reason, amount: money(object, "amount") })
+}
+
+fn money(object: &Value, member: &str) -> Option<Money> {
+    from_stripe(object[member].as_i64()?, object["currency"].as_str()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn read(kind: &str, object: Value) -> Option<Event> {
+        Event::read(&json!({"type": kind, "data": {"object": object}}))
+    }
+
+    #[test]
+    fn a_success_carries_the_received_amount_in_our_unit() {
+        let intent = json!({"id": "pi_1", "amount": 900, "amount_received": 500, "currency": "isk"});
+        let amount = Money::new(5, "ISK".parse().expect("known")).expect("in range");
+        let event = read("payment_intent.succeeded", intent).expect("an event");
+        assert_eq!((event.intent.as_str(), event.subject), ("pi_1", Subject::Payment(Notice::Captured { amount })));
+    }
+
+    #[test]
+    fn an_event_without_an_intent_means_nothing() {
+        assert_eq!(read("customer.created", json!({"id": "cus_1"})), None);
+        assert_eq!(read("charge.dispute.created", json!({"id": "dp_1", "payment_intent": null})), None);
+        assert_eq!(read("payment_intent.succeeded", json!([1])), None);
+        assert_eq!(Event::read(&json!("text")), None);
+    }
+}

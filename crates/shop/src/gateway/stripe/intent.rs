@@ -1,0 +1,207 @@
+//! Creates, confirms, captures and cancels a PaymentIntent.
+//!
+//! Each of these is safe to repeat under any key: the intent's own status prevents a second effect. So every round has
+//! a key of its own, and a stored 500 holds up one round only.
+
+use super::{Attempt, api::id_of};
+use crate::{
+    gateway::{
+        Error,
+        http::{
+            answer::{next_action, reason, word},
+            call::{Form, escaped},
+        },
+        messages::{GatewayResponse, Operation},
+    },
+    payment::AUTHORIZATION_EXPIRED,
+};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+const INTENTS: &str = "/v1/payment_intents";
+const AUTOMATIC_METHODS: &str = "automatic_payment_methods";
+/// The parameters that name something of the customer's.
+const INPUTS: [&str; 2] = ["payment_method", "customer"];
+
+impl Attempt<'_> {
+    /// Creates the intent without confirming it. If its id gets lost, nobody ever confirms it.
+    pub(super) async fn create_intent(&self) -> Result<GatewayResponse, Error> {
+        if self.progress.is_unwanted {
+            return Ok(GatewayResponse::Abandoned { reference: None });
+        }
+        if self.is_query() {
+            return Ok(GatewayResponse::NotFound);
+        }
+        let mut form = self.intent_form()?;
+        if self.progress.payer.return_url.is_none() {
+            // Stripe confirms an intent without a return URL only if it excludes the methods that redirect.
+            form.field(&format!("{AUTOMATIC_METHODS}[enabled]"), "true");
+            form.field(&format!("{AUTOMATIC_METHODS}[allow_redirects]"), "never");
+        }
+        let mut created = self.api.post(INTENTS.into(), form, &self.key("")).await?;
+        if created.as_ref().is_err_and(|failure| failure.is_about_unknown(AUTOMATIC_METHODS)) {
+            // A server without automatic payment methods, such as localstripe, demands no return URL either.
+            created = self.api.post(INTENTS.into(), self.intent_form()?, &self.key(":plain")).await?;
+        }
+        match created {
+            Ok(intent) => Ok(GatewayResponse::Prepared { reference: id_of(&intent)? }),
+            Err(failure) if failure.is_bare_not_found() => {
+                // If the route exists, then the payment method or the customer does not.
+                self.api.get(format!("{INTENTS}?limit=1")).await?;
+                Ok(GatewayResponse::Declined { reason: "resource_missing".into() })
+            }
+            Err(failure) => failure.into_answer(&INPUTS),
+        }
+    }
+
+    /// Confirms, captures or cancels the intent, unless that has happened.
+    pub(super) async fn change_intent(&self, id: &str) -> Result<GatewayResponse, Error> {
+        let path = format!("{INTENTS}/{}", escaped(id));
+        if self.is_query() || !self.progress.is_first() {
+            match self.look_up(&path).await? {
+                Some(outcome) => return Ok(outcome),
+                None if self.is_query() => return Ok(GatewayResponse::NotFound),
+                None => {}
+            }
+        }
+        let (action, form) = self.change()?;
+        let key = self.key(if self.operation == Operation::Authorize { ":confirm" } else { "" });
+        match self.api.post(format!("{path}/{action}"), form, &key).await? {
+            Ok(intent) => self.outcome(&intent)?.ok_or_else(|| unexpected(&intent)),
+            Err(failure) if failure.is_card_error() => failure.into_answer(&INPUTS),
+            // An earlier attempt may have done it, and a 500 may have done it, too.
+            Err(failure) => match self.look_up(&path).await {
+                Ok(Some(outcome)) => Ok(outcome),
+                Ok(None) => failure.into_answer(&INPUTS).map(with_our_reason),
+                Err(error) => Err(failure.into_answer(&INPUTS).err().unwrap_or(error)),
+            },
+        }
+    }
+
+    /// Reads the outcome; `None` if the operation is still to be done. First cancels an intent that must not be paid.
+    async fn look_up(&self, path: &str) -> Result<Option<GatewayResponse>, Error> {
+        let intent = self.api.get(path.to_owned()).await?;
+        let must_end = match status(&intent) {
+            "requires_confirmation" => self.progress.is_unwanted,
+            // The customer could pay it with another card, by its client secret, after the order has ended.
+            "requires_payment_method" => self.progress.awaits_customer,
+            _ => false,
+        };
+        if self.operation != Operation::Authorize || !must_end {
+            return self.outcome(&intent);
+        }
+        let mut after = match self.api.post(format!("{path}/cancel"), Form::default(), &self.cancel_key()).await? {
+            Ok(cancelled) => cancelled,
+            Err(failure) => match self.api.get(path.to_owned()).await? {
+                after if status(&after) == status(&intent) => return Err(failure.into_error()),
+                after => after,
+            },
+        };
+        // Cancelling clears the reason.
+        after["last_payment_error"] = intent["last_payment_error"].clone();
+        self.outcome(&after)
+    }
+
+    /// The meaning of an intent's status for the operation; `None` if the operation is still to be done.
+    fn outcome(&self, intent: &Value) -> Result<Option<GatewayResponse>, Error> {
+        use GatewayResponse::{Abandoned, ActionRequired, Approved, Declined, Pending};
+        use Operation::{Authorize, Capture, Void};
+        let reference = id_of(intent)?;
+        let failed = reason(&intent["last_payment_error"]);
+        Ok(Some(match (self.operation, status(intent)) {
+            (Authorize, "requires_confirmation") | (Capture, "requires_capture") => return Ok(None),
+            (Void, "requires_payment_method" | "requires_confirmation" | "requires_action" | "requires_capture") => {
+                return Ok(None);
+            }
+            (Authorize, "succeeded") | (Void, "canceled") => Approved { reference },
+            (Authorize, "requires_capture") if !self.request.capture => Approved { reference },
+            (Authorize, "requires_action") => ActionRequired { reference, next_action: next_action(intent) },
+            (Authorize, "canceled") if self.progress.is_unwanted && failed.is_none() => {
+                Abandoned { reference: Some(reference) }
+            }
+            (Authorize, status @ ("canceled" | "requires_payment_method")) => {
+                Declined { reason: failed.unwrap_or_else(|| status.to_owned()) }
+            }
+            (Authorize | Capture, "processing") => Pending { reference },
+            (Capture, "succeeded") => match intent["amount_received"].as_i64() {
+                Some(received) if received != self.amount()? => {
+                    return Err(Error::Fatal(format!("Stripe has captured another amount of {reference}: {received}")));
+                }
+                _ => Approved { reference },
+            },
+            (Capture, "canceled") => Declined { reason: AUTHORIZATION_EXPIRED.into() },
+            (Void, "succeeded" | "processing") => Declined { reason: "payment_intent_unexpected_state".into() },
+            _ => return Err(unexpected(intent)),
+        }))
+    }
+
+    fn intent_form(&self) -> Result<Form, Error> {
+        let (request, mut form) = (self.request, Form::default());
+        form.field("amount", &self.amount()?.to_string());
+        form.field("currency", &request.amount.currency().code().to_ascii_lowercase());
+        form.field("payment_method", &request.payment_method);
+        form.field("capture_method", if request.capture { "automatic" } else { "manual" });
+        if let Some(customer) = &self.progress.payer.gateway_customer {
+            form.field("customer", customer);
+        }
+        // Stripe allows no square brackets in a key, and takes an empty value for a deletion.
+        let given = request.metadata.iter().filter(|(_, value)| !value.is_empty());
+        let mut metadata: BTreeMap<String, &str> =
+            given.map(|(key, value)| (key.replace('[', "(").replace(']', ")"), value.as_str())).collect();
+        metadata.insert("payment_id".into(), request.payment_id());
+        for (key, value) in metadata {
+            form.field(&format!("metadata[{key}]"), value);
+        }
+        Ok(form)
+    }
+
+    /// The last segment of the operation's path, and its form.
+    fn change(&self) -> Result<(&'static str, Form), Error> {
+        let mut form = Form::default();
+        let action = match self.operation {
+            Operation::Authorize => {
+                if let Some(url) = &self.progress.payer.return_url {
+                    form.field("return_url", url);
+                }
+                "confirm"
+            }
+            Operation::Capture => {
+                form.field("amount_to_capture", &self.amount()?.to_string());
+                "capture"
+            }
+            _ => "cancel",
+        };
+        Ok((action, form))
+    }
+
+    /// The idempotency key of one call of this operation in this round.
+    fn key(&self, call: &str) -> String {
+        match self.progress.round {
+            0 => format!("{}{call}", self.request.key),
+            round => format!("{}{call}:round-{round}", self.request.key),
+        }
+    }
+
+    /// Queries count no rounds while the customer acts, so the age tells their keys apart.
+    fn cancel_key(&self) -> String {
+        self.key(&format!(":cancel-{}", self.progress.age.as_secs()))
+    }
+}
+
+fn status(intent: &Value) -> &str {
+    intent["status"].as_str().unwrap_or_default()
+}
+
+fn unexpected(intent: &Value) -> Error {
+    Error::Unanswered(format!("at Stripe it is `{}`", word(&intent["status"]).unwrap_or_default()))
+}
+
+/// The payment knows an expired authorization by its own code.
+fn with_our_reason(response: GatewayResponse) -> GatewayResponse {
+    match response {
+        GatewayResponse::Declined { reason } if reason == "charge_expired_for_capture" => {
+            GatewayResponse::Declined { reason: AUTHORIZATION_EXPIRED.into() }
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,65 @@
+//! Disputes: the customer asks their bank for the money back. A dispute changes neither `captured` nor `refunded`.
+
+use super::{Fact, State, Step};
+use crate::{Money, order};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Maximum number of disputes that a payment keeps. A further one replaces the oldest.
+pub const DISPUTES_MAX: usize = 8;
+
+/// A customer's complaint to their bank about a payment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Dispute {
+    /// The gateway's id of the dispute.
+    pub id: String,
+    #[schema(inline)]
+    pub status: DisputeStatus,
+    /// The gateway's code for the complaint.
+    #[schema(example = "product_not_received")]
+    pub reason: String,
+    pub amount: Option<Money>,
+}
+
+/// A dispute only moves forward in this order: a lost one can still be won.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DisputeStatus {
+    Open,
+    Lost,
+    Won,
+}
+
+impl State {
+    /// The dispute that matters most: an open one before a lost one before a won one, and the latest of those.
+    pub fn dispute(&self) -> Option<&Dispute> {
+        self.tail.disputes.iter().rev().min_by_key(|dispute| dispute.status)
+    }
+
+    pub(super) fn note_dispute(&mut self, dispute: &Dispute) {
+        let disputes = &mut self.tail.disputes;
+        disputes.retain(|known| known.id != dispute.id);
+        disputes.push(dispute.clone());
+        if disputes.len() > DISPUTES_MAX {
+            disputes.remove(0);
+        }
+    }
+}
+
+impl Step<'_> {
+    pub(super) fn disputed(&mut self, dispute: Dispute) {
+        let is_old = |known: &Dispute| known.id == dispute.id && known.status >= dispute.status;
+        if self.draft.state.tail.disputes.iter().any(is_old) {
+            return;
+        }
+        self.emit(Fact::DisputeChanged(dispute));
+        let Some(Dispute { id, status, reason, .. }) = self.draft.state.dispute() else { return };
+        let happened = match status {
+            DisputeStatus::Open => "is open",
+            DisputeStatus::Lost => "was lost",
+            DisputeStatus::Won => "was won",
+        };
+        let reason = format!("dispute {id} of the payment {happened}: {reason}");
+        self.tell_order(order::Command::DisputeChanged { needs_attention: *status != DisputeStatus::Won, reason });
+    }
+}
