@@ -60,7 +60,7 @@ class Shop:
     def send(self, method: str, path: str, body: Json | str | None = None) -> Json:
         kind = "text/csv" if isinstance(body, str) else "application/json"
         headers = {"Idempotency-Key": str(uuid.uuid4()), "Content-Type": kind} if body is not None else {}
-        data = json.dumps(body) if isinstance(body, dict) else body
+        data = body.encode() if isinstance(body, str) else None if body is None else json.dumps(body).encode()
         first = uuid.uuid4().int
         turns = iter(range(first, first + 1_000_000))
 
