@@ -85,7 +85,7 @@ fn certificate(
             authority.key.display()
         ))
     };
-    let read = |file: &Path| fs::read_to_string(file).map_err(|error| unusable(error.to_string()));
+    let read = |file: &Path| quorate_net::files::text::read(file).map_err(|error| unusable(error.to_string()));
     let by = Authority::load(&read(&authority.certificate)?, &read(&authority.key)?).map_err(unusable)?;
     let asked = SystemTime::now() + DAY * days;
     let issued = issue(&by, DAY * days).map_err(unusable)?;

@@ -6,6 +6,8 @@ use super::{
     open_files, output,
 };
 use crate::config::{Error, Loaded};
+use quorate_client::outbound::Trust;
+use quorate_net::transport::tls::Tls;
 use std::path::Path;
 
 pub(super) fn run(args: &Config) -> Result<(), Failure> {
@@ -23,28 +25,36 @@ pub(super) fn load(settings: &NodeSettings) -> Result<Loaded, Error> {
     Loaded::load(settings.config.as_deref(), env, settings.overrides())?.fit_open_files(open_files::raise_limit())
 }
 
-/// Checks the file alone, and that this machine has the resources that it requires.
+/// Checks the file alone, the files that it names, and that this machine has the resources that it requires.
 fn check(file: &Path, json: bool) -> Result<(), Failure> {
     let loaded = Loaded::load(Some(file), std::iter::empty(), []);
     let result = loaded.and_then(|loaded| loaded.fit_open_files(open_files::raise_limit()));
-    let problems = result.as_ref().err().map(Error::problems).unwrap_or_default();
+    let mut problems = result.map_or_else(|error| error.problems(), |loaded| file_problems(&loaded.config));
     if json {
         let report = serde_json::json!({ "file": file, "valid": problems.is_empty(), "problems": problems });
         output::answer(&report.to_string())?;
     }
-    match (result, json) {
-        (Ok(_), true) => Ok(()),
-        (Ok(_), false) => output::answer(&format!("{}: valid", file.display())),
-        (Err(error), _) => {
-            // Print all problems but the last, which becomes the error of the command.
-            let (last, others) =
-                problems.split_last().map_or((error.to_string(), &[][..]), |(last, others)| (last.clone(), others));
+    // The last problem becomes the error of the command.
+    match (problems.pop(), json) {
+        (None, true) => Ok(()),
+        (None, false) => output::answer(&format!("{}: valid", file.display())),
+        (Some(last), _) => {
             if !json {
-                others.iter().for_each(|problem| output::note(&format!("error: {problem}")));
+                problems.iter().for_each(|problem| output::note(&format!("error: {problem}")));
             }
             Err(Failure::usage(last))
         }
     }
+}
+
+/// Reads the files that the configuration names, as a node does at its start.
+fn file_problems(config: &crate::Config) -> Vec<String> {
+    let results = [
+        config.cluster.resolve_secret().map(drop),
+        Tls::open(&config.transport.tls, &config.node.name).map(drop),
+        Trust::of(&config.outbound).map(drop),
+    ];
+    results.into_iter().filter_map(Result::err).chain(config.http.file_problems()).collect()
 }
 
 fn show(settings: &NodeSettings, json: bool) -> Result<(), Failure> {

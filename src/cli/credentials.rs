@@ -79,7 +79,7 @@ fn secret(text: &str) -> Result<Secret, String> {
 }
 
 fn read(from: &str, path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path)
+    quorate_net::files::text::read(path)
         .map_err(|error| Failure::usage(format!("{from}: {error}; name a file that this user may read")))
 }
 

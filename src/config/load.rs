@@ -81,7 +81,7 @@ impl Reader {
     }
 
     fn file(&mut self, path: &Path) -> Result<(), Error> {
-        let text = std::fs::read_to_string(path)
+        let text = quorate_net::files::text::read(path)
             .map_err(|error| Error::Unreadable { path: path.to_owned(), reason: error.to_string() })?;
         let syntax = |error: toml::de::Error| Error::Syntax {
             path: path.to_owned(),

@@ -47,7 +47,7 @@ impl Limits {
         let body = request.into_body();
         match is_gzip {
             Ok(false) => self.read(body).await,
-            Ok(true) => self.decompress(&self.read(body).await?),
+            Ok(true) => self.decompress(&self.read(body).await?).await,
             Err(refusal) => {
                 discard(body);
                 Err(refusal)
@@ -56,7 +56,7 @@ impl Limits {
     }
 
     /// Stops at the limit, so a small body cannot cause much work.
-    fn decompress(&self, compressed: &[u8]) -> Result<Bytes, Problem> {
+    async fn decompress(&self, compressed: &[u8]) -> Result<Bytes, Problem> {
         let mut collected = self.nothing()?;
         let mut decoder = MultiGzDecoder::new(compressed);
         let mut part = vec![0; PART_BYTES];
@@ -68,6 +68,8 @@ impl Limits {
                 0 => return Ok(Bytes::from_owner(collected)),
                 length => self.add(&mut collected, &part[..length])?,
             }
+            // A large body must not hold up the other tasks of this thread.
+            tokio::task::yield_now().await;
         }
     }
 

@@ -66,7 +66,7 @@ where
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let declared = is_json(request.headers());
-        let bytes = Limits::from_ref(state).read_request(request).await?;
+        let bytes = without_bom(Limits::from_ref(state).read_request(request).await?)?;
         if bytes.is_empty() {
             return Ok(Self(Json { value: T::default(), bytes: Bytes::from_static(b"{}") }));
         }
@@ -112,7 +112,21 @@ where
     Limits: FromRef<S>,
 {
     is_json(request.headers())?;
-    Limits::from_ref(state).read_request(request).await
+    without_bom(Limits::from_ref(state).read_request(request).await?)
+}
+
+/// Removes the byte order mark that Windows programs write before UTF-8.
+///
+/// # Errors
+/// 400 if the mark is that of UTF-16.
+pub fn without_bom(bytes: Bytes) -> Result<Bytes, Problem> {
+    match bytes[..] {
+        [0xef, 0xbb, 0xbf, ..] => Ok(bytes.slice(3..)),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Err(Problem::new(Code::MalformedJson, "the body is in UTF-16; save it as UTF-8"))
+        }
+        _ => Ok(bytes),
+    }
 }
 
 /// Requires `application/json` or `application/*+json`, in UTF-8 if a charset is given. A JSON Patch (RFC 6902) is a list of
@@ -308,6 +322,12 @@ impl Params {
                 Err(invalid(name, detail))
             }
         }
+    }
+
+    /// A whole number that can be negative.
+    pub fn signed(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
+        let number = |value: String| value.parse().map_err(|_| invalid(name, format!("`{value}` is not a whole number")));
+        self.take(name)?.map(number).transpose()
     }
 
     /// One of the given words.

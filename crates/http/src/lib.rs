@@ -74,6 +74,11 @@ pub struct Options {
     /// Maximum time between the head of a request and the end of its body.
     #[serde(with = "humantime_serde")]
     pub body_read_timeout: Duration,
+    /// Maximum size of a file to import. Imports share twice this much memory for their bodies.
+    pub import_bytes_max: ByteSize,
+    /// Maximum time between the head of an import and the end of its body.
+    #[serde(with = "humantime_serde")]
+    pub import_read_timeout: Duration,
     /// Maximum time between the start of the connection (or the previous response) and the end of a
     /// request's head. An idle connection is closed after this time.
     #[serde(with = "humantime_serde")]
@@ -122,6 +127,8 @@ impl Default for Options {
             body_bytes_max: ByteSize::mib(1),
             body_memory_max: ByteSize::mib(64),
             body_read_timeout: Duration::from_secs(30),
+            import_bytes_max: ByteSize::mib(64),
+            import_read_timeout: Duration::from_secs(300),
             header_read_timeout: Duration::from_secs(30),
             send_timeout: Duration::from_secs(30),
             connections_max: 10_000,
@@ -167,8 +174,18 @@ impl Options {
     /// # Errors
     /// One sentence for the operator.
     pub fn check_files(&self) -> Result<(), String> {
-        auth::Tokens::resolve(&self.tokens).map_err(|invalid| invalid.to_string())?;
-        tls::Tls::open(&self.tls).map(drop)
+        self.file_problems().into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Like [`Options::check_files`], with a sentence for each file that cannot be used.
+    #[must_use]
+    pub fn file_problems(&self) -> Vec<String> {
+        let alone = self.tokens.chunks(1).filter_map(|token| auth::Tokens::resolve(token).err());
+        let mut found: Vec<Invalid> = alone.collect();
+        if found.is_empty() {
+            found.extend(auth::Tokens::resolve(&self.tokens).err());
+        }
+        found.iter().map(ToString::to_string).chain(tls::Tls::open(&self.tls).err()).collect()
     }
 }
 
@@ -180,6 +197,7 @@ pub struct Api {
     /// One permit per event stream that may still be opened.
     pub streams: Arc<Semaphore>,
     pub body_memory: body::Memory,
+    imports: table::Imports,
     /// The configuration in effect, without secrets.
     config: Arc<Value>,
     /// `/openapi.json`
@@ -325,6 +343,7 @@ impl Interface {
             cluster,
             streams: Arc::new(Semaphore::new(options.event_streams_max.min(Semaphore::MAX_PERMITS))),
             body_memory,
+            imports: table::Imports::of(&options),
             options: Arc::new(options),
             config: Arc::new(config),
             description: openapi::document(app.description).into(),

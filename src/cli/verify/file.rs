@@ -14,11 +14,22 @@ pub(super) type Receipts = BTreeMap<String, (Receipt, Vec<usize>)>;
 
 pub(super) fn read(path: &Path) -> Result<Receipts, Failure> {
     if path.as_os_str() == "-" {
-        return parse(std::io::stdin().lock(), "stdin");
+        return decode(std::io::stdin().lock(), "stdin");
     }
     let name = path.display().to_string();
     let file = std::fs::File::open(path).map_err(|error| Failure::usage(format!("{name}: {error}")))?;
-    parse(BufReader::new(file), &name)
+    decode(BufReader::new(file), &name)
+}
+
+/// A file can be large, so it is read whole only if it begins with a byte order mark.
+fn decode(mut file: impl BufRead, name: &str) -> Result<Receipts, Failure> {
+    let unreadable = |error: std::io::Error| Failure::usage(format!("{name}: {error}"));
+    if file.fill_buf().map_err(unreadable)?.first().is_none_or(u8::is_ascii) {
+        return parse(file, name);
+    }
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).map_err(unreadable)?;
+    parse(quorate_net::files::text::decode(&bytes).map_err(unreadable)?.as_bytes(), name)
 }
 
 fn parse(lines: impl BufRead, name: &str) -> Result<Receipts, Failure> {

@@ -142,7 +142,9 @@ pub(super) fn tls_config(roots: RootCertStore) -> Result<ClientConfig, String> {
 /// Reads all authorities in a file. There must be at least one.
 fn authorities(name: &str, file: &Path) -> Result<RootCertStore, String> {
     let refused = |what: &dyn Display| format!("`{name}` = {}: {what}", file.display());
-    let bytes = std::fs::read(file).map_err(|error| refused(&error))?;
+    let mut bytes = std::fs::read(file).map_err(|error| refused(&error))?;
+    // PEM is ASCII. This removes a byte order mark, and the zeros of UTF-16.
+    bytes.retain(|byte| byte.is_ascii() && *byte != 0);
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&bytes) {
         let certificate =

@@ -144,7 +144,7 @@ impl TokenOptions {
             _ => path.display().to_string(),
         };
         let blame = |why: String| format!("the `token_file` of `{}`, {shown}: {why}", self.name);
-        let text = std::fs::read_to_string(path)
+        let text = quorate_net::files::text::read(path)
             .map_err(|error| invalid(blame(error.to_string()), "give a file that this user may read"))?;
         let token = text.trim();
         match unusable(token) {

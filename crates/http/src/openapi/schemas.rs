@@ -32,6 +32,8 @@ pub struct ProblemResponse {
     trace_id: String,
     /// The fields, parameters or headers that are wrong.
     errors: Option<Vec<FieldError>>,
+    /// From an import: the number of errors that are not in `errors`. Those in it have `line`, `column` and `value`, too.
+    more_errors: Option<u64>,
     /// True if this response is stored under the request's `Idempotency-Key`. Send a corrected request with a new key.
     key_used: Option<bool>,
     /// With `illegal-transition`: the current state of the resource.

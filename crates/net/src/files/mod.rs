@@ -1,6 +1,7 @@
 //! Files that are read again when they change, so that certificates and access tokens can be replaced without a restart.
 
 pub mod pem;
+pub mod text;
 
 use parking_lot::Mutex;
 use quorate_telemetry::names;

@@ -51,7 +51,9 @@ impl PemFile {
     }
 
     fn read(&self) -> Result<Vec<u8>, String> {
-        fs::read(&self.path).map_err(|error| self.refused(error))
+        let bytes = fs::read(&self.path).map_err(|error| self.refused(error))?;
+        // The text around the certificates can have any encoding.
+        Ok(super::text::decode(&bytes).map_or(bytes, String::into_bytes))
     }
 }
 

@@ -118,7 +118,7 @@ impl Cluster {
 }
 
 fn read_secret(path: &Path) -> Result<Secret, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| unreadable(path, &error))?;
+    let text = quorate_net::files::text::read(path).map_err(|error| unreadable(path, &error))?;
     let secret = text.trim();
     if secret.len() < SECRET_LEN_MIN {
         return Err(format!(

@@ -1,0 +1,48 @@
+//! Text files as editors and shells save them: UTF-8 with or without a byte order mark, or UTF-16 with one, which
+//! Windows PowerShell writes.
+
+use std::{fs, io, path::Path};
+
+/// The text of a file, without its byte order mark.
+///
+/// # Errors
+/// The file cannot be read, or has another encoding.
+pub fn read(path: &Path) -> io::Result<String> {
+    decode(&fs::read(path)?)
+}
+
+/// Like [`read`], for the bytes of a file.
+///
+/// # Errors
+/// The bytes have another encoding. The error quotes none of them, because they may be a secret.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
+    };
+    text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the text is not in UTF-8; save it as UTF-8"))
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (pairs, []) = bytes.as_chunks() else { return None };
+    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_order_mark_selects_the_encoding_and_is_removed() {
+        let marked = "\u{feff}größe\r\n";
+        let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big: Vec<u8> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        for bytes in ["größe\r\n".as_bytes(), marked.as_bytes(), &little, &big] {
+            assert_eq!(decode(bytes).expect("text"), "größe\r\n");
+        }
+        for bytes in [b"gr\xf6\xdfe".as_slice(), &little[..5]] {
+            assert!(decode(bytes).expect_err("refused").to_string().contains("UTF-8"));
+        }
+    }
+}
