@@ -326,7 +326,8 @@ impl Params {
 
     /// A whole number that can be negative.
     pub fn signed(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
-        let number = |value: String| value.parse().map_err(|_| invalid(name, format!("`{value}` is not a whole number")));
+        let number =
+            |value: String| value.parse().map_err(|_| invalid(name, format!("`{value}` is not a whole number")));
         self.take(name)?.map(number).transpose()
     }
 

@@ -4,7 +4,7 @@
 //! entity's view.
 
 use crate::{
-    FieldError, Order, Payment, Reservation, Stock,
+    FieldError, Order, Payment, Reservation, Stock, exports,
     gateway::{self, HttpGateway, PaymentGateway, Sandbox, StripeGateway, stripe},
     in_progress, lists, openapi, order, payment, reservation, stock, webhooks,
 };
@@ -80,7 +80,7 @@ pub fn app(gateway: &gateway::Options) -> App {
 fn routes() -> Router<Api> {
     Router::new()
         .route("/v1/orders", post(order::routes::place).get(lists::orders))
-        .route("/v1/orders/export", get(lists::export_orders))
+        .route("/v1/orders/export", get(exports::orders))
         .route("/v1/orders/{id}", get(order::routes::read).patch(order::routes::update))
         .route("/v1/orders/{id}/cancel", post(order::routes::cancel))
         .route("/v1/orders/{id}/events", get(order::routes::events))
@@ -93,8 +93,8 @@ fn routes() -> Router<Api> {
         .route("/v1/payments/{id}/void", post(payment::routes::void))
         .route("/v1/payments/{id}/refunds", post(payment::routes::refund))
         .route("/v1/inventory", get(lists::inventory))
-        .route("/v1/inventory/export", get(lists::export_inventory))
-        .route("/v1/inventory/import", post(stock::routes::import))
+        .route("/v1/inventory/export", get(exports::inventory))
+        .route("/v1/inventory/import", post(stock::import::import))
         .route("/v1/inventory/{sku}", put(stock::routes::put).patch(stock::routes::update).get(stock::routes::read))
         .route("/v1/inventory/{sku}/adjustments", post(stock::routes::adjust).get(stock::routes::adjustments))
         .route("/v1/reservations", post(reservation::routes::make).get(lists::reservations))

@@ -31,6 +31,7 @@ mod console;
 mod currencies;
 mod draft;
 mod dry_run;
+mod exports;
 mod fields;
 mod format;
 #[cfg(any(test, fuzzing))]

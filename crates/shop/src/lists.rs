@@ -1,31 +1,31 @@
-//! Lists of orders, payments, reservations and stock, and their exports. An entry has the same form as a `GET` of that
-//! resource.
+//! Lists of orders, payments, reservations and stock. An entry has the same form as a `GET` of that resource.
 
 use crate::{
-    Order, OrderView, Payment, PaymentView, Reservation, ReservationView, Stock, StockView,
+    Order, OrderView, Payment, PaymentView, Reservation, ReservationView, Stock, StockView, format,
     openapi::{
-        ConsistencyParam, ExportParams, OrderFilters, PageParams, PaymentFilters, ProblemResponse, ReservationFilters,
+        ConsistencyParam, OrderFilters, PageParams, PaymentFilters, ProblemResponse, ReservationFilters, StockFilters,
     },
     order::{self, CUSTOMER_ID_CHARS_MAX, Status, lists},
-    payment, reservation, stock,
+    payment, reservation,
+    stock::{self, change, sku},
 };
-use axum::{Json, extract::State, http::Uri, response::Response};
+use axum::{Json, extract::State, http::Uri};
 use futures::future::try_join_all;
 use quorate_entity::{EntityKey, newest_first};
 use quorate_http::{
     Api,
     extract::{Params, invalid},
-    lists::{Asked, Part, no_place, page, place_by, time},
+    lists::{Asked, Entry, Part, no_place, page, place_by, time},
     problem::Problem,
-    reply::{self, List},
+    reply::List,
     resource::Shown,
-    table::{Columns, Format, export},
 };
 use quorate_runtime::cluster::{Consistency, Listing, Place};
 use std::ops::RangeInclusive;
 
-/// Entries that an export reads at a time.
-const EXPORT_STEP: usize = 100;
+/// SKUs that a filter reads at a time.
+const FILTER_STEP: usize = 100;
+const EMAIL_CHARS_MAX: usize = 254;
 const NUMBER_CHARS_MAX: usize = 32;
 
 /// List orders, newest first.
@@ -45,7 +45,7 @@ const NUMBER_CHARS_MAX: usize = 32;
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let search = OrderSearch::of(&mut params)?;
+    let search = OrderSearch::of(&api, &mut params)?;
     params.finish()?;
     let after = match asked.starting_after {
         Some(ref id) => Some(place_of(&api, id, asked.consistency).await?),
@@ -54,38 +54,20 @@ pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderV
     Ok(search.read(&api, after, asked.limit, asked.consistency).await?.into())
 }
 
-/// Export orders as a table, newest first: CSV with the most important columns, or whole orders as JSON Lines.
-#[utoipa::path(
-    get, operation_id = "export_orders", path = "/v1/orders/export", tag = "orders",
-    params(OrderFilters, ExportParams, ConsistencyParam),
-    responses(
-        (status = 200, description = "All matching orders", content((String = "text/csv"), (String = "application/jsonl"))),
-    ),
-)]
-pub async fn export_orders(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
-    let mut params = Params::of(&uri)?;
-    let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
-    let search = OrderSearch::of(&mut params)?;
-    params.finish()?;
-    let read = move |after| {
-        let (api, search) = (api.clone(), search.clone());
-        async move { search.read(&api, after, EXPORT_STEP, consistency).await }
-    };
-    export(format, "orders", read).await
-}
-
 /// The lists that together contain the orders that match all filters.
 #[derive(Clone)]
-struct OrderSearch(Vec<Listing>);
+pub struct OrderSearch(Vec<Listing>);
 
 impl OrderSearch {
-    fn of(params: &mut Params) -> Result<Self, Problem> {
+    pub fn of(api: &Api, params: &mut Params) -> Result<Self, Problem> {
         let customer = text(params, "customer_id", CUSTOMER_ID_CHARS_MAX)?;
         let number =
             text(params, "number", NUMBER_CHARS_MAX)?.map(|number| number.trim_start_matches('#').to_ascii_uppercase());
-        let sku = text(params, "sku", stock::SKU_BYTES_MAX)?;
-        if sku.as_ref().is_some_and(|sku| EntityKey::check_id(sku).is_err()) {
-            return Err(invalid("sku", "must be visible ASCII characters, none of them '/'"));
+        let checked = |sku: String| sku::check(&sku).map(|()| sku).map_err(|what| invalid("sku", what));
+        let sku = params.take("sku")?.map(|sku| checked(sku::normal(&sku))).transpose()?;
+        let email = text(params, "email", EMAIL_CHARS_MAX)?.map(|email| email.trim().to_lowercase());
+        if email.is_some() {
+            format::require(&api.cluster, "a search by `email`")?;
         }
         let metadata = params.take("metadata")?;
         if metadata.as_ref().is_some_and(|pair| !pair.contains('=')) {
@@ -94,8 +76,13 @@ impl OrderSearch {
         let statuses = params.choices("status", &Status::ALL.map(|status| (status.name(), status)))?;
         let created = created(params)?;
         // The first list is read and the others are only searched, so the shortest ones come first.
-        let lists =
-            [(lists::NUMBER, number), (lists::METADATA, metadata), (lists::SKU, sku), (lists::CUSTOMER, customer)];
+        let lists = [
+            (lists::NUMBER, number),
+            (lists::EMAIL, email),
+            (lists::METADATA, metadata),
+            (lists::SKU, sku),
+            (lists::CUSTOMER, customer),
+        ];
         let filters: Vec<_> = lists.into_iter().filter_map(|(list, of)| Some((list, of?))).collect();
         let listing = |status: Option<Status>| {
             let status = status.map(|status| (lists::STATUS, status.name().to_owned()));
@@ -109,7 +96,7 @@ impl OrderSearch {
         }))
     }
 
-    async fn read(
+    pub async fn read(
         &self,
         api: &Api,
         after: Option<Place>,
@@ -122,24 +109,6 @@ impl OrderSearch {
         });
         Ok(Part::merge(try_join_all(parts).await?, limit))
     }
-}
-
-impl Columns for OrderView {
-    const COLUMNS: &'static [(&'static str, &'static str)] = &[
-        ("id", "/id"),
-        ("number", "/number"),
-        ("created_at", "/created_at"),
-        ("status", "/status"),
-        ("payment_status", "/payment_status"),
-        ("fulfillment_status", "/fulfillment_status"),
-        ("customer_id", "/customer_id"),
-        ("email", "/email"),
-        ("currency", "/currency"),
-        ("subtotal", "/subtotal/amount"),
-        ("total", "/total/amount"),
-        ("refunded", "/refunded/amount"),
-        ("items", "/items"),
-    ];
 }
 
 /// List payments, newest first: those of orders and standalone ones.
@@ -189,10 +158,10 @@ async fn by_status<E: Shown>(
     page::<E>(api, &asked, listing.after(after)).await
 }
 
-/// List the stock of every SKU, sorted by SKU.
+/// List stock, sorted by SKU. Filters apply to all SKUs.
 #[utoipa::path(
     get, operation_id = "list_stock", path = "/v1/inventory", tag = "inventory",
-    params(PageParams, ConsistencyParam),
+    params(StockFilters, PageParams, ConsistencyParam),
     responses(
         (status = 200, description = "A page of stock items; `starting_after` is a SKU", body = List<StockView>),
         (status = 400, response = ProblemResponse), (status = 429, response = ProblemResponse),
@@ -202,49 +171,63 @@ async fn by_status<E: Shown>(
 pub async fn inventory(State(api): State<Api>, uri: Uri) -> Result<Json<List<StockView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
+    let search = StockSearch::of(&mut params)?;
     params.finish()?;
-    let after = match asked.starting_after {
+    let after = match asked.starting_after.as_deref().map(sku::normal) {
         // The list is sorted by name, so any valid name marks a position, even without a stock item.
-        Some(ref sku) if EntityKey::new("", sku.as_str()).is_ok() => Some(Place { order: 0, id: sku.clone() }),
-        Some(ref sku) => return Err(no_place(sku, "SKU")),
+        Some(sku) if sku::check(&sku).is_ok() || EntityKey::check_id(&sku).is_ok() => {
+            Some(Place { order: 0, id: sku::entity_id(&sku).into_owned() })
+        }
+        Some(sku) => return Err(no_place(&sku, "SKU")),
         None => None,
     };
-    page::<Stock>(&api, &asked, Listing::of(stock::LIST, "").after(after)).await
+    Ok(search.read(&api, after, asked.limit, asked.consistency).await?.into())
 }
 
-/// Export the stock of every SKU as a table, sorted by SKU. `POST /v1/inventory/import` accepts its columns `sku`, `on_hand` and
-/// `backorder_limit`.
-#[utoipa::path(
-    get, operation_id = "export_stock", path = "/v1/inventory/export", tag = "inventory",
-    params(ExportParams, ConsistencyParam),
-    responses(
-        (status = 200, description = "The stock of every SKU", content((String = "text/csv"), (String = "application/jsonl"))),
-    ),
-)]
-pub async fn export_inventory(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
-    let mut params = Params::of(&uri)?;
-    let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
-    params.finish()?;
-    let read = move |after| {
-        let api = api.clone();
-        async move {
-            let listing = Listing::of(stock::LIST, "").after(after).limit(EXPORT_STEP);
-            Part::read::<Stock>(&api, &listing, consistency, Stock::view).await
+/// Filters of stock. No list holds their results, so SKUs are read until a page is full.
+#[derive(Clone)]
+pub struct StockSearch {
+    available_max: Option<i64>,
+    /// In lower case.
+    text: Option<String>,
+}
+
+impl StockSearch {
+    pub fn of(params: &mut Params) -> Result<Self, Problem> {
+        let text = text(params, "search", sku::CHARS_MAX)?.map(|text| sku::normal(&text).to_lowercase());
+        Ok(Self { available_max: params.signed("available_max")?, text })
+    }
+
+    pub async fn read(
+        &self,
+        api: &Api,
+        mut after: Option<Place>,
+        limit: usize,
+        consistency: Consistency,
+    ) -> Result<Part<StockView>, Problem> {
+        let is_filtered = self.available_max.is_some() || self.text.is_some();
+        let (mut found, mut has_more) = (Vec::new(), true);
+        // With a filter, only one more match shows that there is another page.
+        while has_more && (found.is_empty() || is_filtered && found.len() <= limit) {
+            let listing =
+                Listing::of(stock::LIST, "").after(after).limit(if is_filtered { FILTER_STEP } else { limit });
+            let part = Part::read::<Stock>(api, &listing, consistency, Stock::view).await?;
+            after = part.found.last().map(|entry| entry.place.clone());
+            has_more = part.has_more && after.is_some();
+            found.extend(part.found.into_iter().filter(|entry| self.matches(&entry.view)));
         }
-    };
-    export(format, "inventory", read).await
-}
+        has_more |= found.len() > limit;
+        let (places, mut views): (Vec<_>, Vec<_>) =
+            found.into_iter().take(limit).map(|entry| (entry.place, entry.view)).unzip();
+        change::complete(&api.cluster, &mut views).await;
+        let found = places.into_iter().zip(views).map(|(place, view)| Entry { place, version: view.version, view });
+        Ok(Part { found: found.collect(), has_more })
+    }
 
-impl Columns for StockView {
-    const COLUMNS: &'static [(&'static str, &'static str)] = &[
-        ("sku", "/sku"),
-        ("on_hand", "/on_hand"),
-        ("backorder_limit", "/backorder_limit"),
-        ("reserved", "/reserved"),
-        ("available", "/available"),
-        ("committed", "/committed"),
-        ("backordered", "/backordered"),
-    ];
+    fn matches(&self, stock: &StockView) -> bool {
+        self.available_max.is_none_or(|most| stock.available <= most)
+            && self.text.as_ref().is_none_or(|text| stock.sku.to_lowercase().contains(text))
+    }
 }
 
 fn text(params: &mut Params, name: &'static str, chars_max: usize) -> Result<Option<String>, Problem> {

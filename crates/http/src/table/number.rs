@@ -109,7 +109,10 @@ mod tests {
             (NOT_WHOLE, &["2.5", "0,125", "1.234,5", "1.25E+01"]),
             (ROUNDED, &["1.23E+03"]),
             (TOO_LARGE, &["99999999999999999999", "1e200"]),
-            (NO_NUMBER, &["", "-", "n/a", "NaN", "inf", "5 pcs", "1 2", "1.2.3", "24.12.2026", "5.", "--5", "1e", "5%"]),
+            (
+                NO_NUMBER,
+                &["", "-", "n/a", "NaN", "inf", "5 pcs", "1 2", "1.2.3", "24.12.2026", "5.", "--5", "1e", "5%"],
+            ),
         ] {
             for text in texts {
                 assert_eq!(whole_number(text), Err(reason), "{text}");

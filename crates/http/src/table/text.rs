@@ -28,7 +28,8 @@ pub fn is_scientific(text: &str) -> bool {
 }
 
 fn is_like_a_number(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(|c| c.is_ascii_digit() || ".,-+/: Ee".contains(c))
+    text.starts_with(|c: char| c.is_ascii_digit())
+        && text.chars().all(|c| c.is_ascii_digit() || ".,-+/: Ee".contains(c))
 }
 
 #[cfg(test)]
@@ -37,7 +38,8 @@ mod tests {
 
     #[test]
     fn escaped_text_is_no_formula_and_is_read_back() {
-        let texts = ["=1+1", "+49 30", "-Bob", "@a", "\tx", "'", "'=x", "'12", "=\"a\"", "007", "1-2", "1.2E+12", "mug"];
+        let texts =
+            ["=1+1", "+49 30", "-Bob", "@a", "\tx", "'", "'=x", "'12", "=\"a\"", "007", "1-2", "1.2E+12", "mug"];
         for (text, numbers) in texts.into_iter().flat_map(|text| [(text, false), (text, true)]) {
             let cell = escape(text, numbers);
             assert!(!cell.starts_with(['=', '+', '-', '@', '\t']), "{cell}");

@@ -149,7 +149,8 @@ fn explain(mut problem: Problem) -> Problem {
     match problem.code {
         Code::PayloadTooLarge => problem.detail.push_str(" (`http.import_bytes_max`); split the file"),
         Code::BodyMemoryFull => {
-            problem.detail = "other imports use the memory that `http.import_bytes_max` allows; nothing happened".into();
+            problem.detail =
+                "other imports use the memory that `http.import_bytes_max` allows; nothing happened".into();
         }
         _ => {}
     }

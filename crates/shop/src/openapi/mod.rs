@@ -10,7 +10,7 @@ pub use quorate_http::openapi::*;
 pub use schemas::*;
 
 use crate::{
-    gateway::stripe, in_progress::routes as in_progress_routes, lists, order, payment, reservation, stock,
+    exports, gateway::stripe, in_progress::routes as in_progress_routes, lists, order, payment, reservation, stock,
     webhooks as webhook_endpoints,
 };
 use std::sync::LazyLock;
@@ -33,12 +33,12 @@ use utoipa::{OpenApi, openapi::extensions::Extensions};
     ),
     paths(
         order::routes::place, order::routes::read, order::routes::update, order::routes::cancel, order::routes::refund,
-        order::routes::events, lists::orders, lists::export_orders, lists::payments, lists::reservations,
-        lists::inventory, lists::export_inventory,
+        order::routes::events, lists::orders, exports::orders, lists::payments, lists::reservations,
+        lists::inventory, exports::inventory,
         order::parcel_routes::fulfill, order::parcel_routes::take_back,
         payment::routes::create, payment::routes::read, payment::routes::capture, payment::routes::void,
         payment::routes::refund, payment::routes::settle, stripe::routes::receive,
-        stock::routes::put, stock::routes::update, stock::routes::import, stock::routes::read, stock::routes::adjust, stock::routes::adjustments,
+        stock::routes::put, stock::routes::update, stock::import::import, stock::routes::read, stock::routes::adjust, stock::routes::adjustments,
         reservation::routes::make, reservation::routes::read, reservation::routes::commit,
         reservation::routes::release, reservation::routes::extend,
         webhook_endpoints::routes::create, webhook_endpoints::routes::list, webhook_endpoints::routes::read,

@@ -45,8 +45,11 @@ pub struct OrderFilters {
     #[param(min_length = 1, max_length = 32, example = "6H303-VAZ91")]
     number: Option<String>,
     /// Only orders that contain this SKU.
-    #[param(min_length = 1, max_length = 64, pattern = "^[!-.0-~]+$", example = "mug-blue")]
+    #[param(min_length = 1, max_length = 64, example = "mug-blue")]
     sku: Option<String>,
+    /// Only orders with this e-mail address, in any letter case.
+    #[param(min_length = 1, max_length = 254, example = "ada@example.com")]
+    email: Option<String>,
     /// Only orders whose metadata has this member, as `key=value`.
     #[param(min_length = 1, max_length = 600, pattern = "=", example = "channel=web")]
     metadata: Option<String>,
@@ -56,6 +59,24 @@ pub struct OrderFilters {
     /// Only orders placed before this time.
     #[param(format = DateTime, example = "2026-11-24T00:00:00Z")]
     created_before: Option<String>,
+}
+
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct StockFilters {
+    /// Only SKUs of which at most this many units are available.
+    #[param(minimum = -1_000_000_000_000_i64, maximum = 1_000_000_000_000_i64)]
+    available_max: Option<i64>,
+    /// Only SKUs that contain this text, in any letter case.
+    #[param(min_length = 1, max_length = 64, example = "mug")]
+    search: Option<String>,
+}
+
+#[derive(IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ImportParams {
+    /// Change nothing, and answer what would happen.
+    dry_run: Option<bool>,
 }
 
 #[derive(IntoParams)]
@@ -79,12 +100,13 @@ pub struct ReservationFilters {
 pub enum ExportFormat {
     Csv,
     Jsonl,
+    Excel,
 }
 
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct ExportParams {
-    /// `csv` (the default) or `jsonl`.
+    /// `csv` (the default), `jsonl`, or `excel`: CSV in which Excel keeps all letters and leading zeros.
     #[param(inline)]
     format: Option<ExportFormat>,
 }

@@ -38,6 +38,7 @@
 
 pub mod change;
 mod commits;
+pub(crate) mod import;
 mod legs;
 mod messages;
 mod open;
@@ -54,16 +55,14 @@ mod supply;
 mod survey;
 
 pub(crate) use commits::{until_cleared, until_committed};
+pub use import::{ImportedStock, RefusedRow};
 pub use messages::{
     Command, Event, Leg, Outcome, Rejection, Reply, Restock, Route, Setting, Supply, Undo, UndoLeg, Units,
 };
 pub use open::Open;
 pub use owner::{Answer, Owner};
 pub use queue::{Queue, Waiting};
-pub use requests::{
-    AdjustStock, ImportStock, ImportedStock, PutStock, RefusedRow, SKU_BYTES_MAX, SetStock, StockRow, StockView,
-    UpdateStock,
-};
+pub use requests::{AdjustStock, ImportStock, PutStock, SKU_BYTES_MAX, SetStock, StockRow, StockView, UpdateStock};
 pub use restock::RETURNS_REMEMBERED;
 pub use shelf::{Shelf, Survey};
 pub use state::{Levels, State};

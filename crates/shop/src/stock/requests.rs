@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 /// The longest SKU that is its own entity id, in bytes. See [`sku`].
 pub const SKU_BYTES_MAX: usize = 64;
-/// Maximum number of rows of an import.
+/// Maximum number of rows that [`StockRow::validate`] accepts.
 const ROWS_MAX: usize = 10_000;
 /// The longest reason of an adjustment, in characters.
 const REASON_CHARS_MAX: usize = 500;
@@ -103,25 +103,6 @@ pub struct StockRow {
 pub struct ImportStock {
     #[schema(min_items = 1, max_items = 10_000)]
     pub items: Vec<StockRow>,
-}
-
-/// The result of an import.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub struct ImportedStock {
-    /// Number of rows that took effect.
-    pub imported: usize,
-    /// Rows that did not: for example, because more units are reserved than the row has.
-    pub refused: Vec<RefusedRow>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
-pub struct RefusedRow {
-    #[schema(example = "mug-blue")]
-    pub sku: String,
-    /// For programs, as in a problem's `reason`.
-    #[schema(example = "below-reserved")]
-    pub reason: &'static str,
-    pub detail: String,
 }
 
 /// Body of `POST /v1/inventory/{sku}/adjustments`.

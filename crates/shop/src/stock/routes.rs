@@ -6,9 +6,9 @@ use crate::{
     app::invalid,
     fields::Checks,
     history,
-    openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse, WriteHeaders},
+    openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
     stock::{
-        Event, ImportStock, ImportedStock, RefusedRow, Rejection, SetStock, Setting, StockRow,
+        Event, Rejection, SetStock, Setting,
         change::{self, Changed},
         sku,
     },
@@ -16,24 +16,19 @@ use crate::{
 use axum::{
     extract::{Path, State},
     http::{StatusCode, Uri},
-    response::{IntoResponse, Response},
+    response::Response,
 };
-use futures::{StreamExt, stream};
 use quorate_http::{
     Api,
     change::{Change, Form},
-    conditions::Conditions,
     extract::{Params, invalid as invalid_parameter},
     problem::{Code, Problem},
     reply::{self, List},
     resource::Get,
-    table::Rows,
 };
 use quorate_runtime::cluster::{AskError, Consistency, Recorded};
 use serde::Serialize;
 
-/// Maximum number of SKUs that an import changes at the same time.
-const IMPORTS_IN_PROGRESS: usize = 64;
 /// Events read at a time while searching for changes by people.
 const WINDOW: u64 = 100;
 
@@ -65,57 +60,6 @@ pub async fn put(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Respo
 )]
 pub async fn update(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Response, Problem> {
     set(known_sku(&sku)?, stock.check(|stock| stock.validate(false))?).await
-}
-
-/// Set the units on hand of many SKUs.
-///
-/// New SKUs are created, and a `backorder_limit` that is absent stays. The body is JSON, CSV with a head line, or JSON Lines
-/// (`application/jsonl`). If a row is malformed, none is imported. Each SKU changes by itself: send the request again after an
-/// error other than 4xx.
-#[utoipa::path(
-    post, operation_id = "import_stock", path = "/v1/inventory/import", tag = "inventory",
-    params(KeyHeader),
-    request_body = ImportStock,
-    responses(
-        (status = 200, description = "What was imported", body = ImportedStock),
-        (status = 409, response = ProblemResponse),
-    )
-)]
-pub async fn import(
-    State(api): State<Api>,
-    uri: Uri,
-    conditions: Conditions,
-    rows: Rows<StockRow>,
-) -> Result<Response, Problem> {
-    Params::none(&uri)?;
-    conditions.refuse_version("several stock items have no common version")?;
-    let changes = StockRow::validate(rows.rows).map_err(invalid)?;
-    let options = conditions.ask_options(&rows.bytes, &api.options);
-    let changed = stream::iter(changes).map(|(sku, command)| {
-        let (stock, options) = (api.cluster.entity::<Stock>(sku.as_str()), options.clone());
-        async move { (sku, stock.ask_with(command, options).await) }
-    });
-    let mut changed = changed.buffer_unordered(IMPORTS_IN_PROGRESS);
-    let (mut result, mut replayed) = (ImportedStock::default(), true);
-    while let Some((sku, answer)) = changed.next().await {
-        match answer {
-            Ok(answer) => {
-                result.imported += 1;
-                replayed &= answer.replayed;
-            }
-            Err(AskError::Rejected(reason) | AskError::RejectedBefore(reason)) => {
-                // Nothing changed, so it makes no difference whether it was refused before.
-                result.refused.push(RefusedRow { sku, reason: reason.code(), detail: reason.to_string() });
-            }
-            Err(error) => return Err(Problem::of_ask(error, |reason| rejected(&sku, &reason))),
-        }
-    }
-    result.refused.sort_unstable_by(|one, other| one.sku.cmp(&other.sku));
-    let mut response = axum::Json(result).into_response();
-    if replayed && conditions.key.is_some() {
-        reply::mark_replayed(&mut response);
-    }
-    Ok(response)
 }
 
 /// Add units to the stock of a SKU, or remove them.

@@ -1,0 +1,135 @@
+//! Exports of orders and stock. Programs rely on the names and positions of columns: append new ones.
+
+use crate::{
+    Money, OrderView, StockView,
+    lists::{OrderSearch, StockSearch},
+    openapi::{ConsistencyParam, ExportParams, OrderFilters, StockFilters},
+    order::AdjustmentKind,
+};
+use axum::{extract::State, http::Uri, response::Response};
+use quorate_http::{
+    Api,
+    extract::Params,
+    problem::Problem,
+    reply,
+    table::{Columns, Format, export},
+};
+
+/// Entries that an export reads at a time.
+const STEP: usize = 100;
+
+/// Export orders as a table, newest first: CSV with the most important columns, or whole orders as JSON Lines.
+#[utoipa::path(
+    get, operation_id = "export_orders", path = "/v1/orders/export", tag = "orders",
+    params(OrderFilters, ExportParams, ConsistencyParam),
+    responses(
+        (status = 200, description = "All matching orders", content((String = "text/csv"), (String = "application/jsonl"))),
+    ),
+)]
+pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
+    let mut params = Params::of(&uri)?;
+    let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
+    let search = OrderSearch::of(&api, &mut params)?;
+    params.finish()?;
+    let read = move |after| {
+        let (api, search) = (api.clone(), search.clone());
+        async move { search.read(&api, after, STEP, consistency).await }
+    };
+    export(format, "orders", read).await
+}
+
+/// Export stock as a table, sorted by SKU. `POST /v1/inventory/import` accepts the file as it is.
+#[utoipa::path(
+    get, operation_id = "export_stock", path = "/v1/inventory/export", tag = "inventory",
+    params(StockFilters, ExportParams, ConsistencyParam),
+    responses(
+        (status = 200, description = "The stock of every matching SKU", content((String = "text/csv"), (String = "application/jsonl"))),
+    ),
+)]
+pub async fn inventory(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
+    let mut params = Params::of(&uri)?;
+    let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
+    let search = StockSearch::of(&mut params)?;
+    params.finish()?;
+    let read = move |after| {
+        let (api, search) = (api.clone(), search.clone());
+        async move { search.read(&api, after, STEP, consistency).await }
+    };
+    export(format, "inventory", read).await
+}
+
+impl Columns for OrderView {
+    const COLUMNS: &'static [(&'static str, &'static str)] = &[
+        ("id", "/id"),
+        ("number", "/number"),
+        ("created_at", "/created_at"),
+        ("status", "/status"),
+        ("payment_status", "/payment_status"),
+        ("fulfillment_status", "/fulfillment_status"),
+        ("customer_id", "/customer_id"),
+        ("email", "/email"),
+        ("currency", "/currency"),
+        ("subtotal", "/subtotal/amount"),
+        ("total", "/total/amount"),
+        ("refunded", "/refunded/amount"),
+        ("items", "/items"),
+        ("shipping_name", "/shipping_address/name"),
+        ("shipping_line1", "/shipping_address/line1"),
+        ("shipping_line2", "/shipping_address/line2"),
+        ("shipping_city", "/shipping_address/city"),
+        ("shipping_state", "/shipping_address/state"),
+        ("shipping_postal_code", "/shipping_address/postal_code"),
+        ("shipping_country", "/shipping_address/country"),
+        ("shipping_phone", "/shipping_address/phone"),
+        ("billing_name", "/billing_address/name"),
+        ("billing_line1", "/billing_address/line1"),
+        ("billing_line2", "/billing_address/line2"),
+        ("billing_city", "/billing_address/city"),
+        ("billing_state", "/billing_address/state"),
+        ("billing_postal_code", "/billing_address/postal_code"),
+        ("billing_country", "/billing_address/country"),
+        ("billing_phone", "/billing_address/phone"),
+    ];
+    const FIGURES: &'static [&'static str] = &[
+        "tax",
+        "shipping",
+        "discount",
+        "subtotal_major",
+        "tax_major",
+        "shipping_major",
+        "discount_major",
+        "total_major",
+        "refunded_major",
+    ];
+
+    fn figures(&self) -> Vec<String> {
+        let sum = |kind| self.adjustments.iter().filter(|one| one.kind == kind).map(|one| one.amount).sum::<i64>();
+        let sums = [AdjustmentKind::Tax, AdjustmentKind::Shipping, AdjustmentKind::Discount].map(sum);
+        let [subtotal, total, refunded] = [&self.subtotal, &self.total, &self.refunded].map(Money::amount);
+        let amounts = [subtotal].into_iter().chain(sums).chain([total, refunded]);
+        let majors = amounts.map(|amount| major(amount, self.currency.exponent()));
+        sums.iter().map(i64::to_string).chain(majors).collect()
+    }
+}
+
+impl Columns for StockView {
+    const COLUMNS: &'static [(&'static str, &'static str)] = &[
+        ("sku", "/sku"),
+        ("on_hand", "/on_hand"),
+        ("backorder_limit", "/backorder_limit"),
+        ("reserved", "/reserved"),
+        ("available", "/available"),
+        ("committed", "/committed"),
+        ("backordered", "/backordered"),
+        ("unshipped", "/unshipped"),
+    ];
+}
+
+/// Minor units as major units, with this many digits after the point.
+fn major(amount: i64, digits: u8) -> String {
+    let unit = 10_i64.pow(u32::from(digits));
+    match usize::from(digits) {
+        0 => amount.to_string(),
+        digits => format!("{}.{:0digits$}", amount / unit, amount % unit),
+    }
+}

@@ -1,0 +1,167 @@
+//! `POST /v1/inventory/import`: reads the whole file into a plan, and then sets each SKU by itself.
+//!
+//! ```text
+//! Upload ─▶ table (columns) or json ─▶ Plan ─▶ stock entities ─▶ ImportedStock
+//!                                       └─ any error: 422, and nothing changes
+//! ```
+
+mod answer;
+mod columns;
+mod json;
+mod plan;
+mod table;
+
+pub use answer::{ImportedStock, RefusedRow};
+
+use super::{
+    Rejection, Stock,
+    change::{self, Changed},
+    sku,
+};
+use crate::openapi::{ImportParams, KeyHeader, ProblemResponse};
+use axum::{
+    extract::State,
+    http::Uri,
+    response::{IntoResponse, Response},
+};
+use futures::{StreamExt, stream};
+use plan::{Plan, Row};
+use quorate_http::{
+    Api,
+    conditions::Conditions,
+    extract::Params,
+    problem::{Code, Problem},
+    reply,
+    table::{Syntax, Upload},
+};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Unavailable};
+use std::time::Duration;
+
+/// Maximum number of SKUs that an import changes at the same time.
+const SKUS_IN_PROGRESS: usize = 64;
+/// An import of more rows than this outlasts an election or an overload: it retries its rows.
+const SHORT_ROWS_MAX: usize = 1000;
+const RETRIES_MAX: u32 = 8;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Set the units of many SKUs.
+///
+/// New SKUs are created, and a `backorder_limit` that is absent stays. The body is JSON, JSON Lines (`application/jsonl`), or
+/// a table with a header, such as an export of this API, of Shopify or of WooCommerce. If a row is wrong or ambiguous, none
+/// is imported. Each SKU changes by itself: send the request again after 429 or 5xx.
+#[utoipa::path(
+    post, operation_id = "import_stock", path = "/v1/inventory/import", tag = "inventory",
+    params(KeyHeader, ImportParams),
+    request_body = json::Body,
+    responses(
+        (status = 200, description = "What was imported", body = ImportedStock),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn import(
+    State(api): State<Api>,
+    uri: Uri,
+    conditions: Conditions,
+    upload: Upload,
+) -> Result<Response, Problem> {
+    let mut params = Params::of(&uri)?;
+    let dry_run = params.flag("dry_run")?;
+    params.finish()?;
+    conditions.refuse_version("several stock items have no common version")?;
+    // The upload goes with the thread, so that the import counts as in progress even if its client has gone.
+    let reading = tokio::task::spawn_blocking(move || read(&upload).map(|plan| (plan, upload.identity(), upload)));
+    let (mut plan, identity, _in_progress) =
+        reading.await.map_err(|_| Problem::new(Code::Internal, "the file could not be read"))??;
+    skip_totals(&api.cluster, &mut plan).await?;
+    plan.rows.iter().try_for_each(|row| change::allow(&api.cluster, &row.sku, &row.setting()))?;
+    let options = (!dry_run).then(|| conditions.ask_options(&identity, &api.options));
+    let (answer, replayed) = apply(&api.cluster, plan, options).await?;
+    let mut response = axum::Json(ImportedStock { dry_run, ..answer }).into_response();
+    if replayed {
+        reply::mark_replayed(&mut response);
+    }
+    Ok(response)
+}
+
+fn read(upload: &Upload) -> Result<Plan, Problem> {
+    match upload.decode()? {
+        (decoded, Syntax::Delimited) => table::read(&decoded),
+        (decoded, Syntax::Json) => json::read_object(&decoded),
+        (decoded, Syntax::JsonLines) => json::read_lines(&decoded),
+    }
+}
+
+/// A row that looks like a total is imported only if its SKU exists.
+async fn skip_totals(cluster: &Cluster, plan: &mut Plan) -> Result<(), Problem> {
+    for row in std::mem::take(&mut plan.totals) {
+        let stock = cluster.entity::<Stock>(sku::entity_id(&row.sku)).state(Consistency::Linearizable).await?;
+        if stock.state.levels.listed {
+            plan.rows.push(row);
+        } else {
+            let detail = "the row is a total; if it is a SKU, create it first, or import it as JSON";
+            plan.answer.skipped.note(row.line, &row.sku, "total", detail);
+        }
+    }
+    Ok(())
+}
+
+/// Without `options` it is a dry run. Also returns true if the whole answer is a replay.
+async fn apply(cluster: &Cluster, plan: Plan, options: Option<AskOptions>) -> Result<(ImportedStock, bool), Problem> {
+    let Plan { rows, mut answer, .. } = plan;
+    let mut replayed = !rows.is_empty() && options.as_ref().is_some_and(|options| options.idempotency.is_some());
+    let retries = if rows.len() > SHORT_ROWS_MAX { RETRIES_MAX } else { 0 };
+    let results = stream::iter(rows).map(|row| {
+        let (cluster, options) = (cluster.clone(), options.clone());
+        async move {
+            let result = Box::pin(set(&cluster, &row, options, retries)).await;
+            (row, result)
+        }
+    });
+    // In the order of the file, so that a replay lists the same rows.
+    let mut results = results.buffered(SKUS_IN_PROGRESS);
+    while let Some((row, result)) = results.next().await {
+        match result {
+            Ok(changed) => {
+                replayed &= changed.replayed;
+                answer.add(&row, changed);
+            }
+            // Nothing changed, so it makes no difference whether it was refused before.
+            Err(AskError::Rejected(reason) | AskError::RejectedBefore(reason)) => {
+                answer.refused.push(RefusedRow { sku: row.sku, reason: reason.code(), detail: reason.to_string() });
+            }
+            Err(error) => return Err(interrupted(error, if options.is_some() { answer.imported } else { 0 })),
+        }
+    }
+    answer.refused.sort_unstable_by(|one, other| one.sku.cmp(&other.sku));
+    Ok((answer, replayed))
+}
+
+async fn set(
+    cluster: &Cluster,
+    row: &Row,
+    options: Option<AskOptions>,
+    retries: u32,
+) -> Result<Changed, AskError<Rejection>> {
+    let mut attempt = 0;
+    loop {
+        let result = match &options {
+            Some(options) => change::set(cluster, &row.sku, row.setting(), options.clone()).await,
+            None => change::preview(cluster, &row.sku, row.setting()).await,
+        };
+        match result {
+            Err(AskError::Unavailable(
+                Unavailable::NoQuorum { .. } | Unavailable::OutcomeUnknown { .. } | Unavailable::Overloaded { .. },
+            )) if attempt < retries => attempt += 1,
+            result => return result,
+        }
+        tokio::time::sleep(RETRY_PAUSE * attempt).await;
+    }
+}
+
+fn interrupted(error: AskError<Rejection>, imported: usize) -> Problem {
+    let mut problem = Problem::of_ask(error, |reason| Problem::new(Code::Conflict, reason.to_string()));
+    if imported > 0 {
+        problem.detail = format!("at least {imported} SKUs were imported; for the next one: {}", problem.detail);
+    }
+    problem
+}

@@ -1,0 +1,145 @@
+//! The checked rows of a file, one per SKU. The readers of tables and of JSON share these rules.
+
+use super::ImportedStock;
+use crate::stock::{ON_HAND_MAX, Setting, Units, sku};
+use quorate_http::{
+    problem::Problem,
+    table::{Errors, Position},
+};
+use std::collections::HashMap;
+
+/// Maximum number of SKUs of an import.
+const SKUS_MAX: usize = 100_000;
+/// Maximum number of rows of a file, with those that are skipped and those of further locations.
+const ROWS_MAX: usize = 500_000;
+
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub rows: Vec<Row>,
+    /// Rows that are totals, unless their SKU exists.
+    pub totals: Vec<Row>,
+    /// What is known before the stocks answer.
+    pub answer: ImportedStock,
+}
+
+#[derive(Debug)]
+pub struct Row {
+    pub line: usize,
+    pub sku: String,
+    /// Can be negative in the export of another shop.
+    pub units: Option<i64>,
+    pub is_count: bool,
+    pub backorder_limit: Option<i64>,
+}
+
+/// Collects the rows and the errors of a file.
+#[derive(Debug, Default)]
+pub struct Planner {
+    pub plan: Plan,
+    errors: Errors,
+    /// Number of rows that have begun.
+    begun: usize,
+    is_guessed: bool,
+    /// The index of each SKU in the plan, and the number of its first location.
+    skus: HashMap<String, (usize, usize)>,
+    locations: HashMap<[u8; 32], usize>,
+    /// The line of each further location of a SKU.
+    further: HashMap<(usize, usize), usize>,
+}
+
+impl Row {
+    pub fn setting(&self) -> Setting {
+        let kind = if self.is_count { Units::Counted } else { Units::OnHand };
+        let units = self.units.map(|units| kind(units.max(0).unsigned_abs()));
+        Setting { units, backorder_limit: self.backorder_limit.map(i64::unsigned_abs), create: units.is_some() }
+    }
+}
+
+impl Planner {
+    /// `is_guessed` is true if the encoding of the file is not known.
+    pub fn new(is_guessed: bool) -> Self {
+        Self { is_guessed, ..Self::default() }
+    }
+
+    /// Begins the next row. Beyond a limit, the rest of the file is not read.
+    pub fn begin_row(&mut self) -> Result<(), Problem> {
+        self.begun += 1;
+        self.check_size()
+    }
+
+    /// Adds an error of the current row, or of one of its fields.
+    pub fn wrong(&mut self, field: &str, at: Position<'_>, what: &str) {
+        let dot = if field.is_empty() { "" } else { "." };
+        self.errors.add(format!("items[{}]{dot}{field}", self.begun - 1), at, what);
+    }
+
+    /// The SKU as it is stored, or `None` after an error.
+    pub fn sku(&mut self, text: &str, at: Position<'_>) -> Option<String> {
+        let sku = sku::normal(text);
+        // Western words do not have three special letters in a row.
+        let is_garbled = || sku.split(|c: char| c.is_ascii()).any(|run| run.chars().count() > 2);
+        let checked = match self.is_guessed && is_garbled() {
+            true => Err("is in an unknown encoding; save the file as UTF-8, or send its `charset`".to_owned()),
+            false => sku::check(&sku),
+        };
+        checked.map(|()| sku).map_err(|what| self.wrong("sku", at, &what)).ok()
+    }
+
+    /// The number if it is in range, or `None` after an error.
+    pub fn number(&mut self, field: &str, number: Result<i64, &str>, is_signed: bool, at: Position<'_>) -> Option<i64> {
+        match number {
+            Ok(number) if number.unsigned_abs() <= ON_HAND_MAX && (is_signed || number >= 0) => return Some(number),
+            Ok(_) => self.wrong(field, at, &format!("must be from 0 to {ON_HAND_MAX}")),
+            Err(what) => self.wrong(field, at, what),
+        }
+        None
+    }
+
+    /// Adds a row. The units of one SKU at several locations are added up. `at` is the position of the SKU.
+    pub fn add(&mut self, row: Row, location: &str, at: Position<'_>) {
+        let next = self.locations.len();
+        let location = *self.locations.entry(blake3::hash(location.as_bytes()).into()).or_insert(next);
+        let Some(&(index, first_location)) = self.skus.get(&row.sku) else {
+            if self.is_guessed && !row.sku.is_ascii() {
+                let detail = "the file was read as Windows-1252; check the letters of this SKU";
+                self.plan.answer.warnings.note(row.line, &row.sku, "encoding", detail);
+            }
+            self.skus.insert(row.sku.clone(), (self.plan.rows.len(), location));
+            return self.plan.rows.push(row);
+        };
+        let first = &mut self.plan.rows[index];
+        let differs = first.backorder_limit.zip(row.backorder_limit).is_some_and(|(one, other)| one != other);
+        let earlier = match location == first_location || differs {
+            true => Some(first.line),
+            false => self.further.insert((index, location), row.line),
+        };
+        if let Some(line) = earlier {
+            return self.wrong("sku", at, &format!("is in the table twice: also on line {line}"));
+        }
+        first.units = [first.units, row.units].into_iter().flatten().reduce(i64::saturating_add);
+        first.backorder_limit = first.backorder_limit.or(row.backorder_limit);
+        let detail = format!("the units of this location were added to those of line {}", first.line);
+        self.plan.answer.warnings.note(row.line, &row.sku, "locations", &detail);
+    }
+
+    pub fn finish(mut self) -> Result<Plan, Problem> {
+        if self.begun == 0 {
+            return Err(Errors::only("items", Position::default(), "the file has no rows"));
+        }
+        self.check_size()?;
+        self.errors.finish()?;
+        for row in self.plan.rows.iter().filter(|row| row.units.is_some_and(|units| units < 0)) {
+            let detail = format!("the stock of {} was imported as 0", row.units.unwrap_or_default());
+            self.plan.answer.warnings.note(row.line, &row.sku, "negative", &detail);
+        }
+        Ok(self.plan)
+    }
+
+    fn check_size(&self) -> Result<(), Problem> {
+        if self.plan.rows.len() <= SKUS_MAX && self.plan.totals.len() <= SKUS_MAX && self.begun <= ROWS_MAX {
+            return Ok(());
+        }
+        let what = format!("an import has at most {SKUS_MAX} SKUs in at most {ROWS_MAX} rows; split the file");
+        Err(Errors::only("items", Position::default(), &what))
+    }
+}
