@@ -189,6 +189,29 @@ async fn every_example_configuration_passes_the_check() {
     }
 }
 
+#[tokio::test]
+async fn the_check_reads_every_file_that_the_configuration_names() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();
+    let (file, secret, token, absent) = (path("node.toml"), path("secret"), path("token"), path("absent"));
+    let utf16 = |text: &str| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+    let secrets = format!("[cluster]\r\nsecret_file = {secret:?}\r\n[http]\r\ntokens = [\"ops:admin:{token}\"]\r\n");
+    let pair = format!("certificate_file = {absent:?}\nkey_file = {absent:?}\n");
+    let ca = format!("ca_file = {absent:?}\n");
+    fs::write(&file, format!("{secrets}[http.tls]\n{pair}[transport.tls]\n{ca}{pair}[outbound]\n{ca}"))
+        .expect("writing");
+    let output = run(&["config", "check", &file]).await;
+    assert_eq!(output.status.code(), Some(2));
+    for key in ["cluster.secret_file", "token_file", "http.tls.", "transport.tls.", "outbound.ca_file"] {
+        assert!(stderr(&output).contains(key), "{key}: {}", stderr(&output));
+    }
+    fs::write(&file, utf16(&secrets)).expect("writing");
+    fs::write(&secret, utf16(&format!("{:064}\r\n", 1))).expect("writing");
+    fs::write(&token, format!("\u{feff}{:032}\r\n", 2)).expect("writing");
+    let output = run(&["config", "check", &file]).await;
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+}
+
 fn examples() -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster-config");
     let entries = fs::read_dir(dir).expect("cluster-config/").map(|entry| entry.expect("an entry").path());

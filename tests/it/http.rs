@@ -28,6 +28,7 @@ mod session;
 mod stopped;
 mod streams;
 mod stripe;
+mod tables;
 mod tasks;
 mod tokens;
 mod webhooks;

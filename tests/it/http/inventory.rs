@@ -201,14 +201,14 @@ async fn an_import_sets_many_skus_and_names_those_that_it_refuses() {
         shop.send_to(node, "POST", "/v1/inventory/import").header("content-type", media_type).raw(body).await_answer()
     };
     let done = import(1, "text/csv", "sku,on_hand\nmug,9\ncup,2\n").await.is(200);
-    assert_eq!(done.body, json!({"imported": 2, "refused": []}));
+    assert_eq!((&done.body["imported"], &done.body["refused"]), (&json!(2), &json!([])));
     let mug = shop.get("/v1/inventory/mug").await_answer().await.is(200);
     assert_eq!((&mug.body["on_hand"], &mug.body["backorder_limit"]), (&json!(9), &json!(3)), "the limit stays");
 
     let rows = "{\"sku\":\"mug\",\"on_hand\":3}\n{\"sku\":\"pot\",\"on_hand\":1,\"backorder_limit\":5}";
     let done = import(2, "application/jsonl", rows).await.is(200);
     assert_eq!((&done.body["imported"], &done.body["refused"][0]["reason"]), (&json!(1), &json!("below-reserved")));
-    let wrong = import(0, "text/csv", "sku,on_hand\nnew,1\na b,1\ncup,-1\n").await.is(422);
+    let wrong = import(0, "text/csv", "sku,on_hand\nnew,1\na\tb,1\ncup,-1\n").await.is(422);
     let fields: Vec<_> = wrong.body["errors"].as_array().expect("errors").iter().map(|one| &one["field"]).collect();
     assert_eq!(fields, ["items[1].sku", "items[2].on_hand"]);
     shop.get("/v1/inventory/new").await_answer().await.is(404);

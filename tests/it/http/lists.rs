@@ -204,7 +204,7 @@ async fn questions_that_cannot_be_meant_are_refused_by_name() {
         assert_eq!((problem.0, problem.1.as_str(), problem.2.as_str()), (400, "invalid-parameter", field), "{query}");
     }
     for (query, field) in
-        [("limit=0", "limit"), ("starting_after=a%20b", "starting_after"), ("status=pending", "status")]
+        [("limit=0", "limit"), ("starting_after=a%09b", "starting_after"), ("status=pending", "status")]
     {
         let problem = shop.get(&format!("/v1/inventory?{query}")).problem().await;
         assert_eq!((problem.0, problem.1.as_str(), problem.2.as_str()), (400, "invalid-parameter", field), "{query}");
