@@ -315,8 +315,8 @@ fn a_gateway_is_checked_as_a_whole_and_its_key_is_never_shown() {
         message.contains("`gateway.api_key` = unset") && message.contains("QUORATE__GATEWAY__API_KEY"),
         "{message}"
     );
-    let message = refusal("[gateway]\nkind = \"stripe\"\n", &[], &[]);
-    assert!(message.contains("`gateway.kind` = \"stripe\"") && message.contains("sandbox"), "{message}");
+    let message = refusal("[gateway]\nkind = \"paypal\"\n", &[], &[]);
+    assert!(message.contains("`gateway.kind` = \"paypal\"") && message.contains("sandbox"), "{message}");
     let key = [("QUORATE__GATEWAY__API_KEY", "sk_live_4242")];
     let loaded = load("[gateway]\nkind = \"http\"\nbase_url = \"http://127.0.0.1:1\"\n", &key, &[]).expect("valid");
     assert_eq!(loaded.config.gateway.api_key.as_ref().map(Secret::expose), Some("sk_live_4242"));
