@@ -3,6 +3,7 @@
 use crate::harness::PATIENCE;
 use serde_json::{Value, json};
 use std::{
+    path::Path,
     process::Stdio,
     time::{Duration, Instant},
 };
@@ -15,7 +16,8 @@ use tokio::{
 /// Chromium reads requests from descriptor 3 and writes to 4. It starts as root only without its sandbox.
 const START: &str =
     r#"[ "$(id -u)" = 0 ] && set -- --no-sandbox "$@"; exec chromium "$@" 3<&0 4>&1 </dev/null >/dev/null"#;
-const FLAGS: [&str; 8] = [
+const FLAGS: [&str; 9] = [
+    "--lang=en-US",
     "--headless",
     "--remote-debugging-pipe",
     "--disable-gpu",
@@ -43,6 +45,7 @@ const HELPERS: &str = r#"
         for (const kind of ["input", "change"]) input.dispatchEvent(new Event(kind, { bubbles: true }));
         return true;
     };
+    var textOf = (selector) => document.querySelector(selector)?.innerText.replace(/\s+/g, " ").trim() ?? "";
     var says = (text) => document.querySelector("main").innerText.includes(text);
 "#;
 
@@ -99,6 +102,38 @@ impl Browser {
     /// Waits until the page contains this text.
     pub async fn read(&mut self, text: &str) {
         self.wait(&format!("says({})", json!(text))).await;
+    }
+
+    /// Waits until the element contains this text. Any white space counts as one space.
+    pub async fn read_in(&mut self, selector: &str, text: &str) {
+        self.wait(&format!("textOf({}).includes({})", json!(selector), json!(text))).await;
+    }
+
+    /// Opens a page of the console, such as `orders?find=ada`, and waits for its data.
+    pub async fn visit(&mut self, page: &str) {
+        self.wait("typeof frame === 'object'").await;
+        self.evaluate(&format!("history.pushState(null, '', {}); visit()", json!(format!("#/{page}")))).await;
+        self.wait("frame.data !== null").await;
+    }
+
+    /// Clicks the checkbox with this label, once it is there.
+    pub async fn toggle(&mut self, label: &str) {
+        let label = format!("named('label > span', {})", json!(label));
+        self.wait(&format!("{label} !== undefined")).await;
+        self.evaluate(&format!("{label}.click()")).await;
+    }
+
+    /// Chooses a file in the page's file input, once it is there.
+    pub async fn choose_file(&mut self, path: &Path) {
+        let input = "document.querySelector('[type=file]')";
+        self.wait(&format!("{input} !== null")).await;
+        let found = self.call("Runtime.evaluate", json!({"expression": input})).await;
+        self.call("DOM.setFileInputFiles", json!({"objectId": found["result"]["objectId"], "files": [path]})).await;
+    }
+
+    /// Saves later downloads in this directory.
+    pub async fn download_to(&mut self, dir: &Path) {
+        self.call("Browser.setDownloadBehavior", json!({"behavior": "allow", "downloadPath": dir})).await;
     }
 
     /// Waits until this JavaScript expression is true.

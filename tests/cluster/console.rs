@@ -1,5 +1,8 @@
 //! The console in a browser, as staff and operators use it.
 
+mod orders;
+mod stock;
+
 use crate::{
     browser::Browser,
     harness::{Cluster, Node, free_ports, turn},
@@ -18,7 +21,7 @@ async fn place(node: &Node, customer: &str) -> String {
 
 /// Checks that no page shows an undefined value.
 async fn look_at_every_page(browser: &mut Browser) {
-    for page in ["attention", "orders", "stock", "webhooks", "cluster", "tasks"] {
+    for page in ["attention", "orders", "payments", "stock", "webhooks", "cluster", "tasks"] {
         browser.evaluate(&format!("location.hash = '#/{page}'")).await;
         browser.wait(&format!("frame.page.path === '{page}' && frame.data !== null")).await;
         let text = browser.evaluate("document.body.innerText").await;

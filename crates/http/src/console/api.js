@@ -1,7 +1,12 @@
 // Requests to this node. Every route is written with its method, as one string, and tests compare it with the API's description.
 
+/* global h */
+/* exported attempt, call, change, download, follow, isRefusal, randomKey, readClusterEvents, TOKEN, Unanswered */
+
 // Longer than a node takes to say that there is no quorum.
 const TIMEOUT_MS = 8000;
+// An import or an export of a large table.
+const FILE_TIMEOUT_MS = 600_000;
 const RECONNECT_MS = 1000;
 const TOKEN = "quorate-token";
 
@@ -12,23 +17,28 @@ class Refused extends Error {
     super(fields || body.detail || `The node answered ${status}.`);
     this.status = status;
     this.code = body.code;
+    this.problem = body;
   }
 }
 
 /** No answer, or only a part of one. */
 class Unanswered extends Error {}
 
-/** The only place that sends a request. `id` is the value of the path's parameter, or a list of them. */
+/**
+ * The only place that sends a request. `id` is the value of the path's parameter, or a list of them. `body` is sent as
+ * JSON; a `Blob` is sent unchanged, with its own type.
+ */
 function send(route, { id = "", query = {}, body, headers = {}, signal }) {
   const [method, path] = route.split(" ");
   const token = sessionStorage.getItem(TOKEN);
   if (token !== null) headers.authorization = `Bearer ${token}`;
-  if (body !== undefined) headers["content-type"] = "application/json";
+  const isJson = body !== undefined && !(body instanceof Blob);
+  if (isJson) headers["content-type"] = "application/json";
   const given = Object.entries(query).filter(([, value]) => value !== null && value !== undefined && value !== "");
   const ids = [id].flat();
   // Relative, because the routes can be mounted at any path.
   const url = "." + path.replace(/\{\w+\}/g, () => encodeURIComponent(ids.shift())) + (given.length > 0 ? `?${new URLSearchParams(given)}` : "");
-  return fetch(url, { method, headers, signal, cache: "no-store", body: body === undefined ? undefined : JSON.stringify(body) });
+  return fetch(url, { method, headers, signal, cache: "no-store", body: isJson ? JSON.stringify(body) : body });
 }
 
 async function call(route, request = {}) {
@@ -40,19 +50,31 @@ async function call(route, request = {}) {
 }
 
 async function exchange(route, request) {
-  const response = await send(route, { ...request, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const hasFile = request.isDownload || request.body instanceof Blob;
+  const response = await send(route, { ...request, signal: AbortSignal.timeout(hasFile ? FILE_TIMEOUT_MS : TIMEOUT_MS) });
+  if (request.isDownload && response.ok) return [response, await response.blob()];
   const isJson = (response.headers.get("content-type") ?? "").includes("json");
   return [response, isJson ? await response.json() : await response.text()];
 }
 
+/** Saves an answer as a file, once all of it has arrived. A link could not send the token. */
+async function download(route, query, name) {
+  const url = URL.createObjectURL(await call(route, { query, isDownload: true }));
+  h("a", { href: url, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(url), FILE_TIMEOUT_MS);
+}
+
 const openKeys = new Map();
+
+/** True if the node has refused a change. After any other error, the change may have been made. */
+const isRefusal = (error) => error instanceof Refused && error.status < 500;
 
 /**
  * Sends a change. It has the same idempotency key until there is an answer, so a repeated click after a lost answer
- * does not do it twice.
+ * does not do it twice. The same change to another version of the resource is a new change.
  */
 async function change(route, { id, body, headers = {} }) {
-  const name = JSON.stringify([route, id, body]);
+  const name = JSON.stringify([route, id, body, headers["if-match"]]);
   const key = openKeys.get(name) ?? randomKey();
   openKeys.set(name, key);
   try {
@@ -60,7 +82,7 @@ async function change(route, { id, body, headers = {} }) {
     openKeys.delete(name);
     return answer;
   } catch (error) {
-    if (error instanceof Refused && error.status < 500) openKeys.delete(name);
+    if (isRefusal(error)) openKeys.delete(name);
     else error.message += " It may have been done. You can safely try again.";
     throw error;
   }

@@ -3,6 +3,9 @@
 //   address (#/orders/ord_1?x=y) ─▶ page.load ─▶ page.show ─▶ patch
 //                 ▲                     ▲ every few seconds, and after each event that the page follows
 
+/* global attention, button, countCases, follow, h, nodes, patch, problem, svg, TOKEN, Unanswered, watchMetrics */
+/* exported addPage, ask, draw, field, frame, link, notify, of, refresh, soon, start */
+
 const pages = new Map();
 const of = (id) => document.getElementById(id);
 const frame = { page: null, args: [], query: {}, data: null, error: null, round: 0, timer: 0, following: null };
@@ -11,7 +14,7 @@ const frame = { page: null, args: [], query: {}, data: null, error: null, round:
  * A page: `path` in the address; `group`, `name` and `icon` (an SVG path of 16 × 16) in the navigation;
  * `load(args, query)` and `show(data, args, query)`. Optional: `badge()`, a number beside its name;
  * `follow(args)`, the event stream after whose events it loads again, as `{route, id}`;
- * `head(data, args)`, what is around the title: `{title, beside, below, above, actions}`.
+ * `head(data, args, query)`, what is around the title: `{title, beside, below, above, actions}`.
  */
 function addPage(page) {
   pages.set(page.path, page);
@@ -80,7 +83,7 @@ async function refresh() {
 function draw() {
   const { page, args, query, data, error } = frame;
   const needsToken = error?.status === 401;
-  const head = (data !== null && !needsToken && page.head?.(data, args)) || {};
+  const head = (data !== null && !needsToken && page.head?.(data, args, query)) || {};
   document.title = `${[...args, page.name].join(" · ")} · Quorate console`;
   patch(of("title"), nodes(needsToken ? "Sign in" : head.title ?? page.name));
   for (const part of ["above", "beside", "below", "actions"]) patch(of(part), nodes(head[part]));
@@ -138,36 +141,53 @@ function moving(change) {
 /**
  * Asks before a change, and says what it does. `act` gets the form's data. If it fails, the dialog stays open with the
  * reason. `preview` returns what the change does with the present input.
+ *
+ * Returns `redraw(content)`, which shows the preview again and replaces the content if one is given, and `warn(text)`.
  */
-function ask({ title, content = [], preview = null, confirm, isDanger = false, act }) {
+function ask({ title, content = [], preview = null, confirm, isDanger = false, isWide = false, act }) {
   const before = document.activeElement;
+  const fields = h("div", { class: "fields" }, content);
   const message = h("div", { role: "alert" });
   const effect = h("div", { class: "effect", "aria-live": "polite" });
-  const show = () => preview !== null && patch(effect, [h("p", {}, preview(new FormData(form)))]);
-  const submit = h("button", { class: isDanger ? "danger" : "main" }, confirm);
+  const redraw = (changed) => {
+    if (changed !== undefined) patch(fields, nodes(changed));
+    if (preview !== null) patch(effect, nodes(preview(new FormData(form))));
+  };
+  const warn = (text) => patch(message, nodes(text && h("p", { class: "notice bad" }, text)));
+  // A double click or a held key confirms once: the dialog may show other facts by the second time.
+  const once = (event) => {
+    if (event.detail > 1 || (event.repeat && event.key === "Enter")) event.preventDefault();
+  };
+  const submit = h("button", { class: isDanger ? "danger" : "main", onclick: once }, confirm);
   const onsubmit = async (event) => {
     event.preventDefault();
     if (submit.getAttribute("aria-disabled") === "true") return;
     submit.setAttribute("aria-disabled", "true");
+    warn(null);
     try {
       await act(new FormData(form));
       dialog.close();
       refresh();
     } catch (error) {
-      patch(message, [h("p", { class: "notice bad" }, error.message)]);
+      warn(error.message);
     }
     submit.removeAttribute("aria-disabled");
   };
-  const form = h("form", { onsubmit, oninput: show }, h("h2", { id: "dialog-title" }, title), content, effect, message,
+  const oninput = () => {
+    warn(null);
+    redraw();
+  };
+  const form = h("form", { onsubmit, oninput, onkeydown: once }, h("h2", { id: "dialog-title" }, title), fields, effect, message,
     h("div", { class: "actions" }, button("Back", () => dialog.close()), submit));
-  const dialog = h("dialog", { "aria-labelledby": "dialog-title" }, form);
+  const dialog = h("dialog", { "aria-labelledby": "dialog-title", class: isWide ? "wide" : null }, form);
   dialog.addEventListener("close", () => {
     dialog.remove();
     (before.isConnected ? before : of("title")).focus();
   });
   document.body.append(dialog);
-  show();
+  redraw();
   dialog.showModal();
+  return { redraw, warn };
 }
 
 /** A labelled input for a form. */

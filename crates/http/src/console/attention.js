@@ -1,5 +1,9 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
+/* global addPage, ask, attempt, button, call, card, change, count, draw, frame, h, link, notify, of, problem */
+/* global refresh, table, time, words */
+/* exported addConcern, attention, countCases, isUp, LIST_MAX, oldest, openLink, retry */
+
 const LIST_MAX = 100;
 const COUNT_MS = 15_000;
 
@@ -12,7 +16,7 @@ const concerns = [
   { name: "Dead letters", none: "Nothing was given up.", load: letterCases },
 ];
 const OWN = concerns.length;
-let open = 0;
+let openCases = 0;
 
 /**
  * An app adds its own cases before those of the node. `claims(work)` is true for the tasks and dead letters that are
@@ -25,11 +29,11 @@ function addConcern(concern) {
 const isUnclaimed = (work) => !concerns.some((concern) => concern.claims?.(work));
 
 const attention = {
-  path: "attention", group: "", name: "Needs attention", every_ms: COUNT_MS, badge: () => open,
+  path: "attention", group: "", name: "Needs attention", every_ms: COUNT_MS, badge: () => openCases,
   icon: "M8 2a4 4 0 0 0-4 4v2.6L2.8 11h10.4L12 8.6V6a4 4 0 0 0-4-4ZM6.6 13.2a1.6 1.6 0 0 0 2.8 0",
   load: async () => {
     const found = await Promise.all(concerns.map((concern) => attempt(concern.load())));
-    open = found.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+    openCases = found.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     return found;
   },
   show: (found) => {

@@ -1,5 +1,8 @@
 // Live charts of this node's metrics: rates of counters, and quantiles of histograms.
 
+/* global attempt, call, draw, figure, frame, h, millis, of, svg */
+/* exported addChart, charts, parse, showChart, watchMetrics */
+
 const SAMPLE_MS = 2000;
 const SAMPLES_MAX = 150;
 const SPAN_MS = SAMPLE_MS * SAMPLES_MAX;

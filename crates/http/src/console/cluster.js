@@ -1,5 +1,8 @@
 // For operators: traffic, where the shards are, and the tasks that wait.
 
+/* global addPage, attempt, badge, call, card, charts, count, duration, empty, facts, h, isUp, LIST_MAX, parse */
+/* global problem, readClusterEvents, showChart, table, time, words */
+
 const NEWS_MAX = 10;
 const TOGETHER_MS = 2000;
 

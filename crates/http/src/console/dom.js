@@ -1,5 +1,8 @@
 // Elements, and how a page is brought up to date. Data only ever becomes text: nothing here parses markup.
 
+/* exported badge, button, card, count, duration, empty, facts, figure, h, millis, nodes, patch, problem, svg, table */
+/* exported time, words */
+
 const SVG = "http://www.w3.org/2000/svg";
 const HANDLERS = ["onclick", "onsubmit", "oninput", "onchange", "onkeydown", "onpointermove", "onpointerleave"];
 
@@ -32,13 +35,17 @@ function nodes(children) {
 /**
  * Makes the children of `parent` equal to `wanted`, and keeps every element that can stay. So nobody loses the focus,
  * the scroll position or a half-written text when new data arrives. Elements of a list are matched by `data-key`.
+ * Elements with the same key are matched in their order.
  */
 function patch(parent, wanted) {
   const keyed = new Map();
-  for (const child of parent.children) if (child.dataset.key !== undefined) keyed.set(child.dataset.key, child);
+  for (const child of parent.children) {
+    if (!keyed.has(child.dataset.key)) keyed.set(child.dataset.key, []);
+    keyed.get(child.dataset.key).push(child);
+  }
   wanted.forEach((next, at) => {
     const place = parent.childNodes[at] ?? null;
-    const old = next.dataset?.key === undefined ? place : keyed.get(next.dataset.key);
+    const old = next.dataset?.key === undefined ? place : keyed.get(next.dataset.key)?.shift();
     if (!old || old.nodeName !== next.nodeName || old.dataset?.key !== next.dataset?.key) {
       parent.insertBefore(next, place);
       return;
@@ -55,6 +62,7 @@ function update(old, next) {
     if (old.data !== next.data) old.data = next.data;
     return;
   }
+  if (old.hasAttribute("checked") !== next.hasAttribute("checked")) old.checked = next.checked;
   // `open` belongs to the person who opened it.
   for (const { name } of [...old.attributes]) if (name !== "open" && !next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) {

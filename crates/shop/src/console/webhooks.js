@@ -1,5 +1,8 @@
 // Webhooks: the endpoints, and the log of each with what it received and did not accept.
 
+/* global addConcern, addPage, ask, attempt, badge, button, call, card, change, count, empty, field, h, link, notify */
+/* global oldest, openLink, refresh, retry, soon, table, time, words */
+
 const DELIVERY = "webhook_delivery";
 const DELIVERIES_SHOWN = 50;
 

@@ -1,0 +1,109 @@
+// The list of orders: search, filters and export.
+
+/* global askToExport, attempt, button, call, choice, empty, field, filters, h, itemList, link, money, PAGE, pager */
+/* global statusBadge, statusChoice, table, time, words */
+/* exported findOrders, orderListHead, showOrders */
+
+const ORDER_STATUSES = [
+  "pending", "backordered", "reserved", "authorized", "confirmed", "partially_fulfilled", "fulfilled",
+  "partially_returned", "returned", "rejected", "expired", "compensating", "cancelled", "needs_attention",
+];
+
+/** Lists that staff work through. */
+const TABS = [["", "All"], ["confirmed", "To ship"], ["partially_fulfilled", "Partly shipped"], ["backordered", "Waiting for stock"], ["needs_attention", "Needs attention"]];
+
+/** The parameters that a search text is tried as: their names for people, and the texts that they can match. */
+const SEARCHES = {
+  number: { name: "Order number", pattern: /^#?[0-9a-z]{5}-[0-9a-z]{1,5}$/i },
+  customer_id: { name: "Customer", pattern: /./ },
+  email: { name: "E-mail", pattern: /@/ },
+  sku: { name: "SKU", pattern: /./ },
+};
+
+/** A page of orders. `matched` names the parameters under which the search text was found. */
+async function findOrders(query) {
+  const find = query.find?.trim() ?? "";
+  const common = { ...statusAndDates(query), limit: PAGE, starting_after: query.after };
+  if (find === "") return { ...(await call("GET /v1/orders", { query: common })), matched: [] };
+  if (find.startsWith("ord_")) {
+    const { value, error } = await attempt(call("GET /v1/orders/{id}", { id: find }));
+    if (value !== undefined) return { data: [value], has_more: false, matched: [] };
+    if (error.status !== 404) throw error;
+  }
+  const names = Object.keys(SEARCHES).filter((name) => SEARCHES[name].pattern.test(find));
+  const pages = await Promise.all(names.map((name) => call("GET /v1/orders", { query: { ...common, [name]: find } }).catch((error) => {
+    // For example, the text is too long for a SKU.
+    if (error.problem?.errors?.[0]?.field === name) return { data: [], has_more: false };
+    throw error;
+  })));
+  return { ...mergePages(pages), matched: names.filter((_, at) => pages[at].data.length > 0) };
+}
+
+function statusAndDates({ status, from, to }) {
+  const midnight = (day, later) => {
+    const at = new Date(`${day}T00:00`);
+    at.setDate(at.getDate() + later);
+    return at.toISOString();
+  };
+  return { status, created_after: from && midnight(from, 0), created_before: to && midnight(to, 1) };
+}
+
+/** One page in the server's order. It ends with the first page that has more, so the next one skips no order. */
+function mergePages(pages) {
+  const unique = new Map(pages.flatMap((page) => page.data).map((order) => [order.id, order]));
+  const all = [...unique.values()].sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at) || (a.id < b.id ? -1 : 1));
+  const ends = pages.filter((page) => page.has_more).map((page) => all.findIndex((order) => order.id === page.data.at(-1).id) + 1);
+  return { data: all.slice(0, Math.min(PAGE, ...ends)), has_more: ends.length > 0 || all.length > PAGE };
+}
+
+function showOrders({ data, has_more }, query) {
+  const { find = "", status = "", from = "", to = "", after } = query;
+  const isFiltered = [find, status, from, to].some(Boolean);
+  const search = (asked) => {
+    location.hash = link(["orders"], { ...asked, find: asked.find.trim() });
+  };
+  const nothing = isFiltered || after
+    ? empty("No order matches.", "Enter a whole customer id, e-mail address, SKU or order number.")
+    : empty("No orders yet.", "New orders appear here by themselves.");
+  return [
+    h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, TABS.map(([value, name]) =>
+      h("a", { href: link(["orders"], { ...query, status: value, after: "" }), "aria-current": value === status ? "page" : null }, name))),
+    filters(search,
+      field("Customer or order number", "find", { type: "search", value: find, placeholder: "Customer, e-mail, SKU or order number" }),
+      statusChoice(ORDER_STATUSES, status),
+      field("From", "from", { type: "date", value: from }), field("To", "to", { type: "date", value: to }),
+      isFiltered && h("a", { href: link(["orders"]) }, "Clear")),
+    h("div", { "data-key": "orders" }, data.length === 0 ? nothing : orderTable(data)),
+    pager("orders", query, has_more && data.at(-1).id, ["Newest orders", "Older orders"]),
+  ];
+}
+
+function orderTable(orders) {
+  return table("Orders, newest first", orders, (order) => order.id, [
+    ["Order", (order) => h("a", { href: link(["orders", order.id]), class: "id" }, order.number)],
+    ["Customer", (order) => [h("span", { class: "line" }, order.customer_id), order.email && h("small", { class: "line" }, order.email)], "medium"],
+    ["Items", (order) => h("span", { class: "line" }, itemList(order.items)), "wide"],
+    ["Status", (order) => statusBadge(order.status)],
+    ["Total", (order) => money(order.total), "number end"],
+    ["Placed", (order) => time(order.created_at), "number end"],
+  ], "linked");
+}
+
+function orderListHead({ data, matched }, query) {
+  // An order that was found by its id has no filter that an export could use.
+  const canExport = data.length > 0 && (matched.length > 0 || !query.find?.trim());
+  return { actions: canExport && button("Export", () => askToExportOrders(matched, query)) };
+}
+
+function askToExportOrders(matched, query) {
+  const find = query.find?.trim();
+  const chosen = [query.status && `Status: ${words(query.status)}.`, query.from && `From ${query.from}.`, query.to && `To ${query.to}.`];
+  askToExport({
+    name: "orders", route: "GET /v1/orders/export",
+    content: [
+      h("p", {}, [find, ...chosen].some(Boolean) ? ["The file has all orders that match.", ...chosen].filter(Boolean).join(" ") : "The file has all orders."),
+      find && choice("Search", "by", matched.map((name) => [name, `${SEARCHES[name].name}: ${find}`]), matched[0]),
+    ].filter(Boolean),
+    queryOf: (form) => ({ ...statusAndDates(query), ...(find && { [form.get("by")]: find }) }),
+  });
+}

@@ -1,0 +1,97 @@
+// The events of an order in words, each with the node that decided it.
+
+/* global attempt, call, duration, h, itemList, millis, money, readClusterEvents, time, withNames, words */
+/* exported readTimeline, reasonText, showTimeline */
+
+async function readTimeline(id) {
+  const [events, owners] = await Promise.all([readEvents(id), attempt(readOwners(id))]);
+  return { events, owners: owners.value ?? [] };
+}
+
+async function readEvents(id) {
+  const all = [];
+  for (;;) {
+    const page = await call("GET /v1/orders/{id}/events", { id, query: { limit: 100, starting_after: all.at(-1)?.id } });
+    all.push(...page.data);
+    if (!page.has_more) return all;
+  }
+}
+
+/** The owners of the order's shard, oldest first, each with the time from which it was the owner. */
+async function readOwners(id) {
+  const [{ shard }, events] = await Promise.all([call("GET /admin/v1/entities/{type}/{id}", { id: ["order", id] }), readClusterEvents()]);
+  const elections = events.filter((event) => event.type === "leadership" && event.data.shard === shard);
+  return elections.map((event) => ({ at: Date.parse(event.at), name: event.data.owner_name }));
+}
+
+/** This node learns of a new owner a moment later. So shortly before that, the owner is not certain. */
+const UNCERTAIN_MS = 1000;
+
+function ownerAt(owners, at) {
+  const isCertain = !owners.some((owner) => owner.at > at && owner.at - at < UNCERTAIN_MS);
+  return isCertain ? owners.findLast((owner) => owner.at <= at)?.name : null;
+}
+
+const STEPS = {
+  placed: ["Order placed"],
+  stock_reserved: ["Stock reserved"],
+  stock_refused: ["Not enough stock", "bad"],
+  stock_backordered: ["Waiting for new stock", "warn"],
+  backorder_served: ["New stock reserved"],
+  payment_authorized: ["Payment authorized"],
+  payment_action_required: ["Customer must confirm the payment", "warn"],
+  payment_not_required: ["No payment needed"],
+  payment_declined: ["Payment declined", "bad"],
+  stock_committed: ["Stock taken"],
+  commit_refused: ["Reservation ran out", "bad"],
+  reservation_expired: ["Reservation expired", "bad"],
+  payment_captured: ["Payment captured: order confirmed", "good"],
+  capture_declined: ["Payment could not be captured", "bad"],
+  compensation_started: ["Cancellation started", "warn"],
+  compensation_resumed: ["Cancellation tried again", "warn"],
+  undo_started: ["Stock is being returned"],
+  stock_undone: ["Stock returned"],
+  reversal_started: ["Payment is being returned"],
+  payment_reversed: ["Payment returned"],
+  attention_needed: ["Needs attention", "bad"],
+  ended: ["Order closed"],
+  fulfilled: ["Items shipped", "good"],
+  returned: ["Items came back"],
+  return_restocked: ["Items are back in stock"],
+  return_refunded: ["Refund paid", "good"],
+  refund_declined: ["Refund declined", "bad"],
+  refund_unresolved: ["Refund without an answer", "bad"],
+  refund_retried: ["Refund tried again"],
+  rest_cancelled: ["Items cancelled", "warn"],
+  refund_requested: ["Refund without a return"],
+  reversal_failed: ["A refund failed after it was paid", "bad"],
+  dispute_changed: ["The customer disputes the payment", "bad"],
+  updated: ["Customer's details changed"],
+};
+
+function showTimeline(order, { events, owners }) {
+  return h("ol", { class: "timeline" }, events.map((event, at) => {
+    const [name, tone = ""] = stepOf(event);
+    const node = ownerAt(owners, Date.parse(event.at));
+    const since = at === 0 ? null : (Date.parse(event.at) - Date.parse(events[at - 1].at)) / 1000;
+    return h("li", { class: tone, "data-key": event.id }, h("div", {}, name, eventDetail(order, event)),
+      h("p", { class: "when quiet" }, time(event.at, true), h("small", {}, since !== null && `+${since < 60 ? millis(since) : duration(since)}`, node && ` on ${node}`)));
+  }));
+}
+
+function stepOf({ step, data }) {
+  if (step === "dispute_changed" && !data.attention) return ["The dispute needs no more attention"];
+  return STEPS[step] ?? [words(step)];
+}
+
+/** The part of an event's data that tells staff more. */
+function eventDetail(order, { data }) {
+  const parts = [
+    data.items && itemList(withNames(order, data.items)), data.tracking && `Tracking ${data.tracking}`, data.refund && `Refund ${money(data.refund)}`,
+    data.refund_shipping && "With shipping", data.restock === false && "Not put back into stock", data.attention,
+    data.sku, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
+  ].filter(Boolean);
+  return parts.length > 0 && h("small", {}, parts.join(" · "));
+}
+
+const reasonText = ({ code }) => words(code.replaceAll("-", "_"));
