@@ -31,8 +31,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             if !with.is_empty() {
                 config.field_attribute(&path, format!("#[serde(with = \"crate::json::{with}\")]"));
             }
-            // An item without a price is wrong, and one that costs nothing is not.
-            if field.name() != "unit_price" {
+            // A line without an amount is wrong, and one that costs nothing is not.
+            if !matches!((message.name(), field.name()), ("OrderItem", "unit_price") | ("Adjustment", "amount")) {
                 config.field_attribute(&path, "#[serde(skip_serializing_if = \"crate::json::is_default\")]");
             }
         }

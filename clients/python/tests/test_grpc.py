@@ -185,3 +185,44 @@ def test_an_order_is_placed_once_for_each_key(
     with pytest.raises(grpc.RpcError) as error:
         orders.CancelOrder(pb.CancelOrderRequest(id=order.id, reason="too late"))
     assert code_of(error) == (grpc.StatusCode.FAILED_PRECONDITION, "illegal-transition")
+
+
+def test_lines_are_cancelled_and_returned_with_their_own_tax(
+    cluster: Cluster, channel: grpc.Channel, generated: SimpleNamespace
+) -> None:
+    pb, orders = generated.orders_pb2, generated.orders_pb2_grpc.OrderServiceStub(channel)
+    httpx.put(f"{cluster.urls[1]}/v1/inventory/grpc-book", json={"on_hand": 10}).raise_for_status()
+    wait = Duration(seconds=20)
+    request = pb.PlaceOrderRequest(
+        customer_id="cus_grpc_tax",
+        email="grpc@example.org",
+        items=[pb.OrderItem(sku="grpc-book", name="Atlas", quantity=2, unit_price=1000)],
+        adjustments=[
+            pb.Adjustment(type="tax", amount=140, sku="grpc-book"),
+            pb.Adjustment(type="shipping", amount=500),
+            pb.Adjustment(type="tax", amount=0, on="shipping"),
+        ],
+        currency="USD",
+        payment_method="pm_card_ok",
+        gateway_customer="cus_9",
+        return_url="https://shop.example/back",
+        wait=wait,
+    )
+    order = orders.PlaceOrder(request, metadata=[("idempotency-key", str(uuid.uuid4()))])
+    assert (order.items, order.adjustments) == (request.items, request.adjustments)
+    payment = httpx.get(f"{cluster.urls[1]}/v1/payments/{order.payment_id}").json()
+    assert (payment["gateway_customer"], payment["return_url"]) == (request.gateway_customer, request.return_url)
+
+    one = [pb.ParcelItem(sku="grpc-book", quantity=1)]
+    order = orders.CancelOrder(pb.CancelOrderRequest(id=order.id, items=one, wait=wait))
+    assert (order.cancellations[0].refund.amount, order.refunded.amount, order.refundable.amount) == (1070, 1070, 1570)
+    orders.FulfillOrder(pb.FulfillOrderRequest(id=order.id))
+    order = orders.ReturnOrder(pb.ReturnOrderRequest(id=order.id, restock=False, refund_shipping=True, wait=wait))
+    (back,) = order.returns
+    assert (back.refund.amount, back.refund_shipping, back.HasField("restock"), back.restock) == (
+        1570,
+        True,
+        True,
+        False,
+    )
+    assert [found.id for found in orders.ListOrders(pb.ListOrdersRequest(email=request.email)).data] == [order.id]

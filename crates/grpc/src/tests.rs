@@ -116,7 +116,7 @@ async fn defaults_that_mean_something_are_sent() {
     gateway.fail_task(tonic::Request::new(message)).await.expect("accepted");
     assert_eq!(sent(&seen).2, r#"{"retry":false}"#);
 
-    let item = OrderItem { sku: "gift".into(), quantity: 1, unit_price: 0 };
+    let item = OrderItem { sku: "gift".into(), quantity: 1, ..OrderItem::default() };
     let message = PlaceOrderRequest { items: vec![item], ..PlaceOrderRequest::default() };
     gateway.place_order(tonic::Request::new(message)).await.expect("accepted");
     assert_eq!(sent(&seen).2, r#"{"items":[{"sku":"gift","quantity":1,"unit_price":0}]}"#);
