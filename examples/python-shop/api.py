@@ -8,6 +8,7 @@ from typing import Any, Literal
 from fastapi import FastAPI, HTTPException
 from pydantic import BaseModel, Field
 
+import checkout
 from quorate_client import NotFoundError
 from shop import PRICES, app, process_order
 
@@ -21,6 +22,7 @@ async def lifespan(_: FastAPI) -> AsyncIterator[None]:
 
 
 api = FastAPI(title="Python shop", lifespan=lifespan)
+api.include_router(checkout.router)
 
 
 class NewOrder(BaseModel):

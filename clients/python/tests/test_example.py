@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import uuid
 from pathlib import Path
 
 import httpx
@@ -24,6 +25,9 @@ def shop(tmp_path):
         "LINK_PORT": str(first + 3),
         "DATA_DIR": str(tmp_path),
         "QUORATE_BIN": str(BINARY.resolve()),
+        "QUORATE__GATEWAY__KIND": "sandbox",
+        "STRIPE_PUBLISHABLE_KEY": "pk_test_1",
+        "STRIPE_JS_URL": f"http://127.0.0.1:{api}/stripe.js",
         "VIRTUAL_ENV": sys.prefix,
         "PATH": f"{sys.prefix}/bin:{os.environ['PATH']}",
     }
@@ -61,3 +65,32 @@ def test_orders_are_paid_declined_or_rejected(shop):
     assert ordered("rejected", quantity=99)["reason"] == "out-of-stock"
     wait_until(lambda: f"receipt for order {paid['id']}" in log.read_text(), "the receipt is sent")
     assert client.get("/orders/none").status_code == 404
+
+
+def test_the_checkout_charges_the_servers_price_once(shop):
+    client, _ = shop
+    assert "/checkout/checkout.js" in client.get("/checkout").text
+    assert "javascript" in client.get("/checkout/checkout.js").headers["content-type"]
+    settings = client.get("/checkout/settings").json()
+    assert (settings["publishable_key"], httpx.URL(settings["stripe_js_url"]).host) == ("pk_test_1", "127.0.0.1")
+
+    def purchase(**changes):
+        usual = {"sku": "mug", "quantity": 2, "email": "ada@example.org", "payment_method": "pm_card_ok"}
+        return {"attempt": str(uuid.uuid4()), **usual, **changes}
+
+    def bought(body):
+        sent = client.post("/checkout/orders", json=body)
+        assert sent.status_code == 201, sent.text
+        path = f"/checkout/orders/{sent.json()['id']}"
+        wait_until(lambda: client.get(path).json()["state"] != "open", f"{body} has a result")
+        return client.get(path).json()
+
+    cheap = purchase(unit_price=1)
+    paid = bought(cheap)
+    assert (paid["state"], paid["total"]) == ("paid", 3998)
+    assert bought(cheap) == paid
+    assert bought(purchase(payment_method="pm_card_3ds"))["state"] == "paid"
+    assert bought(purchase(payment_method="pm_card_declined"))["reason"] == "payment-declined"
+    assert bought(purchase(quantity=100))["reason"] == "insufficient-stock"
+    assert client.post("/checkout/orders", json=purchase(email="ada")).status_code == 422
+    assert client.get("/checkout/orders/ord_none").status_code == 404

@@ -6,7 +6,7 @@ import httpx
 import pytest
 from typing_extensions import NotRequired, get_type_hints
 
-from quorate_client import ConflictError, types
+from quorate_client import ConflictError, NotFoundError, types
 
 USD_20 = {"amount": 2000, "currency": "USD"}
 
@@ -61,6 +61,76 @@ async def test_orders_have_what_is_on_an_invoice(app):
         assert [found["id"] for found in (await app.orders.list(**search))["data"]] == [order["id"]]
 
 
+async def test_lines_are_cancelled_and_returned_with_their_own_tax(app):
+    for sku in ("book", "lamp"):
+        await app.inventory.put(sku, on_hand=10)
+    order = await app.orders.place(
+        customer_id="carol",
+        email="carol@example.org",
+        currency="USD",
+        payment_method="pm_card_ok",
+        items=[
+            {"sku": "book", "name": "Atlas", "quantity": 1, "unit_price": 10_000},
+            {"sku": "lamp", "quantity": 1, "unit_price": 10_000},
+        ],
+        adjustments=[
+            {"type": "tax", "amount": 700, "sku": "book"},
+            {"type": "tax", "amount": 1900, "sku": "lamp"},
+            {"type": "shipping", "amount": 500},
+            {"type": "tax", "amount": 95, "on": "shipping"},
+        ],
+        wait=10,
+    )
+    assert order["items"][0]["name"] == "Atlas"
+    order = await app.orders.cancel(order["id"], items=[{"sku": "lamp", "quantity": 1}], wait=10)
+    assert (order["refunded"]["amount"], order["refundable"]["amount"]) == (11_900, 11_295)
+    await app.orders.fulfill(order["id"])
+    order = await app.orders.take_back(order["id"], restock=False, refund_shipping=True, wait=10)
+    back = order["returns"][0]
+    assert (back["refund"]["amount"], back["restock"], back["refund_shipping"]) == (11_295, False, True)
+    assert (await app.inventory.get("book"))["on_hand"] == 9
+    assert [found["id"] for found in (await app.orders.list(email="carol@example.org"))["data"]] == [order["id"]]
+
+
+async def test_orders_and_payments_pass_on_the_gateways_customer_and_the_return_url(app):
+    extra = {"gateway_customer": "cus_9", "return_url": "https://shop.example/back"}
+    await app.inventory.put("plate", on_hand=1)
+    items = [{"sku": "plate", "quantity": 1, "unit_price": 100}]
+    order = await app.orders.place(
+        customer_id="dan", currency="USD", payment_method="pm_card_ok", items=items, wait=10, **extra
+    )
+    alone = await app.payments.create(amount=USD_20, payment_method="pm_card_ok", wait=10, **extra)
+    for payment in (alone, await app.payments.get(order["payment_id"])):
+        assert {name: payment[name] for name in extra} == extra
+
+
+async def test_a_count_includes_the_units_that_are_sold(app):
+    await app.inventory.put("counted-vase", counted=10)
+    items = [{"sku": "counted-vase", "quantity": 4, "unit_price": 100}]
+    await app.orders.place(customer_id="eve", currency="USD", payment_method="pm_card_ok", items=items, wait=10)
+    stock = await app.inventory.update("counted-vase", counted=9)
+    assert (stock["on_hand"], stock["unshipped"]) == (5, 4)
+    for available_max, expected in [(5, [stock]), (4, [])]:
+        assert (await app.inventory.list(search="COUNTED-", available_max=available_max))["data"] == expected
+
+
+@pytest.mark.parametrize("sku", ["Tasse grün 1/2", "a/../b?c=1#d", "100%25", "茶碗", "..", "export", "import"])
+def test_any_sku_is_one_step_of_the_path(app, sku):
+    assert app.sync.inventory.put(sku, on_hand=3)["sku"] == sku
+    app.sync.inventory.adjust(sku, delta=1, reason="found")
+    stock = app.sync.inventory.get(sku)
+    assert (stock["sku"], stock["on_hand"]) == (sku, 4)
+
+
+def test_a_table_is_imported_after_its_dry_run(app):
+    table = "SKU;Counted\r\nKrug grün;7\r\n".encode("utf-16")
+    assert app.sync.inventory.import_table(table, dry_run=True)["created"]["count"] == 1
+    with pytest.raises(NotFoundError):
+        app.sync.inventory.get("Krug grün")
+    assert app.sync.inventory.import_table(table)["imported"] == 1
+    assert app.sync.inventory.get("Krug grün")["on_hand"] == 7
+
+
 def test_payments_and_reservations_without_an_event_loop(app):
     payment = app.sync.payments.create(amount=USD_20, payment_method="pm_card_ok", wait=10, idempotency_key="pay-1")
     assert (
@@ -89,7 +159,9 @@ SCHEMAS = {
     types.Payment: "Payment",
     types.Refund: "Refund",
     types.NextAction: "NextAction",
+    types.Dispute: "Dispute",
     types.Stock: "Stock",
+    types.ImportedStock: "ImportedStock",
     types.Reservation: "OwnReservation",
     types.Event: "Event",
     types.TaskInfo: "QueueTask",

@@ -68,6 +68,8 @@ class BlockingInventory:
         self.get = blocking(inventory.get)
         self.list = blocking(inventory.list)
         self.put = blocking(inventory.put)
+        self.update = blocking(inventory.update)
+        self.import_table = blocking(inventory.import_table)
         self.adjust = blocking(inventory.adjust)
         self.reserve = blocking(inventory.reserve)
         self.reservation = blocking(inventory.reservation)

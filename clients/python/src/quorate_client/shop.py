@@ -13,7 +13,23 @@ from urllib.parse import quote
 
 from .http import Caller, conditions, encode
 from .spans import Span, span_text, time_text
-from .types import Address, Adjustment, Event, Money, Order, OrderItem, Page, Payment, Reservation, Stock, Units
+from .types import (
+    Address,
+    Adjustment,
+    Event,
+    ImportedStock,
+    Money,
+    Order,
+    OrderItem,
+    Page,
+    Payment,
+    Reservation,
+    Stock,
+    Units,
+)
+
+IMPORT_TIMEOUT = 600.0
+"""Time that a node has to import a table."""
 
 
 class Orders:
@@ -33,10 +49,16 @@ class Orders:
         billing_address: Address | None = None,
         backorder: bool = False,
         metadata: Mapping[str, str] | None = None,
+        gateway_customer: str | None = None,
+        return_url: str | None = None,
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Order:
-        """Returns the order once it is durable. It is `pending` then, unless `wait` lets it get further."""
+        """Returns the order once it is durable. It is `pending` then, unless `wait` lets it get further.
+
+        `gateway_customer` is the gateway's id of the customer who owns a saved payment method. The customer comes back
+        to `return_url` after confirming the payment.
+        """
         body = {
             "customer_id": customer_id,
             "items": list(items),
@@ -48,6 +70,8 @@ class Orders:
             "billing_address": billing_address,
             "backorder": backorder,
             "metadata": metadata,
+            "gateway_customer": gateway_customer,
+            "return_url": return_url,
         }
         return await self._caller.write(Order, "POST", "/v1/orders", body, key=idempotency_key, wait=wait)
 
@@ -61,6 +85,7 @@ class Orders:
         status: str | Sequence[str] | None = None,
         number: str | None = None,
         sku: str | None = None,
+        email: str | None = None,
         metadata: tuple[str, str] | None = None,
         created_after: datetime | None = None,
         created_before: datetime | None = None,
@@ -73,6 +98,7 @@ class Orders:
             "status": status if status is None or isinstance(status, str) else ",".join(status),
             "number": number,
             "sku": sku,
+            "email": email,
             "metadata": metadata and "=".join(metadata),
             "created_after": created_after and time_text(created_after),
             "created_before": created_before and time_text(created_before),
@@ -86,8 +112,17 @@ class Orders:
         params = {"limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[Event], f"/v1/orders/{quote(order_id, safe='')}/events", params)
 
-    async def cancel(self, order_id: str, *, reason: str | None = None, idempotency_key: str | None = None) -> Order:
-        return await self._change(order_id, "cancel", {"reason": reason}, idempotency_key)
+    async def cancel(
+        self,
+        order_id: str,
+        *,
+        items: Sequence[Units] | None = None,
+        reason: str | None = None,
+        wait: float = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Order:
+        """Cancels and refunds units that are not shipped: `items`, or all of them."""
+        return await self._change(order_id, "cancel", {"items": items, "reason": reason}, idempotency_key, wait)
 
     async def fulfill(
         self,
@@ -106,11 +141,20 @@ class Orders:
         *,
         items: Sequence[Units] | None = None,
         reason: str | None = None,
+        restock: bool = True,
+        refund_shipping: bool = False,
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Order:
-        """Restocks and refunds what came back: `items`, or all that was sent."""
-        return await self._change(order_id, "returns", {"items": items, "reason": reason}, idempotency_key, wait)
+        """Refunds what came back: `items`, or all that was sent. With `restock=False` the items stay out of stock."""
+        # Defaults are left out, because older nodes refuse these members.
+        body = {
+            "items": items,
+            "reason": reason,
+            "restock": None if restock else False,
+            "refund_shipping": refund_shipping or None,
+        }
+        return await self._change(order_id, "returns", body, idempotency_key, wait)
 
     async def refund(
         self,
@@ -152,10 +196,20 @@ class Payments:
         payment_method: str,
         capture: bool = False,
         metadata: Mapping[str, str] | None = None,
+        gateway_customer: str | None = None,
+        return_url: str | None = None,
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Payment:
-        body = {"amount": amount, "payment_method": payment_method, "capture": capture, "metadata": metadata}
+        """`gateway_customer` and `return_url` are those of `Orders.place`."""
+        body = {
+            "amount": amount,
+            "payment_method": payment_method,
+            "capture": capture,
+            "metadata": metadata,
+            "gateway_customer": gateway_customer,
+            "return_url": return_url,
+        }
         return await self._caller.write(Payment, "POST", "/v1/payments", body, key=idempotency_key, wait=wait)
 
     async def get(self, payment_id: str) -> Payment:
@@ -188,20 +242,51 @@ class Inventory:
         self._caller = caller
 
     async def get(self, sku: str) -> Stock:
-        return await self._caller.read(Stock, f"/v1/inventory/{quote(sku, safe='')}")
+        return await self._caller.read(Stock, stock_path(sku))
 
-    async def list(self, *, limit: int = 20, starting_after: str | None = None) -> Page[Stock]:
-        params = {"limit": limit, "starting_after": starting_after}
+    async def list(
+        self,
+        *,
+        search: str | None = None,
+        available_max: int | None = None,
+        limit: int = 20,
+        starting_after: str | None = None,
+    ) -> Page[Stock]:
+        """Sorted by SKU. `search` is a part of the SKU, in any letter case."""
+        params = {"search": search, "available_max": available_max, "limit": limit, "starting_after": starting_after}
         return await self._caller.read(Page[Stock], "/v1/inventory", params)
 
-    async def put(self, sku: str, *, on_hand: int, backorder_limit: int | None = None) -> Stock:
-        """Replaces the number of units that are there."""
-        body = {"on_hand": on_hand, "backorder_limit": backorder_limit}
-        return await self._caller.write(Stock, "PUT", f"/v1/inventory/{quote(sku, safe='')}", body)
+    async def put(
+        self, sku: str, *, on_hand: int | None = None, counted: int | None = None, backorder_limit: int | None = None
+    ) -> Stock:
+        """Replaces the number of units. Give `on_hand`, or `counted`: all units on the shelf, also the sold ones."""
+        body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
+        return await self._caller.write(Stock, "PUT", stock_path(sku), body)
+
+    async def update(
+        self, sku: str, *, on_hand: int | None = None, counted: int | None = None, backorder_limit: int | None = None
+    ) -> Stock:
+        """Like `put`, for a SKU that exists. Values that are not given stay."""
+        body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
+        return await self._caller.write(Stock, "PATCH", stock_path(sku), body)
+
+    async def import_table(
+        self, table: bytes, *, media_type: str = "text/csv", dry_run: bool = False, idempotency_key: str | None = None
+    ) -> ImportedStock:
+        """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/tables.md."""
+        response = await self._caller.send(
+            "POST",
+            "/v1/inventory/import",
+            params={"dry_run": True} if dry_run else None,
+            content=table,
+            headers={"content-type": media_type, **conditions(idempotency_key)},
+            wait=IMPORT_TIMEOUT,
+        )
+        return cast(ImportedStock, response.json())
 
     async def adjust(self, sku: str, *, delta: int, reason: str, idempotency_key: str | None = None) -> Stock:
         """Adds units, or takes some."""
-        path = f"/v1/inventory/{quote(sku, safe='')}/adjustments"
+        path = f"{stock_path(sku)}/adjustments"
         return await self._caller.write(Stock, "POST", path, {"delta": delta, "reason": reason}, key=idempotency_key)
 
     async def reserve(self, items: Sequence[Units], *, ttl: Span, idempotency_key: str | None = None) -> Reservation:
@@ -226,3 +311,10 @@ class Inventory:
     async def _change(self, reservation_id: str, action: str, body: Mapping[str, Any]) -> Reservation:
         path = f"/v1/reservations/{quote(reservation_id, safe='')}/{action}"
         return await self._caller.write(Reservation, "POST", path, body)
+
+
+def stock_path(sku: str) -> str:
+    # Unescaped, these names are steps of a path or other routes.
+    if sku in (".", "..", "export", "import"):
+        return f"/v1/inventory/%{ord(sku[0]):02X}{sku[1:]}"
+    return f"/v1/inventory/{quote(sku, safe='')}"

@@ -38,6 +38,7 @@ class OrderItem(TypedDict):
     sku: str
     quantity: int
     unit_price: int
+    name: NotRequired[str]
 
 
 class Units(TypedDict):
@@ -66,6 +67,8 @@ class Return(TypedDict):
     refund: Money
     refund_status: str
     restocked: bool
+    restock: NotRequired[bool]
+    refund_shipping: NotRequired[bool]
     created_at: str
     reason: NotRequired[str]
 
@@ -81,11 +84,16 @@ class OrderRefund(TypedDict):
 
 
 class Adjustment(TypedDict):
-    """`shipping`, `tax` or `discount`. A discount is subtracted from the total."""
+    """`shipping`, `tax` or `discount`. A discount is subtracted from the total.
+
+    A tax or discount belongs to the lines of `sku`, to shipping if `on` is `"shipping"`, or else to the whole order.
+    """
 
     type: str
     amount: int
     name: NotRequired[str]
+    sku: NotRequired[str]
+    on: NotRequired[str]
 
 
 class Address(TypedDict):
@@ -112,6 +120,8 @@ class Order(TypedDict):
     adjustments: list[Adjustment]
     total: Money
     refunded: Money
+    refundable: NotRequired[Money]
+    would_refund: NotRequired[Money]
     backorder: bool
     reservations: list[HeldLine]
     fulfillments: list[Fulfillment]
@@ -123,6 +133,8 @@ class Order(TypedDict):
     shipping_address: NotRequired[Address]
     billing_address: NotRequired[Address]
     payment_id: NotRequired[str]
+    gateway_customer: NotRequired[str]
+    return_url: NotRequired[str]
     reason: NotRequired[Reason]
     attention: NotRequired[str]
     version: int
@@ -158,6 +170,15 @@ class NextAction(TypedDict):
     client_secret: NotRequired[str]
 
 
+class Dispute(TypedDict):
+    """A customer's complaint to their bank. `status` is `open`, `lost` or `won`."""
+
+    id: str
+    status: str
+    reason: str
+    amount: NotRequired[Money]
+
+
 class Payment(TypedDict):
     id: str
     status: str
@@ -171,6 +192,10 @@ class Payment(TypedDict):
     reason: NotRequired[str]
     in_progress: NotRequired[str]
     next_action: NotRequired[NextAction]
+    gateway_customer: NotRequired[str]
+    gateway_reference: NotRequired[str]
+    return_url: NotRequired[str]
+    dispute: NotRequired[Dispute]
     expires_at: NotRequired[str]
     version: int
     created_at: str
@@ -189,7 +214,30 @@ class Stock(TypedDict):
     backordered: int
     backorder_limit: int
     returned: NotRequired[int]
+    unshipped: NotRequired[int]
     version: int
+
+
+class ImportedRows(TypedDict):
+    """`count` counts all rows of one kind, and `rows` holds the first ones."""
+
+    count: int
+    rows: list[dict[str, Any]]
+
+
+class ImportedStock(TypedDict):
+    """docs/tables.md describes the members."""
+
+    imported: int
+    refused: list[dict[str, str]]
+    dry_run: bool
+    columns: dict[str, str]
+    created: ImportedRows
+    changed: ImportedRows
+    unchanged: int
+    skipped: ImportedRows
+    unshipped: ImportedRows
+    warnings: ImportedRows
 
 
 class Reservation(TypedDict):
