@@ -63,7 +63,17 @@ RULES = {
         "amount.currency",  # the payment's own
         "enabled_events",
         "enabled_events[]",  # the documentation lists the valid values
-        "items[].sku",  # only once in an import
+        "items[].sku",  # only once in an import; not blank, and without invisible characters
+        "return_url",  # must be absolute
+        "sku",
+        "adjustments[].sku",  # must be in the order; its discounts must fit its lines
+        "adjustments[].on",  # not together with `sku`; its discounts must fit the shipping
+        "on_hand",
+        "counted",  # a PUT has one of the two
+        "shipping_address.line1",
+        "shipping_address.city",
+        "billing_address.line1",
+        "billing_address.city",  # must not be blank
         "url",  # must be a plausible address
         "grace",  # 0s to 7d, in any of five units
         # Tasks and schedules: times and durations that fit together, within limits, in any of five units.

@@ -25,6 +25,7 @@ mod reservations;
 mod routes_table;
 mod sagas;
 mod session;
+mod shelf;
 mod stopped;
 mod streams;
 mod stripe;

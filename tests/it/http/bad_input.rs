@@ -115,7 +115,7 @@ async fn an_order_without_items_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_currency_is_refused() {
-    for currency in ["XXQ", "usd", ""] {
+    for currency in ["XXQ", "dollar", ""] {
         assert_eq!(place(|body| body["currency"] = json!(currency)).await, wrong("currency"), "{currency:?}");
     }
 }
@@ -202,7 +202,7 @@ async fn an_id_that_can_name_nothing_is_404() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sku_that_cannot_be_a_name_is_422() {
     let shop = Shop::start(1).await;
-    for sku in ["a%20b", "%C3%A9", &"x".repeat(65)] {
+    for sku in ["%20", "a%09b", "a%E2%80%8Bb", &"x".repeat(65)] {
         let put = shop.send("PUT", &format!("/v1/inventory/{sku}")).json(&json!({"on_hand": 1}));
         assert_eq!(put.problem().await, wrong("sku"), "{sku}");
     }
@@ -295,7 +295,7 @@ async fn a_reservation_names_every_wrong_field() {
     assert_eq!(make(json!({"items": [item]})).await, wrong("ttl"));
     assert_eq!(make(json!({"items": [], "ttl": "15m"})).await, wrong("items"));
     assert_eq!(make(json!({"items": [{"sku": "mug", "quantity": 0}], "ttl": "15m"})).await, wrong("items[0].quantity"));
-    assert_eq!(make(json!({"items": [{"sku": "a b", "quantity": 1}], "ttl": "15m"})).await, wrong("items[0].sku"));
+    assert_eq!(make(json!({"items": [{"sku": "a\tb", "quantity": 1}], "ttl": "15m"})).await, wrong("items[0].sku"));
     assert_eq!(make(json!({"items": [item], "ttl": "15m", "until": 1})).await, wrong("until"));
     let commit = shop.send("POST", "/v1/reservations/res_1/commit").json(&json!({"quantity": 1}));
     assert_eq!(commit.problem().await, wrong("quantity"));

@@ -9,7 +9,7 @@ async fn what_is_put_on_one_node_is_read_on_every_node() {
     let put = shop.send("PUT", "/v1/inventory/mug").json(&json!({"on_hand": 7})).await_answer().await.is(200);
     let expected = json!({
         "sku": "mug", "on_hand": 7, "reserved": 0, "available": 7, "committed": 0, "backordered": 0,
-        "backorder_limit": 0, "version": 1,
+        "backorder_limit": 0, "unshipped": 0, "version": 1,
     });
     assert_eq!(put.body, expected);
     for node in 0..3 {

@@ -37,7 +37,7 @@ pub struct ReturnForm {
     #[schema(min_items = 1, max_items = 100)]
     pub items: Option<Vec<ParcelLine>>,
     #[serde(default)]
-    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: Option<String>,
     /// `false` leaves the items out of stock, for example because they are broken.
     #[serde(default)]
@@ -59,7 +59,7 @@ pub struct CancelForm {
     #[schema(min_items = 1, max_items = 100)]
     pub items: Option<Vec<ParcelLine>>,
     #[serde(default)]
-    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: Option<String>,
 }
 
@@ -87,7 +87,7 @@ impl ReturnForm {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
-        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
         let terms =
             ReturnTerms { restock: self.restock != Some(false), refund_shipping: self.refund_shipping == Some(true) };
         checks.finish(match terms {
@@ -101,7 +101,7 @@ impl CancelForm {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
-        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
         let reason = reason.unwrap_or_else(|| "requested".to_owned());
         checks.finish(if items.is_empty() {
             Command::Cancel { reason }

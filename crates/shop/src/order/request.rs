@@ -129,7 +129,7 @@ pub struct RefundOrder {
     #[serde(default)]
     pub amount: Option<Amount>,
     #[serde(default)]
-    #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: Option<String>,
 }
 
@@ -228,7 +228,7 @@ impl RefundOrder {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.and_then(|amount| amount.check(&mut checks));
-        let reason = checks.optional_text("reason", self.reason, REASON_CHARS_MAX);
+        let reason = self.reason.inspect(|reason| checks.text("reason", reason, REASON_CHARS_MAX));
         checks.finish(Command::Refund { amount, reason })
     }
 }

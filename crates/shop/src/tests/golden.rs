@@ -69,6 +69,12 @@ fn order_events() -> Vec<crate::order::Event> {
         reason: Some("chipped".into()),
     };
     let ending = |status| Ending { status, reason: Reason { code: "code".into(), detail: "detail".into() } };
+    let extras = order::Extras {
+        names: vec![Some("Apple".into())],
+        targets: vec![order::Target::Order, order::Target::Sku("apple".into()), order::Target::Shipping],
+        payer: payment::Payer { gateway_customer: Some("cus_9".into()), return_url: None },
+    };
+    let placed_with = Fact::PlacedWith(Arc::new(details.clone()), Arc::new(extras));
     let facts = vec![
         Fact::Placed(Arc::new(details)),
         Fact::StockReserved,
@@ -99,6 +105,10 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::RestCancelled(given()),
         Fact::RefundRequested(given()),
         Fact::Updated { contact: Box::new(contact), metadata },
+        placed_with,
+        Fact::ReturnedWith(given(), order::ReturnTerms { restock: false, refund_shipping: true }),
+        Fact::ReversalFailed { refunded: 500, reason: reason() },
+        Fact::DisputeChanged { attention: Some(reason()) },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -182,6 +192,9 @@ fn stock_events() -> Vec<stock::Event> {
         Served { owners: vec![order()] },
         Withdrawn { owner: order() },
         Returned { order_id: "ord_1".into(), return_id: "ret_1_1".into(), quantity: 2 },
+        Set { on_hand: 6, backorder_limit: 1, previous: 3, counted: Some(10) },
+        Cleared { id: "ful_1_1".into(), quantity: 2 },
+        Tracked { unshipped: 4 },
     ]
 }
 

@@ -235,7 +235,7 @@ fn what_is_known_of_the_customer_can_change() {
     world.ask::<Order>("ord_1", &change).expect("placed");
     let view = OrderView::of("ord_1", world.order("ord_1"), 1).expect("placed");
     assert_eq!((view.email, view.metadata), (None, [("note".to_owned(), "ring twice".to_owned())].into()));
-    let wrong = update(r#"{"email": "ada", "shipping_address": {"line1": "", "city": "x", "country": "gb"}}"#);
+    let wrong = update(r#"{"email": "ada", "shipping_address": {"line1": "", "city": "x", "country": "gbr"}}"#);
     let fields: Vec<_> = wrong.expect_err("refused").into_iter().map(|error| error.field).collect();
     assert_eq!(fields, ["email", "shipping_address.line1", "shipping_address.country"]);
 }
@@ -510,7 +510,7 @@ fn bodies_name_every_wrong_field() {
     };
     assert_eq!(wrong("{}"), Vec::<String>::new());
     assert_eq!(wrong(r#"{"items": []}"#), ["items"]);
-    let body = r#"{"items": [{"sku": "a b", "quantity": 0}, {"sku": "x", "quantity": -1}], "tracking": ""}"#;
+    let body = r#"{"items": [{"sku": " ", "quantity": 0}, {"sku": "x", "quantity": -1}], "tracking": "a\tb"}"#;
     assert_eq!(wrong(body), ["items[0].sku", "items[0].quantity", "items[1].quantity", "tracking"]);
     let long = ReturnOrder { items: None, reason: Some("x".repeat(501)) };
     assert_eq!(long.validate().expect_err("too long")[0].field, "reason");

@@ -22,9 +22,9 @@ fn a_valid_order_passes_and_gets_the_default_ttl() {
 
 #[test]
 fn every_wrong_field_is_named_at_once() {
-    let body = r#"{"customer_id": "", "currency": "usd", "payment_method": "pm_card_ok", "items": [
+    let body = r#"{"customer_id": "", "currency": "dollar", "payment_method": "pm_card_ok", "items": [
         {"sku": "apple", "quantity": 0, "unit_price": 5},
-        {"sku": "a b", "quantity": -1, "unit_price": -5}], "metadata": {"": "x"}}"#;
+        {"sku": "a\tb", "quantity": -1, "unit_price": -5}], "metadata": {"": "x"}}"#;
     let order: PlaceOrder = serde_json::from_str(body).expect("parses");
     let expected = [
         "customer_id",
@@ -96,7 +96,7 @@ fn reservation_requests_are_checked() {
     use crate::reservation::{ExtendReservation, MakeReservation};
     let make = |body: &str| serde_json::from_str::<MakeReservation>(body).expect("parses").validate();
     assert!(make(r#"{"items": [{"sku": "apple", "quantity": 1}], "ttl": "15m"}"#).is_ok());
-    let every = make(r#"{"items": [{"sku": "a b", "quantity": 0}, {"sku": "b", "quantity": -1}], "ttl": "15"}"#);
+    let every = make(r#"{"items": [{"sku": "a\tb", "quantity": 0}, {"sku": "b", "quantity": -1}], "ttl": "15"}"#);
     assert_eq!(wrong(every), ["items[0].sku", "items[0].quantity", "items[1].quantity", "ttl"]);
     assert_eq!(wrong(make(r#"{"items": [], "ttl": "1s"}"#)), ["items"]);
     let extend = |ttl: &str| ExtendReservation { ttl: ttl.into() }.validate();

@@ -120,7 +120,7 @@ fn the_view_has_the_fields_of_the_contract() {
     let view = StockView::of("apple", state(&world), 2).expect("listed");
     let expected = serde_json::json!({
         "sku": "apple", "on_hand": 5, "reserved": 2, "available": 3, "committed": 0,
-        "backordered": 0, "backorder_limit": 0, "version": 2,
+        "backordered": 0, "backorder_limit": 0, "unshipped": 0, "version": 2,
     });
     assert_eq!(serde_json::to_value(view).expect("serialises"), expected);
 }

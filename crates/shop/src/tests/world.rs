@@ -14,7 +14,7 @@ use quorate_entity::{
     Context, Decision, Effect, Entity, Task, TaskOutcome, Versioned, decode_command, decode_event, encode_command,
     encode_event, wire,
 };
-use std::{collections::BTreeMap, fmt::Debug};
+use std::{borrow::Cow, collections::BTreeMap, fmt::Debug};
 
 pub const START_MS: u64 = 1_800_000_000_000;
 
@@ -234,17 +234,20 @@ impl World {
 
     /// Checks everything that must hold once nothing is in progress.
     pub fn verdict(&self) -> Result<(), String> {
-        let mut taken: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut returned: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut taken: BTreeMap<Cow<str>, u64> = BTreeMap::new();
+        let mut returned: BTreeMap<Cow<str>, u64> = BTreeMap::new();
         for (id, kept) in &self.orders {
             self.order_verdict(id, &kept.state)?;
-            let legs = kept.state.reservations.iter().enumerate();
-            for (at, leg) in legs.filter(|_| kept.state.stock == order::StockTrack::Committed) {
-                *taken.entry(&leg.sku).or_default() += u64::from(leg.quantity);
-                *returned.entry(&leg.sku).or_default() += {
-                    let shipping = &kept.state.shipping;
-                    u64::from(shipping.returned(at) + shipping.cancelled(at))
-                };
+            let state = &kept.state;
+            for (at, leg) in state.reservations.iter().enumerate() {
+                let sku = stock::sku::entity_id(&leg.sku);
+                let restocked =
+                    state.shipping.returns.iter().filter(|back| back.restocked).flat_map(|back| &back.lines);
+                let back: u32 = restocked.filter(|line| usize::from(line.leg) == at).map(|line| line.quantity).sum();
+                // Units that were cancelled before the whole order was stay in `committed` and `returned`.
+                let sold = if state.stock == order::StockTrack::Committed { leg.quantity } else { back };
+                *taken.entry(sku.clone()).or_default() += u64::from(sold);
+                *returned.entry(sku).or_default() += u64::from(back);
             }
         }
         for (id, kept) in &self.reservations {
@@ -252,7 +255,7 @@ impl World {
             let ended = state.status.allowed().is_empty() && state.is_settled();
             ensure(ended, || format!("{id} never ended: {state:?}"))?;
             for leg in state.items.iter().filter(|_| state.status == reservation::Status::Committed) {
-                *taken.entry(&leg.sku).or_default() += u64::from(leg.quantity);
+                *taken.entry(stock::sku::entity_id(&leg.sku)).or_default() += u64::from(leg.quantity);
             }
         }
         for (sku, kept) in &self.stocks {
@@ -297,10 +300,9 @@ impl World {
         let money = self.balance(id);
         let kept = money.captured - money.refunded;
         match state.status {
-            Confirmed => ensure(kept == total && money.held == 0, || format!("{id} is confirmed: {money:?}")),
-            PartiallyFulfilled | Fulfilled | PartiallyReturned | Returned => {
+            Confirmed | PartiallyFulfilled | Fulfilled | PartiallyReturned | Returned => {
                 let backs = &state.shipping.returns;
-                let done = backs.iter().all(|back| back.restocked && back.refund == order::Refund::Succeeded);
+                let done = !state.is_restocking() && backs.iter().all(|back| back.refund == order::Refund::Succeeded);
                 ensure(done, || format!("{id}: a return never ended: {backs:?}"))?;
                 let owed = total - state.shipping.refunds();
                 ensure(kept == owed && money.held == 0, || format!("{id} is {}: {money:?}", state.status))
@@ -331,7 +333,8 @@ impl Kind for Order {
 
     fn check_event(before: &order::State, after: &order::State) {
         let (from, to) = (before.status, after.status);
-        assert!(from == to || before.next().contains(&to), "no transition from {from} to {to}");
+        let failed_late = to == order::Status::NeedsAttention && after.later.refunded != before.later.refunded;
+        assert!(from == to || before.next().contains(&to) || failed_late, "no transition from {from} to {to}");
         super::parcels::check(after);
     }
 }

@@ -1,0 +1,133 @@
+//! Counts of the shelf, SKUs of real catalogues, and checkout input as forms send it.
+
+use super::{Answer, Shop, order};
+use quorate::shop::{Stock, stock::Command};
+use serde_json::{Value, json};
+
+async fn post(shop: &Shop, path: &str, body: &Value) -> Answer {
+    let key = format!("{:x}", rand::random::<u64>());
+    shop.send("POST", path).key(&key).header("prefer", "wait=15").json(body).await_answer().await
+}
+
+/// Places an order, and returns its path.
+async fn sell(shop: &Shop, sku: &str, quantity: u32) -> String {
+    let placed = post(shop, "/v1/orders", &order(sku, quantity)).await.is(201);
+    assert_eq!(placed.text("status"), "confirmed");
+    format!("/v1/orders/{}", placed.text("id"))
+}
+
+fn units(sku: &str, quantity: u32) -> Value {
+    json!({"items": [{"sku": sku, "quantity": quantity}]})
+}
+
+async fn count(shop: &Shop, path: &str, counted: u64) -> Answer {
+    shop.send("PATCH", path).json(&json!({"counted": counted})).await_answer().await
+}
+
+/// Creates a stock with the command of format 2, so that it does not keep track of shipments.
+async fn stock_of_format_2(shop: &Shop, on_hand: u64) {
+    shop.cluster.entity::<Stock>("mug").ask(Command::Put { on_hand, backorder_limit: 0 }).await.expect("put");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn count_leaves_sold_units_out_of_on_hand() {
+    let shop = Shop::start(3).await;
+    let (sku, path) = ("GRÖSSE S/M", "/v1/inventory/GR%C3%96SSE%20S%2FM");
+    shop.send("PUT", path).json(&json!({"counted": 10})).await_answer().await.is(200);
+    let sold = sell(&shop, sku, 4).await;
+    let counted = count(&shop, path, 10).await.is(200);
+    assert_eq!(
+        (counted.text("sku"), &counted.body["on_hand"], &counted.body["unshipped"]),
+        (sku, &json!(6), &json!(4))
+    );
+    assert_eq!(count(&shop, path, 3).await.is(409).text("reason"), "below-unshipped");
+    let both = shop.send("PUT", path).json(&json!({"on_hand": 1, "counted": 1})).problem().await;
+    assert_eq!(both, (422, "validation-failed".into(), "counted".into()));
+
+    post(&shop, &format!("{sold}/fulfillments"), &units(sku, 3)).await.is(200);
+    shop.wait_until(path, "three mugs have left", |stock| stock["unshipped"] == 1).await;
+    assert_eq!(count(&shop, path, 6).await.is(200).body["on_hand"], 5);
+    let trail = shop.get(&format!("{path}/adjustments")).await_answer().await.is(200);
+    assert_eq!(trail.body["data"][0]["data"], json!({"on_hand": 5, "backorder_limit": 0, "counted": 6}));
+    let held = json!({"items": [{"sku": sku, "quantity": 1}], "ttl": "1m"});
+    assert_eq!(post(&shop, "/v1/reservations", &held).await.is(201).body["items"][0]["sku"], sku);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stock_of_format_2_learns_its_unshipped_units_from_its_orders() {
+    let (shop, path) = (Shop::start(1).await, "/v1/inventory/mug");
+    stock_of_format_2(&shop, 20).await;
+    let (first, second) = (sell(&shop, "mug", 5).await, sell(&shop, "mug", 4).await);
+    post(&shop, &format!("{first}/fulfillments"), &json!({})).await.is(200);
+    post(&shop, &format!("{second}/fulfillments"), &units("mug", 1)).await.is(200);
+    shop.wait_until("/admin/v1/shards", "the parcels reach the stock", |shards| {
+        shards["data"].as_array().is_some_and(|all| all.iter().all(|shard| shard["outbox"] == 0))
+    })
+    .await;
+    let read = shop.get(path).await_answer().await.is(200);
+    assert_eq!((&read.body["unshipped"], &read.body["version"]), (&json!(3), &json!(5)), "a read changes nothing");
+
+    let counted = shop.send("PATCH", path).header("if-match", read.header("etag")).json(&json!({"counted": 13}));
+    assert_eq!(counted.await_answer().await.is(200).body["on_hand"], 10);
+    post(&shop, &format!("{second}/fulfillments"), &json!({})).await.is(200);
+    shop.wait_until(path, "the stock keeps track now", |stock| stock["unshipped"] == 0).await;
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stock_of_format_2_with_many_open_orders_begins_to_keep_track() {
+    let shop = Shop::start(1).await;
+    stock_of_format_2(&shop, 200).await;
+    futures::future::join_all((0..120).map(|_| sell(&shop, "mug", 1))).await;
+    shop.wait_until("/v1/inventory/mug", "all pages of orders are added up", |stock| stock["unshipped"] == 120).await;
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn checkout_form_gives_the_same_order_as_clean_input() {
+    let shop = Shop::start(1).await;
+    shop.stock("mug", 5).await;
+    let blank = json!({"name": "", "line1": "", "city": "", "country": "DE"});
+    let form = json!({
+        "customer_id": "cus_1", "currency": "eur", "payment_method": "pm_card_ok", "email": " ada@example.com\n",
+        "items": [{"sku": " mug", "name": "Mug ", "quantity": 1, "unit_price": 1000}], "return_url": "",
+        "adjustments": [{"type": "tax", "name": "", "amount": 190, "sku": "mug"}], "billing_address": blank,
+        "shipping_address": {"line1": "Weg 1 ", "line2": "", "city": "Köln", "state": " ", "country": "de", "phone": ""},
+    });
+    let placed = post(&shop, "/v1/orders", &form).await.is(201);
+    assert_eq!(
+        (placed.text("status"), placed.text("currency"), placed.text("email")),
+        ("confirmed", "EUR", "ada@example.com")
+    );
+    assert_eq!(placed.body["items"], json!([{"sku": "mug", "name": "Mug", "quantity": 1, "unit_price": 1000}]));
+    assert_eq!(placed.body["adjustments"], json!([{"type": "tax", "name": null, "amount": 190, "sku": "mug"}]));
+    let address = json!({
+        "name": null, "line1": "Weg 1", "line2": null, "city": "Köln", "state": null, "postal_code": null,
+        "country": "DE", "phone": null,
+    });
+    assert_eq!((&placed.body["shipping_address"], placed.body.get("billing_address")), (&address, None));
+    let events = shop.get(&format!("/v1/orders/{}/events", placed.text("id"))).await_answer().await.is(200);
+    let first = &events.body["data"][0];
+    assert_eq!((&first["step"], &first["data"]["items"]), (&json!("placed"), &placed.body["items"]));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dry_run_announces_the_refund_and_changes_nothing() {
+    let shop = Shop::start(1).await;
+    shop.stock("mug", 5).await;
+    let path = sell(&shop, "mug", 3).await;
+    let before = shop.get(&path).await_answer().await.is(200);
+    for (body, amount) in [(units("mug", 1), 1999), (json!({}), 5997)] {
+        let tried = post(&shop, &format!("{path}/cancel?dry_run=true"), &body).await.is(200);
+        assert_eq!(
+            (&tried.body["would_refund"]["amount"], tried.header("etag")),
+            (&json!(amount), before.header("etag"))
+        );
+    }
+    post(&shop, &format!("{path}/returns?dry_run=true"), &json!({})).await.is(409);
+    post(&shop, &format!("{path}/cancel?dryrun=true"), &json!({})).await.is(400);
+    assert_eq!(shop.get(&path).await_answer().await.body, before.body);
+    shop.stop().await;
+}
