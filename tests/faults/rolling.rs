@@ -59,6 +59,15 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                 let differ = versions_of(node).await != versions_of(cluster.node(1)).await;
                 let expected: &[&str] = if differ { &["n2", "n3"] } else { &[] };
                 assert_eq!(others, serde_json::json!(expected), "while two nodes are not upgraded yet");
+                if versions_of(cluster.node(1)).await[1] == 2 {
+                    let count = serde_json::json!({"items": [{"sku": "counted", "counted": 1}]});
+                    let refused = Client::new(&node.url)
+                        .expect("a good url")
+                        .post("/v1/inventory/import", &count, &[])
+                        .await
+                        .expect("an answer");
+                    assert_eq!(refused.json()["code"], "upgrading", "protocol 2 cannot read a count");
+                }
             }
         }
     }

@@ -149,6 +149,15 @@ fn adjustment_that_fits_no_part_of_the_order_is_named() {
 }
 
 #[test]
+fn number_of_adjustments_is_bounded() {
+    let is_valid = |spread: usize, of_sku: usize| {
+        let lines = [vec![line("tax", 1, ""); spread], vec![line("tax", 1, "pen"); of_sku]].concat();
+        form(&[("pen", 1, 500)], lines.into()).validate().is_ok()
+    };
+    assert_eq!([is_valid(20, 200), is_valid(21, 0), is_valid(0, 201), is_valid(20, 201)], [true, false, false, false]);
+}
+
+#[test]
 fn cancelled_order_shows_its_refund() {
     let mut world = paid(&[("mug", 1, 3000)], json!([line("shipping", 490, "")]));
     assert_eq!(act(&mut world, "cancel", json!({})), Ok(3490));
