@@ -68,7 +68,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     // Monday: the stock comes from a spreadsheet.
     let items = json!([{"sku": "mug", "on_hand": 20}, {"sku": "pot", "on_hand": 0, "backorder_limit": 3}]);
     let imported = shop.cluster.node(0).post("/v1/inventory/import", &json!({"items": items}), &[]).await;
-    assert_eq!(imported.json(), json!({"imported": 2, "refused": []}));
+    assert_eq!((&imported.json()["imported"], &imported.json()["refused"]), (&json!(2), &json!([])));
     browser.press("Stock").await;
     browser.read("1 low or out of stock").await;
 

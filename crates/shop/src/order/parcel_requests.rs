@@ -23,7 +23,7 @@ pub struct FulfillOrder {
     pub items: Option<Vec<ParcelLine>>,
     /// The carrier's tracking number.
     #[serde(default)]
-    #[schema(max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub tracking: Option<String>,
 }
 
@@ -78,7 +78,7 @@ impl FulfillOrder {
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
-        let tracking = checks.optional_text("tracking", self.tracking, TRACKING_CHARS_MAX);
+        let tracking = self.tracking.inspect(|tracking| checks.text("tracking", tracking, TRACKING_CHARS_MAX));
         checks.finish(Command::Fulfill { items, tracking })
     }
 }

@@ -173,7 +173,7 @@ impl Amount {
     /// A payment must have an amount, so the minimum is 1.
     pub(crate) fn check(self, checks: &mut Checks) -> Option<Money> {
         let units = checks.range("amount.amount", self.amount, 1, AMOUNT_MAX);
-        match self.currency.trim().to_ascii_uppercase().parse::<Currency>() {
+        match self.currency.parse::<Currency>() {
             Ok(currency) => Money::new(units, currency).ok(),
             Err(unknown) => {
                 checks.wrong("amount.currency", unknown.to_string());

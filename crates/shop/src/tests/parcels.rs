@@ -510,7 +510,7 @@ fn bodies_name_every_wrong_field() {
     };
     assert_eq!(wrong("{}"), Vec::<String>::new());
     assert_eq!(wrong(r#"{"items": []}"#), ["items"]);
-    let body = r#"{"items": [{"sku": " ", "quantity": 0}, {"sku": "x", "quantity": -1}], "tracking": "a\tb"}"#;
+    let body = r#"{"items": [{"sku": " ", "quantity": 0}, {"sku": "x", "quantity": -1}], "tracking": ""}"#;
     assert_eq!(wrong(body), ["items[0].sku", "items[0].quantity", "items[1].quantity", "tracking"]);
     let long = ReturnOrder { items: None, reason: Some("x".repeat(501)) };
     assert_eq!(long.validate().expect_err("too long")[0].field, "reason");

@@ -436,7 +436,7 @@ fn wrong_fields_of_a_payment_are_all_named() {
     assert_eq!(fields(|body| body.amount.amount = 0), ["amount.amount"]);
     assert_eq!(fields(|body| body.amount.amount = i64::MAX), ["amount.amount"]);
     assert_eq!(fields(|body| body.payment_method.clear()), ["payment_method"]);
-    let both = |body: &mut CreatePayment| body.amount = Amount { amount: -1, currency: "dollar".into() };
+    let both = |body: &mut CreatePayment| body.amount = Amount { amount: -1, currency: "usd".into() };
     assert_eq!(fields(both), ["amount.amount", "amount.currency"]);
     let heavy = |body: &mut CreatePayment| {
         body.metadata = (0..20).map(|key| (key.to_string(), "\u{10ffff}".repeat(500))).collect();

@@ -100,7 +100,7 @@ async fn another_version_is_named_on_both_sides() {
     let (mut near, mut far) = duplex(1 << 20);
     far.write_all(&[&MAGIC[..], &9u16.to_be_bytes()].concat()).await.unwrap();
     let error = dial(&mut near, &keys, VERSION, Purpose::Link, b"").await.unwrap_err();
-    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 1 to 2; "), "{error}");
+    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 1 to 3; "), "{error}");
 }
 
 #[tokio::test]

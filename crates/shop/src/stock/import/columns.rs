@@ -60,7 +60,8 @@ impl Columns {
     /// True if the row names a column of SKUs and one of units.
     pub fn is_header(row: &Record<'_>) -> bool {
         let keys = Keys::of(row);
-        !keys.best(&SKU).is_empty() && !(keys.units().is_empty() && keys.location_columns().is_empty())
+        let has_units = !keys.units().is_empty() || !keys.location_columns().is_empty();
+        has_units && !keys.best(&SKU).is_empty()
     }
 
     /// The columns of a row that [`Columns::is_header`] accepts. Two candidates for one column are an error.
