@@ -98,7 +98,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     browser.press("Cancel the rest").await;
     browser.wait("document.querySelector('dialog')?.innerText.includes('2 × mug will not be sent')").await;
     browser.press("Cancel the rest").await;
-    browser.read("The rest was cancelled").await;
+    browser.read("Items cancelled").await;
     browser.read("Refund paid").await;
 
     // Friday: one mug comes back, and ada gets 3 euros for the trouble.

@@ -190,7 +190,7 @@ impl Saga<'_> {
                 Back { sku: &leg.sku, price, is_all: returned + cancelled == leg.quantity }
             });
             let back: Vec<_> = back.collect();
-            (back.iter().map(|back| back.price).sum::<i64>(), shares.paid_for(&back))
+            (back.iter().map(|back| back.price).sum::<i64>(), shares.paid_for(&back, details.total))
         };
         let (before, after) = (value_with(&[]), value_with(items));
         Ok((after.0 - before.0, after.1 - before.1 + if with_shipping { shares.shipping } else { 0 }))

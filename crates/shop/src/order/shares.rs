@@ -6,6 +6,7 @@
 //! - Refunds are differences of running sums, so the parts add up to the whole, however many returns there are.
 
 use super::{Adjustment, AdjustmentKind, Item, Target};
+use crate::{Currency, Money};
 use std::collections::BTreeMap;
 
 /// The total of an order, divided into shipping and goods.
@@ -69,7 +70,7 @@ impl<'a> Shares<'a> {
             }
         }
         let (price, own) = skus.values().fold((0, 0), |(price, own), part| (price + part.price, own + part.paid));
-        let is_for_shipping = discount > own + tax || (discount > own && discount == shipping);
+        let is_for_shipping = discount > own + tax || (discount > own.min(price) && discount == shipping);
         let on_shipping = if is_for_shipping { discount.min(shipping) } else { 0 };
         let goods = Part { price, paid: own + tax - (discount - on_shipping) };
         if targets.iter().any(|target| matches!(target, Target::Sku(_))) {
@@ -80,13 +81,28 @@ impl<'a> Shares<'a> {
         Ok(Self { shipping: shipping - on_shipping, goods, skus })
     }
 
-    /// What was paid for these units, in minor units.
-    pub fn paid_for(&self, back: &[Back<'_>]) -> i64 {
+    /// What was paid for these units of an order with this total, in minor units. If the order was paid in whole card
+    /// units, so is the result: a gateway could not refund it otherwise.
+    pub fn paid_for(&self, back: &[Back<'_>], total: Money) -> i64 {
+        let (paid, unit) = (self.exactly_paid_for(back), card_unit(total.currency()));
+        if total.amount() % unit == 0 && self.shipping % unit == 0 { paid - paid % unit } else { paid }
+    }
+
+    fn exactly_paid_for(&self, back: &[Back<'_>]) -> i64 {
         if self.skus.is_empty() {
             return self.goods.paid_for(back.iter().map(|back| back.price).sum(), back.iter().all(|back| back.is_all));
         }
         let paid = |back: &Back<'_>| self.skus.get(back.sku).map(|part| part.paid_for(back.price, back.is_all));
         back.iter().filter_map(paid).sum()
+    }
+}
+
+/// The smallest amount that card networks move in a currency, in minor units.
+fn card_unit(currency: Currency) -> i64 {
+    match (currency.code(), currency.exponent()) {
+        ("MGA", _) => 100,
+        (_, 3) => 10,
+        _ => 1,
     }
 }
 

@@ -125,6 +125,23 @@ fn each_item_is_refunded_with_its_own_tax_and_shipping_with_its_own() {
 }
 
 #[test]
+fn unmarked_shipping_coupon_is_recognised_beside_the_tax_of_a_sku() {
+    let adjustments = json!([line("shipping", 590, ""), line("tax", 95, "pen"), line("discount", 590, "")]);
+    assert_eq!(act(&mut shipped(&[("pen", 1, 500)], adjustments), "return", json!({})), Ok(595));
+}
+
+#[test]
+fn refunds_are_amounts_that_cards_can_take() {
+    for (currency, expected) in [("MGA", [96_600, 96_700, 96_700]), ("KWD", [96_660, 96_670, 96_670])] {
+        let order = form(&[("pen", 3, 100_000)], json!([line("discount", 10_000, "")]));
+        let mut world = placed(OrderForm { currency: currency.into(), ..order });
+        world.settle(Mood::Approve);
+        act(&mut world, "ship", json!({})).expect("confirmed");
+        assert_eq!([(); 3].map(|()| act(&mut world, "return", units("pen", 1))), expected.map(Ok));
+    }
+}
+
+#[test]
 fn gift_beside_a_coupon_refunds_nothing() {
     let adjustments = json!([line("discount", 1000, "gift"), line("discount", 300, "")]);
     let mut world = shipped(&[("gift", 1, 1000), ("lamp", 1, 2000)], adjustments);
