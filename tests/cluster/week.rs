@@ -105,6 +105,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     shop.open(&mut browser, "ada").await;
     browser.press("Return and refund").await;
     browser.fill("mug", "1").await;
+    browser.read_in("dialog", "The customer gets €11.50 back").await;
     browser.press("Refund").await;
     browser.read("Refund paid").await;
     browser.press("Refund money").await;
