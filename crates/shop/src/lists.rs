@@ -7,7 +7,7 @@ use crate::{
     },
     order::{self, CUSTOMER_ID_CHARS_MAX, Status, lists},
     payment, reservation,
-    stock::{self, change, sku},
+    stock::{self, ON_HAND_MAX, change, sku},
 };
 use axum::{Json, extract::State, http::Uri};
 use futures::future::try_join_all;
@@ -64,7 +64,7 @@ impl OrderSearch {
         let number =
             text(params, "number", NUMBER_CHARS_MAX)?.map(|number| number.trim_start_matches('#').to_ascii_uppercase());
         let checked = |sku: String| sku::check(&sku).map(|()| sku).map_err(|what| invalid("sku", what));
-        let sku = params.take("sku")?.map(|sku| checked(sku::normal(&sku))).transpose()?;
+        let sku = text(params, "sku", sku::CHARS_MAX)?.map(|sku| checked(sku::normal(&sku))).transpose()?;
         let email = text(params, "email", EMAIL_CHARS_MAX)?.map(|email| email.trim().to_lowercase());
         if email.is_some() {
             format::require(&api.cluster, "a search by `email`")?;
@@ -194,8 +194,15 @@ pub struct StockSearch {
 
 impl StockSearch {
     pub fn of(params: &mut Params) -> Result<Self, Problem> {
-        let text = text(params, "search", sku::CHARS_MAX)?.map(|text| sku::normal(&text).to_lowercase());
-        Ok(Self { available_max: params.signed("available_max")?, text })
+        let text = text(params, "search", sku::CHARS_MAX)?;
+        if text.as_ref().is_some_and(|text| text.contains(char::is_control)) {
+            return Err(invalid("search", "must not contain control characters"));
+        }
+        let available_max = params.signed("available_max")?;
+        if available_max.is_some_and(|most| most.unsigned_abs() > ON_HAND_MAX) {
+            return Err(invalid("available_max", format!("must be from -{ON_HAND_MAX} to {ON_HAND_MAX}")));
+        }
+        Ok(Self { available_max, text: text.map(|text| sku::normal(&text).to_lowercase()) })
     }
 
     pub async fn read(

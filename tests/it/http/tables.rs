@@ -55,7 +55,10 @@ async fn exports_of_other_shops_import_and_name_what_they_skip() {
     for (file, created, skipped, warnings) in [
         (format!("{SHOPIFY}{inventory}").as_str(), "mug=5", "cup=not-tracked =no-sku", "mug=locations"),
         (products, "007=5", "=no-sku gift=not-tracked", ""),
-        (available, "mug=5", "", ""),
+        (available, "mug=5", "", "=locations"),
+        ("sku,qty,location\nx,5,A\nx,6,B\nx,11,Total\n", "x=11", "x=total", "x=locations"),
+        ("sku,qty,location\nx,5,All locations\nx,5,A\nx,5,A total\n", "x=5", "x=total x=total", ""),
+        ("sku,qty,\n#1042,1,checked\n#A-7,2,\n", "#1042=1 #A-7=2", "", ""),
         (woo, "mug=0", "song=not-tracked tee=not-tracked", "mug=negative"),
         ("sku,on_hand\nmug,5\nAll total,5\ncup\nSumme,9\n", "mug=5", "cup=no-quantity All total=total Summe=total", ""),
     ] {
@@ -73,6 +76,50 @@ async fn exports_of_other_shops_import_and_name_what_they_skip() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_columns_of_locations_are_added_and_a_warning_names_them() {
+    let shop = Shop::start(1).await;
+    for (names, cells, created, warning) in [
+        ("Berlin,Hamburg,Total", "3,4,7", "mug=7", ": Berlin, Hamburg; these were left out: Total"),
+        ("Berlin,Price", "3,20", "mug=3", ": Berlin; these were left out: Price"),
+        ("Berlin,Warehouse", "3,4", "mug=7", ": Berlin, Warehouse"),
+    ] {
+        let done = preview(&shop, &format!("Handle,SKU,HS Code,COO,{names}\nm,mug,,,{cells}\n")).await.is(200).body;
+        assert_eq!(rows(&done["created"]["rows"], "on_hand"), created, "{names}");
+        assert!(rows(&done["warnings"]["rows"], "detail").ends_with(warning), "{done}");
+    }
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn filters_agree_with_their_schemas() {
+    let shop = Shop::start(1).await;
+    let described = shop.get("/openapi.json").await_answer().await.is(200).body;
+    let schema = |path: &str, name: &str| {
+        let all = described["paths"][path]["get"]["parameters"].as_array().expect("parameters");
+        all.iter().find(|parameter| parameter["name"] == name).expect("described")["schema"].clone()
+    };
+    let refuses = async |path: &str, name: &str, value: &str| {
+        let refused = shop.get(&format!("{path}?{name}={value}")).problem().await;
+        assert_eq!(refused, (400, "invalid-parameter".into(), name.into()), "{path} {value}");
+    };
+    for path in ["/v1/inventory", "/v1/inventory/export"] {
+        for (bound, step) in [("minimum", -1), ("maximum", 1)] {
+            let bound = schema(path, "available_max")[bound].as_i64().expect("a bound");
+            shop.get(&format!("{path}?available_max={bound}")).await_answer().await.is(200);
+            refuses(path, "available_max", &(bound + step).to_string()).await;
+        }
+    }
+    let of_item = &described["components"]["schemas"]["OrderItem"]["properties"]["sku"]["pattern"];
+    for (path, name) in [("/v1/orders", "sku"), ("/v1/inventory", "search")] {
+        assert_eq!(schema(path, name)["pattern"].as_str(), Some(of_item.as_str().expect("a pattern")));
+        for value in ["a%09b", "a%C2%85", &format!("%20{}", "a".repeat(64))] {
+            refuses(path, name, value).await;
+        }
+    }
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_ambiguous_file_is_refused_with_line_column_and_value() {
     let shop = Shop::start(1).await;
     for (file, line, column, value) in [
@@ -84,6 +131,16 @@ async fn an_ambiguous_file_is_refused_with_line_column_and_value() {
         ("sku,on_hand\nmug,1\nmug,2", 3, Some("sku"), Some("mug")),
         ("sku,on_hand\nmug,1\n\"cup,2\npot,3", 3, None, None),
         ("Title\nsku,Stock,Counted\nmug,1,2", 2, Some("Counted"), Some("Counted")),
+        ("sku,qty,\nmug,1,234", 2, Some("qty"), Some("234")),
+        ("sku,qty,,name\nmug,1,5,Mug", 2, Some("qty"), Some("5")),
+        ("sku,qty\n#NV,1", 2, Some("sku"), Some("#NV")),
+        ("sku,qty\n#WERT!,1", 2, Some("sku"), Some("#WERT!")),
+        ("sku,qty,location\nmug,5,A\nmug,6,Total B", 3, Some("location"), Some("Total B")),
+        ("sku,qty,location\nmug,5,A\nmug,6,B\nmug,11,", 4, Some("location"), Some("")),
+        ("Handle,SKU,COO,Berlin,Hamburg,Total\nm,mug,,3,4,9", 2, Some("Total"), Some("9")),
+        ("Handle,SKU,COO,Berlin,Price (EUR)\nm,mug,,3,20", 1, Some("Price (EUR)"), Some("Price (EUR)")),
+        ("Handle,SKU,COO,Berlin,Berlin\nm,mug,,3,3", 1, Some("Berlin"), Some("Berlin")),
+        ("Handle,SKU,COO,Berlin,Stock\nm,mug,,3,4", 1, Some("Stock"), Some("Stock")),
         ("mug,1\ncup,2", 1, None, Some("mug,1")),
         (
             "{\"items\":\n[{\"sku\":\"mug\",\"on_hand\":1},\n{\"sku\":\"c\",\"on_hand\":-1}]}",
@@ -147,7 +204,7 @@ async fn a_key_belongs_to_one_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_export_of_stock_imports_unchanged_and_lists_filter_it() {
     let shop = Shop::start(1).await;
-    let skus = ["=1+1", "'=x", "-5", "007", "1.2E+12", "Größe S/M", "Größe XL", "Total", "a,\"b\""];
+    let skus = ["=1+1", "'=x", "-5", "007", "1.2E+12", "Größe S/M", "Größe XL", "Total", "a,\"b\"", "#N/A", "#1042"];
     let items: Vec<_> = skus.iter().enumerate().map(|(at, sku)| json!({"sku": sku, "on_hand": at})).collect();
     send(&shop, "", "application/json", json!({"items": items}).to_string()).await.is(200);
     for (format, media_type) in [("csv", "text/csv"), ("excel", "text/csv"), ("jsonl", "application/jsonl")] {

@@ -2,16 +2,21 @@
 
 /// A cell that begins with one of these is a formula, or could be taken for an escaped cell.
 const ESCAPED: [char; 7] = ['=', '+', '-', '@', '\t', '\r', '\''];
+/// Error values that do not end in `!` or `?`: mostly `#N/A` in the languages of Excel.
+const ERRORS: &str = "#N/A #NV #N/V #N/D #N/B #I/T #I/A #YOK #Н/Д #Δ/Υ #HIÁNYZIK #NENÍ_K_DISPOZICI #NEDOSTUPNÝ \
+                      #GETTING_DATA";
 
 /// The cell for a text. With `numbers`, text that a spreadsheet would turn into a number or a date is escaped, too.
 pub fn escape(text: &str, numbers: bool) -> String {
-    let is_escaped = text.starts_with(ESCAPED) || is_scientific(text) || (numbers && is_like_a_number(text));
+    let is_escaped =
+        text.starts_with(ESCAPED) || is_scientific(text) || is_error(text) || (numbers && is_like_a_number(text));
     if is_escaped { format!("'{text}") } else { text.to_owned() }
 }
 
 /// The text of a cell that is escaped, or written as `="00123"`. `None` for every other cell.
 pub fn unescape(cell: &str) -> Option<&str> {
-    let escaped = cell.strip_prefix('\'').filter(|text| text.starts_with(ESCAPED) || is_like_a_number(text));
+    let is_escaped = |text: &&str| text.starts_with(ESCAPED) || is_error(text) || is_like_a_number(text);
+    let escaped = cell.strip_prefix('\'').filter(is_escaped);
     escaped.or_else(|| cell.strip_prefix("=\"")?.strip_suffix('"').filter(|text| !text.contains('"')))
 }
 
@@ -25,6 +30,19 @@ pub fn is_scientific(text: &str) -> bool {
         && is_digits(whole)
         && is_digits(power.unwrap_or(exponent))
         && fraction.map_or(power.is_some(), is_digits)
+}
+
+/// True for what a spreadsheet shows in place of a value, such as `#N/A`, `#WERT!`, `#¿NOMBRE?` or `#####`. Codes such
+/// as `#1042` or `#A-7` are not.
+pub fn is_error(text: &str) -> bool {
+    let Some(rest) = text.strip_prefix('#') else { return false };
+    let is_name = |name: &str| {
+        name.contains(char::is_alphabetic)
+            && name.chars().all(|c| c.is_alphabetic() && !c.is_lowercase() || "¡¿/0_. ".contains(c))
+    };
+    rest.strip_suffix(['!', '?']).is_some_and(is_name)
+        || ERRORS.split(' ').any(|error| error == text)
+        || rest.len() > 1 && rest.bytes().all(|byte| byte == b'#')
 }
 
 fn is_like_a_number(text: &str) -> bool {
@@ -47,6 +65,18 @@ mod tests {
         }
         assert_eq!([escape("007", false), escape("007", true)], ["007", "'007"]);
         assert_eq!([unescape("'90s-tee"), unescape("=\"007\"")], [None, Some("007")]);
+    }
+
+    #[test]
+    fn an_error_value_differs_from_a_code_and_is_escaped() {
+        for error in "#N/A #NV #WERT! #BEZUG! #DIV/0! #NAME? #¡VALOR! #¿NOMBRE? #N/D #ЗНАЧ! #####".split(' ') {
+            assert!(is_error(error), "{error}");
+            assert_eq!(unescape(&escape(error, false)), Some(error));
+        }
+        for code in ["#1042", "#A-7", "#RED", "#S/M", "#1!", "#", "WERT!"] {
+            assert!(!is_error(code), "{code}");
+            assert_eq!(escape(code, false), code);
+        }
     }
 
     #[test]

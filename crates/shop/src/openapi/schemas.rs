@@ -45,7 +45,7 @@ pub struct OrderFilters {
     #[param(min_length = 1, max_length = 32, example = "6H303-VAZ91")]
     number: Option<String>,
     /// Only orders that contain this SKU.
-    #[param(min_length = 1, max_length = 64, example = "mug-blue")]
+    #[param(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     sku: Option<String>,
     /// Only orders with this e-mail address, in any letter case.
     #[param(min_length = 1, max_length = 254, example = "ada@example.com")]
@@ -68,7 +68,7 @@ pub struct StockFilters {
     #[param(minimum = -1_000_000_000_000_i64, maximum = 1_000_000_000_000_i64)]
     available_max: Option<i64>,
     /// Only SKUs that contain this text, in any letter case.
-    #[param(min_length = 1, max_length = 64, example = "mug")]
+    #[param(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug")]
     search: Option<String>,
 }
 

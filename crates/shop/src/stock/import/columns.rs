@@ -1,10 +1,11 @@
 //! Finds the columns of a stock table in its header. Names are compared as [`column_key`] writes them.
 
+use super::labels::Label;
 use quorate_http::{
     problem::Problem,
     table::{Errors, Position, Record, column_key, excerpt},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 // Each text lists names. A later text counts only if the header has no name of an earlier one.
 const SKU: [&str; 3] = [
@@ -44,6 +45,10 @@ pub struct Columns {
     pub sku: usize,
     /// One column, or one for each location.
     pub units: Vec<usize>,
+    /// Totals and other data among the columns of locations.
+    pub left_out: Vec<usize>,
+    /// The first of these that is a total.
+    pub total: Option<usize>,
     /// Shopify's `On hand (new)`. It replaces the units where it is filled.
     pub new_units: Option<usize>,
     pub is_count: bool,
@@ -60,7 +65,8 @@ impl Columns {
     /// True if the row names a column of SKUs and one of units.
     pub fn is_header(row: &Record<'_>) -> bool {
         let keys = Keys::of(row);
-        let has_units = !keys.units().is_empty() || !keys.location_columns().is_empty();
+        let may_be_location = |at: &usize| matches!(Label::of_header(row.cell(*at)), Label::Location | Label::Unclear);
+        let has_units = !keys.units().is_empty() || keys.location_columns().iter().any(may_be_location);
         has_units && !keys.best(&SKU).is_empty()
     }
 
@@ -82,11 +88,27 @@ impl Columns {
                 source == Source::Export || keys.0[at] == "onhand" && !header.cell(at).contains(char::is_whitespace);
             is_among(&keys.0[at], COUNTS) || keys.0[at].contains("onhand") && !is_ours
         });
-        let location = keys.all(LOCATION).first().map(|at| [vec![*at], keys.all("binname")].concat());
+        let label = |at: &usize| Label::of_header(header.cell(*at));
+        let (mut locations, mut left_out): (Vec<_>, Vec<_>) =
+            keys.location_columns().into_iter().partition(|at| matches!(label(at), Label::Location | Label::Unclear));
+        let mut location = keys.all(LOCATION).first().map(|at| [vec![*at], keys.all("binname")].concat());
+        if let Some(units) = units {
+            // In `COO,Berlin,Stock`, the last column can be the quantity or one more location.
+            locations.retain(|at| label(at) == Label::Location && !keys.is_quantity(*at));
+            let other = locations.first().copied().filter(|_| location.is_none());
+            only("quantity", other.into_iter().chain([units]).collect())?;
+            (locations, left_out) = (vec![units], Vec::new());
+        } else {
+            check_locations(header, &locations)?;
+            // Here `Warehouse` is the name of one location.
+            location = None;
+        }
         Ok(Self {
             source,
             sku: only("SKU", keys.best(&SKU))?.unwrap_or_default(),
-            units: units.map_or_else(|| keys.location_columns(), |at| vec![at]),
+            units: locations,
+            total: left_out.iter().copied().find(|at| label(at) == Label::Total),
+            left_out,
             new_units: only("quantity", keys.all("onhandnew"))?.filter(|at| Some(*at) != units),
             is_count,
             backorder_limit: only("backorder limit", keys.all(BACKORDER_LIMIT))?,
@@ -100,6 +122,15 @@ impl Columns {
         if self.is_count { "counted" } else { "on_hand" }
     }
 
+    /// Says which columns are added up and which are left out, if there is a choice.
+    pub fn warning(&self, header: &Record<'_>) -> Option<String> {
+        let added = format!("these columns were added up as locations: {}", names(header, &self.units));
+        match self.left_out[..] {
+            [] => (self.units.len() > 1).then_some(added),
+            _ => Some(format!("{added}; these were left out: {}", names(header, &self.left_out))),
+        }
+    }
+
     /// The headers that are read, by field.
     pub fn named(&self, header: &Record<'_>) -> BTreeMap<&'static str, String> {
         let fields = [
@@ -108,9 +139,28 @@ impl Columns {
             ("backorder_limit", self.backorder_limit.into_iter().collect()),
             ("location", self.location.clone()),
         ];
-        let names = |all: Vec<usize>| all.iter().map(|at| excerpt(header.cell(*at))).collect::<Vec<_>>().join(", ");
-        fields.into_iter().filter(|(_, all)| !all.is_empty()).map(|(field, all)| (field, names(all))).collect()
+        let read = fields.into_iter().filter(|(_, all)| !all.is_empty());
+        read.map(|(field, all)| (field, names(header, &all))).collect()
     }
+}
+
+fn names(header: &Record<'_>, columns: &[usize]) -> String {
+    columns.iter().map(|at| excerpt(header.cell(*at))).collect::<Vec<_>>().join(", ")
+}
+
+/// Refuses a column that may not be a location of its own.
+fn check_locations(header: &Record<'_>, columns: &[usize]) -> Result<(), Problem> {
+    let mut seen = HashSet::new();
+    for name in columns.iter().map(|at| header.cell(*at)) {
+        let what = match Label::of_header(name) {
+            Label::Unclear => "may not be a location; remove the column, or rename it if it is one",
+            _ if !seen.insert(name.to_lowercase()) => "is in the header twice; remove or rename one of these columns",
+            _ => continue,
+        };
+        let at = Position { line: Some(header.line), column: Some(name), value: Some(name) };
+        return Err(Errors::only("items", at, what));
+    }
+    Ok(())
 }
 
 impl Keys {
@@ -136,9 +186,15 @@ impl Keys {
         self.best(&[&format!("{} {COUNTS}", UNITS[0]), "onhandnew", UNITS[1]])
     }
 
-    /// Shopify's export of available units has a column for each location, after `COO`.
+    fn is_quantity(&self, at: usize) -> bool {
+        UNITS.iter().chain([&COUNTS]).any(|names| is_among(&self.0[at], names))
+    }
+
+    /// Shopify's export of available units has a column for each location, after `COO`. Its other export has a row
+    /// for each, and the column `Location`.
     fn location_columns(&self) -> Vec<usize> {
-        let origin = self.all("coo").first().copied().filter(|_| self.has("handle") && !self.has(LOCATION));
+        let origin =
+            self.all("coo").first().copied().filter(|_| self.has("handle") && !self.has("location locationname"));
         origin.map(|at| (at + 1..self.0.len()).filter(|at| !self.0[*at].is_empty()).collect()).unwrap_or_default()
     }
 

@@ -8,6 +8,7 @@
 mod answer;
 mod columns;
 mod json;
+mod labels;
 mod plan;
 mod table;
 

@@ -95,6 +95,11 @@ impl Planner {
         None
     }
 
+    /// The units of a SKU in the rows so far.
+    pub fn units_of(&self, sku: &str) -> Option<i64> {
+        self.skus.get(sku).and_then(|(index, _)| self.plan.rows[*index].units)
+    }
+
     /// Adds a row. The units of one SKU at several locations are added up. `at` is the position of the SKU.
     pub fn add(&mut self, row: Row, location: &str, at: Position<'_>) {
         let next = self.locations.len();

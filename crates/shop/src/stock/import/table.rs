@@ -2,19 +2,16 @@
 
 use super::{
     columns::{Columns, Source},
+    labels::{self, Label},
     plan::{Plan, Planner, Row},
 };
 use quorate_http::{
     problem::Problem,
-    table::{Decoded, Errors, Position, Record, SEPARATORS, Table, column_key, text, whole_number},
+    table::{Decoded, Errors, Position, Record, SEPARATORS, Table, text, whole_number},
 };
 
-/// Labels of a row with a total, as [`column_key`] writes them.
-const TOTALS: &str = "total totals subtotal grandtotal sum summe gesamt gesamtsumme zwischensumme insgesamt ergebnis \
-                      gesamtergebnis totalgeneral soustotal somme suma totale totaal итого 合計 合计";
 /// Quantities of products without a stock of their own, in Shopify and in WooCommerce.
 const NOT_TRACKED: [&str; 2] = ["not stocked", "parent"];
-const FORMULA_ERRORS: [&str; 6] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!"];
 
 struct Reader<'a> {
     header: Record<'a>,
@@ -28,6 +25,9 @@ pub fn read(file: &Decoded<'_>) -> Result<Plan, Problem> {
     let Table { header, records } = Table::find(&file.text, Columns::is_header).ok_or_else(|| no_header(&file.text))?;
     let (columns, mut planner) = (Columns::of(&header)?, Planner::new(file.is_guessed));
     planner.plan.answer.columns = columns.named(&header);
+    if let Some(detail) = columns.warning(&header) {
+        planner.plan.answer.warnings.note(header.line, "", "locations", &detail);
+    }
     let mut reader = Reader { header, columns, planner, sums: [0; 2] };
     for record in records {
         reader.planner.begin_row()?;
@@ -46,6 +46,7 @@ impl Reader<'_> {
             return None;
         }
         self.check_width(record)?;
+        self.check_split_numbers(record)?;
         let Self { header, columns, planner, .. } = self;
         let at = |column| position(header, record, column);
         let cell = record.cell(columns.sku);
@@ -81,6 +82,12 @@ impl Reader<'_> {
             None => None,
         };
         let units = units.into_iter().collect::<Option<Vec<_>>>()?.into_iter().reduce(i64::saturating_add);
+        let is_wrong = |total: &str| !total.is_empty() && whole_number(total).ok() != units;
+        if let Some(column) = columns.total.filter(|column| is_wrong(record.cell(*column))) {
+            let what = "is not the sum of the locations; correct the row, or remove this column";
+            planner.wrong(columns.units_field(), at(column), what);
+            return None;
+        }
         let row = Row { line: record.line, sku: sku?, units, is_count: columns.is_count, backorder_limit };
         self.add(row, record);
         Some(())
@@ -91,25 +98,65 @@ impl Reader<'_> {
             self.sums[1] = 0;
             return self.planner.plan.totals.push(row);
         }
+        if self.check_location(&row, record).is_none() {
+            return;
+        }
         self.sums = self.sums.map(|sum| sum.saturating_add(row.units.unwrap_or_default()));
         let location: Vec<_> = self.columns.location.iter().map(|column| record.cell(*column)).collect();
         self.planner.add(row, &location.join("\n"), position(&self.header, record, self.columns.sku));
     }
 
+    /// Skips the total of a SKU's locations, and refuses a row that may be one.
+    fn check_location(&mut self, row: &Row, record: &Record<'_>) -> Option<()> {
+        let is_sum = row.units.is_some_and(|units| units != 0 && self.planner.units_of(&row.sku) == Some(units));
+        for (index, &column) in self.columns.location.iter().enumerate() {
+            let cell = record.cell(column);
+            // A bin is often empty.
+            let is_unnamed_sum = index == 0 && cell.is_empty() && is_sum;
+            match (Label::of_cell(cell), is_sum) {
+                (Label::Location, _) if !is_unnamed_sum => continue,
+                (Label::Total, _) | (Label::Unclear, true) => {
+                    let detail = "the row is a total of locations; if it is a location, rename it";
+                    self.planner.plan.answer.skipped.note(row.line, &row.sku, "total", detail);
+                }
+                _ => {
+                    let what = "can be a location or a total; remove the row, or give the location another name";
+                    self.planner.wrong("location", position(&self.header, record, column), what);
+                }
+            }
+            return None;
+        }
+        Some(())
+    }
+
     /// A row `Total` is a total. A row such as `Total mugs`, or any row of our own export, must also hold the sum.
     fn is_total(&self, row: &Row) -> bool {
-        let is_word = |text: &str| {
-            let key = column_key(text);
-            TOTALS.split(' ').any(|word| word == key)
-        };
         let is_sum = row.units.is_some_and(|units| units != 0 && self.sums.contains(&units));
-        is_sum && row.sku.split(' ').any(is_word)
-            || (is_sum || self.columns.source != Source::Export) && is_word(&row.sku)
+        is_sum && row.sku.split(' ').any(labels::is_total)
+            || (is_sum || self.columns.source != Source::Export) && labels::is_total(&row.sku)
     }
 
     fn repeats_header(&self, record: &Record<'_>) -> bool {
         let repeats = |column: &usize| record.cell(*column).eq_ignore_ascii_case(self.header.cell(*column));
         repeats(&self.columns.sku) && self.columns.units.iter().all(repeats)
+    }
+
+    /// Refuses a number such as `1,234` whose rest is in a column without a name.
+    fn check_split_numbers(&mut self, record: &Record<'_>) -> Option<()> {
+        let Self { header, columns, planner, .. } = self;
+        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        let is_split = |column: &usize| {
+            header.cell(column + 1).is_empty()
+                && record.cell(*column).ends_with(|c: char| c.is_ascii_digit())
+                && record.cell(column + 1).splitn(2, '.').all(is_digits)
+        };
+        let mut numbers = columns.units.iter().copied().chain(columns.new_units).chain(columns.backorder_limit);
+        let Some(column) = numbers.find(is_split) else { return Some(()) };
+        let at = Position { value: Some(record.cell(column + 1)), ..position(header, record, column) };
+        let what = "follows in a column without a name and can be the rest of the number; write the number without a \
+                    separator, or name that column";
+        planner.wrong("", at, what);
+        None
     }
 
     /// Refuses a row whose cells may be in the wrong columns.
@@ -132,7 +179,7 @@ fn sku(planner: &mut Planner, cell: &str, at: Position<'_>) -> Option<String> {
         None if text::is_scientific(cell) => {
             "is a number that a spreadsheet has shortened; format the column as text, and enter it again"
         }
-        None if FORMULA_ERRORS.contains(&cell) => "is the error of a formula",
+        None if text::is_error(cell) => "is the error of a formula; if it is a SKU, write `'` before it",
         None => return planner.sku(cell, at),
     };
     planner.wrong("sku", at, what);
