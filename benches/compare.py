@@ -21,12 +21,14 @@ def orders_per_second(binary: Path, load: Path, clients: int, seconds: int) -> f
         with nodes:
             nodes.start_all()
             nodes.all_shards_owned()
-            urls = ",".join(nodes.url(i) for i in range(3))
             options = ["--workload", "checkout", "--concurrency", str(clients), "--duration", f"{seconds}s"]
-            command = [str(load), "bench", "--url", urls, "--warmup", "2s", "--json", *options]
-            report = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)
+            command = [str(load), "bench", "--url", nodes.url(0), "--warmup", "2s", "--json", "-", *options]
+            text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     finally:
         shutil.rmtree(nodes.folder, ignore_errors=True)
+    report = json.loads(text[text.index("{") :])
+    if report["failed"] or report["unanswered"]:
+        raise RuntimeError(f"{binary}: requests failed: {report['errors']}")
     return float(report["per_second"])
 
 

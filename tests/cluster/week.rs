@@ -111,7 +111,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     browser.press("Refund money").await;
     browser.fill("Amount in EUR", "3.00").await;
     browser.press("Refund").await;
-    browser.read("€3.00, succeeded").await;
+    browser.read_in("[data-key=Refunds]", "€3.00 Succeeded").await;
 
     // Saturday: pots are delivered, and cy gets the first one.
     let delivery = json!({"delta": 5, "reason": "delivery"});
