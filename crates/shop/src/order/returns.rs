@@ -190,7 +190,8 @@ impl Saga<'_> {
                 Back { sku: &leg.sku, price, is_all: returned + cancelled == leg.quantity }
             });
             let back: Vec<_> = back.collect();
-            (back.iter().map(|back| back.price).sum::<i64>(), shares.paid_for(&back, details.total))
+            let paid = shares.paid_for(&back);
+            (back.iter().map(|back| back.price).sum::<i64>(), paid - paid % details.refund_step())
         };
         let (before, after) = (value_with(&[]), value_with(items));
         Ok((after.0 - before.0, after.1 - before.1 + if with_shipping { shares.shipping } else { 0 }))

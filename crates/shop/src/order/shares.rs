@@ -5,8 +5,7 @@
 //!   for shipping: it is taken from shipping first.
 //! - Refunds are differences of running sums, so the parts add up to the whole, however many returns there are.
 
-use super::{Adjustment, AdjustmentKind, Item, Target};
-use crate::{Currency, Money};
+use super::{Adjustment, AdjustmentKind, Details, Item, Target};
 use std::collections::BTreeMap;
 
 /// The total of an order, divided into shipping and goods.
@@ -81,14 +80,8 @@ impl<'a> Shares<'a> {
         Ok(Self { shipping: shipping - on_shipping, goods, skus })
     }
 
-    /// What was paid for these units of an order with this total, in minor units. If the order was paid in whole card
-    /// units, so is the result: a gateway could not refund it otherwise.
-    pub fn paid_for(&self, back: &[Back<'_>], total: Money) -> i64 {
-        let (paid, unit) = (self.exactly_paid_for(back), card_unit(total.currency()));
-        if total.amount() % unit == 0 && self.shipping % unit == 0 { paid - paid % unit } else { paid }
-    }
-
-    fn exactly_paid_for(&self, back: &[Back<'_>]) -> i64 {
+    /// What was paid for these units, in minor units.
+    pub fn paid_for(&self, back: &[Back<'_>]) -> i64 {
         if self.skus.is_empty() {
             return self.goods.paid_for(back.iter().map(|back| back.price).sum(), back.iter().all(|back| back.is_all));
         }
@@ -97,12 +90,19 @@ impl<'a> Shares<'a> {
     }
 }
 
-/// The smallest amount that card networks move in a currency, in minor units.
-fn card_unit(currency: Currency) -> i64 {
-    match (currency.code(), currency.exponent()) {
-        ("MGA", _) => 100,
-        (_, 3) => 10,
-        _ => 1,
+impl Details {
+    /// The step of the order's refunds, in minor units. Cards move some currencies only in larger steps. If all amounts of
+    /// the order keep to such a step, its refunds do too: a gateway could not make them otherwise.
+    pub(super) fn refund_step(&self) -> i64 {
+        let currency = self.total.currency();
+        let step = match (currency.code(), currency.exponent()) {
+            ("MGA", _) => 100,
+            (_, 3) => 10,
+            _ => 1,
+        };
+        let prices = self.items.iter().map(|item| item.unit_price);
+        let mut amounts = prices.chain(self.adjustments.iter().map(|line| line.amount));
+        if amounts.all(|amount| amount % step == 0) { step } else { 1 }
     }
 }
 

@@ -132,8 +132,13 @@ fn unmarked_shipping_coupon_is_recognised_beside_the_tax_of_a_sku() {
 
 #[test]
 fn refunds_are_amounts_that_cards_can_take() {
-    for (currency, expected) in [("MGA", [96_600, 96_700, 96_700]), ("KWD", [96_660, 96_670, 96_670])] {
-        let order = form(&[("pen", 3, 100_000)], json!([line("discount", 10_000, "")]));
+    for (currency, price, discount, expected) in [
+        ("MGA", 100_000, 10_000, [96_600, 96_700, 96_700]),
+        ("KWD", 100_000, 10_000, [96_660, 96_670, 96_670]),
+        ("KWD", 1005, 5, [1003, 1003, 1004]),
+        ("KWD", 14_885, 0, [14_885; 3]),
+    ] {
+        let order = form(&[("pen", 3, price)], json!([line("discount", discount, "")]));
         let mut world = placed(OrderForm { currency: currency.into(), ..order });
         world.settle(Mood::Approve);
         act(&mut world, "ship", json!({})).expect("confirmed");
