@@ -1,11 +1,10 @@
 //! The replicated log alone: 256 writers of 300 B on 16 groups of three nodes, every node with a
 //! journal of its own, beside one raw file with append + fdatasync group commit.
 //!
-//! `cargo bench --bench replicated_log`. Three journals share one process here and one disk, so a
+//! `cargo bench -p quorate-benches`. Three journals share one process here and one disk, so a
 //! node of its own is faster than this.
 
 /// As the command has it.
-#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -13,7 +12,7 @@ use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
-use quorate::entity::{ClusterId, GroupId, NodeId};
+use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Handler, Peer, memory::Network};
 use quorate_runtime::replication::{
     Applied, COMMAND_TAG, CommittedEntry, Group, Machine, Options, PeerClient, Service, SnapshotSink, SnapshotSource,

@@ -89,7 +89,7 @@ pub async fn home(uri: Uri) -> Result<Redirect, Problem> {
 mod tests {
     use super::*;
     use crate::openapi;
-    use regex::Regex;
+    use regex_lite::Regex;
     use serde_json::Value;
     use std::collections::BTreeSet;
 

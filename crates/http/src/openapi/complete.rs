@@ -439,7 +439,7 @@ mod tests {
         }
     }
 
-    fn regex(pattern: &str) -> regex::Regex {
-        regex::Regex::new(pattern).expect("a pattern")
+    fn regex(pattern: &str) -> regex_lite::Regex {
+        regex_lite::Regex::new(pattern).expect("a pattern")
     }
 }
