@@ -4,7 +4,7 @@
 use std::error::Error;
 use tonic_prost_build::Config;
 
-const FOLDER: &str = "../../proto";
+const FOLDER: &str = "proto";
 const PACKAGE: &str = "quorate.v1";
 /// Texts that hold JSON.
 const JSON_FIELDS: [&str; 4] = ["payload", "result", "document", "patch"];
