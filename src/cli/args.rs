@@ -576,7 +576,8 @@ pub(super) struct Verify {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Starts nodes on this machine, sends load, injects faults and ends them, waits until the cluster is idle, and
-checks its guarantees. Exit code 0: no violation. The same seed gives the same schedule.
+checks its guarantees. Exit code 0: every checker decided and found no violation. The same seed gives
+the same schedule.
   quorate chaos                                      kill, pause and partition for one minute
   quorate chaos --faults all --duration 3m --nodes 5
   quorate chaos --plan cluster-config/chaos/disks.toml

@@ -144,7 +144,7 @@ fn tell(report: &Report, history: &History, dir: &Path) -> Result<(), Failure> {
     output::answer(&report.render())?;
     let page = page.map_err(|error| Failure::operation(format!("--report {}: {error}", dir.display())))?;
     output::answer(&format!("  report: {}", page.display()))?;
-    let Some(first) = report.first_violation() else { return Ok(()) };
+    let Some(failure) = report.failure() else { return Ok(()) };
     let evidence = report.evidence.as_ref().map_or(String::new(), |dir| format!("; logs and data are in {dir}"));
-    Err(Failure::operation(format!("violated: {first}{evidence}")))
+    Err(Failure::operation(format!("{failure}{evidence}")))
 }

@@ -83,7 +83,7 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
     // 1.5 times the recovery limit: 90 s by default.
     let quiet_max = run.settings.plan.recover_within.mul_f64(1.5);
     let mut verdicts = check::check_with(&history, &run.cluster.urls(), Some(&run.gateway), quiet_max).await;
-    verdicts.splice(0..0, run.own.lock().clone().verdicts());
+    verdicts.splice(0..0, run.own.lock().clone().verdicts(&run.settings.plan));
     let mut records = run.records.lock().clone();
     report::measure_gaps(&mut records, &timeline::acknowledged_writes(&history));
     let plan = run.settings.plan.clone();
@@ -91,7 +91,7 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
         Report::new(run.settings.command.clone(), plan, System::this(), records, timeline.points(), verdicts);
     report.network = run.described_network().await;
     report.totals.add(&history);
-    if report.is_violated() && run.settings.keep_evidence {
+    if report.failure().is_some() && run.settings.keep_evidence {
         run.cluster.keep_dir();
         report.evidence = Some(run.cluster.dir().display().to_string());
     }
@@ -120,8 +120,12 @@ struct Own {
 }
 
 impl Own {
-    fn verdicts(self) -> Vec<Verdict> {
-        vec![self.heals, self.as_expected, self.stays_up]
+    /// A plan without faults has no verdict on their effects.
+    fn verdicts(self, plan: &Plan) -> Vec<Verdict> {
+        match plan.events.is_empty() && self.as_expected.violations.is_empty() {
+            true => vec![self.heals, self.stays_up],
+            false => vec![self.heals, self.as_expected, self.stays_up],
+        }
     }
 }
 

@@ -44,6 +44,12 @@ impl Verdict {
         self.checked > 0 && self.violations.is_empty()
     }
 
+    /// True if no violation was found, but nothing was checked or a part was left out.
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        self.violations.is_empty() && (self.checked == 0 || self.skipped.is_some())
+    }
+
     pub fn violated(&mut self, detail: impl Into<String>, operations: Vec<u64>) {
         if self.violations.len() < VIOLATIONS_LISTED_MAX {
             self.violations.push(Violation { detail: detail.into(), operations });

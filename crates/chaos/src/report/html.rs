@@ -14,6 +14,7 @@ body { font: 15px/1.5 system-ui, sans-serif; max-width: 60rem; margin: 2rem auto
 h1 small, h3 small { font-weight: normal; opacity: .7 }
 table { border-collapse: collapse; width: 100% } td, th { text-align: left; vertical-align: top; padding: .3rem .6rem; border-bottom: 1px solid var(--line) }
 pre { padding: .6rem; border: 1px solid var(--line); overflow-x: auto } .passed, .good { color: var(--good) } .violated, .bad { color: var(--bad) }
+.inconclusive { color: var(--third) }
 svg { width: 100%; height: auto; font: 11px system-ui, sans-serif } svg text { fill: currentColor; opacity: .7 } .grid { stroke: var(--line) }
 polyline { fill: none; stroke-width: 1.5 } polyline.first { stroke: var(--first) } polyline.second { stroke: var(--second) } polyline.third { stroke: var(--third) }
 .key { font-size: .8rem; font-weight: normal } .key.first { color: var(--first) } .key.second { color: var(--second) } .key.third { color: var(--third) }
@@ -41,7 +42,11 @@ fn verdicts(page: &mut String, report: &Report) {
     page.push_str("<h2>Verdicts</h2>\n<table><tr><th></th><th>invariant</th><th>judged</th></tr>\n");
     for verdict in &report.verdicts {
         let (sign, what) = mark(verdict);
-        let class = if verdict.violations.is_empty() { "good" } else { "bad" };
+        let class = match (verdict.is_undecided(), verdict.holds()) {
+            (true, _) => "inconclusive",
+            (false, true) => "good",
+            (false, false) => "bad",
+        };
         let _ = write!(
             page,
             "<tr><td class=\"{class}\">{sign}</td><td>{}</td><td>{}",

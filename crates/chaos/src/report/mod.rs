@@ -23,7 +23,7 @@ const AFTERMATH: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// `passed` or `violated`.
+    /// `passed`, `violated`, or `inconclusive` if there is no violation but a checker did not decide.
     pub verdict: &'static str,
     /// The command that repeats the run.
     pub command: String,
@@ -159,10 +159,16 @@ impl Report {
         verdicts: Vec<Verdict>,
     ) -> Self {
         faults.sort_by(|a, b| a.planned_at_s.total_cmp(&b.planned_at_s));
-        let violated = verdicts.iter().any(|verdict| !verdict.violations.is_empty());
+        let verdict = if verdicts.iter().any(|verdict| !verdict.violations.is_empty()) {
+            "violated"
+        } else if verdicts.iter().any(Verdict::is_undecided) {
+            "inconclusive"
+        } else {
+            "passed"
+        };
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
-            verdict: if violated { "violated" } else { "passed" },
+            verdict,
             command,
             version: env!("CARGO_PKG_VERSION"),
             system,
@@ -185,6 +191,15 @@ impl Report {
     pub fn first_violation(&self) -> Option<String> {
         let verdict = self.verdicts.iter().find(|verdict| !verdict.violations.is_empty())?;
         verdict.violations.first().map(|violation| format!("{}: {}", verdict.invariant, violation.detail))
+    }
+
+    /// The reason why the run has not passed, as one line for the terminal.
+    pub fn failure(&self) -> Option<String> {
+        let undecided = || {
+            let verdict = self.verdicts.iter().find(|verdict| verdict.is_undecided())?;
+            Some(format!("{}: {}", verdict.invariant, mark(verdict).1))
+        };
+        self.first_violation().or_else(undecided).map(|reason| format!("{}: {reason}", self.verdict))
     }
 
     /// Creates a directory and writes `report.json`, `report.html` and `history.jsonl` into it.
@@ -232,7 +247,7 @@ fn mark(verdict: &Verdict) -> (&'static str, String) {
     let skipped = verdict.skipped.as_ref().map_or(String::new(), |why| format!("; not checked: {why}"));
     match (verdict.violations.len(), verdict.checked) {
         (0, 0) if verdict.skipped.is_some() => ("–", skipped.trim_start_matches("; ").to_owned()),
-        (0, checked) => ("✓", format!("{checked} checked{skipped}")),
+        (0, checked) => (if verdict.is_undecided() { "–" } else { "✓" }, format!("{checked} checked{skipped}")),
         (violations, checked) => ("✗", format!("{violations} violations, {checked} checked{skipped}")),
     }
 }

@@ -57,6 +57,25 @@ fn one_violation_makes_the_whole_run_violated() {
 }
 
 #[test]
+fn checker_that_did_not_decide_makes_the_run_inconclusive() {
+    let mut partly = fine();
+    partly.skipped = Some("too many unknown outcomes".into());
+    for (verdict, reason) in [
+        (Verdict::skipped("receipts", "not offered"), "receipts: not checked: not offered"),
+        (Verdict::new("sagas-end"), "sagas-end: 0 checked"),
+        (partly, "heals: 1 checked; not checked: too many unknown outcomes"),
+    ] {
+        let undecided = report(vec![fine(), verdict.clone()]);
+        assert_eq!(undecided.verdict, "inconclusive");
+        assert_eq!(undecided.failure(), Some(format!("inconclusive: {reason}")));
+        assert_eq!(undecided.render().matches('✓').count(), 1);
+        let violated = report(vec![verdict, broken()]).failure().expect("a failure");
+        assert!(violated.starts_with("violated: conservation: "), "{violated}");
+    }
+    assert_eq!(report(vec![fine()]).failure(), None);
+}
+
+#[test]
 fn the_page_has_everything_in_it_escaped_and_loads_nothing() {
     let page = html::render(&report(vec![fine(), broken()]));
     for expected in
