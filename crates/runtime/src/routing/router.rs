@@ -9,7 +9,7 @@ use crate::{
     owner::{OtherShards, ShardHost},
     replica::Registry,
     replication::{PeerClient, Service},
-    request::{Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest, Unavailable},
+    request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, Unavailable},
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,9 +23,6 @@ use tokio::time::Instant;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
-/// The version of the protocol (`transport::PROTOCOLS`) since which owners answer [`Query::NewEvents`]. Older ones are
-/// asked for the state.
-const NEW_EVENTS_SINCE: u16 = 2;
 
 /// The placement of every group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -254,13 +251,7 @@ impl Router {
     }
 
     async fn ask(&self, node: NodeId, group: GroupId, request: &QueryRequest, deadline: Instant) -> QueryReply {
-        let older = match request.query {
-            Query::NewEvents { after, timeout_ms, .. } if self.0.peers.version(node) < NEW_EVENTS_SINCE => {
-                Some(QueryRequest { query: Query::Changed { after, timeout_ms }, ..request.clone() })
-            }
-            _ => None,
-        };
-        match self.send(node, Service::Query, older.as_ref().unwrap_or(request), deadline).await {
+        match self.send(node, Service::Query, request, deadline).await {
             Ok(reply) => reply,
             Err(_) => {
                 self.0.hints.lock().remove(&group);

@@ -81,10 +81,10 @@ pub(super) enum Error {
     #[error("{0}")]
     Tls(String),
     #[error(
-        "speaks version {theirs} of the link protocol, this node {} to {}; the two versions of quorate are too far apart: \
-         use one in between first",
+        "speaks version {theirs} of the link protocol, this node {} to {}; {}",
         PROTOCOLS.start(),
-        PROTOCOLS.end()
+        PROTOCOLS.end(),
+        way_between_versions(*theirs)
     )]
     Version { theirs: u16 },
     #[error("the cluster secret differs")]
@@ -110,6 +110,16 @@ impl Error {
             Self::Closed => "closed",
             Self::Io(_) => "io",
         }
+    }
+}
+
+/// The steps for an operator whose nodes share no version.
+fn way_between_versions(theirs: u16) -> &'static str {
+    if theirs < *PROTOCOLS.start() {
+        "its format is older: run `quorate backup` with its build, and `quorate restore` into a new cluster of this \
+         build (docs/upgrading.md)"
+    } else {
+        "its format is newer: upgrade this node (docs/upgrading.md of the newer build)"
     }
 }
 

@@ -100,7 +100,17 @@ async fn another_version_is_named_on_both_sides() {
     let (mut near, mut far) = duplex(1 << 20);
     far.write_all(&[&MAGIC[..], &9u16.to_be_bytes()].concat()).await.unwrap();
     let error = dial(&mut near, &keys, VERSION, Purpose::Link, b"").await.unwrap_err();
-    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 1 to 3; "), "{error}");
+    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 2 to 3; "), "{error}");
+    assert!(error.to_string().contains("its format is newer: upgrade this node"), "{error}");
+}
+
+#[tokio::test]
+async fn node_of_format_1_is_refused_with_the_steps_of_the_migration() {
+    let (mut near, mut far) = duplex(1 << 20);
+    near.write_all(&[&MAGIC[..], &1u16.to_be_bytes(), &[1], &[0; NONCE_BYTES]].concat()).await.unwrap();
+    let Err(error) = accept(&mut far, &Keys::derive(b"s")).await else { panic!("it was accepted") };
+    let text = error.to_string();
+    assert!(text.starts_with("speaks version 1 ") && text.contains("older: run `quorate backup`"), "{text}");
 }
 
 #[tokio::test]

@@ -180,8 +180,8 @@ async fn a_node_of_an_older_version_is_asked_in_its_own() {
             let (mut from, _) = front.accept().await.unwrap();
             let mut start = [0; 10];
             from.read_exact(&mut start).await.unwrap();
-            if start != *b"QUORATE\n\x00\x01" {
-                from.write_all(b"QUORATE\n\x00\x01").await.unwrap();
+            if start != *b"QUORATE\n\x00\x02" {
+                from.write_all(b"QUORATE\n\x00\x02").await.unwrap();
                 continue;
             }
             let mut to = TcpStream::connect(&behind).await.unwrap();
