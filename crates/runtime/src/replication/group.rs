@@ -5,7 +5,7 @@ use super::{
     capacity::{Capacity, Replicas},
     log_store::{LogStore, VotedTerm},
     machine::{Machine, Position, SnapshotSink},
-    network::{Appended, Factory, PeerClient, RpcKind, SnapshotChunk, SnapshotEnd, Transfer},
+    network::{Appended, Factory, PeerClient, RpcKind, SnapshotChunk, SnapshotEnd, Transfer, check_commit},
     read_barrier::{LeaderCheck, ReadBarrier},
     state_machine::StateMachine,
     types::{Command, SnapshotData, Types, decode, encode, position},
@@ -328,6 +328,7 @@ impl Group {
         match kind {
             RpcKind::Append => {
                 let request: AppendEntriesRequest<Types> = decode(&body)?;
+                check_commit(&request)?;
                 let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
                 encode(&Appended { response, is_full: self.replicas.is_full_here() })
             }

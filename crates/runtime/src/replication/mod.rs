@@ -22,6 +22,8 @@ pub(crate) mod options;
 pub(crate) mod read_barrier;
 pub(crate) mod replicas;
 pub(crate) mod state_machine;
+#[cfg(test)]
+mod tests;
 pub(crate) mod types;
 
 pub use capacity::Capacity;

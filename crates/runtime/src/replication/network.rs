@@ -3,7 +3,7 @@
 use super::{
     capacity::Replicas,
     machine::SnapshotSource,
-    types::{LogId, Membership, SnapshotData, Types, decode, encode},
+    types::{LogId, Membership, SnapshotData, Types, decode, encode, position},
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{
@@ -36,8 +36,6 @@ const FULL_BACKOFF: Duration = Duration::from_secs(1);
 /// Maximum time after which a follower learns that entries are committed. Within this time, it learns it with the next
 /// entries, which saves a request to each follower per entry.
 const COMMIT_DELAY: Duration = Duration::from_millis(10);
-/// The version of the protocol (`transport::PROTOCOLS`) since which chunks of snapshots are compressed.
-const COMPRESSED_SINCE: u16 = 2;
 /// Largest chunk of a snapshot after decompression, in bytes. A chunk may consist of one large pair.
 const CHUNK_BYTES_MAX: u64 = 64 << 20;
 /// Length of the header of every request between nodes: cluster id and service.
@@ -254,19 +252,12 @@ impl Network {
     ) -> Result<SnapshotResponse<Types>, Unreachable<Types>> {
         let (transfer, mut sequence) = (rand::random::<u64>(), 0);
         let timeout = Duration::from_secs(10);
-        let kind = match self.factory.peers.version(self.target) >= COMPRESSED_SINCE {
-            true => RpcKind::CompressedChunk,
-            false => RpcKind::SnapshotChunk,
-        };
         while let Some(bytes) = next_chunk(&mut source, self.factory.snapshot_chunk).map_err(|e| unreachable(&e))? {
             if self.factory.replicas.is_full(self.target) {
                 return Err(unreachable(&NoSpace));
             }
-            let bytes = match kind {
-                RpcKind::CompressedChunk => compress(&bytes).map_err(|e| unreachable(&e))?,
-                _ => bytes,
-            };
-            let () = self.call(kind, Class::Command, &SnapshotChunk { transfer, sequence, bytes }, timeout).await?;
+            let chunk = SnapshotChunk { transfer, sequence, bytes: compress(&bytes).map_err(|e| unreachable(&e))? };
+            let () = self.call(RpcKind::CompressedChunk, Class::Command, &chunk, timeout).await?;
             sequence += 1;
         }
         let end = SnapshotEnd {
@@ -299,6 +290,17 @@ fn with_commits(
         let has_entries = !request.entries.is_empty();
         Some((request, (requests, appended, has_entries)))
     })
+}
+
+/// Refuses an append whose commit position is from a later term than its leader. Openraft before 0.10.2 can build one
+/// when a leader has just been replaced. A follower of the old term would then apply entries that were never committed.
+pub(super) fn check_commit(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
+    match request.leader_commit.as_ref().map(position) {
+        Some(commit) if commit.term > request.vote.leader_id.term => {
+            Err(io::Error::other("the sender of this append no longer leads"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The follower has no disk space; openraft tries again later.
@@ -337,6 +339,7 @@ impl RaftNetworkV2<Types> for Network {
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        check_commit(&request).map_err(|e| unreachable(&e))?;
         if !request.entries.is_empty() && self.factory.replicas.is_spared(self.target) {
             return Err(unreachable(&NoSpace).into());
         }

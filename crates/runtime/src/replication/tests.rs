@@ -1,0 +1,163 @@
+//! The bytes that openraft's types have on links and disks, and the behaviour of a group when a leader changes.
+
+use super::{
+    COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind,
+    network::{Appended, SnapshotEnd, Transfer},
+    parse_raft,
+    types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id},
+};
+use crate::replica::{Registry, ShardMachine};
+use bytes::Bytes;
+use futures::future::{BoxFuture, select_all};
+use openraft::{
+    EntryPayload, Vote,
+    entry::RaftEntry,
+    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse},
+};
+use quorate_entity::{ClusterId, GroupId, NodeId};
+use quorate_net::transport::{Class, Counterpart, Handler, Peer, memory::Network};
+use quorate_storage::MemoryStorage;
+use serde::{Serialize, de::DeserializeOwned};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio_util::task::TaskTracker;
+
+const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const PATIENCE: Duration = Duration::from_secs(20);
+
+fn at(term: u64, index: u64) -> LogId {
+    log_id(Position { term, index })
+}
+
+#[track_caller]
+fn assert_bytes<T: Serialize + DeserializeOwned>(value: &T, released: &[u8]) {
+    assert_eq!(encode(value).unwrap(), released);
+    assert_eq!(encode(&decode::<T>(released).unwrap()).unwrap(), released);
+}
+
+/// Released nodes send and store these bytes. If another version of openraft changes a type, convert it to the old
+/// shape instead of changing a line here.
+#[test]
+fn raft_messages_and_stored_values_keep_their_released_bytes() {
+    let (vote, last) = (Vote::new_committed(3, 1), Some(at(2, 7)));
+    let voters = openraft::Membership::new_with_defaults(vec![[1, 2].into()], [4]);
+    let membership = Membership::new(last, voters.clone());
+    assert_bytes(&vote, &[3, 1, 1, 1]);
+    assert_bytes(&at(2, 7), &[2, 7]);
+    assert_bytes(&voters, &[1, 2, 1, 2, 3, 1, 2, 4]);
+    assert_bytes(&membership, &[1, 2, 7, 1, 2, 1, 2, 3, 1, 2, 4]);
+
+    let ask = VoteRequest::<Types>::new(Vote::new(4, 2), last);
+    assert_bytes(&ask, &[4, 1, 2, 0, 1, 2, 7, 0]);
+    assert_bytes(&VoteRequest { leadership_transfer: true, ..ask }, &[4, 1, 2, 0, 1, 2, 7, 1]);
+    assert_bytes(&VoteResponse::<Types>::new(vote, last, false), &[3, 1, 1, 1, 0, 1, 2, 7]);
+
+    let command = EntryPayload::Normal(Command(Bytes::from_static(&[COMMAND_TAG, 9])));
+    let payloads = [EntryPayload::Blank, command, EntryPayload::Membership(voters)];
+    let entries = (8..).zip(payloads).map(|(index, payload)| Entry::new(at(3, index), payload)).collect();
+    assert_bytes(
+        &AppendEntriesRequest::<Types> { vote, prev_log_id: last, entries, leader_commit: None },
+        &[3, 1, 1, 1, 1, 2, 7, 3, 3, 8, 0, 3, 9, 1, 2, 1, 9, 3, 10, 2, 1, 2, 1, 2, 3, 1, 2, 4, 0],
+    );
+    for (response, released) in [
+        (AppendEntriesResponse::Success, &[0, 1][..]),
+        (AppendEntriesResponse::PartialSuccess(last), &[1, 1, 2, 7, 1]),
+        (AppendEntriesResponse::Conflict, &[2, 1]),
+        (AppendEntriesResponse::HigherVote(vote), &[3, 3, 1, 1, 1, 1]),
+    ] {
+        assert_bytes(&Appended { response, is_full: true }, released);
+    }
+
+    assert_bytes(&Transfer { from: vote, to: 2, last_log_id: last }, &[3, 1, 1, 1, 2, 1, 2, 7]);
+    assert_bytes(
+        &SnapshotEnd { transfer: 5, chunks: 6, vote, last_log_id: None, membership },
+        &[5, 6, 3, 1, 1, 1, 0, 1, 2, 7, 1, 2, 1, 2, 3, 1, 2, 4],
+    );
+}
+
+/// A node with one replica. It loses every request to transfer the leadership.
+#[derive(Default)]
+struct Node(OnceLock<(PeerClient, Arc<Group>)>);
+
+impl Handler for Node {
+    fn handle(&self, _: NodeId, _: Class, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let started = self.0.get().cloned();
+        Box::pin(async move {
+            let (peers, group) = started.ok_or("not started")?;
+            match parse_raft(peers.open(request)?.1)? {
+                (_, RpcKind::Transfer, _) => Err("lost".into()),
+                (_, kind, body) => group.handle(kind, body).await,
+            }
+        })
+    }
+
+    fn introduce(&self, _: Counterpart, _: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        Box::pin(async { Err("not a cluster".into()) })
+    }
+}
+
+async fn start(network: &Network, me: NodeId) -> Arc<Group> {
+    let peer = |node: NodeId| Peer { node, name: format!("n{node}"), address: format!("n{node}:1") };
+    let node = Arc::new(Node::default());
+    let transport = network.join(&peer(me).name, &peer(me).address, node.clone());
+    transport.set_peers(me, NODES.into_iter().filter(|other| *other != me).map(peer).collect());
+    let peers = PeerClient { transport, cluster: ClusterId(7) };
+    let (id, storage) = (GroupId(3), Arc::new(MemoryStorage::new()));
+    let machine = Arc::new(ShardMachine::open(id, storage.clone(), Arc::new(Registry::default()), 100).unwrap());
+    let alive = TaskTracker::new().token();
+    let group = Group::open(id, me, &Options::default(), peers.clone(), storage, machine, alive).await.unwrap();
+    node.0.get_or_init(|| (peers, Arc::new(group))).1.clone()
+}
+
+/// Waits until a replica leads in a term after `term`.
+async fn leader_after(groups: &[Arc<Group>], term: u64) -> &Group {
+    let leads = groups.iter().map(|group| {
+        Box::pin(async move { group.leadership().wait_for(|now| now.is_me && now.term > term).await.is_ok() })
+    });
+    let (is_leader, which, _) = tokio::time::timeout(PATIENCE, select_all(leads)).await.expect("a leader");
+    assert!(is_leader, "the replica stopped");
+    &groups[which]
+}
+
+#[tokio::test]
+async fn follower_refuses_the_commit_of_a_later_term_than_its_leader() {
+    let follower = start(&Network::new(), NODES[1]).await;
+    let append = |leader_commit| {
+        let entries = vec![Entry::new(at(1, 0), EntryPayload::Blank), Entry::new(at(1, 1), EntryPayload::Blank)];
+        let vote = Vote::new_committed(1, 1);
+        let request = AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries, leader_commit };
+        follower.handle(RpcKind::Append, encode(&request).unwrap().into())
+    };
+    // The leader of term 2 has committed another entry at index 1.
+    assert_eq!(append(Some(at(2, 1))).await, Err("the sender of this append no longer leads".into()));
+    assert_eq!(follower.raft.with_raft_state(|state| state.local_committed().copied()).await, Ok(None));
+
+    append(Some(at(1, 1))).await.unwrap();
+    assert_eq!(follower.raft.with_raft_state(|state| state.local_committed().copied()).await, Ok(Some(at(1, 1))));
+}
+
+/// A transfer has no timeout in openraft before 0.10.2. But the leader sends no more heartbeats, so the others elect.
+#[tokio::test]
+async fn lost_transfer_of_leadership_ends_in_an_election() {
+    for successor_dies in [false, true] {
+        let network = Network::new();
+        let groups = futures::future::join_all(NODES.map(|node| start(&network, node))).await;
+        groups[0].initialize(&NODES).await.unwrap();
+        let leader = leader_after(&groups, 0).await;
+        let term = leader.leadership().borrow().term;
+        let successor = NODES.into_iter().find(|node| *node != leader.me()).unwrap();
+        // All replicas have the first entry before one is cut off.
+        let applied = groups.iter().map(|group| async { group.raft.wait(None).applied_index(Some(1), "").await });
+        futures::future::try_join_all(applied).await.unwrap();
+        if successor_dies {
+            network.isolate(&format!("n{successor}:1"));
+        }
+        leader.transfer(successor).await;
+
+        let next = leader_after(&groups, term).await;
+        next.raft.wait(Some(PATIENCE)).applied_index_at_least(Some(2), "the entry of the new term").await.unwrap();
+        next.read_barrier().await.unwrap();
+    }
+}
