@@ -39,6 +39,9 @@ compose() { docker-compose -f "$work/cluster-config/docker-compose.yml" "$@"; }
 # Debian's client can use BuildKit without a plugin. Sockets of another Docker on this machine are in /run.
 export PATH=/usr/bin:/usr/sbin:$PATH DOCKER_BUILDKIT=1 COMPOSE_PROJECT_NAME=test
 mount -t tmpfs tmpfs /run
+# A disk of its own, so that the free space of this machine causes no alert.
+mkdir "$work/docker"
+mount -t tmpfs -o size=4g tmpfs "$work/docker"
 ip link set lo up
 dockerd --data-root "$work/docker" --cgroup-parent "/${work##*/}" >"$work/dockerd.log" 2>&1 &
 wait_until "Docker answers" docker info
