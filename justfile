@@ -1,10 +1,6 @@
-# What CI runs. Writes nothing outside target/.
+# The quick stages of CI. Changes no source.
 verify:
-    cargo fmt --check
-    cargo test --locked
-    cargo clippy --locked --all-targets -- -D warnings
-    RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps
-    if command -v cargo-deny >/dev/null; then cargo deny --locked check; else echo "cargo-deny is not installed: skipped"; fi
+    .ci/run format tests lint
 
 # Brings the sources into shape.
 fix:

@@ -7,5 +7,5 @@ export default [
     languageOptions: { sourceType: "script", globals: globals.browser },
     rules: { eqeqeq: "error", "no-var": "error", "prefer-const": "error", "no-redeclare": ["error", { builtinGlobals: false }] },
   },
-  { files: ["examples/**"], languageOptions: { sourceType: "module" } },
+  { files: ["examples/**", "**/*.mjs"], languageOptions: { sourceType: "module" } },
 ];

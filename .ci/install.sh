@@ -1,0 +1,53 @@
+# Sourced by .ci/run. Installs the programs that its stages need, on Debian or Ubuntu. Never downloads a toolchain.
+
+# Programs that come from conda-forge or crates.io are installed here.
+programs=$PWD/target/ci
+export PATH=$programs/bin:$PATH:/usr/sbin:/sbin
+
+as_root() { if ((EUID == 0)); then "$@"; else sudo --preserve-env=DEBIAN_FRONTEND "$@"; fi; }
+has() { command -v "$1" >/dev/null; }
+
+apt_install() { # PACKAGE...
+    has apt-get || { echo "error: install $*" >&2; return 1; }
+    as_root apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive as_root apt-get install -y -qq --no-install-recommends "$@"
+}
+
+need() { # PROGRAM:PACKAGE...
+    local pair missing=()
+    for pair in "$@"; do has "${pair%%:*}" || missing+=("${pair#*:}"); done
+    if ((${#missing[@]})); then apt_install "${missing[@]}"; fi
+}
+
+# Installs two files of the package. Installing all of it would also start a Prometheus server.
+need_prometheus() {
+    if has promtool && has prometheus; then return; fi
+    local unpacked
+    unpacked=$(mktemp -d)
+    as_root apt-get update -qq
+    (cd "$unpacked" && apt-get download -qq prometheus && dpkg -x prometheus_*.deb .)
+    as_root install "$unpacked"/usr/bin/{promtool,prometheus} /usr/local/bin/
+    rm -r "$unpacked"
+}
+
+need_cargo_deny() {
+    local version=0.19.0
+    if has cargo-deny; then
+        return
+    elif has micromamba; then
+        micromamba create --yes --quiet --prefix "$programs" --channel conda-forge "cargo-deny=$version"
+    else
+        cargo install --locked --root "$programs" "cargo-deny@$version"
+    fi
+}
+
+install_programs() {
+    has cargo || { echo "error: no cargo; install Rust from https://rustup.rs" >&2; return 1; }
+    cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt
+    cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
+    need cc:build-essential make:make curl:curl git:git nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy \
+        chromium:chromium npm:npm
+    python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3 python3-venv
+    need_prometheus
+    need_cargo_deny
+}

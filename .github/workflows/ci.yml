@@ -1,0 +1,36 @@
+# Runs `.ci/run` for each push, and `.ci/run deep` each night. The release workflow calls it, too.
+name: ci
+
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  stages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # The stages install Debian's packages, and make namespaces and a Docker engine of their own.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /tmp
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: ${{ fromJSON(github.event_name == 'schedule' && '["deep", "advisories"]' || '[""]') }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade test builds the last release
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run ${{ matrix.stages }}
