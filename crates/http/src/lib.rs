@@ -58,7 +58,10 @@ use axum::{Router, extract::FromRef, routing::get};
 use bytesize::ByteSize;
 use quorate_runtime::{Cluster, config::Invalid};
 use serde_json::Value;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 use tokio::sync::Semaphore;
 use utoipa::openapi::OpenApi;
 
@@ -200,8 +203,8 @@ pub struct Api {
     imports: table::Imports,
     /// The configuration in effect, without secrets.
     config: Arc<Value>,
-    /// `/openapi.json`
-    description: Arc<str>,
+    /// `/openapi.json`. The first request for it builds it, because that takes longer than the rest of a start.
+    description: Arc<LazyLock<String, Box<dyn FnOnce() -> String + Send>>>,
     console: Arc<console::Document>,
 }
 
@@ -346,7 +349,7 @@ impl Interface {
             imports: table::Imports::of(&options),
             options: Arc::new(options),
             config: Arc::new(config),
-            description: openapi::document(app.description).into(),
+            description: Arc::new(LazyLock::new(Box::new(|| openapi::document(app.description)))),
             console: Arc::new(console::Document::new(&app.console)),
         };
         router.layer(axum::middleware::from_fn_with_state(phase, envelope::wrap)).with_state(api)
