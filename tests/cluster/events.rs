@@ -1,6 +1,6 @@
 //! `GET /admin/v1/events` on real nodes with gossip: a node is killed, restarts, and stops gracefully.
 
-use crate::harness::{Cluster, Node, PATIENCE, shared_turn, wait_until};
+use crate::harness::{Cluster, Node, PATIENCE, SHORT_SUSPICION, shared_turn, wait_until};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
@@ -61,7 +61,7 @@ async fn boot_id(node: &Node) -> String {
 #[tokio::test]
 async fn the_others_tell_when_a_node_dies_comes_back_as_another_process_and_goes_on_purpose() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::start_with(3, &["--set", "cluster.shards=4"]).await;
+    let cluster = Cluster::start_with(3, &[["--set", "cluster.shards=4"], SHORT_SUSPICION].concat()).await;
     let (victim, witness) = (cluster.node(0), Told::by(cluster.node(1)));
     let of_victim = |data: &Value| data["name"] == json!(victim.name);
     let owned = |data: &Value| data["change"] == "elected" && data["owner_name"] == json!(victim.name);

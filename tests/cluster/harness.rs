@@ -6,6 +6,7 @@
 #![allow(clippy::print_stderr, reason = "a failing test shows the logs of its nodes")]
 
 use quorate_chaos::local;
+use quorate_client::node::Client;
 pub use quorate_client::node::Response;
 use rustix::process::Signal;
 use std::{
@@ -16,7 +17,7 @@ use std::{
     net::Ipv4Addr,
     ops::Deref,
     path::Path,
-    process::{Command, ExitStatus, Output, Stdio},
+    process::{Child, Command, ExitStatus, Output, Stdio},
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
@@ -25,6 +26,8 @@ use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 pub const BINARY: &str = env!("CARGO_BIN_EXE_quorate");
 /// The timeout for fast operations. Only a hang exceeds it, even on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Arguments with which gossip gives up a silent node sooner.
+pub const SHORT_SUSPICION: [&str; 2] = ["--set", "membership.suspicion_timeout=2s"];
 const LOG_LINES_SHOWN: usize = 40;
 
 /// Several nodes that know each other.
@@ -176,6 +179,18 @@ impl Node {
         self.ready_within(PATIENCE).await.unwrap_or_else(|error| panic!("{reason}: {error}"));
     }
 
+    /// True if this node's gossip takes `other` for down.
+    pub async fn sees_down(&self, other: &Node) -> bool {
+        let members = self.http_get("/admin/v1/members").await.json();
+        let mut members = members["data"].as_array().into_iter().flatten();
+        members.any(|member| member["name"] == other.name && member["gossip"] == "down")
+    }
+
+    /// Waits until this node's gossip takes `other` for down.
+    pub async fn wait_down(&self, other: &Node) {
+        wait_until(&format!("{} takes {} for down", self.name, other.name), PATIENCE, || self.sees_down(other)).await;
+    }
+
     /// GET that must be answered, whatever the status.
     pub async fn http_get(&self, path: &str) -> Response {
         self.client().get(path).await.unwrap_or_else(|error| panic!("GET {path} from {}: {error}", self.name))
@@ -192,6 +207,50 @@ impl Node {
         let answer = self.client().put(path, json, &[]).await;
         answer.unwrap_or_else(|error| panic!("PUT {path} to {}: {error}", self.name))
     }
+}
+
+/// A cluster of three nodes under `quorate dev`.
+pub struct Dev {
+    process: Child,
+    /// The HTTP port of the first node. The others have the next two.
+    pub http_port: u16,
+}
+
+impl Dev {
+    /// Starts the cluster, and waits until each node is ready.
+    pub async fn start(data_dir: &Path) -> Self {
+        let (http_port, cluster_port) = (three_in_a_row(), three_in_a_row());
+        let http = format!("127.0.0.1:{http_port}");
+        let mut command = quorate(&["dev", "--http", &http, "--cluster-port", &cluster_port.to_string()]);
+        command.arg("--data-dir").arg(data_dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let dev = Self { process: command.spawn().unwrap_or_else(|error| panic!("{BINARY}: {error}")), http_port };
+        for index in 0..3 {
+            let client = dev.client(index).with_timeout(local::ASK_TIMEOUT);
+            let ready = || async { client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) };
+            wait_until(&format!("{} is ready", client.url()), PATIENCE, ready).await;
+        }
+        dev
+    }
+
+    /// A client of the node at `index`, from 0.
+    pub fn client(&self, index: u16) -> Client {
+        Client::new(&format!("http://127.0.0.1:{}", self.http_port + index)).expect("a url")
+    }
+}
+
+impl Drop for Dev {
+    fn drop(&mut self) {
+        // SIGKILL for `dev`; its nodes notice and drain.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// The first of three free ports in a row.
+fn three_in_a_row() -> u16 {
+    let ports = free_ports(30);
+    let row = ports.windows(3).find(|row| row[2] == row[0] + 2);
+    row.expect("three free ports in a row")[0]
 }
 
 /// A wrapper command that limits the number of open files.
@@ -257,7 +316,9 @@ pub fn free_ports(count: usize) -> Vec<u16> {
     (0..count).map(|_| local::free_port(&[Ipv4Addr::LOCALHOST]).expect("a free port")).collect()
 }
 
-static MACHINE: RwLock<()> = RwLock::const_new(());
+/// Maximum number of tests with a shared turn that run at the same time.
+const SHARED_TURNS_MAX: u32 = 4;
+static MACHINE: RwLock<()> = RwLock::const_with_max_readers((), SHARED_TURNS_MAX);
 
 /// For a test that measures times or needs all cores. It does not run beside any other test with a turn.
 pub async fn turn() -> RwLockWriteGuard<'static, ()> {

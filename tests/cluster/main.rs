@@ -2,14 +2,14 @@
 
 mod audit;
 mod backup;
-mod browser;
+mod certified;
 mod certs;
 mod chaos;
 mod cli;
-mod console;
+mod dev;
 mod duplicates;
 mod events;
-mod full_disk;
+mod exposition;
 mod garbage;
 mod harness;
 #[path = "../it/http/https.rs"]
@@ -17,11 +17,9 @@ mod harness;
 mod https;
 mod metrics;
 mod quorum;
-mod readme;
 mod resources;
 mod restart;
 mod shop;
 mod tokens;
 mod traces;
 mod verify;
-mod week;

@@ -1,31 +1,17 @@
-//! The metrics of a real cluster, and the alert rules and the dashboard in `cluster-config/` that use them. Needs
-//! `promtool`.
+//! The metrics of a real cluster, and the alert rules and the dashboard in `cluster-config/` that use them.
+//! `tests/tools/prometheus.rs` checks them with `promtool`.
 
 use crate::{
-    certs,
+    exposition::expositions,
     harness::{Cluster, PATIENCE, wait_until},
 };
-use serde_json::{Value, json};
-use std::{
-    collections::BTreeSet,
-    fs::{self, File},
-    path::Path,
-    process::{Command, Stdio},
-};
+use serde_json::json;
+use std::collections::BTreeSet;
 
 const ALERTS: &str = include_str!("../../cluster-config/alerts.yml");
 const DASHBOARD: &str = include_str!("../../cluster-config/grafana-dashboard.json");
 const RUNBOOK: &str = include_str!("../../docs/operations.md");
 const MONITORING: &str = include_str!("../../docs/monitoring.md");
-
-/// Runs promtool in `cluster-config/`, and asserts that it reports no problem.
-fn promtool(arguments: &[&str], input: Stdio) {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster-config");
-    let output = Command::new("promtool").args(arguments).current_dir(dir).stdin(input).output();
-    let output = output.unwrap_or_else(|error| panic!("promtool: {error}; .ci/run shows how to install it"));
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "promtool {arguments:?}: {}", String::from_utf8_lossy(&said));
-}
 
 /// The metric names in a text.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
@@ -35,19 +21,7 @@ fn metrics_in(text: &str) -> BTreeSet<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_exposes_every_metric_that_the_alerts_and_the_dashboard_use() {
-    let cluster = certs::cluster(3).await;
-    cluster.node(0).put("/v1/inventory/mug", &json!({ "on_hand": 100 })).await;
-    let mut texts = Vec::new();
-    for node in cluster.nodes() {
-        certs::confirm(node, &format!("through-{}", node.name)).await;
-        assert_eq!(node.post("/admin/v1/backup", &json!({}), &[]).await.status, 200);
-        assert!(certs::metric(node, "quorate_backup_last_success_timestamp_seconds ").await > 1e9);
-        let text = node.http_get("/metrics").await.text().into_owned();
-        let file = cluster.dir().join("metrics.txt");
-        fs::write(&file, &text).expect("written");
-        promtool(&["check", "metrics"], File::open(file).expect("just written").into());
-        texts.push(text);
-    }
+    let texts = expositions().await;
     let exposed: BTreeSet<&str> = texts.iter().flat_map(|text| metrics_in(text)).collect();
     let used = &metrics_in(ALERTS) | &metrics_in(DASHBOARD);
     assert!(used.len() > 20, "{used:?}");
@@ -97,12 +71,6 @@ async fn an_order_that_is_stuck_shows_its_age() {
 }
 
 #[test]
-fn every_alert_fires_when_it_should_and_only_then() {
-    promtool(&["check", "config", "prometheus.yml"], Stdio::null());
-    promtool(&["test", "rules", "alerts.test.yml"], Stdio::null());
-}
-
-#[test]
 fn every_alert_leads_to_its_section_of_the_runbook() {
     let after = |prefix: &str, text: &'static str| -> Vec<&str> {
         text.lines().filter_map(|line| line.trim_start().strip_prefix(prefix)).collect()
@@ -113,18 +81,4 @@ fn every_alert_leads_to_its_section_of_the_runbook() {
     let sections = after("### Quorate", RUNBOOK);
     let names: Vec<&str> = alerts.iter().filter_map(|alert| alert.strip_prefix("Quorate")).collect();
     assert_eq!(sections, names);
-}
-
-#[test]
-fn the_dashboards_queries_are_valid() {
-    let dashboard: Value = serde_json::from_str(DASHBOARD).expect("JSON");
-    let panels = dashboard["panels"].as_array().expect("panels");
-    let targets = panels.iter().flat_map(|panel| panel["targets"].as_array().expect("targets"));
-    let query = |target: &Value| target["expr"].as_str().expect("a query").replace("$__rate_interval", "5m");
-    let rules = targets.enumerate().map(|(at, target)| json!({"record": format!("query_{at}"), "expr": query(target)}));
-    // JSON is YAML, too.
-    let file = tempfile::NamedTempFile::new().expect("a temporary file");
-    let groups = json!({"groups": [{"name": "dashboard", "rules": rules.collect::<Vec<_>>()}]});
-    fs::write(file.path(), groups.to_string()).expect("written");
-    promtool(&["check", "rules", file.path().to_str().expect("a path")], Stdio::null());
 }

@@ -1,9 +1,10 @@
-//! Clients try to exhaust file descriptors and memory. The nodes keep serving other clients.
+//! File descriptors, memory and the space for the log run out. The nodes keep serving.
 
 use crate::{
-    harness::{BINARY, Cluster, Node, shared_turn, turn, with_open_files},
+    harness::{BINARY, Cluster, Node, shared_turn, with_open_files},
     shop,
 };
+use serde_json::json;
 use std::{collections::BTreeSet, fs, process::Command};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -82,7 +83,7 @@ const MEMORY: u64 = 16 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bodies_that_stall_take_no_more_memory_than_there_is_for_them() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let set = ["http.body_bytes_max=4MiB", "http.body_memory_max=16MiB", "http.body_read_timeout=5s"];
     let cluster = Cluster::start_with(1, &set.map(|set| ["--set", set]).concat()).await;
     let node = cluster.node(0);
@@ -111,6 +112,19 @@ async fn bodies_that_stall_take_no_more_memory_than_there_is_for_them() {
     // Memory use also includes connection buffers, and copies made while a body grows.
     let taken = most.saturating_sub(before);
     assert!(taken < MEMORY * 4, "{taken} bytes more than before");
+}
+
+/// Regression test: a failed log write used to end the writing thread.
+#[tokio::test]
+async fn a_log_on_a_full_disk_does_not_end_the_node() {
+    let _turn = shared_turn().await;
+    let mut cluster = Cluster::plan(1, &[]);
+    cluster.start_through(&["sh", "-c", r#"exec "$0" "$@" 2>/dev/full"#].map(str::to_owned));
+    let node = cluster.node(0);
+    node.restart();
+    node.wait_ready("without a log").await;
+    assert_eq!(node.put("/v1/inventory/mug", &json!({"on_hand": 1})).await.status, 200);
+    assert!(node.terminate().await.success());
 }
 
 async fn place(node: &Node, key: &str) {

@@ -13,7 +13,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use tokio::task::JoinSet;
+use tokio::{sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 /// The SKUs on sale, with their initial stock. The last one sells out.
@@ -25,6 +25,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The delay between two orders of one customer. It bounds the load and the number of orders to check.
 const ORDER_PAUSE: Duration = Duration::from_secs(1);
+/// The orders per second of all customers together while a test waits for orders.
+const AWAITED_ORDERS_PER_SECOND: u32 = 32;
 /// The interval between stock checks during the load.
 const LOOK_PAUSE: Duration = Duration::from_millis(250);
 
@@ -151,10 +153,14 @@ pub fn assert_is_problem(answer: &Response) {
     assert_eq!(answer.json()["status"], answer.status, "{}", answer.text());
 }
 
-/// Customers that order, one order each per [`ORDER_PAUSE`], until told to stop.
+/// Customers that order until told to stop: one order each per [`ORDER_PAUSE`], and faster during [`Load::wait_more`].
 pub struct Load {
     customers: JoinSet<Vec<Placed>>,
     acknowledged: Arc<AtomicUsize>,
+    /// The current delay between two orders of one customer.
+    pause: watch::Sender<Duration>,
+    /// That delay during [`Load::wait_more`].
+    short_pause: Duration,
     stop: CancellationToken,
 }
 
@@ -162,15 +168,17 @@ impl Load {
     /// `name` makes the idempotency keys of this load unique.
     pub fn start(cluster: &Cluster, name: &str, customers: usize) -> Self {
         let (acknowledged, stop) = (Arc::new(AtomicUsize::new(0)), CancellationToken::new());
+        let pause = watch::Sender::new(ORDER_PAUSE);
+        let short_pause = ORDER_PAUSE.min(Duration::from_secs(customers as u64) / AWAITED_ORDERS_PER_SECOND);
         let mut running = JoinSet::new();
         for number in 0..customers {
             let customer = Customer::new(cluster.nodes(), number);
             let name = format!("{name}-{number}");
-            running.spawn(buy(customer, name, number, acknowledged.clone(), stop.clone()));
+            running.spawn(buy(customer, name, number, acknowledged.clone(), pause.subscribe(), stop.clone()));
         }
         let clients = cluster.nodes().iter().map(|node| node.client().with_timeout(ANSWER_TIMEOUT)).collect();
         running.spawn(watch_stock(clients, stop.clone()));
-        Self { customers: running, acknowledged, stop }
+        Self { customers: running, acknowledged, pause, short_pause, stop }
     }
 
     pub fn acknowledged(&self) -> usize {
@@ -181,7 +189,9 @@ impl Load {
     pub async fn wait_more(&self, orders: usize, reason: &str) {
         let enough = self.acknowledged() + orders;
         let reason = format!("{orders} more orders are acknowledged {reason}");
+        self.pause.send_replace(self.short_pause);
         wait_until(&reason, PATIENCE, || async { self.acknowledged() >= enough }).await;
+        self.pause.send_replace(ORDER_PAUSE);
     }
 
     /// Stops the load after every customer finishes its current order.
@@ -200,6 +210,7 @@ async fn buy(
     name: String,
     first: usize,
     acknowledged: Arc<AtomicUsize>,
+    mut pause: watch::Receiver<Duration>,
     stop: CancellationToken,
 ) -> Vec<Placed> {
     let mut all = Vec::new();
@@ -212,10 +223,20 @@ async fn buy(
         }
         all.push(placed);
         acknowledged.fetch_add(1, Ordering::Relaxed);
-        // Ends early when the load does.
-        let _ = tokio::time::timeout(ORDER_PAUSE, stop.cancelled()).await;
+        stop.run_until_cancelled(rest(&mut pause)).await;
     }
     all
+}
+
+/// Waits for the length of `pause`, which may change meanwhile.
+async fn rest(pause: &mut watch::Receiver<Duration>) {
+    let began = tokio::time::Instant::now();
+    loop {
+        let end = began + *pause.borrow_and_update();
+        if !matches!(tokio::time::timeout_at(end, pause.changed()).await, Ok(Ok(()))) {
+            return;
+        }
+    }
 }
 
 /// Checks repeatedly that no SKU is oversold. Places no orders.

@@ -1,6 +1,6 @@
 //! One order is one trace, whichever nodes work on it.
 
-use crate::harness::{Cluster, PATIENCE, turn, wait_until};
+use crate::harness::{Cluster, PATIENCE, shared_turn, wait_until};
 use axum::{Router, body::Bytes, extract::State, http::StatusCode, routing::post};
 use opentelemetry_proto::tonic::{
     collector::trace::v1::ExportTraceServiceRequest, common::v1::any_value::Value, resource::v1::Resource,
@@ -56,7 +56,7 @@ fn hex(bytes: &[u8]) -> String {
 
 #[tokio::test]
 async fn an_order_is_one_trace_from_its_client_to_the_card_gateway() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let received = Received::default();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let endpoint = format!("telemetry.otlp_endpoint=http://{}", listener.local_addr().expect("an address"));

@@ -5,6 +5,7 @@ mod backup;
 mod bad_input;
 mod card_gateway;
 mod console;
+mod documented;
 mod events;
 mod every_post;
 mod evidence;

@@ -7,7 +7,6 @@ mod codecs;
 mod entities;
 mod examples;
 mod http;
-mod ignored;
 mod journal;
 mod local_tells;
 mod options;

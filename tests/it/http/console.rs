@@ -1,4 +1,4 @@
-//! The console is one public document that allows no injected content. `tests/cluster/console.rs` tests it in a
+//! The console is one public document that allows no injected content. `tests/tools/console.rs` tests it in a
 //! browser.
 
 use super::Shop;

@@ -1,6 +1,6 @@
 //! Imports of stock files as people and other shops write them, and exports for spreadsheets.
 
-use super::{Answer, Shop, Value, json, order, session};
+use super::{Answer, Shop, Value, json, order};
 use axum::body::Body;
 
 const SHOPIFY: &str =
@@ -246,11 +246,4 @@ async fn orders_are_exported_with_major_units_and_text_as_text() {
         assert!(file.contains(",'=1+1,,Köln,,,DE,'+49 30,") && file.trim_end().ends_with(figures), "{file}");
     }
     shop.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_session_about_tables_in_the_documentation_is_true() {
-    let steps = session::steps_of(include_str!("../../../docs/tables.md"));
-    assert!(!steps.is_empty());
-    session::run_steps(Shop::start(1).await, &steps).await;
 }

@@ -1,6 +1,6 @@
 //! Headless Chromium, driven over a pipe with the DevTools protocol.
 
-use crate::harness::PATIENCE;
+use crate::{harness::PATIENCE, programs::CHROMIUM};
 use serde_json::{Value, json};
 use std::{
     path::Path,
@@ -63,6 +63,7 @@ pub struct Browser {
 
 impl Browser {
     pub async fn open(url: &str) -> Self {
+        CHROMIUM.require();
         let profile = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("sh");
         command.args(["-c", START, "sh"]).args(FLAGS).arg(format!("--user-data-dir={}", profile.path().display()));
@@ -161,12 +162,12 @@ impl Browser {
             request["sessionId"] = json!(session);
         }
         let sent = self.requests.write_all(format!("{request}\0").as_bytes()).await;
-        sent.expect("Chromium runs (Debian's package is `chromium`)");
+        sent.expect("Chromium runs");
         loop {
             let mut message = Vec::new();
             let read = tokio::time::timeout(PATIENCE, self.messages.read_until(0, &mut message)).await;
             let read = read.unwrap_or_else(|_| panic!("Chromium does not answer {request}")).expect("a message");
-            assert!(read > 0, "Chromium has ended (Debian's package is `chromium`)");
+            assert!(read > 0, "Chromium has ended");
             message.pop();
             let message: Value = serde_json::from_slice(&message).expect("JSON");
             if message["id"] == self.last_id {

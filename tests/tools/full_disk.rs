@@ -1,7 +1,10 @@
 //! On full disks, nodes stay up, refuse writes, serve reads and can restart. They recover automatically when space is
-//! free. The tests use small real file systems in a separate mount namespace.
+//! free. The test uses small real file systems in a separate mount namespace.
 
-use crate::harness::{Cluster, Node, PATIENCE, run, shared_turn, wait_until};
+use crate::{
+    harness::{Cluster, Node, PATIENCE, run, shared_turn, wait_until},
+    programs::{MOUNT, NSENTER, UNSHARE},
+};
 use serde_json::json;
 use std::{
     collections::BTreeMap,
@@ -23,33 +26,34 @@ struct Disks {
 }
 
 impl Disks {
-    /// `None` where this user may not mount anything.
-    fn mount(cluster: &mut Cluster) -> Option<Self> {
-        const MOUNT: &str = r#"for dir; do mkdir -p "$dir" && mount -t tmpfs -o "size=$0" tmpfs "$dir" || exit 1; done
+    fn mount(cluster: &mut Cluster) -> Self {
+        const SCRIPT: &str = r#"for dir; do mkdir -p "$dir" && mount -t tmpfs -o "size=$0" tmpfs "$dir" || exit 1; done
             echo mounted && exec cat"#;
-        let is_root = std::fs::read_dir("/root").is_ok();
+        MOUNT.require();
+        NSENTER.require();
+        let is_root = rustix::process::geteuid().is_root();
         let (user, enter): (&[&str], &[&str]) =
             if is_root { (&[], &[]) } else { (&["--map-root-user"], &["--user", "--preserve-credentials"]) };
-        let mut holder = Command::new("unshare")
+        let mut holder = UNSHARE
+            .command()
             .args(user)
-            .args(["--mount", "sh", "-c", MOUNT, DISK_BYTES])
+            .args(["--mount", "sh", "-c", SCRIPT, DISK_BYTES])
             .args(cluster.nodes().iter().map(|node| node.data_dir()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("util-linux is installed");
+            .expect("unshare runs");
         let mut said = String::new();
         BufReader::new(holder.stdout.take().expect("its output")).read_line(&mut said).expect("a line");
         if said.trim() != "mounted" {
             holder.wait().expect("it has ended");
-            assert!(!is_root, "root may mount a disk");
-            return None;
+            panic!("this test mounts small disks: run it as root, or allow unprivileged user namespaces");
         }
         let target = holder.id().to_string();
         let entrance = [&["nsenter", "--mount", "--target", &target], enter].concat();
         let entrance: Vec<String> = entrance.into_iter().map(str::to_owned).collect();
         cluster.start_through(&entrance);
-        Some(Self { holder, entrance })
+        Self { holder, entrance }
     }
 
     fn run(&self, command: &str, node: &Node) {
@@ -117,7 +121,7 @@ async fn assert_has(node: &Node, expected: &BTreeMap<String, u64>) {
 async fn full_disks_refuse_writes_and_serve_reads_until_there_is_space() {
     let _turn = shared_turn().await;
     let mut cluster = Cluster::plan(3, SMALL);
-    let Some(disks) = Disks::mount(&mut cluster) else { return };
+    let disks = Disks::mount(&mut cluster);
     cluster.nodes().iter().for_each(Node::restart);
     cluster.wait_ready("on small disks").await;
     let [first, others @ ..] = cluster.nodes() else { unreachable!("there are three") };
@@ -162,17 +166,4 @@ async fn full_disks_refuse_writes_and_serve_reads_until_there_is_space() {
         wait_until("writes are taken again", PATIENCE, taken).await;
         assert_has(node, &acknowledged).await;
     }
-}
-
-/// Regression test: a failed log write used to end the writing thread.
-#[tokio::test]
-async fn a_log_on_a_full_disk_does_not_end_the_node() {
-    let _turn = shared_turn().await;
-    let mut cluster = Cluster::plan(1, SMALL);
-    cluster.start_through(&["sh", "-c", r#"exec "$0" "$@" 2>/dev/full"#].map(str::to_owned));
-    let node = cluster.node(0);
-    node.restart();
-    node.wait_ready("without a log").await;
-    assert_eq!(write(node, "mug", 1).await, 200);
-    assert!(node.terminate().await.success());
 }

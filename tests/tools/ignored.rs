@@ -1,6 +1,7 @@
 //! Secrets and data stay out of commits and of container images.
 
-use std::{fs, path::Path, process::Command};
+use crate::programs::GIT;
+use std::{fs, path::Path};
 
 /// The paths where the documentation puts secrets and data, relative to the repository root.
 const PRIVATE: &[&str] =
@@ -13,7 +14,7 @@ const SOURCES: &[&str] = &["Cargo.toml", "Cargo.lock", "src/main.rs", "src/cli/c
 fn ignored<'a>(ignore_file: &str, paths: &[&'a str]) -> Vec<&'a str> {
     let repository = tempfile::tempdir().expect("a temporary directory");
     let git = |arguments: &[&str]| {
-        let output = Command::new("git").arg("-C").arg(repository.path()).args(arguments).output().expect("git runs");
+        let output = GIT.command().arg("-C").arg(repository.path()).args(arguments).output().expect("git runs");
         assert!(output.status.code().is_some_and(|code| code <= 1), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("text")
     };

@@ -1,0 +1,23 @@
+//! Tests that need other programs than Rust, a C compiler and a shell. `programs.rs` lists them.
+//!
+//! `cargo test` leaves these tests out; `cargo test --test tools` runs them, and so does CI. A test fails if its program
+//! is missing.
+
+mod browser;
+#[path = "../cluster/certified.rs"]
+mod certified;
+mod console;
+#[path = "../it/http/documented.rs"]
+mod documented;
+#[path = "../cluster/exposition.rs"]
+mod exposition;
+mod full_disk;
+#[path = "../cluster/harness.rs"]
+mod harness;
+mod ignored;
+mod patches;
+mod programs;
+mod prometheus;
+mod readme;
+mod sessions;
+mod week;

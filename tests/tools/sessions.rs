@@ -1,0 +1,59 @@
+//! Runs the `curl` sessions of the documentation against a node, and checks the documented output.
+
+use crate::{
+    documented::{self, SHOP, Step},
+    harness::PATIENCE,
+    programs::CURL,
+};
+use quorate::{Builder, Cluster};
+use std::process::Stdio;
+use tokio::{net::TcpListener, process::Command, sync::oneshot};
+
+const SEPARATOR: &str = "----8<----";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sessions_about_the_shop_in_the_documentation_are_true() {
+    for part in SHOP {
+        run(Cluster::in_memory(1), &part.steps()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_session_about_tasks_in_the_documentation_is_true() {
+    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/tasks.md")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_session_about_tables_in_the_documentation_is_true() {
+    run(Cluster::in_memory(1), &documented::whole("docs/tables.md")).await;
+}
+
+/// Runs a session against one node, and compares what it prints.
+async fn run(node: Builder, steps: &[Step]) {
+    CURL.require();
+    let cluster = quorate::shop::register(node).start().await.expect("a cluster in memory starts");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    let options = quorate::http::Options::default();
+    let router = cluster.clone().node_router(&options);
+    let (stop, stopped) = oneshot::channel::<()>();
+    let serving =
+        tokio::spawn(
+            async move { quorate::http::serve(listener, router, &options, async { _ = stopped.await }).await },
+        );
+
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let script: String = steps.iter().map(|(script, _)| format!("{script}\necho '{SEPARATOR}'\n")).collect();
+    let script = script.replace("127.0.0.1:8080", &address);
+    let mut shell = Command::new("sh");
+    shell.arg("-c").arg(&script).current_dir(dir.path()).stdin(Stdio::null()).kill_on_drop(true);
+    let output = tokio::time::timeout(PATIENCE, shell.output()).await.expect("the session ends").expect("sh");
+    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(said.matches(SEPARATOR).count(), steps.len(), "{said}");
+    for ((script, expected), got) in steps.iter().zip(said.split(SEPARATOR)) {
+        assert_eq!(got.trim(), expected, "after:\n{script}\n{}", String::from_utf8_lossy(&output.stderr));
+    }
+    stop.send(()).expect("still serving");
+    serving.await.expect("no panic").expect("drained");
+    cluster.shutdown().await;
+}
