@@ -1,5 +1,7 @@
 //! [`Cluster`] and [`Builder`]: the runtime's types, extended with the whole configuration and the HTTP interface.
 
+#[allow(deprecated)]
+pub use crate::deprecated::nested::Surroundings;
 pub use quorate_runtime::cluster::*;
 /// The runtime's own types. Apps get them in [`Builder::app`] and in their routes.
 pub use quorate_runtime::{Builder as AppBuilder, Cluster as AppCluster};
@@ -7,7 +9,11 @@ pub use quorate_runtime::{Builder as AppBuilder, Cluster as AppCluster};
 use crate::Config;
 use quorate_net::transport::memory::Network;
 use serde::{Serialize, de::DeserializeOwned};
-use std::{ops::Deref, path::PathBuf, sync::Arc};
+use std::{
+    ops::Deref,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
 /// clone.
@@ -93,7 +99,7 @@ impl Cluster {
         router
     }
 
-    fn interface(&self, options: &quorate_http::Options) -> quorate_http::Interface {
+    pub(crate) fn interface(&self, options: &quorate_http::Options) -> quorate_http::Interface {
         let interface = quorate_http::Interface::new(self.runtime.clone(), options.clone());
         #[cfg(feature = "shop")]
         let interface = interface.app(quorate_shop::app(&self.config.gateway));
@@ -164,8 +170,10 @@ impl Builder {
     }
 
     /// Changes the configuration before the start: of the node, or of every node of an in-memory cluster.
-    pub fn configure(mut self, change: impl Fn(&mut Config) + Send + Sync + 'static) -> Self {
-        let change: Change = Arc::new(change);
+    pub fn configure(mut self, change: impl Fn(&mut Config) + Send + 'static) -> Self {
+        // The lock lets two owners share a function that is not `Sync`.
+        let change = Mutex::new(change);
+        let change: Change = Arc::new(move |config| change.lock().unwrap_or_else(PoisonError::into_inner)(config));
         self.changes.push(change.clone());
         self.app(|runtime| {
             runtime.configure(move |node| {

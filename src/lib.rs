@@ -30,6 +30,7 @@
 pub mod cli;
 pub mod cluster;
 pub mod config;
+mod deprecated;
 #[cfg(feature = "shop")]
 pub mod shop;
 #[cfg(feature = "work")]
@@ -37,6 +38,7 @@ pub mod work;
 
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;
+pub use deprecated::root::*;
 pub use entity::{Context, Decision, Effect, Entity};
 #[cfg(feature = "shop")]
 pub use quorate_client::outbound;

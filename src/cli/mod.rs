@@ -41,6 +41,8 @@ mod table;
 mod tasks;
 mod verify;
 
+#[allow(deprecated)]
+pub use crate::deprecated::nested::http;
 pub use failure::Failure;
 
 use args::{Args, Command};

@@ -1,0 +1,11 @@
+//! The paths of release 4fdab28. Each module is deprecated and names its successor; docs/upgrading.md has the table.
+//!
+//! The modules re-export today's items, so old and new paths can be mixed. Only functions whose signatures have
+//! changed are wrapped.
+
+#![allow(deprecated, reason = "these modules refer to each other")]
+
+pub(crate) mod nested;
+pub(crate) mod root;
+#[cfg(all(test, feature = "shop"))]
+mod tests;
