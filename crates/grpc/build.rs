@@ -38,6 +38,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     config.message_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]");
+    // Released with these traits. prost leaves them out of a message that has a list of messages.
+    config.message_attribute(format!(".{PACKAGE}.CancelOrderRequest"), "#[derive(Eq, Hash)]");
     config.enum_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = \"snake_case\")]");
     tonic_prost_build::configure().build_client(false).compile_fds_with_config(files, config)?;
     Ok(())
