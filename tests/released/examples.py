@@ -1,0 +1,55 @@
+"""Makes the examples of the releases ready for a compiler: copies them, patches them, and completes their fragments."""
+
+import os
+import re
+import shutil
+import subprocess
+import textwrap
+from pathlib import Path
+
+HERE = Path(__file__).parent
+RELEASES = sorted(folder.parent.name for folder in HERE.glob("*/examples"))
+RUN = "\npub fn run() -> std::process::ExitCode { std::process::Termination::report(main()) }\n"
+# These measure for a long time, so they are only compiled.
+BENCHMARKS = {"hot_stock", "storage_rate"}
+
+
+def prepare(work: Path) -> None:
+    shutil.rmtree(work, ignore_errors=True)
+    for release in RELEASES:
+        for part in ("examples", "blocks"):
+            shutil.copytree(HERE / release / part, work / release / part)
+    # Without a repository, git takes the paths of a patch from the current folder.
+    patches = sorted(HERE.glob("patches/*.patch"))
+    subprocess.run(["git", "apply", *patches], cwd=work, env={**os.environ, "GIT_DIR": os.devnull}, check=True)
+    for contexts in HERE.glob("contexts.*.in"):
+        complete(work, contexts.read_text())
+    write_main(work)
+
+
+def complete(work: Path, contexts: str) -> None:
+    """Puts each block that a line `==== FILE…` names at the word BLOCK in the text after that line."""
+    _, *sections = re.split(r"^==== (.*)\n", contexts, flags=re.MULTILINE)
+    for files, context in zip(sections[::2], sections[1::2], strict=True):
+        before, indent, after = re.split(r"^( *)BLOCK\n", context, flags=re.MULTILINE)
+        for file in (work / name for name in files.split()):
+            file.write_text(before + textwrap.indent(file.read_text(), indent) + after)
+
+
+def write_main(work: Path) -> None:
+    """Writes one program with each Rust file as a module. It runs the example that the variable EXAMPLE names."""
+    modules, arms = [], []
+    for file in sorted(work.glob("*/*/*.rs")):
+        release, part, _ = file.relative_to(work).parts
+        module = re.sub(r"\W", "_", f"{part}_{release}_{file.stem}").lower()
+        modules.append(f'#[path = "{file}"]\nmod {module};\n')
+        if part == "examples" and file.stem not in BENCHMARKS:
+            file.write_text(file.read_text() + RUN)
+            arms.append(f'        Ok("{release}/{file.stem}") => {module}::run(),\n')
+    main = f"""fn main() -> std::process::ExitCode {{
+    match std::env::var("EXAMPLE").as_deref() {{
+{"".join(arms)}        other => panic!("EXAMPLE names no example: {{other:?}}"),
+    }}
+}}
+"""
+    (work / "main.rs").write_text("".join(modules) + main)

@@ -1,0 +1,8 @@
+//! The examples of all releases as one program. `tests/released/run` writes its parts, builds it and runs it.
+
+#![allow(warnings, reason = "old programs use deprecated names, and fragments leave values unused")]
+
+/// The types that the fragments in the documents take for granted.
+mod given;
+
+include!(concat!(env!("CARGO_TARGET_TMPDIR"), "/released/main.rs"));

@@ -1,0 +1,105 @@
+"""The examples of the releases compile against today's libraries, and do what they did."""
+
+import json
+import signal
+import subprocess
+import sys
+
+import httpx
+import pytest
+
+from conftest import ROOT, TARGET
+from examples import HERE
+from processes import ENVIRONMENT, answers, first_order, free_ports, started, wait_until
+
+each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06"])
+
+
+@pytest.fixture(scope="module")
+def program(prepared):
+    """All Rust examples and blocks as one program."""
+    command = ["cargo", "test", "--locked", "--test=released", "--no-run", "--message-format=json-render-diagnostics"]
+    messages = map(json.loads, subprocess.check_output(command, cwd=ROOT).splitlines())
+    [built] = (message for message in messages if message.get("target", {}).get("name") == "released")
+    return built["executable"]
+
+
+def output_of(program, example, **settings):
+    return subprocess.check_output(
+        [program], env={**ENVIRONMENT, **settings, "EXAMPLE": example}, text=True, timeout=120
+    )
+
+
+@each_release
+def test_the_counter_counts(program, release):
+    assert output_of(program, f"{release}/counter").splitlines() == [
+        "asked through node 0: 1",
+        "asked through node 1: 2",
+        "asked through node 2: 3",
+        "adding nothing: rejected: Nothing",
+    ]
+
+
+@each_release
+def test_mails_are_sent_or_given_up(program, release):
+    assert output_of(program, f"{release}/send_email").splitlines() == [
+        "server: mail to ada@example.org is put off",
+        "ada: 250 sent to ada@example.org, mails so far: 1",
+        "nobody: given up: 550 no such mailbox",
+        "dead letter of guest/nobody: 550 no such mailbox",
+        "dead letters left: 0",
+    ]
+
+
+@each_release
+def test_an_embedded_node_serves_its_own_routes_and_the_shop(program, release, tmp_path):
+    address = f"127.0.0.1:{free_ports(1)}"
+    with (
+        started([program, tmp_path, address], {**ENVIRONMENT, "EXAMPLE": f"{release}/embed_axum"}) as process,
+        httpx.Client(base_url=f"http://{address}", timeout=30, trust_env=False) as app,
+    ):
+        wait_until(lambda: answers(process, app, "/readyz"), "the app is ready")
+        assert app.post("/guests/hall", content="Ada").json() == 1
+        assert app.get("/guests/hall").json() == ["Ada"]
+        assert first_order(app)["status"] == "confirmed"
+        process.send_signal(signal.SIGINT)
+        assert process.wait(timeout=60) == 0
+
+
+def test_stocks_take_commands_by_their_old_paths(program):
+    *_, result = output_of(program, "4fdab28/hot_owner", WORKERS="2", SECONDS="1", ROUNDS="1").splitlines()
+    assert result.split()[0] == "1", "each reservation of the one round has succeeded"
+
+
+def test_the_description_is_printed(program):
+    assert "/v1/orders" in json.loads(output_of(program, "5c24d06/openapi"))["paths"]
+
+
+def test_python_examples_pass_the_type_checker(prepared):
+    # The block for gRPC needs generated code. buf checks the files that it comes from.
+    blocks = [file for file in prepared.glob("*/blocks/*.py") if "grpc" not in file.name]
+    # Fragments leave out bodies and annotations.
+    options = ["--strict", "--allow-untyped-defs", "--disable-error-code=empty-body", "--config-file="]
+    command = [sys.executable, "-m", "mypy", *options, f"--cache-dir={TARGET}/released/mypy"]
+    subprocess.run([*command, *blocks, *prepared.glob("*/examples/python-shop/*.py")], cwd=prepared, check=True)
+
+
+def test_the_python_shop_takes_an_order(binary, tmp_path):
+    first = free_ports(7)
+    environment = {
+        **ENVIRONMENT,
+        "NODE_PORT": str(first),
+        "LINK_PORT": str(first + 3),
+        "API_PORT": str(first + 6),
+        "DATA_DIR": str(tmp_path),
+        "QUORATE_BIN": str(binary),
+        "VIRTUAL_ENV": sys.prefix,
+        "PATH": f"{sys.prefix}/bin:{ENVIRONMENT['PATH']}",
+    }
+    with (
+        started([HERE / "5c24d06/examples/python-shop/run"], environment) as process,
+        httpx.Client(base_url=f"http://127.0.0.1:{first + 6}", timeout=60, trust_env=False) as shop,
+    ):
+        wait_until(lambda: answers(process, shop, "/openapi.json"), "the shop has started")
+        order = shop.post("/orders", json={"sku": "mug", "quantity": 2}).json()
+        wait_until(lambda: shop.get(f"/orders/{order['id']}").json()["status"] == "paid", "the order is paid")
