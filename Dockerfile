@@ -11,7 +11,7 @@ FROM rust:1-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends make
 WORKDIR /src
 COPY . .
-RUN cargo build --profile dist --locked --bin quorate
+RUN cargo build --profile dist --features jemalloc --locked --bin quorate
 
 FROM scratch AS compiled
 COPY --from=build /src/target/dist/quorate /

@@ -3,7 +3,7 @@
 next write to that shard is acknowledged through another node. With --freeze the owner is stopped
 with SIGSTOP instead, and continued after that write.
 
-    cargo build --profile dist && python3 benches/failover.py [--kills 20] [--freeze] [--binary target/dist/quorate]"""
+    cargo build --profile dist --features jemalloc && python3 benches/failover.py [--kills 20] [--freeze] [--binary target/dist/quorate]"""
 import argparse, signal, statistics, time
 
 from local import Nodes

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Confirms a million orders, and shows what that does to throughput, memory, disk and restarts.
 
-    cargo build --profile dist && python3 benches/growth.py [--orders 1000000] [--binary target/dist/quorate]
+    cargo build --profile dist --features jemalloc && python3 benches/growth.py [--orders 1000000] [--binary target/dist/quorate]
 
 Needs some 9 GB of disk space for the data of three nodes, in --folder."""
 import argparse, json, os, shutil, signal, subprocess, time

@@ -40,7 +40,8 @@ def find_profdata():
 def build(flag):
     # With --target, build scripts and macros do not get the flag, and are compiled only once.
     host = output("rustc", "--print", "host-tuple").strip()
-    command = ["cargo", "build", "--locked", "--profile", "dist", "--bin", "quorate", "--target", host, "--target-dir", "target"]
+    command = ["cargo", "build", "--locked", "--profile", "dist", "--features", "jemalloc", "--bin", "quorate",
+               "--target", host, "--target-dir", "target"]
     subprocess.run(command, cwd=ROOT, env={**os.environ, "CARGO_ENCODED_RUSTFLAGS": flag}, check=True)
     return ROOT / "target" / host / "dist/quorate"
 
