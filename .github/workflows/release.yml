@@ -1,4 +1,5 @@
-# Publishes a release when a tag such as v0.1.0 is pushed: for each platform an archive and its checksum.
+# Publishes a release when a tag such as v0.1.0 is pushed and the tests pass. It has an archive, its checksum and the
+# wheel `quorate-server` for each platform, and the wheel `quorate-client`.
 name: release
 
 on:
@@ -6,28 +7,62 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
-  binary:
+  tests:
+    uses: ./.github/workflows/ci.yml
+
+  build:
+    needs: tests
     strategy:
       matrix:
         include:
-          - { runner: ubuntu-24.04, platform: x86_64-linux }
-          - { runner: ubuntu-24.04-arm, platform: aarch64-linux }
+          - { runner: ubuntu-24.04, machine: x86_64 }
+          - { runner: ubuntu-24.04-arm, machine: aarch64 }
     runs-on: ${{ matrix.runner }}
+    # A binary needs at most the glibc that it was linked with. The Dockerfile uses the same Debian.
+    container: rust:1-bookworm
     env:
-      GH_TOKEN: ${{ github.token }}
-      ARCHIVE: quorate-${{ github.ref_name }}-${{ matrix.platform }}.tar.gz
+      ARCHIVE: quorate-${{ github.ref_name }}-${{ matrix.machine }}-linux.tar.gz
+      MACHINE: ${{ matrix.machine }}
     steps:
       - uses: actions/checkout@v4
-      # The Dockerfile strips the binary. It is linked with Debian 12's glibc, so it runs there and on newer systems.
-      - run: docker build --target compiled --output dist .
+      - run: apt-get update && apt-get install -y --no-install-recommends python3-venv qemu-user
+      - name: Build and test the wheels
+        run: tests/packages/run release
+      - name: Take the binary from its wheel
+        run: |
+          cp -r target/packages/wheels dist
+          unzip -j dist/quorate_server-*-manylinux_2_34_"$MACHINE".whl '*/scripts/quorate'
       - name: The tag is the version of the binary
-        run: test "$(dist/quorate --version)" = "quorate ${GITHUB_REF_NAME#v}"
-      - run: tar -czf "$ARCHIVE" LICENSE-APACHE LICENSE-MIT cluster-config -C dist quorate
-      - run: sha256sum "$ARCHIVE" > "$ARCHIVE.sha256"
-      # The job of the other platform may have created the release.
-      - run: |
-          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes || true
-          gh release upload "$GITHUB_REF_NAME" "$ARCHIVE" "$ARCHIVE.sha256"
+        run: test "$(./quorate --version)" = "quorate ${GITHUB_REF_NAME#v}"
+      - name: The binary starts with every page size
+        if: matrix.machine == 'aarch64'
+        run: tests/packages/page-sizes ./quorate
+      - name: Make the archive
+        run: |
+          tar -czf "dist/$ARCHIVE" LICENSE-APACHE LICENSE-MIT cluster-config quorate
+          cd dist && sha256sum "$ARCHIVE" > "$ARCHIVE.sha256"
+      - name: Keep only one copy of the client's wheel
+        if: matrix.machine != 'x86_64'
+        run: rm dist/quorate_client-*.whl
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-${{ matrix.machine }}
+          path: dist
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: release-*
+          merge-multiple: true
+          path: dist
+      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes dist/*
+        env:
+          GH_TOKEN: ${{ github.token }}
