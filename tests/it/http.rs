@@ -23,6 +23,7 @@ mod parcels;
 mod payments;
 mod receiver;
 mod reservations;
+mod restored_webhooks;
 mod routes_table;
 mod sagas;
 mod session;

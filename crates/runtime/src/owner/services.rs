@@ -50,6 +50,11 @@ impl OwnedShard {
         self.0.shard
     }
 
+    /// True if the shard was restored from a backup. A session begins after each restore.
+    pub fn is_restored(&self) -> bool {
+        self.0.machine.look(|state| state.restores.has_past())
+    }
+
     /// The cluster's time, as entities get it.
     pub fn now_ms(&self) -> u64 {
         self.0.clock.now_ms()

@@ -113,15 +113,15 @@ impl Session {
             scheduler,
             services: Mutex::default(),
         });
+        if group_id != GroupId::CATALOG {
+            let open = services.open(&OwnedShard::new(session.clone()));
+            *session.services.lock() = open;
+        }
         session.spawn(session.clone().sweep_forever());
         session.spawn(outbox::run(session.clone(), delivered));
         session.spawn(timers::run(session.clone()));
         session.spawn(timers::forget_answers(session.clone()));
         session.spawn(gauges::measure(session.clone()));
-        if group_id != GroupId::CATALOG {
-            let open = services.open(&OwnedShard::new(session.clone()));
-            *session.services.lock() = open;
-        }
         Ok(session)
     }
 

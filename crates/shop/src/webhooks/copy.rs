@@ -4,6 +4,9 @@
 //! changes an endpoint can wait until the other nodes know the change. A copy is valid for [`COPY_VALID`]
 //! after it was last confirmed. A node that has lost contact with the endpoints and still decides orders
 //! then uses [`super::announcement`], so no event is lost.
+//!
+//! A restore brings endpoints without such a request. So a node that begins to own a restored shard stops using a copy
+//! without endpoints until it has confirmed that copy again.
 
 use super::{
     COPY_VALID,
@@ -28,7 +31,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// The endpoints as one node knows them.
 #[derive(Default)]
-pub struct Copy(RwLock<Option<Known>>);
+pub struct Copy {
+    known: RwLock<Option<Known>>,
+    /// The last time at which this node began to own a restored shard.
+    restored_at: RwLock<Option<Instant>>,
+}
 
 struct Known {
     endpoints: Arc<Vec<Endpoint>>,
@@ -38,12 +45,19 @@ struct Known {
 impl Copy {
     /// `None` if there is no copy, or if it is too old to use.
     pub fn get(&self) -> Option<Arc<Vec<Endpoint>>> {
-        let known = self.0.read();
-        known.as_ref().filter(|known| Instant::now() < known.until).map(|known| known.endpoints.clone())
+        let known = self.known.read();
+        let known = known.as_ref().filter(|known| Instant::now() < known.until)?;
+        let is_from_before = |restored_at| known.endpoints.is_empty() && known.until <= restored_at + COPY_VALID;
+        (!self.restored_at.read().is_some_and(is_from_before)).then(|| known.endpoints.clone())
+    }
+
+    /// Notes that the cluster may have been restored since the copy was confirmed.
+    pub(super) fn note_restore(&self) {
+        *self.restored_at.write() = Some(Instant::now());
     }
 
     pub(super) fn set(&self, endpoints: Vec<Endpoint>, until: Instant) {
-        *self.0.write() = Some(Known { endpoints: Arc::new(endpoints), until });
+        *self.known.write() = Some(Known { endpoints: Arc::new(endpoints), until });
     }
 }
 
@@ -157,6 +171,16 @@ mod tests {
         assert_eq!(copy.get().as_deref(), Some(&Vec::new()));
         copy.set(Vec::new(), Instant::now());
         assert!(copy.get().is_none(), "too old");
+    }
+
+    #[tokio::test]
+    async fn copy_without_endpoints_from_before_a_restore_does_not_count() {
+        let (copy, asked) = (Copy::default(), Instant::now());
+        copy.note_restore();
+        copy.set(Vec::new(), asked + COPY_VALID);
+        assert!(copy.get().is_none());
+        copy.set(Vec::new(), Instant::now() + Duration::from_millis(1) + COPY_VALID);
+        assert!(copy.get().is_some());
     }
 
     #[test]

@@ -91,6 +91,13 @@ fn on_node(node: &mut Extension<'_>, trust: &Trust) {
     node.task_handler(announcement::HANDLER, move |_, notice| {
         announcement::deliver(handle.clone(), known.clone(), notice)
     });
+    let known = copy.clone();
+    node.owner_task(move |shard| {
+        if shard.is_restored() {
+            known.note_restore();
+        }
+        async {}
+    });
     node.service(move |cluster| copy::watch(cluster, copy));
 }
 
