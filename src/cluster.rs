@@ -124,6 +124,7 @@ pub struct Builder {
 
 impl Builder {
     fn new(runtime: quorate_runtime::Builder, config: Config, is_whole: bool) -> Self {
+        let runtime = runtime.convert_format_1(crate::format_1::convert);
         Self { runtime, config: Box::new(config), changes: Vec::new(), is_whole }
     }
 

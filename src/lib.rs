@@ -31,6 +31,7 @@ pub mod cli;
 pub mod cluster;
 pub mod config;
 mod deprecated;
+mod format_1;
 #[cfg(feature = "shop")]
 pub mod shop;
 #[cfg(feature = "work")]

@@ -189,6 +189,7 @@ fn render_status(status: &Value) -> String {
         ("cluster", text(&status["cluster_id"].as_str().map_or_else(|| status["cluster"].clone(), Value::from))),
         ("phase", text(&status["phase"])),
         ("version", version),
+        ("data format", text(&status["format"])),
         ("uptime", format!("{uptime:?}")),
         ("shards owned", text(&status["shards_owned"])),
         ("without an owner", unowned),

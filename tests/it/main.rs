@@ -6,6 +6,7 @@ mod causes;
 mod codecs;
 mod entities;
 mod examples;
+mod format_1;
 mod http;
 mod journal;
 mod local_tells;

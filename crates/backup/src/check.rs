@@ -31,6 +31,11 @@ impl Check {
         Ok(())
     }
 
+    /// After an error: if the backup has a newer format, a text that names the format and the steps to take.
+    pub fn newer_format(&self) -> Option<&str> {
+        self.reader.newer_format()
+    }
+
     /// The contents, after the last byte.
     ///
     /// # Errors

@@ -39,6 +39,9 @@ pub enum Error {
     NotFound { store: String, name: String },
     #[error("the backup is damaged: {0}")]
     Damaged(#[from] DamagedBackup),
+    /// The backup has a format that is newer than this build's.
+    #[error("{0}")]
+    Newer(String),
     /// The node that sent the backup has failed.
     #[error("the backup could not be read to its end: {0}")]
     Unreadable(String),
@@ -106,7 +109,10 @@ impl Store {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<Added, Error> {
         let mut known = match self.list().await?.first() {
-            Some(latest) => references(&self.manifest(&latest.name).await?)?,
+            Some(latest) => match references(&self.manifest(&latest.name).await?) {
+                Err(Error::Newer(_)) => HashSet::new(),
+                known => known?,
+            },
             None => HashSet::new(),
         };
         let (mut check, mut sections, mut new_bytes) = (Check::default(), Sections::default(), 0);
@@ -114,7 +120,7 @@ impl Store {
         let mut writing = FuturesUnordered::new();
         while let Some(bytes) = file.next().await {
             let bytes = bytes.map_err(|error| Error::Unreadable(error.to_string()))?;
-            check.feed(&bytes)?;
+            check.feed(&bytes).map_err(|error| refused(check.newer_format(), error))?;
             sections.feed(&bytes);
             while let Some(section) = sections.next_section()? {
                 if !section.is_block() {
@@ -173,7 +179,7 @@ impl Store {
     }
 
     /// Deletes backups that were taken more than `keep` ago, and the blocks that only they need. The latest two stay.
-    /// Returns the number of deleted backups.
+    /// Returns the number of deleted backups. No block is deleted while a backup of a newer format stays.
     pub async fn prune(&self, keep: Duration) -> Result<usize, Error> {
         let now = SystemTime::now();
         let is_older = |time: SystemTime, than| now.duration_since(time).is_ok_and(|age| age > than);
@@ -218,14 +224,19 @@ enum Part {
     Block(Hash),
 }
 
-fn sections(manifest: &[u8]) -> Result<Vec<RawSection>, DamagedBackup> {
+fn sections(manifest: &[u8]) -> Result<Vec<RawSection>, Error> {
     let mut reader = Sections::default();
     reader.feed(manifest);
-    std::iter::from_fn(|| reader.next_section().transpose()).collect()
+    let read: Result<_, _> = std::iter::from_fn(|| reader.next_section().transpose()).collect();
+    read.map_err(|error| refused(reader.newer_format(), error))
 }
 
-fn references(manifest: &[u8]) -> Result<HashSet<Hash>, DamagedBackup> {
-    sections(manifest)?.iter().filter(|section| section.is_reference()).map(hash_in).collect()
+fn refused(newer_format: Option<&str>, error: DamagedBackup) -> Error {
+    newer_format.map_or(error.into(), |why| Error::Newer(why.to_owned()))
+}
+
+fn references(manifest: &[u8]) -> Result<HashSet<Hash>, Error> {
+    Ok(sections(manifest)?.iter().filter(|section| section.is_reference()).map(hash_in).collect::<Result<_, _>>()?)
 }
 
 fn hash_in(reference: &RawSection) -> Result<Hash, DamagedBackup> {

@@ -123,3 +123,23 @@ async fn old_backups_go_with_the_blocks_that_only_they_need() {
         assert!(read(&store, name).await.expect("read") == *file);
     }
 }
+
+#[tokio::test]
+async fn newer_backup_is_named_keeps_its_blocks_and_does_not_stop_further_backups() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = open(dir.path());
+    for number in 1..=2 {
+        store.add(pieces(&file(number, number * DAY_MS, &[]))).await.expect("added");
+    }
+    let header = store.add(pieces(&file(3, 3 * DAY_MS, &[]))).await.expect("added").contents.header;
+    let (_, newer) = BackupWriter::begin(&BackupHeader { state_format: STATE_FORMAT + 1, ..header }).expect("encodes");
+    assert!(matches!(store.add(pieces(&newer)).await, Err(Error::Newer(_))));
+
+    let (name, its_block) = ("1970-01-05T00-00-00Z-00000004", dir.path().join("blocks/of-the-newer-one"));
+    fs::write(dir.path().join("backups").join(name), &newer).expect("written");
+    fs::File::create(&its_block).and_then(|file| file.set_modified(UNIX_EPOCH)).expect("written");
+    assert!(matches!(read(&store, name).await, Err(Error::Newer(why)) if why.contains("format 4")));
+    store.add(pieces(&file(5, 5 * DAY_MS, &[]))).await.expect("added");
+    assert!(matches!(store.prune(Duration::ZERO).await, Err(Error::Newer(_))));
+    assert!(its_block.exists());
+}

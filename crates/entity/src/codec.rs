@@ -3,6 +3,8 @@
 //! Each entity type chooses its [`Codec`]. [`encode`] and [`decode`] use the default one, MessagePack.
 
 mod every_field;
+#[doc(hidden)]
+pub mod format_1;
 mod message_pack;
 
 use super::{Entity, wire};
@@ -59,7 +61,7 @@ pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Ve
 
 /// Decodes a value that is written in the default codec, MessagePack.
 pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, Error> {
-    message_pack::decode(what, bytes)
+    if format_1::is_upcasting() { wire::decode(what, bytes) } else { message_pack::decode(what, bytes) }
 }
 
 impl Codec {

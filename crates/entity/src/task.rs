@@ -144,7 +144,10 @@ pub fn decode_payload<P: DeserializeOwned + 'static>(bytes: Vec<u8>) -> Result<P
         Ok(payload) => Ok(*payload),
         Err(boxed) => {
             let bytes = boxed.downcast_ref::<Vec<u8>>().map_or(&[][..], Vec::as_slice);
-            codec::decode("task payload", bytes)
+            match bytes.strip_prefix(codec::format_1::PAYLOAD_PREFIX) {
+                Some(bincode) => crate::wire::decode("task payload", bincode),
+                None => codec::decode("task payload", bytes),
+            }
         }
     }
 }

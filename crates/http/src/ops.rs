@@ -138,6 +138,7 @@ mod tests {
 
     fn status(phase: Phase) -> NodeStatus {
         NodeStatus {
+            format: 3,
             members_of_other_versions: Vec::new(),
             cluster: None,
             node: None,

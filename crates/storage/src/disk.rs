@@ -3,6 +3,7 @@
 use super::{
     Done, EntryRecord, Error, GroupState, Options, StateRead, Storage, Write,
     faults::Faults,
+    format,
     journal::{
         entry_runs::{At, Run},
         index::{Index, Place},
@@ -16,7 +17,15 @@ use super::{
 };
 use bytes::{Bytes, BytesMut};
 use quorate_entity::GroupId;
-use std::{ops::Range, path::Path, sync::Arc, time::Duration};
+use std::{
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering},
+    },
+    time::Duration,
+};
 
 /// The journal that is kept for other nodes takes at most 1/10 of the disk.
 const JOURNAL_SHARE: u64 = 10;
@@ -34,6 +43,8 @@ pub struct SledStorage {
     kept_for: Duration,
     space: DiskSpace,
     faults: Faults,
+    dir: PathBuf,
+    format: AtomicU16,
     _lock: DirLock,
 }
 
@@ -41,7 +52,7 @@ impl SledStorage {
     /// Opens the store in `dir`, or creates it if there is none. Checks everything that the store has acknowledged.
     ///
     /// # Errors
-    /// [`Error::Unusable`] if the directory cannot be written to, [`Error::InUse`] if another
+    /// [`Error::Unusable`] if the directory cannot be written to or has another format, [`Error::InUse`] if another
     /// store has it open, [`Error::Corrupt`] if anything acknowledged is damaged or missing.
     pub fn open(dir: &Path, options: &Options) -> Result<Self, Error> {
         Self::open_with_faults(dir, options, Faults::none())
@@ -50,7 +61,7 @@ impl SledStorage {
     /// Like [`SledStorage::open`]. `faults` can hold back the syncs or make them fail.
     pub fn open_with_faults(dir: &Path, options: &Options, faults: Faults) -> Result<Self, Error> {
         let recovered = recover::open(dir, options, faults.clone())?;
-        let Recovered { journal, index, table, db, state, space, files, lock, poison } = recovered;
+        let Recovered { journal, index, table, db, state, space, files, lock, poison, format } = recovered;
         let journal_pipeline = Pipeline::start("storage-journal", index, options, poison.clone(), journal)?;
         let journal = journal_pipeline.shared();
         let (theirs, their_faults) = (space.clone(), faults.clone());
@@ -59,7 +70,19 @@ impl SledStorage {
         let kept = options.journal_kept.as_u64().min(space.size_bytes() / JOURNAL_SHARE);
         let segments_kept = kept.div_ceil(options.segment_bytes.as_u64().max(1)) as usize;
         let kept_for = options.journal_kept_for;
-        Ok(Self { state_pipeline, journal_pipeline, table, state, segments_kept, kept_for, space, faults, _lock: lock })
+        Ok(Self {
+            state_pipeline,
+            journal_pipeline,
+            table,
+            state,
+            segments_kept,
+            kept_for,
+            space,
+            faults,
+            dir: dir.to_owned(),
+            format: format.into(),
+            _lock: lock,
+        })
     }
 
     /// The places of the journal's records, for tests that damage them.
@@ -108,6 +131,18 @@ impl Storage for SledStorage {
 
     fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
         Arc::new(self.state.pin(group))
+    }
+
+    fn format(&self) -> Option<u16> {
+        Some(self.format.load(Ordering::Relaxed))
+    }
+
+    fn raise_format(&self, format: u16) -> Result<(), Error> {
+        if format > self.format.load(Ordering::Relaxed) {
+            format::mark(&self.dir, format).map_err(|e| recover::unusable(&self.dir, &e))?;
+            self.format.fetch_max(format, Ordering::Relaxed);
+        }
+        Ok(())
     }
 }
 

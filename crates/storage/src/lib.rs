@@ -24,6 +24,7 @@
 //! | `state` | the state store: files of sorted runs, and readers that outlive merges |
 //! | `space` | free disk space: stops writes in time, and keeps a reserve |
 //! | `disk`, `recover` | the store on disk, read, opened and checked |
+//! | `format` | the format of the data directory |
 //! | `set_aside` | moves away a store that its cluster refuses |
 //! | `memory` | a store in memory that can lose unflushed writes |
 //! | `faults` | disk faults for tests |
@@ -37,6 +38,7 @@ mod admission;
 mod conformance;
 mod disk;
 mod faults;
+mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod journal;
@@ -54,6 +56,7 @@ pub use access::create_data_dir;
 pub use admission::{ENTRY_BYTES_MAX, MARK_BYTES_MAX, STATE_KEY_BYTES_MAX, STATE_VALUE_BYTES_MAX, WRITE_BYTES_MAX};
 pub use disk::SledStorage;
 pub use faults::Faults;
+pub use format::{FORMAT, FORMAT_MIN};
 pub use journal::record::RECORD_BYTES_MAX;
 pub use memory::{MemoryStorage, Steps};
 pub use options::Options;
@@ -162,6 +165,16 @@ pub trait Storage: StateRead {
     /// A pin delays nobody, but it uses disk space. Data that it reads and that was merged away since (at most the
     /// group's present size) is deleted when the pin is dropped. Drop the pin before the directory is opened again.
     fn pin(&self, group: GroupId) -> Arc<dyn StateRead>;
+
+    /// The format with which the store is marked. `None` for a store without files.
+    fn format(&self) -> Option<u16> {
+        None
+    }
+
+    /// Marks the store with a newer format, so that older builds refuse it. Blocks until the mark is durable.
+    fn raise_format(&self, _format: u16) -> Result<(), Error> {
+        Ok(())
+    }
 }
 
 impl dyn Storage {

@@ -1,5 +1,6 @@
 //! Opens a store, and checks everything that it has acknowledged:
 //!
+//! - Check the format of the directory.
 //! - Lock the directory, then sled's.
 //! - Sync all files and directories once. Later, only segments and the database file need it.
 //! - Read the journal. Every record must be present, intact and chained to the one before. The journal must reach the
@@ -13,6 +14,7 @@
 use super::{
     Error, Options, access,
     faults::Faults,
+    format,
     journal::{
         engine::Engine,
         head_file::{self, Head, HeadFile},
@@ -44,7 +46,8 @@ pub(super) const RUNS_DIR: &str = "runs";
 pub(super) const SLED_DIR: &str = "sled";
 /// sled's database file below its directory.
 pub(super) const SLED_FILE: &str = "db";
-const LOCK_FILE: &str = "lock";
+/// The lock file. From format 3 on, a directory with the lock file under the same name.
+pub(super) const LOCK_FILE: &str = "lock";
 /// sled holds only the lists of runs, some kilobytes.
 const SLED_SEGMENT_BYTES: usize = 512 << 10;
 const SLED_CACHE_BYTES: u64 = 8 << 20;
@@ -66,6 +69,7 @@ pub(super) struct Recovered {
     /// Keeps other processes out while it is open.
     pub lock: DirLock,
     pub poison: Poison,
+    pub format: u16,
 }
 
 /// Opens or creates the store in `dir`.
@@ -85,6 +89,7 @@ pub(super) fn open(dir: &Path, options: &Options, faults: Faults) -> Result<Reco
 }
 
 fn recover(dir: &Path, options: &Options, faults: Faults) -> Result<Recovered, Error> {
+    let format = format::check(dir)?;
     let sled_dir = dir.join(SLED_DIR);
     access::create_data_dir(&sled_dir).map_err(|e| unusable(dir, &e))?;
     access::restrict_data_dir(dir);
@@ -102,7 +107,11 @@ fn recover(dir: &Path, options: &Options, faults: Faults) -> Result<Recovered, E
     let (journal, index, table) = replay(segments, &found, (head, noted), space.clone(), faults)?;
     check_epoch(&state, &journal.meta)?;
     state.delete_unnamed().map_err(|e| unusable(&dir.join(RUNS_DIR), &e))?;
-    Ok(Recovered { journal, index, table, db, state, space, files, lock, poison })
+    // A node must start on a full disk, and the directory has this format without the mark, too.
+    if let Err(error) = format::mark(dir, format) {
+        tracing::warn!(%error, format, "the data directory cannot be marked with its format");
+    }
+    Ok(Recovered { journal, index, table, db, state, space, files, lock, poison, format })
 }
 
 /// Opens the head file. Creates it only if nothing else of a store exists; otherwise data was lost.
@@ -163,6 +172,7 @@ impl Drop for DirLock {
 
 pub(super) fn lock(dir: &Path) -> Result<DirLock, Error> {
     let path = dir.join(LOCK_FILE);
+    let path = if path.is_dir() { path.join(LOCK_FILE) } else { path };
     let mut options = File::options();
     options.write(true).create(true).truncate(false).mode(access::FILE_MODE);
     let file = options.open(&path).map_err(|e| unusable(&path, &e))?;

@@ -1,7 +1,7 @@
 //! Moves away a store that its cluster refuses, to make room for an empty one.
 
 use super::{
-    Error,
+    Error, format,
     journal::head_file::FILE,
     recover::{JOURNAL_DIR, RUNS_DIR, SLED_DIR, lock, unusable},
 };
@@ -13,8 +13,10 @@ const SET_ASIDE_DIR: &str = "set-aside";
 /// Moves the store in `dir` into a directory inside `dir`. The store must be closed. Other files in `dir` stay.
 ///
 /// # Errors
-/// [`Error::InUse`] if it is open, [`Error::Unusable`] if it cannot be moved.
+/// [`Error::InUse`] if it is open, [`Error::Unusable`] if it cannot be moved or has a format that this
+/// build does not open.
 pub fn set_aside(dir: &Path) -> Result<(), Error> {
+    format::check(dir)?;
     let _lock = lock(dir)?;
     let aside = dir.join(SET_ASIDE_DIR);
     match fs::remove_dir_all(&aside) {

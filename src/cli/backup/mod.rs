@@ -84,8 +84,11 @@ async fn verify(source: &BackupSource, json: bool) -> Result<(), Failure> {
 
 /// `quorate restore FILE|STORE`
 pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
-    let (summary, answer) = put_back(args).await?;
+    let (summary, mut answer) = put_back(args).await?;
     if args.operator.json {
+        if let Some(answer) = answer.as_object_mut() {
+            answer.insert("format".into(), summary.contents.header.state_format.into());
+        }
         return output::answer(&answer.to_string());
     }
     if answer["was_before"] == true {
@@ -133,7 +136,7 @@ enum Target {
 async fn receive(client: &Client, mut download: Download, part: &mut Part) -> Result<Contents, Failure> {
     let (mut check, mut progress) = (Check::default(), Progress::new("received"));
     while let Some(bytes) = download.next().await.map_err(|error| failure(&error))? {
-        check.feed(&bytes).map_err(|error| damaged(client, &error))?;
+        check.feed(&bytes).map_err(|error| check.newer_format().map_or_else(|| damaged(client, &error), too_new))?;
         part.write(&bytes)?;
         progress.add(bytes.len());
     }
@@ -159,6 +162,7 @@ async fn add(client: &Client, download: Download, store: &Store) -> Result<Added
         (Ok(added), _) => Ok(added),
         (Err(_), Some(failure)) => Err(failure),
         (Err(quorate_backup::Error::Damaged(error)), None) => Err(damaged(client, &error)),
+        (Err(quorate_backup::Error::Newer(why)), None) => Err(too_new(&why)),
         (Err(error), None) => Err(Failure::operation(error.to_string())),
     }
 }
@@ -168,6 +172,10 @@ fn damaged(client: &Client, damaged: &DamagedBackup) -> Failure {
         "the data from {} is damaged: {damaged}; nothing was kept: repeat the backup through another node with --url",
         client.url()
     ))
+}
+
+fn too_new(why: &str) -> Failure {
+    Failure::operation(format!("{why}; nothing was kept: take the backup with the build that the cluster runs"))
 }
 
 fn interrupted(bytes: u64) -> Failure {
@@ -213,7 +221,11 @@ async fn check(source: &Source) -> Result<Summary, Failure> {
     };
     let (mut check, mut pieces) = (Check::default(), source.read("checked").await?);
     while let Some(piece) = pieces.next().await {
-        check.feed(&piece.map_err(|error| source.unreadable(&error))?).map_err(damaged)?;
+        let fed = check.feed(&piece.map_err(|error| source.unreadable(&error))?);
+        if let Some(why) = check.newer_format() {
+            return Err(Failure::operation(format!("{source}: {why}; nothing was sent")));
+        }
+        fed.map_err(damaged)?;
     }
     Ok(Summary { contents: check.contents().map_err(damaged)?, added: None, place: source.to_string() })
 }
@@ -239,6 +251,7 @@ impl Summary {
             "backup": header.backup.to_string(),
             "cluster": header.cluster.to_string(),
             "taken_at": self.taken_at(),
+            "format": header.state_format,
             "shards": header.shards.len(),
             "pairs": pairs,
             "bytes": bytes,
@@ -254,9 +267,14 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Contents { header: BackupHeader { backup, cluster, shards, .. }, pairs, bytes } = &self.contents;
+        let Contents { header: BackupHeader { backup, cluster, shards, state_format, .. }, pairs, bytes } =
+            &self.contents;
         let bytes = ByteSize::b(*bytes).display().si();
-        write!(f, "backup {backup} of cluster {cluster}: {} shards, {pairs} pairs, {bytes}", shards.len())?;
+        write!(
+            f,
+            "backup {backup} of cluster {cluster}: format {state_format}, {} shards, {pairs} pairs, {bytes}",
+            shards.len()
+        )?;
         match &self.added {
             Some((name, new)) => write!(f, ", {} of them new: {name}", ByteSize::b(*new).display().si()),
             None => Ok(()),

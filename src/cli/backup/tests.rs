@@ -30,9 +30,13 @@ const TAKEN_AT: &str = "2023-11-14T22:13:20.000Z";
 
 /// A backup of two shards, each with one chunk of 300 pairs: larger than one piece.
 fn whole() -> Vec<u8> {
+    whole_in(STATE_FORMAT)
+}
+
+fn whole_in(state_format: u16) -> Vec<u8> {
     let head = |shard| ShardHead { shard: ShardId(shard), term: 1, index: 2, effects: 3, timers: 4, origins: vec![] };
     let header = BackupHeader {
-        state_format: STATE_FORMAT,
+        state_format,
         backup: BackupId(0xb),
         cluster: ClusterId(0xc),
         taken_at_ms: 1_700_000_000_000,
@@ -120,10 +124,13 @@ async fn a_whole_backup_is_kept_byte_by_byte_for_this_user_only() {
     let (backup, cluster) = (format!("{:032x}", 0xb), format!("{:032x}", 0xc));
     let size = ByteSize::b(bytes.len() as u64).display().si().to_string();
     assert!(size.ends_with(" kB"), "{size}");
-    assert_eq!(summary.to_string(), format!("backup {backup} of cluster {cluster}: 2 shards, 600 pairs, {size}"));
+    assert_eq!(
+        summary.to_string(),
+        format!("backup {backup} of cluster {cluster}: format 3, 2 shards, 600 pairs, {size}")
+    );
     let expected = json!({
         "backup": backup, "cluster": cluster, "taken_at": TAKEN_AT,
-        "shards": 2, "pairs": 600, "bytes": bytes.len(), "file": file.to_str(),
+        "format": 3, "shards": 2, "pairs": 600, "bytes": bytes.len(), "file": file.to_str(),
     });
     assert_eq!(summary.json(), expected);
 }
@@ -229,6 +236,19 @@ async fn of_a_damaged_file_nothing_is_sent() {
         assert!(matches!(&restored, Err(Failure::Operation(text)) if named(text)), "{restored:?}");
     }
     assert!(sent.lock().await.is_empty());
+}
+
+#[tokio::test]
+async fn newer_format_is_named_and_not_called_damaged() {
+    let (url, sent) = taker(|| problem(500, "internal")).await;
+    let newer = whole_in(STATE_FORMAT + 1);
+    let restored = restore_to(&url, &written(&dir(), &newer)).await.map(drop);
+    let (taken, names) = backup_from(&node(move || octets(newer.clone())).await, &dir()).await;
+    for failed in [restored, taken.map(drop)] {
+        let named = |text: &str| text.contains("format 4, which is newer") && !text.contains("damaged");
+        assert!(matches!(&failed, Err(Failure::Operation(text)) if named(text)), "{failed:?}");
+    }
+    assert!(sent.lock().await.is_empty() && names.is_empty());
 }
 
 #[tokio::test]

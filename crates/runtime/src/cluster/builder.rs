@@ -150,7 +150,7 @@ impl Builder {
         F: Fn(TaskContext, P) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<R, TaskError>> + Send + 'static,
     {
-        self.registry.add_handler(name, typed_handler(handler));
+        self.registry.add_handler_of::<P>(name, typed_handler(handler));
         self
     }
 
@@ -163,6 +163,13 @@ impl Builder {
     /// Changes the configuration before the start: of the node, or of every node of an in-memory cluster.
     pub fn configure(mut self, change: impl Fn(&mut Config) + Send + 'static) -> Self {
         self.changes.push(Box::new(change));
+        self
+    }
+
+    /// Lets [`Cluster::restore`] take backups of format 1.
+    #[doc(hidden)]
+    pub fn convert_format_1(mut self, convert: crate::replica::backup::Convert) -> Self {
+        self.registry.convert = Some(convert);
         self
     }
 

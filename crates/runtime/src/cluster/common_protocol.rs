@@ -20,18 +20,34 @@ impl Node {
         lowest(&versions, || self.stored_protocol())
     }
 
+    /// The format of the data that the cluster may have stored.
+    pub(super) fn format(&self) -> u16 {
+        format_of(self.common_protocol()).max(self.storage.format().unwrap_or_default())
+    }
+
     fn stored_protocol(&self) -> u16 {
         let stored = self.storage.get(KEY).ok().flatten().and_then(|bytes| <[u8; 2]>::try_from(&bytes[..]).ok());
         stored.map_or(*PROTOCOLS.start(), u16::from_be_bytes)
     }
 }
 
-/// Stores the common version whenever it changes.
+/// The newest format of stored data that a build with this protocol reads.
+pub(super) fn format_of(protocol: u16) -> u16 {
+    if protocol >= 3 { 3 } else { 2 }
+}
+
+/// Stores the common version whenever it changes, and marks the data directory with its format.
 pub(super) async fn remember(node: Arc<Node>) {
     let (mut tick, mut links) = (every_second(), node.transport.links());
     let mut stored = node.stored_protocol();
     while next_check(&mut tick, &mut links).await {
         let common = node.common_protocol();
+        if node.storage.format().is_some_and(|marked| marked < format_of(common)) {
+            let storage = node.storage.clone();
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || storage.raise_format(format_of(common))).await {
+                tracing::debug!(%error, "the data directory cannot be marked with its format");
+            }
+        }
         if common != stored {
             let value = common.to_be_bytes().to_vec().into();
             match node.storage.write(Write::State(vec![(KEY.to_vec(), Some(value))])).await {

@@ -59,7 +59,7 @@ impl Extension<'_> {
         F: Fn(TaskContext, P) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<R, TaskError>> + Send + 'static,
     {
-        self.registry.add_handler(name, typed_handler(handler));
+        self.registry.add_handler_of::<P>(name, typed_handler(handler));
     }
 
     /// Has the tasks done that have no handler in this program, for example by programs in other languages. The limits of
@@ -88,6 +88,7 @@ impl Extension<'_> {
     }
 
     /// Runs a future in the background at the owner of each shard. It is dropped when this node no longer owns the shard.
+    /// `run` itself is called before the shard's first command, timer or task.
     pub fn owner_task<Fut>(&mut self, run: impl Fn(OwnedShard) -> Fut + Send + Sync + 'static)
     where
         Fut: Future<Output = ()> + Send + 'static,

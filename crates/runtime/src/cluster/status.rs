@@ -30,6 +30,7 @@ impl Node {
             node: me,
             name: self.config().node.name.clone(),
             version: VERSION.into(),
+            format: self.format(),
             members_of_other_versions: self.members().into_iter().filter(is_other).map(|member| member.name).collect(),
             uptime_ms: u64::try_from(self.uptime().as_millis()).unwrap_or(u64::MAX),
             phase: if self.has_left() { Phase::Left } else { *self.phase().borrow() },

@@ -154,6 +154,9 @@ pub struct NodeStatus {
     pub node: Option<NodeId>,
     pub name: String,
     pub version: String,
+    /// The format of the stored data. It rises when all members run a build that reads a newer one.
+    #[serde(default)]
+    pub format: u16,
     /// The names of members that run another version, as during an upgrade.
     pub members_of_other_versions: Vec<String>,
     pub uptime_ms: u64,

@@ -4,7 +4,7 @@
 //! would make its entity unusable forever.
 
 use super::{
-    backup::TypeVersions,
+    backup::{Convert, TypeVersions},
     tap::{Tap, Tapped},
     task_queue::TaskQueue,
 };
@@ -72,6 +72,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn save_listed(&self, state: &State) -> Result<Versioned, codec::Error>;
     /// Checks the invariants of a state.
     fn check(&self, state: &State) -> Result<(), String>;
+    /// Encodes a value from a backup of format 1 in the present codec and version.
+    fn recode(&self, value: codec::format_1::Value, bytes: &[u8]) -> Result<Versioned, codec::Error>;
 }
 
 struct Typed<E> {
@@ -210,6 +212,10 @@ impl<E: Entity> EntityType for Typed<E> {
     fn check(&self, state: &State) -> Result<(), String> {
         E::check(self.state(state).map_err(|error| error.to_string())?)
     }
+
+    fn recode(&self, value: codec::format_1::Value, bytes: &[u8]) -> Result<Versioned, codec::Error> {
+        codec::format_1::recode::<E>(value, bytes)
+    }
 }
 
 /// Encodes a value that the entity `id` decided, and decodes it again.
@@ -265,12 +271,18 @@ pub type TaskHandler =
 pub type TaskFallback =
     Arc<dyn Fn(TaskContext, TimedTask) -> BoxFuture<'static, Result<Vec<u8>, TaskError>> + Send + Sync>;
 
+/// Prepares a payload from a backup of format 1 for its handler.
+pub type RecodePayload = fn(&[u8]) -> Result<Vec<u8>, codec::Error>;
+
 /// All entity types and task handlers of this node. They are the same on all nodes of a cluster, except during a
 /// rolling upgrade.
 #[derive(Default, Clone)]
 pub struct Registry {
     types: HashMap<&'static str, Arc<dyn EntityType>, foldhash::fast::FixedState>,
     handlers: HashMap<String, TaskHandler>,
+    payloads: HashMap<String, RecodePayload>,
+    /// Converts backups of format 1.
+    pub(crate) convert: Option<Convert>,
     fallback: Option<TaskFallback>,
     queues: HashMap<String, TaskQueue>,
     /// The first two types with the same name.
@@ -336,6 +348,17 @@ impl Registry {
 
     pub fn add_handler(&mut self, name: &str, handler: TaskHandler) {
         self.handlers.insert(name.to_owned(), handler);
+    }
+
+    /// Adds a handler that takes payloads of type `P`.
+    pub(crate) fn add_handler_of<P: DeserializeOwned + 'static>(&mut self, name: &str, handler: TaskHandler) {
+        self.payloads.insert(name.to_owned(), codec::format_1::payload::<P>);
+        self.add_handler(name, handler);
+    }
+
+    #[doc(hidden)]
+    pub fn recode_payload(&self, handler: &str) -> Option<RecodePayload> {
+        self.payloads.get(handler).copied()
     }
 
     pub fn set_fallback(&mut self, fallback: TaskFallback) {

@@ -250,6 +250,17 @@ pub enum Fact {
     DisputeChanged {
         attention: Option<String>,
     },
+    /// The gateway declined the capture. This fact and the next two are only in histories from format 1.
+    CaptureDeclined {
+        reason: String,
+    },
+    /// The first `done` stocks committed their units. The reservation at the next one had run out.
+    CommitRefused {
+        done: u16,
+    },
+    ReservationExpired {
+        sku: String,
+    },
 }
 
 /// The amount that a customer gets back.

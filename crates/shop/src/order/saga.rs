@@ -193,6 +193,9 @@ impl Saga<'_> {
         if self.awaits_payment() {
             self.emit(Fact::PaymentAuthorized);
             self.commit_stock();
+        }
+        // An order from format 1 may have been authorized, with its stock committed, before this decision.
+        if self.draft.state.payment == PaymentTrack::Authorized {
             self.emit(Fact::PaymentCaptured);
         }
     }
@@ -230,7 +233,7 @@ impl Saga<'_> {
 
     fn payment_unresolved(&mut self, reason: String) {
         match self.draft.state.payment {
-            PaymentTrack::Authorizing | PaymentTrack::RequiresAction => {
+            PaymentTrack::Authorizing | PaymentTrack::RequiresAction | PaymentTrack::Authorized => {
                 self.give_up(Ending::cancelled("payment-unresolved", reason));
             }
             PaymentTrack::Reversing => self.emit(Fact::AttentionNeeded { reason }),

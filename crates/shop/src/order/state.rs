@@ -234,6 +234,16 @@ impl State {
                 self.later.dispute.clone_from(attention);
                 self.look_after_refunds();
             }
+            Fact::CaptureDeclined { .. } => self.payment = PaymentTrack::Authorized,
+            Fact::CommitRefused { done } => {
+                let mut legs = self.reservations.iter_mut();
+                legs.by_ref().take(usize::from(*done)).for_each(|leg| leg.status = ReservationStatus::Committed);
+                legs.take(1).for_each(|leg| leg.status = ReservationStatus::Expired);
+            }
+            Fact::ReservationExpired { sku } => {
+                let expired = self.reservations.iter_mut().filter(|leg| leg.sku == *sku);
+                expired.for_each(|leg| leg.status = ReservationStatus::Expired);
+            }
         }
     }
 

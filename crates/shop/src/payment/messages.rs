@@ -182,6 +182,9 @@ pub enum Fact {
         reason: String,
     },
     DisputeChanged(Dispute),
+    /// The authorization in progress does not capture; a capture of its own follows. Format 1 sent it so, and its key
+    /// must keep that meaning.
+    CaptureDeferred,
 }
 
 /// Other entities get their answer from a payment as a separate command.

@@ -298,12 +298,24 @@ impl Step<'_> {
                 self.emit(Fact::CaptureRequested);
                 (Fact::Captured { reference }, Some(order::Command::PaymentCaptured))
             }
+            (Operation::Authorize, Ok(reference)) if self.draft.state.tail.is_capture_deferred && !reversing => {
+                self.emit(Fact::Authorized { reference });
+                self.emit(Fact::CaptureRequested);
+                return self.run_in_flight();
+            }
             (Operation::Authorize, Ok(reference)) => (Fact::Authorized { reference }, None),
             (Operation::Authorize, Err(reason)) => {
                 (Fact::Declined { reason: reason.clone() }, Some(order::Command::PaymentDeclined { reason }))
             }
-            (Operation::Capture, Ok(reference)) => (Fact::Captured { reference }, None),
-            (Operation::Capture, Err(reason)) => (Fact::CaptureDeclined { reason }, None),
+            (Operation::Capture, Ok(reference)) => {
+                (Fact::Captured { reference }, Some(order::Command::PaymentCaptured))
+            }
+            (Operation::Capture, Err(reason)) => {
+                // Unlike `PaymentDeclined`, this makes the order void the authorization.
+                let answer =
+                    order::Command::PaymentUnresolved { reason: format!("the capture was declined: {reason}") };
+                (Fact::CaptureDeclined { reason }, Some(answer))
+            }
             (Operation::Void, Ok(_)) if self.draft.state.expiring => (Fact::AuthorizationExpired, None),
             (Operation::Void, Ok(reference)) => (Fact::Voided { reference }, None),
             // The authorization has expired, so no money is held. That is the purpose of a void.

@@ -67,6 +67,8 @@ pub struct Extra {
     pub reversals: Vec<(u16, i64)>,
     /// In the order of their last change; at most [`super::DISPUTES_MAX`].
     pub disputes: Vec<Dispute>,
+    /// A capture follows as soon as the payment is authorized.
+    pub is_capture_deferred: bool,
 }
 
 /// One gateway operation in progress.
@@ -171,6 +173,7 @@ impl State {
             Fact::GatewayPending { operation, number, reference } => self.note_pending(*operation, *number, reference),
             Fact::RefundFailedLate { number, reason } => self.take_refund_back(*number, reason),
             Fact::DisputeChanged(dispute) => self.note_dispute(dispute),
+            Fact::CaptureDeferred => (self.capture_at_once, self.tail.is_capture_deferred) = (false, true),
         }
         self.prune_pending();
     }

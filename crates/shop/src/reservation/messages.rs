@@ -59,6 +59,8 @@ pub enum Fact {
     Expired,
     /// Every stock has released its units.
     StockUndone,
+    /// Every stock has committed its units. Only in histories from format 1.
+    StockCommitted,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -153,6 +153,7 @@ impl State {
             Fact::Extended { until_ms } => self.until_ms = Some(*until_ms),
             Fact::Expired => (self.status, self.stock) = (Status::Expired, StockTrack::Undoing),
             Fact::StockUndone => self.stock = StockTrack::Clear,
+            Fact::StockCommitted => {}
         }
     }
 

@@ -188,6 +188,10 @@ pub enum Event {
     Tracked {
         unshipped: u64,
     },
+    /// These reservations ran out. Only in histories from format 1.
+    Expired {
+        owners: Vec<Owner>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

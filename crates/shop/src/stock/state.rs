@@ -153,6 +153,10 @@ impl State {
             }
             Event::Cleared { id, quantity } => self.shelf.clear(id, *quantity),
             Event::Tracked { unshipped } => self.shelf.track(*unshipped),
+            Event::Expired { owners } => {
+                let quantity = owners.iter().map(|owner| self.close(owner)).sum();
+                self.levels.release(quantity);
+            }
         }
     }
 

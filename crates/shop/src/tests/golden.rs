@@ -109,6 +109,9 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::ReturnedWith(given(), order::ReturnTerms { restock: false, refund_shipping: true }),
         Fact::ReversalFailed { refunded: 500, reason: reason() },
         Fact::DisputeChanged { attention: Some(reason()) },
+        Fact::CaptureDeclined { reason: reason() },
+        Fact::CommitRefused { done: 1 },
+        Fact::ReservationExpired { sku: "apple".into() },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -173,6 +176,7 @@ fn payment_events() -> Vec<payment::Event> {
             reason: "fraudulent".into(),
             amount: Some(money(3998)),
         }),
+        CaptureDeferred,
     ];
     facts.into_iter().map(|fact| payment::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -195,6 +199,7 @@ fn stock_events() -> Vec<stock::Event> {
         Set { on_hand: 6, backorder_limit: 1, previous: 3, counted: Some(10) },
         Cleared { id: "ful_1_1".into(), quantity: 2 },
         Tracked { unshipped: 4 },
+        Expired { owners: vec![order()] },
     ]
 }
 
@@ -212,6 +217,7 @@ fn reservation_events() -> Vec<reservation::Event> {
         Extended { until_ms: AT_MS },
         Expired,
         StockUndone,
+        StockCommitted,
     ];
     facts.into_iter().map(|fact| reservation::Event { at_ms: AT_MS, fact }).collect()
 }

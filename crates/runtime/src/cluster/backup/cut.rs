@@ -5,10 +5,7 @@
 //! ╰── writes wait ─────────────────╯   ╰── writes continue ─────────────────────────╯
 //! ```
 
-use super::{
-    BackupHeader, BackupId, ShardHead,
-    file::{BackupWriter, STATE_FORMAT},
-};
+use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
 use crate::{
     clock::now_ms,
     cluster::handle::Cluster,
@@ -92,7 +89,7 @@ impl Cluster {
             cluster: router.cluster(),
             taken_at_ms: now_ms(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            state_format: STATE_FORMAT,
+            state_format: self.node().format(),
             entity_types: types.map(|of| (of.name().to_owned(), of.versions())).collect(),
             shards: pins.shards.iter().map(|(head, _)| head.clone()).collect(),
         };

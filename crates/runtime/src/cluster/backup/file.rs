@@ -12,11 +12,15 @@
 //! T trailer: BLAKE3 over the header and all ends
 //! ```
 //!
+//! Format 1 has a section `P` with one chunk's pairs in place of each block. The first line and the frame of the header
+//! are the same in every format, so that each build can name the format of any backup.
+//!
 //! A file without its trailer is incomplete: that is how an aborted backup is recognised.
 //!
 //! The contents decide where a block ends. So two backups have the same blocks where their data is the same, and a store
 //! keeps these once.
 
+use super::format::{self, Refusal};
 use crate::replica::backup::{BackupId, Pairs, ShardHead, Sum, TypeVersions, decode_chunk};
 use bytes::{Buf as _, Bytes, BytesMut};
 use quorate_entity::{ClusterId, ShardId};
@@ -25,9 +29,6 @@ use std::{
     collections::{BTreeMap, VecDeque},
     io::{self, Read as _},
 };
-
-/// Increased with every change to the encoding of effects, timers, answers or records.
-pub const STATE_FORMAT: u16 = 1;
 
 const MAGIC: &[u8] = b"QUORATE BACKUP 1\n";
 const SECTION_HEAD: usize = 9;
@@ -42,6 +43,7 @@ const BLOCK_ENDS: u32 = 8;
 
 const HEADER: u8 = b'H';
 const BLOCK: u8 = b'B';
+const CHUNK_OF_FORMAT_1: u8 = b'P';
 const END: u8 = b'E';
 const REFERENCE: u8 = b'R';
 const TRAILER: u8 = b'T';
@@ -57,7 +59,7 @@ pub struct BackupHeader {
     pub taken_at_ms: u64,
     /// The version of the software that wrote it.
     pub version: String,
-    /// The runtime's encoding of the pairs: [`STATE_FORMAT`] or older.
+    /// The format of the backup: [`STATE_FORMAT`](super::STATE_FORMAT) or older.
     pub state_format: u16,
     /// By entity type, the highest versions in which its events and commands are written.
     pub entity_types: BTreeMap<String, TypeVersions>,
@@ -65,7 +67,8 @@ pub struct BackupHeader {
     pub shards: Vec<ShardHead>,
 }
 
-/// The file is not a backup, or it is damaged or incomplete.
+/// The file is not a backup, or it is damaged or incomplete. A reader also returns this error for a newer format: ask
+/// [`BackupReader::newer_format`] or [`Sections::newer_format`] before you report damage.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{detail}, at byte {at}")]
 pub struct DamagedBackup {
@@ -86,7 +89,7 @@ pub struct BackupWriter {
 impl BackupWriter {
     /// Creates a writer. Also returns the first bytes of the file.
     pub fn begin(header: &BackupHeader) -> Result<(Self, Bytes), serde_json::Error> {
-        let json = serde_json::to_vec(header)?;
+        let json = format::encode_header(header)?;
         let mut all = blake3::Hasher::new();
         all.update(&json);
         let bytes = [MAGIC, &section(HEADER, &json)].concat();
@@ -175,6 +178,7 @@ pub struct Sections {
     fed: BytesMut,
     /// The position of `fed` in the file.
     at: u64,
+    newer: Option<String>,
 }
 
 impl Sections {
@@ -201,12 +205,31 @@ impl Sections {
             return Err(self.damaged("the checksum of a section does not match"));
         }
         let body = Bytes::copy_from_slice(body);
+        if kind == HEADER
+            && let Err(Refusal::Newer(why)) = format::decode_header(&body)
+        {
+            return Err(self.refuse_newer(why));
+        }
         self.drop_front(SECTION_HEAD + bytes);
         Ok(Some(RawSection { kind, body }))
     }
 
+    /// After an error: if the backup has a newer format, a text that names the format and the steps to take.
+    pub fn newer_format(&self) -> Option<&str> {
+        self.newer.as_deref()
+    }
+
+    fn refuse_newer(&mut self, why: String) -> DamagedBackup {
+        self.newer = Some(why.clone());
+        self.damaged(&why)
+    }
+
     fn read_magic(&mut self) -> Result<bool, DamagedBackup> {
         let length = self.fed.len().min(MAGIC.len());
+        let number = self.fed.strip_prefix(&MAGIC[..MAGIC.len() - 2]).and_then(<[u8]>::first);
+        if let Some(b'2'..=b'9') = number {
+            return Err(self.refuse_newer(format::newer("a file format", None)));
+        }
         if self.fed[..length] != MAGIC[..length] {
             return Err(self.damaged("this is no backup that this version of quorate can read"));
         }
@@ -259,11 +282,14 @@ pub struct BackupReader {
     at: u64,
     all: blake3::Hasher,
     expects: Expects,
+    /// `None` until the header or the first chunk has shown it.
+    format: Option<u16>,
     header: Option<BackupHeader>,
     /// The index of the current shard in the header.
     shard: usize,
     sum: Sum,
-    /// The rest of a block.
+    /// Sections that are checked and not returned yet: the rest of a block, or all from the header on while the format
+    /// is unknown.
     chunks: VecDeque<Section>,
 }
 
@@ -281,6 +307,7 @@ impl Default for BackupReader {
             at: 0,
             all: blake3::Hasher::new(),
             expects: Expects::Header,
+            format: None,
             header: None,
             shard: 0,
             sum: Sum::default(),
@@ -299,21 +326,28 @@ impl BackupReader {
     /// # Errors
     /// The data is damaged. Do not read on.
     pub fn next_section(&mut self) -> Result<Option<Section>, DamagedBackup> {
-        if let Some(chunk) = self.chunks.pop_front() {
-            return Ok(Some(chunk));
+        loop {
+            if let Some(state_format) = self.format
+                && let Some(section) = self.chunks.pop_front()
+            {
+                return Ok(Some(match section {
+                    Section::Header(header) => Section::Header(BackupHeader { state_format, ..header }),
+                    other => other,
+                }));
+            }
+            self.at = self.sections.at;
+            if self.expects == Expects::Nothing && !self.sections.fed.is_empty() {
+                return Err(self.damaged("there is data after the trailer"));
+            }
+            let Some(RawSection { kind, body }) = self.sections.next_section()? else { return Ok(None) };
+            let read = self.read(kind, &body)?;
+            self.chunks.extend(read);
         }
-        self.at = self.sections.at;
-        if self.expects == Expects::Nothing {
-            return if self.sections.fed.is_empty() {
-                Ok(None)
-            } else {
-                Err(self.damaged("there is data after the trailer"))
-            };
-        }
-        match self.sections.next_section()? {
-            Some(RawSection { kind, body }) => self.read(kind, &body).map(Some),
-            None => Ok(None),
-        }
+    }
+
+    /// After an error: if the backup has a newer format, a text that names the format and the steps to take.
+    pub fn newer_format(&self) -> Option<&str> {
+        self.sections.newer_format()
     }
 
     /// True if everything was read, including the trailer.
@@ -331,30 +365,37 @@ impl BackupReader {
         self.sections.at
     }
 
-    fn read(&mut self, kind: u8, body: &Bytes) -> Result<Section, DamagedBackup> {
+    fn read(&mut self, kind: u8, body: &Bytes) -> Result<Vec<Section>, DamagedBackup> {
+        let in_shard = self.shard_at_hand().is_some();
         match (self.expects, kind) {
-            (Expects::Header, HEADER) => self.read_header(body),
-            (Expects::Shards, BLOCK) if self.shard_at_hand().is_some() => self.read_block(body),
-            (Expects::Shards, END) if self.shard_at_hand().is_some() => self.read_end(body),
-            (Expects::Shards, TRAILER) if self.shard_at_hand().is_none() => self.read_trailer(body),
+            (Expects::Header, HEADER) => Ok(vec![self.read_header(body)?]),
+            (Expects::Shards, BLOCK) if in_shard && *self.format.get_or_insert(2) > 1 => self.read_block(body),
+            (Expects::Shards, CHUNK_OF_FORMAT_1) if in_shard && *self.format.get_or_insert(1) == 1 => {
+                Ok(vec![self.read_chunk(body.clone())?])
+            }
+            (Expects::Shards, END) if in_shard => Ok(vec![self.read_end(body)?]),
+            (Expects::Shards, TRAILER) if !in_shard => Ok(vec![self.read_trailer(body)?]),
             _ => Err(self.damaged(&format!("unexpected section of kind {:?}", char::from(kind)))),
         }
     }
 
     fn read_header(&mut self, body: &[u8]) -> Result<Section, DamagedBackup> {
-        let header: BackupHeader = serde_json::from_slice(body)
-            .map_err(|error| self.damaged(&format!("its header cannot be read: {error}")))?;
+        let header = format::decode_header(body).map_err(|refusal| match refusal {
+            Refusal::Newer(why) => self.sections.refuse_newer(why),
+            Refusal::Unreadable(error) => self.damaged(&format!("its header cannot be read: {error}")),
+        })?;
         let in_order = header.shards.iter().zip(0_u16..).all(|(head, number)| head.shard.0 == number);
         if header.shards.is_empty() || header.shards.len() > usize::from(u16::MAX) || !in_order {
             return Err(self.damaged("its header does not name its shards in their order"));
         }
         self.all.update(body);
         self.expects = Expects::Shards;
+        self.format = Some(header.state_format).filter(|format| *format > 1);
         self.header = Some(header.clone());
         Ok(Section::Header(header))
     }
 
-    fn read_block(&mut self, body: &[u8]) -> Result<Section, DamagedBackup> {
+    fn read_block(&mut self, body: &[u8]) -> Result<Vec<Section>, DamagedBackup> {
         let mut block = Vec::new();
         let decoded = zstd::Decoder::new(body).and_then(|decoder| {
             // A few bytes could become very many.
@@ -363,15 +404,14 @@ impl BackupReader {
         if decoded.is_err() || block.len() > SECTION_BYTES_MAX {
             return Err(self.damaged("a block cannot be decompressed"));
         }
-        let mut rest = Bytes::from(block);
+        let (mut rest, mut chunks) = (Bytes::from(block), Vec::new());
         while !rest.is_empty() {
             let length =
                 rest.try_get_u32_le().ok().map(|length| length as usize).filter(|length| *length <= rest.len());
             let Some(length) = length else { return Err(self.damaged("a block ends within a chunk")) };
-            let chunk = self.read_chunk(rest.split_to(length))?;
-            self.chunks.push_back(chunk);
+            chunks.push(self.read_chunk(rest.split_to(length))?);
         }
-        self.chunks.pop_front().ok_or_else(|| self.damaged("a block is empty"))
+        if chunks.is_empty() { Err(self.damaged("a block is empty")) } else { Ok(chunks) }
     }
 
     fn read_chunk(&mut self, chunk: Bytes) -> Result<Section, DamagedBackup> {
@@ -395,6 +435,7 @@ impl BackupReader {
         if body != self.all.finalize().as_bytes() {
             return Err(self.damaged("the trailer does not match the contents"));
         }
+        self.format = self.format.or(self.header.as_ref().map(format::of_empty));
         self.expects = Expects::Nothing;
         Ok(Section::Trailer)
     }
@@ -415,7 +456,10 @@ impl BackupReader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::backup::{Origin, encode_chunk};
+    use crate::{
+        cluster::backup::STATE_FORMAT,
+        replica::backup::{Origin, encode_chunk},
+    };
     use proptest::{collection::vec, prelude::*};
 
     fn header(shards: u16) -> BackupHeader {
@@ -519,6 +563,54 @@ mod tests {
             let mut swapped = sections.clone();
             swapped.swap(first, first + 1);
             assert!(read(&swapped.concat(), 64).is_err(), "section {first} behind the next one");
+        }
+    }
+
+    /// The start of a file with this header.
+    fn begun(header: &serde_json::Value) -> Vec<u8> {
+        [MAGIC, &section(HEADER, header.to_string().as_bytes())].concat()
+    }
+
+    #[test]
+    fn newer_format_is_told_from_damage() {
+        let whole = file(&[1]);
+        let mut damaged = whole.clone();
+        damaged[40] ^= 1;
+        let newer = begun(&serde_json::json!({"format": STATE_FORMAT + 1, "shards": "in another shape"}));
+        for (bytes, is_newer) in [(newer, true), (b"QUORATE BACKUP 2\n".to_vec(), true), (damaged, false)] {
+            let mut reader = BackupReader::default();
+            reader.feed(&bytes);
+            assert!(reader.next_section().is_err());
+            assert_eq!(reader.newer_format().is_some_and(|why| why.contains("newer than this build")), is_newer);
+        }
+    }
+
+    #[test]
+    fn builds_of_format_2_accept_only_a_header_of_format_2() {
+        for (format, state_format) in [(2, 1), (3, 3)] {
+            let written = BackupHeader { state_format: format, ..header(1) };
+            let json = format::encode_header(&written).expect("encodes");
+            let as_they_read_it: BackupHeader = serde_json::from_slice(&json).expect("a header");
+            assert_eq!(as_they_read_it.state_format, state_format);
+            assert!(format::decode_header(&json).is_ok_and(|read| read == written));
+        }
+    }
+
+    #[test]
+    fn first_chunk_tells_format_1_from_format_2() {
+        let mut unmarked = serde_json::to_value(BackupHeader { state_format: 1, ..header(2) }).expect("JSON");
+        unmarked["shards"][1]["origins"] = serde_json::json!([{"effects": 3, "cluster": ClusterId(9)}]);
+        let chunk = encode_chunk(&pairs(1)).expect("encodes");
+        let (mut writer, _) = BackupWriter::begin(&header(2)).expect("encodes");
+        let empty_shard = writer.end(ShardId(0)).expect("compressed").to_vec();
+        writer.chunk(&chunk, 2).expect("compressed");
+        let block = writer.close_block().expect("compressed").to_vec();
+        for (first_chunk, state_format) in [(section(CHUNK_OF_FORMAT_1, &chunk), 1), (block, 2)] {
+            let mut reader = BackupReader::default();
+            reader.feed(&[begun(&unmarked), empty_shard.clone()].concat());
+            assert_eq!(reader.next_section(), Ok(None));
+            reader.feed(&first_chunk);
+            assert_eq!(reader.next_section(), Ok(Some(Section::Header(BackupHeader { state_format, ..header(2) }))));
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod cut;
 mod file;
+mod format;
 mod restore;
 #[cfg(test)]
 mod tests;
@@ -14,9 +15,9 @@ use quorate_entity::ShardId;
 pub use crate::replica::backup::{BackupId, Origin, ShardHead, Sum, TypeVersions};
 pub use cut::{Backup, BrokenOff};
 pub use file::{
-    BackupHeader, BackupReader, BackupWriter, DamagedBackup, RawSection, SECTION_BYTES_MAX, STATE_FORMAT, Section,
-    Sections, magic,
+    BackupHeader, BackupReader, BackupWriter, DamagedBackup, RawSection, SECTION_BYTES_MAX, Section, Sections, magic,
 };
+pub use format::STATE_FORMAT;
 pub use restore::{RestoreError, RestoredBackup};
 
 impl Cluster {

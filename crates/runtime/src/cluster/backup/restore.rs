@@ -8,17 +8,16 @@
 //! and open in order, so the open ones are always the first ones. All shards are asked before the first one begins,
 //! so another backup is refused once one of them is open and not empty. The same backup can be restored again through
 //! any node: it continues where it stopped.
+//!
+//! A backup of format 1 is read and converted as a whole before the first shard begins.
 
-use super::{
-    BackupHeader, BackupId, BackupReader, DamagedBackup,
-    file::{STATE_FORMAT, Section},
-};
+use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
 use crate::{
-    cluster::handle::Cluster,
+    cluster::{common_protocol::format_of, handle::Cluster},
     owner::{Answer, Ask, ShardRequest},
     replica::{
         Registry,
-        backup::{Declined, NewChunk, Reshard, Restore, RestoreAnswer},
+        backup::{CHUNK_PAIRS, Declined, NewChunk, Pairs, Reshard, Restore, RestoreAnswer, Unpacked},
     },
     request::Unavailable,
     routing::Router,
@@ -36,6 +35,9 @@ const STEP_WAIT: Duration = Duration::from_secs(150);
 
 /// The version of the protocol (`transport::PROTOCOLS`) with the present log items of a restore.
 const RESTORES_SINCE: u16 = 2;
+
+/// Maximum size of a backup of format 1, which is converted in memory.
+const FORMAT_1_BYTES_MAX: usize = u32::MAX as usize;
 
 /// A restored backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,21 +86,26 @@ impl Cluster {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<RestoredBackup, RestoreError> {
         let router = self.founded_way().await?;
-        if let Some(old) = self
-            .node()
-            .members()
-            .iter()
-            .find(|member| member.protocol.is_some_and(|protocol| protocol < RESTORES_SINCE))
-        {
-            let why = format!("{} runs an older version, which cannot take part in this: upgrade it first", old.name);
+        let oldest = self.members().into_iter().filter_map(|member| Some((member.protocol?, member.name))).min();
+        if let Some((..RESTORES_SINCE, name)) = &oldest {
+            let why = format!("{name} runs an older version, which cannot take part in this: upgrade it first");
             return Err(RestoreError::Incompatible(why));
         }
         let registry = self.node().registry().clone();
-        let mut restore = Restoring { router, registry, header: None, reshard: None, pairs: 0, was_before: false };
+        let mut restore = Restoring {
+            router,
+            registry,
+            oldest,
+            header: None,
+            format_1: None,
+            reshard: None,
+            pairs: 0,
+            was_before: false,
+        };
         let mut reader = BackupReader::default();
         while let Some(part) = file.next().await {
             reader.feed(&part.map_err(|error| RestoreError::Unreadable(error.to_string()))?);
-            while let Some(section) = reader.next_section()? {
+            while let Some(section) = reader.next_section().map_err(|error| refused(&reader, error))? {
                 Box::pin(restore.take(section)).await?;
             }
         }
@@ -117,24 +124,92 @@ impl Cluster {
     }
 }
 
+fn refused(reader: &BackupReader, error: DamagedBackup) -> RestoreError {
+    reader.newer_format().map_or(error.into(), |why| RestoreError::Incompatible(why.to_owned()))
+}
+
 /// A pair that this version cannot read, although its checksum is right.
 fn unreadable(error: quorate_storage::Error) -> RestoreError {
     DamagedBackup { at: 0, detail: error.to_string() }.into()
+}
+
+fn not_converted(why: impl Display) -> RestoreError {
+    RestoreError::Incompatible(format!("the backup has format 1 and cannot be converted: {why}; nothing was changed"))
 }
 
 /// A restore in progress.
 struct Restoring {
     router: Router,
     registry: Arc<Registry>,
+    /// The protocol and the name of the member with the oldest build.
+    oldest: Option<(u16, String)>,
     header: Option<BackupHeader>,
+    /// A backup of format 1, while it is read.
+    format_1: Option<Collected>,
     /// Used if the number of shards differs.
     reshard: Option<Reshard>,
     pairs: u64,
     was_before: bool,
 }
 
+struct Collected {
+    header: BackupHeader,
+    shards: Vec<Pairs>,
+    bytes: usize,
+}
+
 impl Restoring {
     async fn take(&mut self, section: Section) -> Result<(), RestoreError> {
+        match (section, &mut self.format_1) {
+            (Section::Header(header), _) if header.state_format == 1 => {
+                self.check_members(STATE_FORMAT).map_err(RestoreError::Incompatible)?;
+                self.format_1 = Some(Collected { shards: vec![Pairs::new(); header.shards.len()], header, bytes: 0 });
+            }
+            (section, None) => self.send_section(section).await?,
+            (Section::Chunk { shard, chunk, pairs, .. }, Some(collected)) => {
+                self.pairs += pairs.len() as u64;
+                collected.bytes += chunk.len();
+                if collected.bytes > FORMAT_1_BYTES_MAX {
+                    return Err(not_converted("it has more than 4 GiB"));
+                }
+                collected.shards[usize::from(shard.0)].extend(pairs);
+            }
+            (Section::Trailer, collected) => {
+                if let Some(collected) = collected.take() {
+                    self.send_converted(collected).await?;
+                }
+            }
+            (Section::Header(_) | Section::End { .. }, Some(_)) => {}
+        }
+        Ok(())
+    }
+
+    async fn send_converted(&mut self, Collected { header, shards, .. }: Collected) -> Result<(), RestoreError> {
+        let registry = self.registry.clone();
+        let convert = registry.convert.ok_or_else(|| not_converted("only the package `quorate` converts it"))?;
+        let shards = header.shards.iter().cloned().zip(shards).collect();
+        let old = Unpacked { taken_at_ms: header.taken_at_ms, shards };
+        let converted = tokio::task::spawn_blocking(move || convert(&registry, old)).await;
+        let converted = converted.map_err(not_converted)?.map_err(not_converted)?;
+        let (heads, shards): (Vec<_>, Vec<_>) = converted.shards.into_iter().unzip();
+        // Format 1 placed entities by another hash, so they move even if the number of shards is the same.
+        let mut reshard = Reshard::new(self.registry.clone(), header.cluster, &heads, self.router.shards());
+        // Two conversions may encode a hash map differently, so a shard that has a part of this backup begins again.
+        for shard in self.shards() {
+            self.send(header.backup, shard, Restore::Clear { limit: 0 }).await?;
+        }
+        self.was_before = self.begin(&header, reshard.heads()).await?;
+        self.header = Some(header);
+        for (head, pairs) in heads.iter().zip(shards) {
+            for chunk in pairs.chunks(CHUNK_PAIRS) {
+                self.send_all(reshard.add(head.shard, chunk.to_vec()).map_err(unreadable)?).await?;
+            }
+        }
+        self.reshard = Some(reshard);
+        self.send_section(Section::Trailer).await
+    }
+
+    async fn send_section(&mut self, section: Section) -> Result<(), RestoreError> {
         match section {
             Section::Header(header) => {
                 self.fits(&header).map_err(RestoreError::Incompatible)?;
@@ -142,7 +217,8 @@ impl Restoring {
                     let (registry, shards) = (self.registry.clone(), self.router.shards());
                     self.reshard = Some(Reshard::new(registry, header.cluster, &header.shards, shards));
                 }
-                self.begin(&header).await?;
+                let heads = self.reshard.as_ref().map_or(&header.shards[..], Reshard::heads);
+                self.was_before = self.begin(&header, heads).await?;
                 self.header = Some(header);
             }
             Section::Chunk { shard, number, chunk, pairs } => {
@@ -185,13 +261,7 @@ impl Restoring {
 
     /// Checks that this cluster can hold the backup, and that this version of the software can read it.
     fn fits(&self, header: &BackupHeader) -> Result<(), String> {
-        if header.state_format > STATE_FORMAT {
-            return Err(format!(
-                "the backup was written by version {}, in a form that is newer than this node's; restore it with that \
-                 version or a later one",
-                header.version
-            ));
-        }
+        self.check_members(header.state_format)?;
         for (name, written) in &header.entity_types {
             let Some(known) = self.registry.entity_type(name) else {
                 return Err(format!("the backup has entities of type `{name}`, which this node does not know"));
@@ -208,17 +278,26 @@ impl Restoring {
         Ok(())
     }
 
+    fn check_members(&self, format: u16) -> Result<(), String> {
+        match &self.oldest {
+            Some((protocol, name)) if format_of(*protocol) < format => Err(format!(
+                "the backup needs format {format}, which the build of {name} cannot read: upgrade it first"
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Asks all shards before any of them begins. If one of them is written to in between, the others are restored to
-    /// their former state.
-    async fn begin(&mut self, header: &BackupHeader) -> Result<(), RestoreError> {
-        self.was_before = self.probe(header.backup).await?;
-        for head in self.reshard.as_ref().map_or(&header.shards[..], Reshard::heads) {
+    /// their former state. Returns true if all of them already have this backup.
+    async fn begin(&self, header: &BackupHeader, heads: &[ShardHead]) -> Result<bool, RestoreError> {
+        let was_before = self.probe(header.backup).await?;
+        for head in heads {
             let step = Restore::Begin { cluster: header.cluster, head: head.clone() };
             if let Err(error) = self.send(header.backup, head.shard, step).await {
                 return Err(self.take_back(header.backup, error).await);
             }
         }
-        Ok(())
+        Ok(was_before)
     }
 
     /// Checks that all shards can begin. Returns true if all of them already have this backup.

@@ -1,6 +1,7 @@
 //! A shard's part in a backup: `pinned` reads it, `restore` writes it into another shard, and `reshard` divides it if the
 //! new cluster has another number of shards. See docs/decisions/0038-backup.md.
 
+mod convert;
 mod pinned;
 mod reshard;
 mod restore;
@@ -9,6 +10,8 @@ mod tests;
 mod types;
 mod validation;
 
+#[doc(hidden)]
+pub use convert::{Convert, Unpacked, rows};
 pub use pinned::Pinned;
 pub use reshard::{NewChunk, Reshard};
 pub use restore::{Declined, Restore, RestoreAnswer, Restores};

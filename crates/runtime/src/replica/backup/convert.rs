@@ -1,0 +1,30 @@
+//! The interface for the conversion of backups of format 1. The package `quorate` has the conversion itself.
+
+use super::{Pairs, ShardHead};
+use crate::replica::Registry;
+
+/// The contents of a whole backup.
+pub struct Unpacked {
+    pub taken_at_ms: u64,
+    /// All shards, starting with 0.
+    pub shards: Vec<(ShardHead, Pairs)>,
+}
+
+/// Converts a backup of format 1 to the present format, or names what it cannot convert.
+///
+/// Any shard of the result may have an entity's pairs, with its history before its record. The result has no tells that
+/// their receivers already have.
+pub type Convert = fn(&Registry, Unpacked) -> Result<Unpacked, String>;
+
+/// The keys and values of a backup in the present format.
+pub mod rows {
+    pub use crate::replica::{
+        applied::{Delivery, Outgoing, QueuedTask, Timer},
+        dead_letters::{DeadLetter, KEY_TYPE as DEAD_LETTER_TYPE},
+        entry::{Kept, KeyedAnswer},
+        keys::{
+            answer, answer_expiry, dead_letter, entity, history, outbox, parse_number, parse_received, parse_timer,
+            split_entity, timer, timer_name,
+        },
+    };
+}
