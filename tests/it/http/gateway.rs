@@ -366,7 +366,10 @@ fn request() -> GatewayRequest {
 
 /// Makes a single authorization attempt.
 async fn attempt(gateway: &Gateway, trust: Trust) -> Result<GatewayResponse, Error> {
-    HttpGateway::new(&options(gateway), trust).expect("valid options").attempt(&request(), 1).await
+    // The first connection also loads the system's authorities, which can take longer than `REQUEST_TIMEOUT`.
+    let Options { connect_timeout, request_timeout, .. } = Options::default();
+    let options = Options { connect_timeout, request_timeout, ..options(gateway) };
+    HttpGateway::new(&options, trust).expect("valid options").attempt(&request(), 1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
