@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::impairment::{Condition, Direction, Impairment};
+use futures::future::join_all;
 use std::time::Instant;
 
 /// A pair in which one node can impair its traffic with the other.
@@ -73,27 +74,28 @@ fn quick() -> Options {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_is_silence_in_its_directions_and_the_link_comes_back_when_it_ends() {
-    for kind in BOTH {
-        for direction in [Direction::Both, Direction::Outgoing, Direction::Incoming] {
-            let impaired = Impaired::start(kind, quick(), 1).await;
-            let Impaired { pair, .. } = &impaired;
-            assert!(pair.a.ask(&pair.b, "before").await.is_ok());
-            impaired.impair(direction, Condition::cut());
-            let asked = pair.a.transport.request(NodeId(2), Class::Command, Bytes::from_static(b"during"), PATIENCE);
-            assert_eq!(asked.await, Err(Error::Broken(NodeId(2))), "{kind:?} {direction:?}");
-            pair.a.wait_link(&pair.b, "down here", |state| !state.up).await;
-            pair.b.wait_link(&pair.a, "down there", |state| !state.up).await;
-            let introduced =
-                pair.a.transport.introduce(pair.b.peer.address.clone(), "me".into(), Duration::from_millis(200)).await;
-            let silent = introduced.as_ref().is_err_and(|error| error.contains("did not answer within"));
-            assert!(silent, "{kind:?} {direction:?}: {introduced:?}");
-            assert!(!pair.links_again().await, "{kind:?} {direction:?}");
-            impaired.heal();
-            pair.wait_up().await;
-            assert!(pair.a.ask(&pair.b, "after").await.is_ok() && pair.b.ask(&pair.a, "after").await.is_ok());
-            impaired.pair.close().await;
-        }
-    }
+    let directions = [Direction::Both, Direction::Outgoing, Direction::Incoming];
+    join_all(BOTH.into_iter().flat_map(|kind| directions.map(|direction| cut_and_heal(kind, direction)))).await;
+}
+
+async fn cut_and_heal(kind: Kind, direction: Direction) {
+    let impaired = Impaired::start(kind, quick(), 1).await;
+    let Impaired { pair, .. } = &impaired;
+    assert!(pair.a.ask(&pair.b, "before").await.is_ok());
+    impaired.impair(direction, Condition::cut());
+    let asked = pair.a.transport.request(NodeId(2), Class::Command, Bytes::from_static(b"during"), PATIENCE);
+    assert_eq!(asked.await, Err(Error::Broken(NodeId(2))), "{kind:?} {direction:?}");
+    pair.a.wait_link(&pair.b, "down here", |state| !state.up).await;
+    pair.b.wait_link(&pair.a, "down there", |state| !state.up).await;
+    let introduced =
+        pair.a.transport.introduce(pair.b.peer.address.clone(), "me".into(), Duration::from_millis(200)).await;
+    let silent = introduced.as_ref().is_err_and(|error| error.contains("did not answer within"));
+    assert!(silent, "{kind:?} {direction:?}: {introduced:?}");
+    assert!(!pair.links_again().await, "{kind:?} {direction:?}");
+    impaired.heal();
+    pair.wait_up().await;
+    assert!(pair.a.ask(&pair.b, "after").await.is_ok() && pair.b.ask(&pair.a, "after").await.is_ok());
+    impaired.pair.close().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -115,30 +117,32 @@ async fn a_node_that_is_dialled_across_its_own_cut_does_not_answer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_slow_comes_late_in_its_order_and_whole() {
-    for kind in BOTH {
-        // Repeated losses can cause a longer silence than usual.
-        let options = Options { dead_after: PATIENCE, ..Options::default() };
-        let impaired = Impaired::start(kind, options, 1).await;
-        let pair = &impaired.pair;
-        let delay = Duration::from_millis(60);
-        for direction in [Direction::Outgoing, Direction::Incoming] {
-            impaired.impair(direction, Condition { delay, ..Condition::default() });
-            let asked = Instant::now();
-            let many = (0..200).map(|number: u32| pair.a.ask(&pair.b, format!("{number}")));
-            let answers = futures::future::join_all(many).await;
-            assert!(asked.elapsed() >= delay, "{kind:?} {direction:?}");
-            for (number, answer) in (0..200).zip(answers) {
-                assert_eq!(answer.unwrap(), format!("{number}"), "{kind:?} {direction:?}");
-            }
+    join_all(BOTH.map(delay_and_lose)).await;
+}
+
+async fn delay_and_lose(kind: Kind) {
+    // Repeated losses can cause a longer silence than usual.
+    let options = Options { dead_after: PATIENCE, ..Options::default() };
+    let impaired = Impaired::start(kind, options, 1).await;
+    let pair = &impaired.pair;
+    let delay = Duration::from_millis(60);
+    for direction in [Direction::Outgoing, Direction::Incoming] {
+        impaired.impair(direction, Condition { delay, ..Condition::default() });
+        let asked = Instant::now();
+        let many = (0..200).map(|number: u32| pair.a.ask(&pair.b, format!("{number}")));
+        let answers = join_all(many).await;
+        assert!(asked.elapsed() >= delay, "{kind:?} {direction:?}");
+        for (number, answer) in (0..200).zip(answers) {
+            assert_eq!(answer.unwrap(), format!("{number}"), "{kind:?} {direction:?}");
         }
-        // The delay is gone, and no delayed batch is lost.
-        impaired.heal();
-        assert_eq!(pair.a.ask(&pair.b, "after").await.unwrap(), "after");
-        let lossy = Condition { loss: 0.2, ..Condition::default() };
-        impaired.impair(Direction::Both, lossy);
-        for number in 0..10 {
-            assert_eq!(pair.a.ask(&pair.b, format!("{number}")).await.unwrap(), format!("{number}"), "{kind:?}");
-        }
-        impaired.pair.close().await;
     }
+    // The delay is gone, and no delayed batch is lost.
+    impaired.heal();
+    assert_eq!(pair.a.ask(&pair.b, "after").await.unwrap(), "after");
+    let lossy = Condition { loss: 0.2, ..Condition::default() };
+    impaired.impair(Direction::Both, lossy);
+    for number in 0..10 {
+        assert_eq!(pair.a.ask(&pair.b, format!("{number}")).await.unwrap(), format!("{number}"), "{kind:?}");
+    }
+    impaired.pair.close().await;
 }

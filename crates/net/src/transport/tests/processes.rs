@@ -48,7 +48,8 @@ impl Other {
     }
 
     fn signal(&self, signal: &str) {
-        let done = Command::new("kill").args([signal, &self.child.id().to_string()]).status().unwrap();
+        // The shell has its own `kill`. The program of that name is not installed everywhere.
+        let done = Command::new("sh").arg("-c").arg(format!("kill {signal} {}", self.child.id())).status().unwrap();
         assert!(done.success());
     }
 
