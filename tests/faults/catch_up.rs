@@ -3,7 +3,7 @@
 
 use crate::{
     audit::audit,
-    harness::{Cluster, Node, PATIENCE, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, shared_turn, wait_until},
     shop::{self, Customer},
 };
 use serde_json::json;
@@ -15,7 +15,7 @@ const CHANGES: u64 = 600;
 
 #[tokio::test]
 async fn a_node_that_was_away_catches_up_from_the_log() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start_with(3, &CHECKPOINTS).await;
     let (others, away) = (cluster.node(0).client(), cluster.node(2));
     away.kill9();
@@ -40,7 +40,7 @@ async fn a_node_that_was_away_catches_up_from_the_log() {
 
 #[tokio::test]
 async fn a_node_that_was_away_for_longer_than_the_log_is_kept_gets_a_copy() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let small = ["--set", "storage.segment_bytes=1MiB", "--set", "storage.journal_kept=1MiB"];
     let cluster = Cluster::start_with(3, &[CHECKPOINTS, small].concat()).await;
     shop::stock_up(cluster.node(0)).await;

@@ -1,6 +1,8 @@
 //! Longer runs of `quorate chaos`, most of them in a network namespace of their own. There, packets are dropped, no
 //! guarantee is violated, and nothing of the namespace is left, however the run ends. If no namespace can be created, the
 //! run says why and uses the proxy.
+//!
+//! The tests need `unshare`, `ip` and `nft`, and root or unprivileged user namespaces. They fail without them.
 
 use crate::harness::{BINARY, PATIENCE, quorate, run, turn, wait_until};
 use serde_json::Value;
@@ -34,8 +36,10 @@ fn namespaces() -> BTreeSet<String> {
 fn traces() -> (Vec<String>, String) {
     let named =
         fs::read_dir("/run/netns").map(|names| names.filter_map(Result::ok).collect()).unwrap_or_else(|_| Vec::new());
-    let tables = Command::new("nft").args(["list", "tables"]).output();
-    let tables = tables.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
+    let tables = Command::new("nft").env("PATH", path).args(["list", "tables"]).output();
+    let tables = tables.unwrap_or_else(|error| panic!("nft: {error}; install it (apt-get install nftables)"));
+    let tables = String::from_utf8_lossy(&tables.stdout).into_owned();
     (named.iter().map(|name| name.file_name().display().to_string()).collect(), tables)
 }
 
@@ -84,23 +88,12 @@ async fn partitions_in_a_namespace_violate_nothing_and_leave_nothing_behind() {
     let report = report(&target);
     let network = &report["network"];
     assert_eq!((&report["verdict"], report["faults"].as_array().map(Vec::len)), (&"passed".into(), Some(3)));
-    if is_privileged() || network["way"] == "namespace" {
-        assert_eq!(network["way"], "namespace", "this process may make one: {network}");
-        assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 100), "{network}");
-        let own = network["namespace"].as_str().expect("its name");
-        assert!(!namespaces().contains(own), "{own} has outlived its run");
-    } else {
-        let about = network["about"].as_str().expect("a sentence");
-        assert!(about.contains("without privileges: this process cannot create a network namespace: "), "{about}");
-        let (refused, said) = chaos(&["--network", "namespace"], &target).await;
-        assert_eq!(refused.status.code(), Some(1), "{said}");
-        assert!(
-            said.contains("error: --network namespace: this process cannot create a network namespace: "),
-            "{said}"
-        );
-    }
+    assert_eq!(network["way"], "namespace", "this test needs a network namespace: {network}");
+    assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 100), "{network}");
+    let own = network["namespace"].as_str().expect("its name");
+    assert!(!namespaces().contains(own), "{own} has outlived its run");
     let command = report["command"].as_str().expect("a command");
-    assert!(command.contains(&format!("--network {}", network["way"].as_str().expect("a way"))), "{command}");
+    assert!(command.contains("--network namespace"), "{command}");
     assert_eq!(traces(), before);
 }
 
@@ -113,12 +106,9 @@ async fn the_proxy_does_beside_the_kernel_what_the_kernel_cannot() {
     assert_eq!(output.status.code(), Some(0), "{said}");
     let network = &report(dir.path())["network"];
     let about = network["about"].as_str().expect("a sentence");
-    if is_privileged() || network["way"] == "namespace" {
-        assert!(about.contains("nft drops packets; a proxy delays"), "{about}");
-        assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 100), "{network}");
-    } else {
-        assert!(about.contains("a proxy between the nodes"), "{about}");
-    }
+    assert_eq!(network["way"], "namespace", "this test needs a network namespace: {network}");
+    assert!(about.contains("nft drops packets; a proxy delays"), "{about}");
+    assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 100), "{network}");
 }
 
 #[tokio::test]
@@ -134,8 +124,7 @@ async fn a_run_that_is_killed_takes_its_namespace_along() {
         let ours = fs::read_link("/proc/self/ns/net").expect("/proc");
         let of_run = || fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|net| *net != ours);
         wait_until("the nodes run", PATIENCE, || async { nodes_of(pid) == 3 }).await;
-        let own = of_run().map(|net| net.display().to_string());
-        assert!(own.is_some() || !is_privileged(), "this process may make a namespace");
+        let own = of_run().expect("this test needs a network namespace").display().to_string();
         let sent = Command::new("sh").args(["-c", "kill -s \"$1\" \"$2\"", "kill", signal, &pid.to_string()]).status();
         assert!(sent.is_ok_and(|status| status.success()));
         wait_until("the runner has ended", PATIENCE, || async {
@@ -144,9 +133,7 @@ async fn a_run_that_is_killed_takes_its_namespace_along() {
         .await;
         // Nodes whose runner was killed drain by themselves.
         wait_until("no node is left", PATIENCE, || async { nodes_of(pid) == 0 }).await;
-        if let Some(own) = own {
-            wait_until("its namespace is gone", PATIENCE, || async { !namespaces().contains(&own) }).await;
-        }
+        wait_until("its namespace is gone", PATIENCE, || async { !namespaces().contains(&own) }).await;
     }
 }
 
@@ -185,9 +172,12 @@ async fn where_no_namespace_can_be_made_the_reason_is_told_and_the_proxy_is_used
     let output = chaos("auto");
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(0), "{said}");
-    let network = &report(&target)["network"];
+    let report = report(&target);
+    let (network, command) = (&report["network"], report["command"].as_str().expect("a command"));
+    assert!(command.contains("--network proxy"), "{command}");
     assert_eq!((&network["way"], &network["namespace"]), (&"proxy".into(), &Value::Null));
     let about = network["about"].as_str().expect("a sentence");
+    assert!(about.contains("a proxy between the nodes"), "{about}");
     assert!(about.contains("without privileges: this process cannot create a network namespace: unshare: "), "{about}");
 }
 

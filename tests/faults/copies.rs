@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit,
-    harness::{Cluster, Node, copy, turn},
+    harness::{Cluster, Node, copy, shared_turn},
     shop::{self, Load},
 };
 use serde_json::Value;
@@ -39,7 +39,7 @@ async fn member(node: &Node, name: &str) -> Value {
 
 #[tokio::test]
 async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "copied", 4);
@@ -62,7 +62,7 @@ async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
 
 #[tokio::test]
 async fn a_directory_that_was_set_back_is_refused_and_returns_with_replace() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "set-back", 4);
@@ -93,7 +93,7 @@ async fn a_directory_that_was_set_back_is_refused_and_returns_with_replace() {
 
 #[tokio::test]
 async fn a_copy_that_was_taken_since_the_last_start_is_told_by_what_the_node_acknowledged() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "same-run", 4);
@@ -113,7 +113,7 @@ async fn a_copy_that_was_taken_since_the_last_start_is_told_by_what_the_node_ack
 
 #[tokio::test]
 async fn of_two_processes_of_one_node_the_older_one_ends() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let original = cluster.node(2);

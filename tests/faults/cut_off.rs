@@ -1,7 +1,7 @@
 //! Partitions an owner through its admin interface, in both directions and in one. Another node takes over, writes
 //! continue, and the fault expires.
 
-use crate::harness::{Cluster, Node, PATIENCE, turn, wait_until};
+use crate::harness::{Cluster, Node, PATIENCE, SHORT_SUSPICION, shared_turn, wait_until};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ const SHARDS: usize = 3;
 
 #[tokio::test]
 async fn an_owner_cut_off_by_its_admin_interface_is_replaced_and_comes_back_by_itself() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let shards = format!("cluster.shards={SHARDS}");
-    let cluster = Cluster::start_with(3, &["--set", &shards, "--allow-faults"]).await;
+    let cluster = Cluster::start_with(3, &[&["--set", &shards, "--allow-faults"][..], &SHORT_SUSPICION].concat()).await;
     let (victim, witness) = (cluster.node(0), cluster.node(1));
     let me = victim.http_get("/admin/v1/status").await.json()["node"].take();
     let mut on_hand = 0;
@@ -23,19 +23,19 @@ async fn an_owner_cut_off_by_its_admin_interface_is_replaced_and_comes_back_by_i
         let sku = sku_of(witness, owned(victim, &me).await[0]).await;
         on_hand += 1;
         write(witness, &sku, on_hand).await;
-        // Longer than the election takes, and short enough to be waited for.
-        let cut = json!({"fault": "cut", "direction": direction, "duration_ms": 12_000});
-        let taken = victim.post("/admin/v1/faults", &cut, &[]).await;
-        assert_eq!(taken.status, 201, "{}", taken.text());
+        let lasting = cut(victim, direction, 120_000).await;
         let reason = format!("{} sees no shard at {} any more ({direction})", witness.name, victim.name);
         wait_until(&reason, TAKEN_OVER_WITHIN, || async { owned(witness, &me).await.is_empty() }).await;
         on_hand += 1;
         write(witness, &sku, on_hand).await;
         let path = format!("/v1/inventory/{sku}");
-        if in_force(victim).await {
-            let behind = victim.client().get(&path).await.expect("it answers whom it hears");
-            assert!(behind.status == 503 || behind.json()["on_hand"] == on_hand, "stale: {}", behind.text());
-        }
+        let behind = victim.client().get(&path).await.expect("it answers whom it hears");
+        assert!(behind.status == 503 || behind.json()["on_hand"] == on_hand, "stale: {}", behind.text());
+        let is_given_up = || async { witness.sees_down(victim).await || victim.sees_down(witness).await };
+        wait_until("gossip gives up the other side", PATIENCE, is_given_up).await;
+        // A short cut takes over from the long one, and expires.
+        cut(victim, direction, 500).await;
+        end(victim, &lasting).await;
         wait_until("the fault has ended by itself", PATIENCE, || async { !in_force(victim).await }).await;
         wait_until(&format!("{} reads what was written meanwhile", victim.name), PATIENCE, || async {
             let read = victim.http_get(&path).await;
@@ -53,7 +53,7 @@ async fn an_owner_cut_off_by_its_admin_interface_is_replaced_and_comes_back_by_i
 
 #[tokio::test]
 async fn gossip_and_links_between_two_named_nodes_are_cut_and_no_others() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start_with(3, &["--allow-faults"]).await;
     let (a, b, c) = (cluster.node(0), cluster.node(1), cluster.node(2));
     let id = c.http_get("/admin/v1/status").await.json()["node"].take();
@@ -75,9 +75,7 @@ async fn gossip_and_links_between_two_named_nodes_are_cut_and_no_others() {
     for node in cluster.nodes() {
         write(node, &sku, 7).await;
     }
-    let path = format!("/admin/v1/faults/{}", taken.json()["id"]);
-    let ended = a.client().send(hyper::Method::DELETE, &path, &[], None).await.expect("an answer");
-    assert_eq!(ended.status, 200, "{}", ended.text());
+    end(a, &taken.json()["id"]).await;
     for (seen_by, other) in [(a, "n2"), (b, "n1")] {
         let reason = format!("{} is linked with {other} again", seen_by.name);
         wait_until(&reason, PATIENCE, || async { member(seen_by, other).await["linked"] == true }).await;
@@ -86,14 +84,26 @@ async fn gossip_and_links_between_two_named_nodes_are_cut_and_no_others() {
 
 #[tokio::test]
 async fn gossip_alone_tells_of_a_node_that_nobody_hears() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start_with(3, &["--allow-faults"]).await;
     let (victim, witness) = (cluster.node(2), cluster.node(0));
-    let mute = json!({"fault": "cut", "direction": "outgoing", "duration_ms": 120_000});
-    assert_eq!(victim.post("/admin/v1/faults", &mute, &[]).await.status, 201);
-    let reason = "gossip gives up the node that is not heard";
-    wait_until(reason, PATIENCE, || async { member(witness, "n3").await["gossip"] == "down" }).await;
+    cut(victim, "outgoing", 120_000).await;
+    witness.wait_down(victim).await;
     assert_eq!(victim.terminate().await.code(), Some(0), "a node drains, however cut off it is");
+}
+
+/// Cuts a node off from all others. Returns the id of the fault.
+async fn cut(node: &Node, direction: &str, duration_ms: u64) -> Value {
+    let cut = json!({"fault": "cut", "direction": direction, "duration_ms": duration_ms});
+    let taken = node.post("/admin/v1/faults", &cut, &[]).await;
+    assert_eq!(taken.status, 201, "{}", taken.text());
+    taken.json()["id"].take()
+}
+
+async fn end(node: &Node, fault: &Value) {
+    let path = format!("/admin/v1/faults/{fault}");
+    let ended = node.client().send(hyper::Method::DELETE, &path, &[], None).await.expect("an answer");
+    assert_eq!(ended.status, 200, "{}", ended.text());
 }
 
 /// A member as another one sees it.

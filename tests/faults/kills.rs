@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit,
-    harness::{Cluster, Node, PATIENCE, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, shared_turn, turn, wait_until},
     shop::{self, Load},
 };
 
@@ -13,7 +13,7 @@ const ORDERS_BETWEEN: usize = 16;
 
 #[tokio::test]
 async fn an_order_reaches_confirmed_through_each_node() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     for (number, node) in cluster.nodes().iter().enumerate() {

@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit_on,
-    harness::{Cluster, Node, PATIENCE, run, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, SHORT_SUSPICION, run, shared_turn, wait_until},
     shop::{self, Load},
 };
 use serde_json::{Value, json};
@@ -56,7 +56,7 @@ async fn wait_settled(node: &Node, on: &[u64], replicas: usize) {
 
 #[tokio::test]
 async fn a_node_that_joins_takes_its_share_and_one_that_leaves_gives_its_own_away_under_load() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::plan(4, &SHORT_LOG);
     cluster.nodes()[..3].iter().for_each(Node::restart);
     cluster.wait_ready("before the fourth").await;
@@ -108,8 +108,8 @@ async fn a_node_that_joins_takes_its_share_and_one_that_leaves_gives_its_own_awa
 
 #[tokio::test]
 async fn owners_that_die_while_shards_move_lose_nothing_and_hold_nothing_up() {
-    let _turn = turn().await;
-    let cluster = Cluster::plan(4, &SHORT_LOG);
+    let _turn = shared_turn().await;
+    let cluster = Cluster::plan(4, &[&SHORT_LOG[..], &SHORT_SUSPICION].concat());
     cluster.nodes()[..3].iter().for_each(Node::restart);
     cluster.wait_ready("before the fourth").await;
     shop::stock_up(cluster.node(0)).await;
@@ -120,6 +120,7 @@ async fn owners_that_die_while_shards_move_lose_nothing_and_hold_nothing_up() {
     wait_until("the fourth is a member", PATIENCE, || async { names(cluster.node(0)).await.len() == 4 }).await;
     cluster.node(1).kill9();
     load.wait_more(50, "with a node dead and shards on the move").await;
+    cluster.node(0).wait_down(cluster.node(1)).await;
     cluster.node(1).restart();
     for node in cluster.nodes() {
         wait_settled(node, &[1, 2, 3, 4], 3).await;
@@ -129,6 +130,7 @@ async fn owners_that_die_while_shards_move_lose_nothing_and_hold_nothing_up() {
     assert_eq!(answer.status, 202, "{}", answer.text());
     cluster.node(2).kill9();
     load.wait_more(50, "with another one dead, and one on its way out").await;
+    cluster.node(1).wait_down(cluster.node(2)).await;
     cluster.node(2).restart();
     assert!(cluster.node(0).wait_exit("once its shards are elsewhere").await.success());
     for node in &cluster.nodes()[1..] {
@@ -141,8 +143,8 @@ async fn owners_that_die_while_shards_move_lose_nothing_and_hold_nothing_up() {
 
 #[tokio::test]
 async fn a_node_that_is_stopped_for_long_is_replaced_by_others_and_gets_its_share_back() {
-    let _turn = turn().await;
-    let cluster = Cluster::start_with(4, &["--set", "cluster.replace_after=2s"]).await;
+    let _turn = shared_turn().await;
+    let cluster = Cluster::start_with(4, &[["--set", "cluster.replace_after=2s"], SHORT_SUSPICION].concat()).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "stopped", 4);
     load.wait_more(20, "with four nodes").await;
@@ -155,6 +157,7 @@ async fn a_node_that_is_stopped_for_long_is_replaced_by_others_and_gets_its_shar
 
     // With three nodes left, no spare can replace the next one that fails, but two are a quorum.
     cluster.node(0).kill9();
+    cluster.node(1).wait_down(cluster.node(0)).await;
     load.wait_more(50, "with two of the three that hold everything").await;
     for node in [cluster.node(0), cluster.node(3)] {
         node.restart();
@@ -169,8 +172,8 @@ async fn a_node_that_is_stopped_for_long_is_replaced_by_others_and_gets_its_shar
 
 #[tokio::test]
 async fn a_member_that_leaves_while_another_is_down_waits_for_it_and_holds_nobody_up() {
-    let _turn = turn().await;
-    let cluster = Cluster::start(3).await;
+    let _turn = shared_turn().await;
+    let cluster = Cluster::start_with(3, &SHORT_SUSPICION).await;
     shop::stock_up(cluster.node(1)).await;
     let load = Load::start(&cluster, "waiting", 4);
     load.wait_more(20, "with three nodes").await;
@@ -178,6 +181,7 @@ async fn a_member_that_leaves_while_another_is_down_waits_for_it_and_holds_nobod
     let answer = cluster.node(1).post("/admin/v1/members/n3/leave", &json!({}), &[]).await;
     assert_eq!(answer.status, 202, "{}", answer.text());
     // The two remaining nodes would both be needed for a quorum, and one of them is down.
+    cluster.node(1).wait_down(cluster.node(0)).await;
     load.wait_more(50, "with one dead and one that would like to leave").await;
     assert_eq!(names(cluster.node(1)).await, ["n1", "n2", "n3"]);
     cluster.node(0).restart();
@@ -191,7 +195,7 @@ async fn a_member_that_leaves_while_another_is_down_waits_for_it_and_holds_nobod
 
 #[tokio::test]
 async fn a_dead_member_is_removed_and_told_so_when_it_comes_back() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let (dead, url) = (cluster.node(2), cluster.node(0).url.as_str());

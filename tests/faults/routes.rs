@@ -4,7 +4,7 @@
 //! The clients follow the contract: after no response, 429, 503 or 504, they retry on the next node with the same key.
 //! Every response must match the description of its route.
 
-use crate::harness::{Cluster, Node, PATIENCE, Response, turn};
+use crate::harness::{Cluster, Node, PATIENCE, Response, shared_turn};
 use futures::StreamExt;
 use quorate::shop::openapi;
 use quorate_test_gateway::{Fault, Gateway, Request};
@@ -159,7 +159,7 @@ fn the_table_has_every_route_of_the_description() {
 
 #[tokio::test]
 async fn every_route_answers_as_described_through_any_node_while_nodes_are_killed() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let shut = Arc::new(AtomicBool::new(true));
     let closed = shut.clone();
     let faults = move |_: &Request, _| if closed.load(Ordering::Relaxed) { Fault::Instead(503) } else { Fault::None };

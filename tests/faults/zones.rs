@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit_on,
-    harness::{Cluster, Node, PATIENCE, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, SHORT_SUSPICION, shared_turn, wait_until},
     members::{Settled, settled},
     shop::{self, Load},
 };
@@ -19,8 +19,8 @@ fn shares_a_zone(shard: &Settled) -> bool {
 
 #[tokio::test]
 async fn a_cluster_that_is_told_its_zones_spreads_over_them_and_outlives_one() {
-    let _turn = turn().await;
-    let cluster = Cluster::plan(5, &[]);
+    let _turn = shared_turn().await;
+    let cluster = Cluster::plan(5, &SHORT_SUSPICION);
     cluster.nodes()[..3].iter().for_each(Node::restart);
     for index in 0..3 {
         cluster.node(index).wait_ready("as a founder").await;
@@ -60,6 +60,9 @@ async fn a_cluster_that_is_told_its_zones_spreads_over_them_and_outlives_one() {
             settled(node).await.is_some_and(|shards| shards.iter().all(|shard| [2, 3, 5].contains(&shard.owner)))
         };
         wait_until(&format!("every shard has an owner that lives, as {} sees it", node.name), PATIENCE, owners).await;
+    }
+    for (node, _) in &zone_a {
+        cluster.node(1).wait_down(node).await;
     }
     zone_a.iter().for_each(|(node, zone)| node.restart_with(&["--zone", zone]));
     for (node, _) in &zone_a {
