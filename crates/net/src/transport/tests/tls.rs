@@ -218,7 +218,7 @@ async fn knock(to: &Node, trust: &Certificates, shows: Option<&tls::Options>) ->
     let name = to.peer.name.clone().try_into().unwrap();
     let mut stream = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
     // The beginning of an introduction, which is answered with 42 bytes.
-    stream.write_all(&[&b"QUORATE\n\x00\x01\x02"[..], &[7; 32]].concat()).await?;
+    stream.write_all(&[&b"QUORATE\n\x00\x02\x02"[..], &[7; 32]].concat()).await?;
     stream.flush().await?;
     let mut answer = vec![0; 42];
     stream.read_exact(&mut answer).await?;
