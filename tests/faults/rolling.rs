@@ -1,8 +1,8 @@
 //! A rolling restart behind HAProxy, configured by `cluster-config/haproxy.cfg`. No client request may fail. Needs
 //! `haproxy`.
 //!
-//! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one, are
-//! upgraded to this one, go back, and are upgraded again.
+//! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one. Two are
+//! upgraded to this one and go back, and then all are upgraded.
 
 use crate::{
     harness::{BINARY, Cluster, Node, PATIENCE, free_ports, turn, wait_until},
@@ -46,9 +46,10 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
         clients.spawn(order_and_read(proxy.client(), number, stop.clone()));
     }
     for round in 1..=ROUNDS {
-        let goes_back = previous.as_deref().filter(|_| round == 2);
-        next(goes_back.unwrap_or(BINARY));
         for node in cluster.nodes() {
+            // There is no way back once the last node is upgraded, so it stays as it is in the first round.
+            let is_previous = round == 2 || (round, &*node.name) == (1, "n3");
+            next(previous.as_deref().filter(|_| is_previous).unwrap_or(BINARY));
             let status = node.terminate().await;
             assert!(status.success(), "{}: {status}", node.name);
             node.restart();
