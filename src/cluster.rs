@@ -65,6 +65,7 @@ impl Cluster {
     /// For a cluster of several nodes in this process: the same handle, on node `index` (0-based, modulo the number
     /// of nodes). [`Builder::start`] returns a handle on node 0.
     #[must_use]
+    #[cfg_attr(not(feature = "http"), expect(clippy::needless_update, reason = "features add the other fields"))]
     pub fn on_node(&self, index: usize) -> Cluster {
         Self { runtime: self.runtime.on_node(index), ..self.clone() }
     }

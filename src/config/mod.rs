@@ -121,6 +121,7 @@ impl Config {
     }
 
     /// Combines a runtime configuration with defaults for the other sections.
+    #[cfg_attr(not(feature = "http"), expect(clippy::needless_update, reason = "features add the other fields"))]
     pub(crate) fn of(runtime: quorate_runtime::Config) -> Self {
         let quorate_runtime::Config { node, cluster, transport, membership, storage, replication, shard } = runtime;
         Self { node, cluster, transport, membership, storage, replication, shard, ..Self::default() }

@@ -57,7 +57,7 @@ async fn closed(mut stream: TcpStream) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_is_closed_and_counted() {
     let target = target(hasty(), "secret").await;
-    let magic = b"QUORATE\n\x00\x01";
+    let magic = b"QUORATE\n\x00\x02";
     let mut knocks: Vec<Vec<u8>> = vec![
         b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec(),
         vec![0xff; 100_000],
@@ -89,7 +89,7 @@ async fn garbage_is_closed_and_counted() {
 async fn silence_and_half_a_handshake_end_at_the_deadline() {
     let target = target(hasty(), "secret").await;
     let halves: [&[u8]; 4] =
-        [b"", b"QUOR", b"QUORATE\n\x00\x01\x01", b"QUORATE\n\x00\x01\x010123456789abcdef0123456789abcdef\x00\x00"];
+        [b"", b"QUOR", b"QUORATE\n\x00\x02\x01", b"QUORATE\n\x00\x02\x010123456789abcdef0123456789abcdef\x00\x00"];
     for half in halves {
         let mut stream = target.connect().await;
         stream.write_all(half).await.unwrap();
