@@ -33,9 +33,6 @@ const PROBE_WAIT: Duration = Duration::from_secs(30);
 /// another replica.
 const STEP_WAIT: Duration = Duration::from_secs(150);
 
-/// The version of the protocol (`transport::PROTOCOLS`) with the present log items of a restore.
-const RESTORES_SINCE: u16 = 2;
-
 /// Maximum size of a backup of format 1, which is converted in memory.
 const FORMAT_1_BYTES_MAX: usize = u32::MAX as usize;
 
@@ -87,10 +84,6 @@ impl Cluster {
     ) -> Result<RestoredBackup, RestoreError> {
         let router = self.founded_way().await?;
         let oldest = self.members().into_iter().filter_map(|member| Some((member.protocol?, member.name))).min();
-        if let Some((..RESTORES_SINCE, name)) = &oldest {
-            let why = format!("{name} runs an older version, which cannot take part in this: upgrade it first");
-            return Err(RestoreError::Incompatible(why));
-        }
         let registry = self.node().registry().clone();
         let mut restore = Restoring {
             router,
