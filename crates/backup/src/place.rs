@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::{
     ObjectStore, ObjectStoreExt as _,
-    aws::{AmazonS3, AmazonS3Builder},
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
     path::Path as Key,
 };
 use std::{
@@ -28,7 +28,8 @@ impl Place {
         let Some(path) = name.strip_prefix(S3) else { return Ok(Self::Directory(name.into())) };
         let prefix = path.split_once('/').map_or("", |(_, prefix)| prefix);
         let prefix = Key::parse(prefix).map_err(|error| error.to_string())?;
-        let bucket = AmazonS3Builder::from_env().with_url(name).build().map_err(|error| error.to_string())?;
+        let bucket =
+            allow_own_scheme(AmazonS3Builder::from_env())?.with_url(name).build().map_err(|error| error.to_string())?;
         Ok(Self::Bucket { bucket, prefix })
     }
 
@@ -80,6 +81,19 @@ impl Place {
             }
             Self::Bucket { bucket, prefix } => Ok(bucket.delete(&under(prefix, name)).await?),
         }
+    }
+}
+
+/// Allows plain HTTP for an endpoint that begins with `http://`, unless the environment forbids it.
+fn allow_own_scheme(builder: AmazonS3Builder) -> Result<AmazonS3Builder, String> {
+    let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let endpoint = keys.iter().find_map(|key| builder.get_config_value(key)).unwrap_or_default();
+    if !endpoint.to_ascii_lowercase().starts_with("http://") {
+        return Ok(builder);
+    }
+    match std::env::var("AWS_ALLOW_HTTP").unwrap_or_default().to_ascii_lowercase().as_str() {
+        "" | "1" | "true" | "on" | "yes" | "y" => Ok(builder.with_allow_http(true)),
+        _ => Err(format!("AWS_ALLOW_HTTP forbids the endpoint {endpoint}: use https://, or unset the variable")),
     }
 }
 
