@@ -7,8 +7,8 @@ use crate::{
 use blake3::Hash;
 use bytes::{Bytes, BytesMut};
 use futures::{
-    FutureExt as _, Stream, StreamExt as _, TryStreamExt as _,
-    stream::{self, BoxStream, FuturesUnordered},
+    Stream, StreamExt as _,
+    stream::{self, BoxStream},
 };
 use quorate_runtime::cluster::backup::{BackupHeader, DamagedBackup, RawSection, Sections, magic};
 use std::{
@@ -19,6 +19,7 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
+use tokio::task::JoinSet;
 
 const BACKUPS: &str = "backups";
 const BLOCKS: &str = "blocks";
@@ -103,21 +104,18 @@ impl Store {
         }
     }
 
-    /// Adds a backup as its bytes arrive. It is checked, and listed only if it is whole.
+    /// Adds a backup as its bytes arrive. It is checked, and listed only if it is whole. A block that it shares with the
+    /// latest backup is read, and written again if it is lost or damaged.
     pub async fn add<E: Display>(
         &self,
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<Added, Error> {
-        let mut known = match self.list().await?.first() {
-            Some(latest) => match references(&self.manifest(&latest.name).await?) {
-                Err(Error::Newer(_)) => HashSet::new(),
-                known => known?,
-            },
-            None => HashSet::new(),
-        };
+        let reusable = self.blocks_of_latest().await?;
+        let mut seen = HashSet::new();
         let (mut check, mut sections, mut new_bytes) = (Check::default(), Sections::default(), 0);
         let mut manifest = BytesMut::from(magic());
-        let mut writing = FuturesUnordered::new();
+        // Tasks go on while the file has no new bytes, so their requests do not time out.
+        let mut writing = JoinSet::new();
         while let Some(bytes) = file.next().await {
             let bytes = bytes.map_err(|error| Error::Unreadable(error.to_string()))?;
             check.feed(&bytes).map_err(|error| refused(check.newer_format(), error))?;
@@ -129,22 +127,47 @@ impl Store {
                 }
                 let hash = blake3::hash(&section.body);
                 manifest.extend_from_slice(&RawSection::reference(hash.as_bytes().to_vec().into()).encode());
-                if known.insert(hash) {
-                    new_bytes += section.body.len() as u64;
-                    let place = self.place.clone();
-                    writing.push(async move { place.put(&block(hash), section.body).await }.boxed());
+                if seen.insert(hash) {
+                    writing.spawn(self.clone().keep_block(hash, section.body, reusable.contains(&hash)));
                 }
-                while writing.len() >= AT_ONCE {
-                    writing.try_next().await.map_err(|error| self.unusable(&error))?;
-                }
+                new_bytes += self.wait_for_blocks(&mut writing, AT_ONCE - 1).await?;
             }
         }
         let contents = check.contents()?;
-        while writing.try_next().await.map_err(|error| self.unusable(&error))?.is_some() {}
+        new_bytes += self.wait_for_blocks(&mut writing, 0).await?;
         let name = name_of(&contents.header);
         let written = self.place.put(&format!("{BACKUPS}/{name}"), manifest.freeze()).await;
         written.map_err(|error| self.unusable(&error))?;
         Ok(Added { name, contents, new_bytes })
+    }
+
+    /// Only these blocks are safe from [`Store::prune`]. If the latest manifest cannot be read, all blocks are written.
+    async fn blocks_of_latest(&self) -> Result<HashSet<Hash>, Error> {
+        let Some(latest) = self.list().await?.into_iter().next() else { return Ok(HashSet::new()) };
+        Ok(self.manifest(&latest.name).await.and_then(|manifest| references(&manifest)).unwrap_or_default())
+    }
+
+    /// Writes a block, unless it is reusable and intact. Returns the number of written bytes.
+    async fn keep_block(self, hash: Hash, body: Bytes, is_reusable: bool) -> Result<u64, Error> {
+        let (name, bytes) = (block(hash), body.len() as u64);
+        if is_reusable {
+            if self.place.get(&name).await.is_ok_and(|stored| stored == body) {
+                return Ok(0);
+            }
+            tracing::warn!(store = self.name, block = name, "a block is lost, damaged or unreadable; writing it again");
+        }
+        self.place.put(&name, body).await.map(|()| bytes).map_err(|error| self.unusable(&error))
+    }
+
+    /// Waits until at most `left` blocks are in progress. Returns the number of bytes that the others have written.
+    async fn wait_for_blocks(&self, writing: &mut JoinSet<Result<u64, Error>>, left: usize) -> Result<u64, Error> {
+        let mut bytes = 0;
+        while writing.len() > left
+            && let Some(written) = writing.join_next().await
+        {
+            bytes += written.map_err(|error| self.unusable(&error))??;
+        }
+        Ok(bytes)
     }
 
     /// The file of a backup, as its node has sent it.

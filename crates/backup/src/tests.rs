@@ -101,6 +101,55 @@ async fn what_is_not_whole_is_not_listed() {
 }
 
 #[tokio::test]
+async fn backup_writes_lost_and_damaged_blocks_again() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (store, first, second) = (open(dir.path()), file(1, DAY_MS, &[]), file(2, 2 * DAY_MS, &[]));
+    let one = store.add(pieces(&first)).await.expect("added");
+    let mut blocks =
+        fs::read_dir(dir.path().join("blocks")).expect("blocks").map(|file| file.expect("readable").path());
+    let (lost, damaged) = (blocks.next().expect("one"), blocks.next().expect("two"));
+    let mut bytes = fs::read(&damaged).expect("read");
+    let size = bytes.len() as u64 + fs::metadata(&lost).expect("there").len();
+    bytes[10] ^= 1;
+    fs::write(damaged, bytes).expect("written");
+    fs::remove_file(lost).expect("removed");
+
+    let two = store.add(pieces(&second)).await.expect("added");
+    assert_eq!(two.new_bytes, size);
+    assert!(read(&store, &two.name).await.expect("read") == second);
+    assert!(read(&store, &one.name).await.expect("it shares the blocks") == first);
+}
+
+#[tokio::test]
+async fn damaged_manifest_does_not_stop_later_backups() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (store, second) = (open(dir.path()), file(2, 2 * DAY_MS, &[]));
+    let one = store.add(pieces(&file(1, DAY_MS, &[]))).await.expect("added");
+    fs::write(dir.path().join("backups").join(one.name), "something else").expect("written");
+    let two = store.add(pieces(&second)).await.expect("added");
+    assert!(read(&store, &two.name).await.expect("read") == second);
+}
+
+#[tokio::test]
+async fn blocks_are_written_while_the_file_has_no_new_bytes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (store, second) = (open(dir.path()), file(2, 2 * DAY_MS, &[2000]));
+    store.add(pieces(&file(1, DAY_MS, &[]))).await.expect("added");
+    let blocks = || fs::read_dir(dir.path().join("blocks")).expect("blocks").count();
+    let (before, (most, end)) = (blocks(), second.split_at(second.len() - 1));
+    // The last byte comes only when the changed block is in the store.
+    let end = stream::once(async {
+        let mut tick = tokio::time::interval(Duration::from_millis(5));
+        while blocks() == before {
+            tick.tick().await;
+        }
+        Ok(Bytes::copy_from_slice(end))
+    });
+    let adding = store.add(Box::pin(pieces(most).chain(end)));
+    tokio::time::timeout(Duration::from_secs(20), adding).await.expect("the blocks are written").expect("added");
+}
+
+#[tokio::test]
 async fn old_backups_go_with_the_blocks_that_only_they_need() {
     let dir = tempfile::tempdir().expect("a directory");
     let (store, now) = (open(dir.path()), now_ms());
