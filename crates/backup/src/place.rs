@@ -8,9 +8,8 @@ use object_store::{
     path::Path as Key,
 };
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File},
     io::{self, ErrorKind, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::PathBuf,
     time::SystemTime,
 };
@@ -110,14 +109,13 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
 fn write(path: PathBuf, contents: &[u8]) -> io::Result<()> {
     let dir = path.parent().ok_or(ErrorKind::InvalidInput)?;
     fs::create_dir_all(dir)?;
-    let part = path.with_extension(format!("{}.part", std::process::id()));
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
-    let written = file.write_all(contents).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&part, &path));
-    if written.is_err() {
-        // Otherwise it takes space that may be needed.
-        let _ = fs::remove_file(&part);
-    }
-    written.and_then(|()| File::open(dir)?.sync_all())
+    // The name is random: other tasks, and processes with the same id in other containers, may write the same block. A
+    // temporary file has mode 0600, and is removed after an error.
+    let mut part = tempfile::Builder::new().prefix("").suffix(".part").tempfile_in(dir)?;
+    part.write_all(contents)?;
+    part.as_file().sync_all()?;
+    part.persist(&path)?;
+    File::open(dir)?.sync_all()
 }
 
 fn read_dir(path: PathBuf) -> io::Result<Vec<(String, SystemTime)>> {
@@ -136,4 +134,21 @@ fn read_dir(path: PathBuf) -> io::Result<Vec<(String, SystemTime)>> {
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt as _;
+
+    #[tokio::test]
+    async fn several_writers_of_one_file_all_succeed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (place, contents) = (Place::Directory(dir.path().into()), Bytes::from(vec![7; 1 << 16]));
+        let writes = (0..32).map(|_| place.put("blocks/one", contents.clone()));
+        futures::future::try_join_all(writes).await.expect("written");
+        assert_eq!(place.get("blocks/one").await.expect("read"), contents);
+        assert_eq!(place.list("blocks").await.expect("listed").len(), 1);
+        assert_eq!(fs::metadata(dir.path().join("blocks/one")).expect("there").permissions().mode() & 0o777, 0o600);
+    }
 }

@@ -106,16 +106,26 @@ impl Store {
 
     /// Adds a backup as its bytes arrive. It is checked, and listed only if it is whole. A block that it shares with the
     /// latest backup is read, and written again if it is lost or damaged.
-    pub async fn add<E: Display>(
+    pub async fn add<E: Display>(&self, file: impl Stream<Item = Result<Bytes, E>> + Unpin) -> Result<Added, Error> {
+        // Tasks go on while the file has no new bytes, so their requests do not time out.
+        let mut writing = JoinSet::new();
+        let added = self.write(file, &mut writing).await;
+        // A write to a directory cannot be cancelled. After an error it must not go on behind the caller's back.
+        if matches!(*self.place, Place::Directory(_)) {
+            while writing.join_next().await.is_some() {}
+        }
+        added
+    }
+
+    async fn write<E: Display>(
         &self,
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
+        writing: &mut JoinSet<Result<u64, Error>>,
     ) -> Result<Added, Error> {
         let reusable = self.blocks_of_latest().await?;
         let mut seen = HashSet::new();
         let (mut check, mut sections, mut new_bytes) = (Check::default(), Sections::default(), 0);
         let mut manifest = BytesMut::from(magic());
-        // Tasks go on while the file has no new bytes, so their requests do not time out.
-        let mut writing = JoinSet::new();
         while let Some(bytes) = file.next().await {
             let bytes = bytes.map_err(|error| Error::Unreadable(error.to_string()))?;
             check.feed(&bytes).map_err(|error| refused(check.newer_format(), error))?;
@@ -130,11 +140,11 @@ impl Store {
                 if seen.insert(hash) {
                     writing.spawn(self.clone().keep_block(hash, section.body, reusable.contains(&hash)));
                 }
-                new_bytes += self.wait_for_blocks(&mut writing, AT_ONCE - 1).await?;
+                new_bytes += self.wait_for_blocks(writing, AT_ONCE - 1).await?;
             }
         }
         let contents = check.contents()?;
-        new_bytes += self.wait_for_blocks(&mut writing, 0).await?;
+        new_bytes += self.wait_for_blocks(writing, 0).await?;
         let name = name_of(&contents.header);
         let written = self.place.put(&format!("{BACKUPS}/{name}"), manifest.freeze()).await;
         written.map_err(|error| self.unusable(&error))?;
