@@ -41,6 +41,15 @@ need_cargo_deny() {
     fi
 }
 
+# Debian has no API server. In a folder of its own, because `micromamba create` replaces what a folder has.
+need_kubernetes() {
+    PATH=$programs-kubernetes/bin:$PATH
+    if has etcd && has kube-apiserver && has kube-controller-manager && has kubectl; then return; fi
+    has micromamba || { echo "error: install micromamba, or etcd and the programs of Kubernetes" >&2; return 1; }
+    micromamba create --yes --quiet --prefix "$programs-kubernetes" --channel conda-forge \
+        etcd kubernetes-server=1.34 kubernetes-client=1.34
+}
+
 install_programs() {
     has cargo || { echo "error: no cargo; install Rust from https://rustup.rs" >&2; return 1; }
     cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt

@@ -4,6 +4,8 @@
 #   kubectl create secret generic quorate --from-literal=secret="$(openssl rand -hex 32)"
 #   kubectl apply -f cluster-config/kubernetes.yaml
 #   kubectl exec quorate-0 -- quorate status
+#
+# After you change and apply this file, `cluster-config/kubernetes-rollout.sh` replaces the pods.
 
 apiVersion: v1
 kind: Service
@@ -57,8 +59,13 @@ metadata:
 spec:
   serviceName: quorate-peers
   replicas: 3
-  # All at once: a new cluster forms only when every seed is there.
+  # All at once: a node becomes ready only together with others, in a new cluster and after all pods were lost.
   podManagementPolicy: Parallel
+  # Not RollingUpdate: with Parallel, it stops a pod although another one is down, and ignores the disruption budget.
+  # kubernetes-rollout.sh evicts the pods instead.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null # removes it from a StatefulSet that has it
   selector:
     matchLabels: { app: quorate }
   template:
