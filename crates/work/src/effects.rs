@@ -9,40 +9,39 @@
 //! and result are MessagePack for the entity and JSON for the worker.
 
 use crate::{
+    dead_letters,
     dispatcher::{Enqueue, NewTask, enqueue},
     json::JsonText,
-    tasks::{self, End, Phase, State, Task, id, request::JSON_BYTES_MAX},
+    tasks::{End, Phase, State, Task, id, request::JSON_BYTES_MAX},
 };
 use quorate_entity::{Entity, TimedTask, codec};
-use quorate_runtime::cluster::{AskError, Cluster, Consistency, NodeHandle, TaskContext, TaskError};
+use quorate_runtime::cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError};
 use serde_json::Value;
 use std::time::Duration;
 
-/// The prefix of the handler name in a queue's dead letters. No handler in Rust has such a name, so none gets the payload of a client.
-pub const QUEUE_PREFIX: &str = "queue:";
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// Length of one wait for a change of the task.
 const WAIT: Duration = Duration::from_secs(60);
 
-fn again(why: impl ToString) -> TaskError {
+pub fn again(why: impl ToString) -> TaskError {
     TaskError::Retry(why.to_string())
 }
 
 /// Has the task of an entity done, and waits for its end.
 pub async fn run(node: NodeHandle, context: TaskContext, timed: TimedTask) -> Result<Vec<u8>, TaskError> {
     let cluster = node.cluster().ok_or_else(|| again("this node is stopping"))?;
-    let handler = timed.task.handler.clone();
     if context.entity_type == Task::TYPE {
-        let queue = handler.strip_prefix(QUEUE_PREFIX).unwrap_or(&handler);
-        return retry_dead_letter(&cluster, queue, &context, timed).await;
+        return dead_letters::retry(&cluster, &context, timed).await.map(|()| Vec::new());
     }
-    let queue = handler;
+    let queue = timed.task.handler.clone();
     if !id::is_queue(&queue) {
         return Err(TaskError::Fatal(format!("no task handler `{queue}` is registered, and no queue has such a name")));
     }
     let payload = payload(&timed.task.payload)?;
     let requested_by = Some(format!("{}/{}", context.entity_type, context.entity_id));
-    let id = create(&cluster, &queue, &context, timed, payload, requested_by).await?;
+    let new = NewTask { requested_by, ..new_task(&queue, &context, &timed, payload) };
+    let id = new.id.clone();
+    enqueue(&cluster, Enqueue { queue, tasks: vec![new], idempotency: None }, TIMEOUT).await.map_err(again)?;
     until_ended(&cluster, &id).await
 }
 
@@ -57,28 +56,18 @@ fn payload(bytes: &[u8]) -> Result<JsonText, TaskError> {
     }
 }
 
-async fn create(
-    cluster: &Cluster,
-    queue: &str,
-    context: &TaskContext,
-    timed: TimedTask,
-    payload: JsonText,
-    requested_by: Option<String>,
-) -> Result<String, TaskError> {
-    let id = id::derived(queue, "effects", &context.idempotency_key, 0);
-    let new = NewTask {
-        id: id.clone(),
+/// The task of a queue that does the work of an effect.
+pub fn new_task(queue: &str, context: &TaskContext, timed: &TimedTask, payload: JsonText) -> NewTask {
+    NewTask {
+        id: id::derived(queue, "effects", &context.idempotency_key, 0),
         payload,
         run_at_ms: timed.run_at_ms,
         deadline_ms: timed.deadline_ms,
         priority: 0,
         unique_key: None,
         retry: timed.task.retry,
-        requested_by,
-    };
-    let request = Enqueue { queue: queue.to_owned(), tasks: vec![new], idempotency: None };
-    enqueue(cluster, request, TIMEOUT).await.map_err(again)?;
-    Ok(id)
+        requested_by: None,
+    }
 }
 
 async fn until_ended(cluster: &Cluster, id: &str) -> Result<Vec<u8>, TaskError> {
@@ -103,23 +92,4 @@ async fn until_ended(cluster: &Cluster, id: &str) -> Result<Vec<u8>, TaskError> 
 fn output(result: Option<&JsonText>) -> Result<Vec<u8>, TaskError> {
     let value: Value = result.map_or(Ok(Value::Null), |json| serde_json::from_str(json.as_str())).unwrap_or_default();
     codec::encode("task result", &value).map_err(|error| TaskError::Fatal(error.to_string()))
-}
-
-/// An operator retries a task of a client that has failed. If it was deleted meanwhile, it is created again.
-async fn retry_dead_letter(
-    cluster: &Cluster,
-    queue: &str,
-    context: &TaskContext,
-    timed: TimedTask,
-) -> Result<Vec<u8>, TaskError> {
-    match cluster.entity::<Task>(context.entity_id.as_str()).ask(tasks::Command::Retry).await {
-        Ok(_) => {}
-        Err(AskError::Rejected(tasks::Rejection::NotFound)) => {
-            let text =
-                String::from_utf8(timed.task.payload.clone()).map_err(|error| TaskError::Fatal(error.to_string()))?;
-            create(cluster, queue, context, timed, JsonText::from_checked(text), None).await?;
-        }
-        Err(error) => return Err(again(error)),
-    }
-    Ok(Vec::new())
 }

@@ -5,8 +5,13 @@
 
 use crate::queues::Never;
 use quorate_entity::{Codec, Context, Decision, Entity};
-use quorate_http::{Api, conditions::Conditions, identity::derived_id, problem::Problem};
-use quorate_runtime::cluster::Idempotency;
+use quorate_http::{
+    Api,
+    conditions::Conditions,
+    identity::derived_id,
+    problem::{FieldError, Problem},
+};
+use quorate_runtime::cluster::{AskError, AskOptions, Idempotency};
 
 /// It has no events: the runtime keeps the key with the fingerprint of the request and the reply, a random number.
 pub struct RequestKey;
@@ -38,16 +43,31 @@ pub struct Claim {
     pub is_repeated: bool,
 }
 
-/// Reserves the key of a request, if it has one.
+/// Reserves the key of a request, if it has one. `errors` are those of its validation. They do not count if the same request
+/// has reserved the key before: it was valid then, and only the time has changed.
 ///
 /// # Errors
-/// The key was used with another request, or the cluster does not answer.
-pub async fn claim(api: &Api, conditions: &Conditions, body: &[u8]) -> Result<Option<Claim>, Problem> {
+/// The request is invalid, the key was used with another request, or the cluster does not answer.
+pub async fn claim(
+    api: &Api,
+    conditions: &Conditions,
+    body: &[u8],
+    errors: Vec<FieldError>,
+) -> Result<Option<Claim>, Problem> {
     let options = conditions.ask_options(body, &api.options);
-    let Some(idempotency) = options.idempotency.clone() else { return Ok(None) };
+    let Some(idempotency) = options.idempotency.clone() else {
+        return if errors.is_empty() { Ok(None) } else { Err(Problem::validation(errors)) };
+    };
+    // The entity never has this version, so only a kept answer passes the condition.
+    let options = AskOptions { if_version: (!errors.is_empty()).then_some(1), ..options };
     let id = derived_id("key_", "", &idempotency.key);
     let claimed = api.cluster.entity::<RequestKey>(id).ask_with((), options).await;
-    let claimed = claimed.map_err(|error| Problem::of_ask(error, |never| match never {}))?;
+    let claimed = claimed.map_err(|error| match error {
+        AskError::VersionMismatch { .. } | AskError::IdempotencyKeyReused if !errors.is_empty() => {
+            Problem::validation(errors)
+        }
+        error => Problem::of_ask(error, |never| match never {}),
+    })?;
     let request = format!("{:016x}", claimed.reply);
     Ok(Some(Claim { idempotency, request, is_repeated: claimed.replayed }))
 }

@@ -12,9 +12,11 @@
 //! Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md describes the routes.
 
 pub mod app;
+mod dead_letters;
 mod dispatcher;
 pub mod documents;
 mod effects;
+mod expiry;
 pub mod json;
 mod keys;
 pub mod openapi;

@@ -213,7 +213,7 @@ fn task_status(session: &Session, number: u64, from: &EntityKey, queued: &Queued
         id: EffectId { shard: session.shard, number },
         // Names of handlers have no limit, but a page must fit into one answer.
         handler: shorten(queued.task.handler.clone()),
-        tag: shorten(queued.task.tag.clone()),
+        tag: shown_tag(&queued.task.tag),
         entity: from.clone(),
         state,
         attempts: queued.attempts,
@@ -225,11 +225,16 @@ fn task_status(session: &Session, number: u64, from: &EntityKey, queued: &Queued
     }
 }
 
+/// The part of a tag that operators see. Text after a NUL character is only for the entity and the task fallback.
+fn shown_tag(tag: &str) -> String {
+    shorten(tag.split('\0').next().unwrap_or_default().to_owned())
+}
+
 fn letter_status(shard: ShardId, number: u64, letter: DeadLetter) -> (DeadLetterStatus, Vec<u8>) {
     let (what, bytes) = match letter.outgoing.delivery {
         Delivery::Tell { to, command } => (DeadEffect::Tell { to, command_bytes: command.bytes.len() }, command.bytes),
         Delivery::Task(QueuedTask { task, attempts, .. }) => {
-            let (handler, tag, payload_bytes) = (shorten(task.handler), shorten(task.tag), task.payload.len());
+            let (handler, tag, payload_bytes) = (shorten(task.handler), shown_tag(&task.tag), task.payload.len());
             (DeadEffect::Task { handler, tag, attempts, payload_bytes }, task.payload)
         }
     };

@@ -11,6 +11,7 @@ use super::{gauges::ShardGauge, session::Session};
 use crate::{
     replica::{
         changed_entities::{Changed, ChangedEntities},
+        dead_letters::LETTERS_MAX,
         keys,
     },
     request::{Idempotency, Unavailable},
@@ -55,6 +56,11 @@ impl OwnedShard {
         self.0.machine.look(|state| state.restores.has_past())
     }
 
+    /// True if the shard has at least half of the dead letters that it can keep.
+    pub fn has_many_dead_letters(&self) -> bool {
+        self.0.machine.look(|state| state.letters.len() >= LETTERS_MAX / 2)
+    }
+
     /// The cluster's time, as entities get it.
     pub fn now_ms(&self) -> u64 {
         self.0.clock.now_ms()
@@ -85,10 +91,22 @@ impl OwnedShard {
     /// # Errors
     /// The state cannot be read.
     pub fn look<E: Entity, R>(&self, id: &str, look: impl FnOnce(&E::State) -> R) -> Result<Option<R>, Unavailable> {
+        Ok(self.look_with_version::<E, R>(id, look)?.map(|(_, seen)| seen))
+    }
+
+    /// Like [`OwnedShard::look`], and returns the entity's version, too.
+    ///
+    /// # Errors
+    /// The state cannot be read.
+    pub fn look_with_version<E: Entity, R>(
+        &self,
+        id: &str,
+        look: impl FnOnce(&E::State) -> R,
+    ) -> Result<Option<(u64, R)>, Unavailable> {
         let found = self.0.machine.look(|state| {
             state.with_state(&key_of::<E>(id)?, |state| state.downcast_ref::<E::State>().map(look)).map_err(unreadable)
         })?;
-        Ok(found.and_then(|(_, seen)| seen))
+        Ok(found.and_then(|(version, seen)| Some((version, seen?))))
     }
 
     /// Up to `limit` positions in one list of the entities of type `E` in this shard, beginning after `after`.

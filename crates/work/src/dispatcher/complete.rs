@@ -1,12 +1,12 @@
 //! Completes several tasks of a queue.
 
-use super::{Dispatcher, Refused, Reply, Request};
+use super::{Dispatcher, KEPT_ANSWERS_PROTOCOL, Refused, Reply, Request, outlives_keys};
 use crate::{
     json::JsonText,
-    tasks::{self, Rejection},
+    tasks::{self, Rejection, Task},
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Unavailable};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -25,34 +25,57 @@ pub struct DoneTask {
 }
 
 /// Completes tasks, each by itself. The results are in the order of the request. After an error, some of them may be
-/// completed; the same request completes the rest.
+/// completed; the same request completes the rest. `name` names a request that has an idempotency key.
 pub async fn complete(
     cluster: &Cluster,
     request: Complete,
+    name: Option<String>,
     timeout: Duration,
 ) -> Result<Vec<Result<(), Rejection>>, Refused> {
     let queue = request.queue.clone();
-    match cluster.ask_owner::<Dispatcher>(&queue, &Request::Complete(request), timeout).await? {
+    let request = match name.filter(|_| cluster.common_protocol() >= KEPT_ANSWERS_PROTOCOL) {
+        Some(name) => Request::CompleteOnce(request, name),
+        None => Request::Complete(request),
+    };
+    match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
         Reply::Completed(answer) => answer,
         _ => Err(Unavailable::mixed_up().into()),
     }
 }
 
 impl Dispatcher {
-    pub(super) async fn complete(&self, request: Complete) -> Result<Vec<Result<(), Rejection>>, Refused> {
+    pub(super) async fn complete(
+        &self,
+        request: Complete,
+        name: Option<&str>,
+    ) -> Result<Vec<Result<(), Rejection>>, Refused> {
         let cluster = self.cluster()?;
-        let completed = request.tasks.into_iter().map(|task| self.complete_one(&cluster, task));
+        let completed = request.tasks.into_iter().map(|task| self.complete_one(&cluster, task, name));
         join_all(completed).await.into_iter().collect()
     }
 
-    async fn complete_one(&self, cluster: &Cluster, task: DoneTask) -> Result<Result<(), Rejection>, Refused> {
+    async fn complete_one(
+        &self,
+        cluster: &Cluster,
+        task: DoneTask,
+        name: Option<&str>,
+    ) -> Result<Result<(), Rejection>, Refused> {
+        // A task recognises a repetition by its token. The answer is stored only if the task may be deleted before the key.
+        let stays = |task: &tasks::State| task.spec.as_ref().is_some_and(|spec| outlives_keys(cluster, &spec.policy));
+        let idempotency = match name {
+            Some(name) if self.shard.look::<Task, _>(&task.id, stays)? != Some(true) => {
+                Some(Idempotency { key: format!("{name}-{:x}", task.token), fingerprint: [0; 16] })
+            }
+            _ => None,
+        };
         let command = tasks::Command::Complete { token: task.token, result: task.result };
-        match self.ask(cluster, &task.id, command, AskOptions::default()).await {
-            Ok(_) => {
-                metrics::counter!("quorate_queue_tasks_total", "event" => "completed").increment(1);
+        match self.ask(cluster, &task.id, command, AskOptions { idempotency, ..AskOptions::default() }).await {
+            Ok(answer) => {
+                metrics::counter!("quorate_queue_tasks_total", "event" => "completed")
+                    .increment(u64::from(!answer.replayed));
                 Ok(Ok(()))
             }
-            Err(AskError::Rejected(rejection)) => Ok(Err(rejection)),
+            Err(AskError::Rejected(rejection) | AskError::RejectedBefore(rejection)) => Ok(Err(rejection)),
             Err(error) => Err(error.into()),
         }
     }

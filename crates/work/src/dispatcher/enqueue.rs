@@ -1,12 +1,10 @@
 //! Creates tasks: for clients, for schedules, and for the effects of entities.
 
-use super::{Dispatcher, Refused, Reply, Request};
+use super::{ASK_PAUSE, Dispatcher, KEPT_ANSWERS_PROTOCOL, Refused, Reply, Request, outlives_keys};
 use crate::{
     json::JsonText,
-    tasks::{
-        self, Policy, Spec, Task,
-        state::{UNIQUE, unique},
-    },
+    queues::Queue,
+    tasks::{self, Holder, Policy, Spec, Task},
 };
 use futures::future::join_all;
 use quorate_entity::Retry;
@@ -16,9 +14,6 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-
-/// Pause before a task is asked again whose creation has an unknown outcome.
-const ASK_PAUSE: Duration = Duration::from_millis(100);
 
 /// Tasks for one queue.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -71,14 +66,17 @@ impl Dispatcher {
         let Enqueue { queue, tasks, idempotency } = request;
         let settings = self.index.lock().queue(&self.shard, &queue)?.settings.clone();
         let cluster = self.cluster()?;
-        let key_kept_ms = cluster.config().shard.idempotency_retention.as_millis();
+        let is_configured = self.shard.look::<Queue, _>(&queue, |_| ())?.is_some();
         let (first, is_batch) = (self.sequences(tasks.len() as u64), tasks.len() > 1);
         let created = (first..).zip(tasks).map(|(sequence, new)| {
             let policy = settings.policy(new.retry);
             // To store a key with each task of a batch would cost as much as the tasks. A task that exists for as long as
             // the key is kept recognises a repeated request by its id.
-            let is_known_by_id = is_batch && new.unique_key.is_none() && u128::from(policy.retention_ms) >= key_kept_ms;
-            let idempotency = idempotency.clone().filter(|_| !is_known_by_id);
+            let is_known_by_id = is_batch && new.unique_key.is_none() && outlives_keys(&cluster, &policy);
+            // The queue may have had a shorter retention when the request came first.
+            let is_kept =
+                |key: &Idempotency| is_configured && !matches!(self.shard.kept_reply::<Task>(&new.id, key), Ok(None));
+            let idempotency = idempotency.clone().filter(|key| !is_known_by_id || is_kept(key));
             let (dispatcher, cluster, queue) = (self.clone(), cluster.clone(), queue.clone());
             Creation { dispatcher, cluster, queue, idempotency }.run(sequence, new, policy)
         });
@@ -123,12 +121,10 @@ impl Creation {
     }
 
     async fn run_unique(self, id: &str, key: &str, spec: Box<Spec>) -> Result<Enqueued, Refused> {
-        let of = unique(&self.queue, key);
-        let _one_at_a_time = self.dispatcher.locks.lock(format!("unique {of}")).await;
+        let _one_at_a_time = self.dispatcher.lock_unique(&self.queue, key).await;
         loop {
-            let holder = self.dispatcher.shard.places::<Task>((UNIQUE, &of), None, 1)?;
-            let created = match holder.into_iter().next() {
-                Some(holder) if holder.id != id => self.ask(id, tasks::Command::Refer { to: holder.id }).await,
+            let created = match self.dispatcher.holder(&self.cluster, &self.queue, key).await? {
+                Some(holder) if holder.id != id => self.ask(id, self.refer(holder)).await,
                 _ => self.ask(id, tasks::Command::Create(spec.clone())).await,
             };
             match created {
@@ -136,6 +132,13 @@ impl Creation {
                 Err(Refused::Unavailable(Unavailable::OutcomeUnknown { .. })) => tokio::time::sleep(ASK_PAUSE).await,
                 known => return known,
             }
+        }
+    }
+
+    fn refer(&self, holder: Holder) -> tasks::Command {
+        match self.idempotency.is_some() && self.cluster.common_protocol() >= KEPT_ANSWERS_PROTOCOL {
+            true => tasks::Command::ReferWith(Box::new(holder)),
+            false => tasks::Command::Refer { to: holder.id },
         }
     }
 
@@ -150,6 +153,7 @@ impl Creation {
             }
             tasks::Reply::CreatedBefore(creation) => Ok(Enqueued::Created { creation, replayed: true, receipt }),
             tasks::Reply::Other { id } => Ok(Enqueued::Exists { id, replayed }),
+            tasks::Reply::Holder(holder) => Ok(Enqueued::Exists { id: holder.id, replayed }),
             _ => Err(Unavailable::Invalid { detail: "the task sent an unexpected reply".into() }.into()),
         }
     }

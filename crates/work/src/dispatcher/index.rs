@@ -1,10 +1,13 @@
 //! The dispatcher's index of the tasks of its shard.
 
-use super::window::Window;
+use super::{
+    running::{Running, SeenLease},
+    window::Window,
+};
 use crate::{
     queues::{Queue, Settings},
     tasks::{
-        Phase, State, Task,
+        State, Task,
         id::queue_of,
         state::{DUE, READY, RUNNING},
     },
@@ -24,6 +27,8 @@ pub const LEASED_MAX: usize = 100_000;
 const QUEUES_MAX: usize = 4096;
 /// Maximum size of the payloads in one answer. The first one may be larger.
 const LEASE_BYTES_MAX: usize = 512 << 10;
+/// Maximum number of tasks past their deadline that are skipped while the index is locked.
+const SKIP_STEP: usize = 256;
 const READ_STEP: usize = 1024;
 
 #[derive(Default)]
@@ -39,7 +44,7 @@ pub struct OpenQueue {
     is_read: bool,
     pub settings: Settings,
     ready: Window,
-    running: HashSet<Arc<str>>,
+    pub running: Running,
     /// Tasks that are being leased. Their rows do not show that yet.
     leasing: HashSet<Arc<str>>,
     rate: Rate,
@@ -51,14 +56,13 @@ pub struct OpenQueue {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Seen {
     ready: Option<u64>,
-    running: bool,
+    lease: Option<SeenLease>,
     due: Option<u64>,
 }
 
 impl Seen {
-    pub fn of(state: &State) -> Self {
-        let running = matches!(state.phase, Phase::Running(_));
-        Self { ready: state.ready_place(), running, due: state.due_at_ms() }
+    pub fn of(id: &str, state: &State) -> Self {
+        Self { ready: state.ready_place(), lease: SeenLease::of(id, state), due: state.due_at_ms() }
     }
 }
 
@@ -70,6 +74,7 @@ pub enum Due {
 
 /// The result of looking for tasks to lease.
 pub enum Taken {
+    /// Empty if the first tasks of the queue were all past their deadline: look again.
     Tasks(Vec<Arc<str>>),
     /// None now. If the rate is the reason, there may be one at this time.
     Nothing(Option<Instant>),
@@ -138,11 +143,14 @@ impl Index {
 impl OpenQueue {
     fn read(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
         self.configure(shard, name)?;
-        (self.ready, self.running) = (Window::default(), HashSet::new());
+        (self.ready, self.running) = (Window::default(), Running::default());
         let mut after: Option<Place> = None;
         loop {
             let found = shard.places::<Task>((RUNNING, name), after.as_ref(), READ_STEP)?;
-            self.running.extend(found.iter().map(|place| Arc::from(place.id.as_str())));
+            for Place { id, .. } in &found {
+                let lease = shard.look::<Task, _>(id, |state| SeenLease::of(id, state))?;
+                self.running.set(&id.as_str().into(), lease.flatten());
+            }
             after = found.last().cloned();
             if found.len() < READ_STEP {
                 break;
@@ -171,10 +179,7 @@ impl OpenQueue {
         if self.leasing.contains(id) {
             return;
         }
-        let has_ended = !seen.running && self.running.remove(id);
-        if seen.running {
-            self.running.insert(id.clone());
-        }
+        let has_ended = self.running.set(id, seen.lease) && seen.lease.is_none();
         if self.ready.set(id, seen.ready) || has_ended {
             self.changed.notify_one();
         }
@@ -183,7 +188,7 @@ impl OpenQueue {
     /// Takes up to `max` tasks in the order of the queue. Call [`Index::leased`] afterwards.
     pub fn take(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
         let limit = self.settings.concurrency.map_or(LEASED_MAX, |limit| (limit as usize).min(LEASED_MAX));
-        let free = limit.saturating_sub(self.running.len() + self.leasing.len());
+        let free = limit.saturating_sub(self.running.count() + self.leasing.len());
         if self.settings.paused || free == 0 {
             return Ok(Taken::Nothing(None));
         }
@@ -196,11 +201,16 @@ impl OpenQueue {
             Ok(allowed) => allowed,
             Err(at) => return Ok(Taken::Nothing(Some(at))),
         };
-        let (mut taken, mut bytes) = (Vec::new(), 0);
-        while taken.len() < allowed {
+        let (mut taken, mut bytes, mut skipped, now_ms) = (Vec::new(), 0, 0, shard.now_ms());
+        while taken.len() < allowed && skipped < SKIP_STEP {
             let next = self.ready.first(|after, limit| shard.places::<Task>((READY, name), Some(after), limit))?;
             let Some((_, id)) = next else { break };
-            let payload = shard.look::<Task, _>(&id, |task| task.spec.as_ref().map_or(0, |spec| spec.payload.len()))?;
+            let payload_in_time = |task: &State| {
+                let spec = task.spec.as_ref().filter(|spec| spec.deadline_ms.is_none_or(|at_ms| now_ms < at_ms));
+                spec.map(|spec| spec.payload.len())
+            };
+            let payload = shard.look::<Task, _>(&id, payload_in_time)?.flatten();
+            skipped += usize::from(payload.is_none());
             bytes += payload.unwrap_or(0);
             if bytes > LEASE_BYTES_MAX && !taken.is_empty() {
                 break;
@@ -211,7 +221,7 @@ impl OpenQueue {
             }
         }
         self.rate.spend(taken.len());
-        if taken.is_empty() {
+        if taken.is_empty() && skipped < SKIP_STEP {
             return Ok(Taken::Nothing(None));
         }
         // There may be something left for the next worker.

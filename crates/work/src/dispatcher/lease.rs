@@ -1,10 +1,9 @@
 //! Leases tasks to workers.
 
-use super::{Dispatcher, Refused, index::Taken};
+use super::{Dispatcher, Refused, WAKE_STEP, index::Taken, keyed_lease::Once};
 use crate::{
     json::JsonText,
-    queues::{self, KeptLease, Queue},
-    tasks::{self, Lease, Task},
+    tasks::{self, Lease, Task, token},
 };
 use futures::future::join_all;
 use quorate_runtime::cluster::{AskError, AskOptions, Idempotency, Unavailable};
@@ -25,6 +24,7 @@ pub const WAITING_MAX: usize = 4096;
 pub struct LeaseRequest {
     pub queue: String,
     pub worker: String,
+    /// 0 leases nothing, and so only ends a request with an idempotency key.
     pub max: usize,
     /// Time to wait for a first task.
     pub wait_ms: u64,
@@ -70,69 +70,43 @@ impl Drop for Waiting<'_> {
     }
 }
 
+/// The result of one try to lease tasks.
+pub(super) enum Try {
+    Leased(Vec<LeasedTask>),
+    /// No task is free. If the rate is the reason, there may be one at this time.
+    Nothing(Option<Instant>),
+}
+
 impl Dispatcher {
     pub(super) async fn lease(self: &Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
-        let Some(idempotency) = request.idempotency.clone() else {
-            let _waiting = Waiting::begin(&self.waiting)?;
-            return Ok(Leased { tasks: self.wait_and_lease(&request).await?, replayed: false });
-        };
-        // Its leases must be stored under the key even if the caller is lost, because it may ask again.
-        self.detached(self.clone().lease_once(request, idempotency)).await
+        match request.idempotency {
+            // Its leases must be stored under the key even if the caller is lost, because it may ask again.
+            Some(_) => self.detached(self.clone().wait_and_lease(request)).await,
+            None => self.clone().wait_and_lease(request).await,
+        }
     }
 
-    async fn lease_once(self: Arc<Self>, request: LeaseRequest, idempotency: Idempotency) -> Result<Leased, Refused> {
+    async fn wait_and_lease(self: Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
         let _waiting = Waiting::begin(&self.waiting)?;
-        let _one_at_a_time = self.locks.lock(format!("lease {} {}", request.queue, idempotency.key)).await;
-        if let Some(queues::Reply::Leases(kept)) = self.shard.kept_reply::<Queue>(&request.queue, &idempotency)? {
-            return Ok(Leased { tasks: self.leased_before(&request.queue, kept)?, replayed: true });
-        }
-        let tasks = self.wait_and_lease(&request).await?;
-        if !tasks.is_empty() || request.is_last {
-            let kept = tasks.iter().map(KeptLease::of).collect();
-            let options = AskOptions { idempotency: Some(idempotency), ..AskOptions::default() };
-            let queue = self.cluster()?.entity::<Queue>(request.queue.as_str());
-            queue.ask_with(queues::Command::KeepLeases(kept), options).await?;
-        }
-        Ok(Leased { tasks, replayed: false })
-    }
-
-    /// The tasks of an earlier answer. Deleted ones are left out.
-    fn leased_before(&self, queue: &str, kept: Vec<KeptLease>) -> Result<Vec<LeasedTask>, Unavailable> {
-        let again = kept.into_iter().map(|KeptLease { task, attempt, token, until_ms }| {
-            let id = format!("tsk_{queue}.{task}");
-            let payload = self.payload(&id)?;
-            Ok(payload.map(|payload| LeasedTask { id, payload, attempt, token, until_ms }))
-        });
-        again.filter_map(Result::transpose).collect()
-    }
-
-    fn payload(&self, id: &str) -> Result<Option<JsonText>, Unavailable> {
-        let payload = self.shard.look::<Task, _>(id, |task| task.spec.as_ref().map(|spec| spec.payload.clone()))?;
-        Ok(payload.flatten())
-    }
-
-    async fn wait_and_lease(&self, request: &LeaseRequest) -> Result<Vec<LeasedTask>, Unavailable> {
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
+        let changed = self.index.lock().queue(&self.shard, &request.queue)?.changed();
+        self.end_leases_that_ran_out(&request.queue).await?;
         loop {
-            let (taken, lease_ms, changed) = {
-                let mut index = self.index.lock();
-                let queue = index.queue(&self.shard, &request.queue)?;
-                let lease_ms = request.lease_ms.unwrap_or(queue.settings.lease_ms());
-                (queue.take(&self.shard, &request.queue, request.max)?, lease_ms, queue.changed())
+            let is_over = Instant::now() >= deadline;
+            let tried = match &request.idempotency {
+                Some(key) => self.try_lease_once(&request, key, is_over && request.is_last).await,
+                None => self.try_lease(&request).await.map(Once::First).map_err(Refused::from),
             };
-            let next = match taken {
-                Taken::Tasks(ids) => {
-                    let leased = self.lease_all(&request.queue, ids, &request.worker, lease_ms).await?;
-                    if !leased.is_empty() {
-                        return Ok(leased);
-                    }
-                    continue;
+            // This request may have been notified in place of another one.
+            let next = match tried.inspect_err(|_| changed.notify_one())? {
+                Once::Replayed(tasks) => {
+                    changed.notify_one();
+                    return Ok(Leased { tasks, replayed: true });
                 }
-                Taken::Nothing(at) => at.map_or(deadline, |at| at.min(deadline)),
+                Once::First(Try::Leased(tasks)) => return Ok(Leased { tasks, replayed: false }),
+                Once::First(Try::Nothing(_)) if is_over => return Ok(Leased::default()),
+                Once::First(Try::Nothing(at)) => at.map_or(deadline, |at| at.min(deadline)),
             };
-            if Instant::now() >= deadline {
-                return Ok(Vec::new());
-            }
             tokio::select! {
                 () = changed.notified() => {}
                 () = tokio::time::sleep_until(next) => {}
@@ -140,19 +114,65 @@ impl Dispatcher {
         }
     }
 
+    /// Frees these tasks and their places, even if many other tasks wait to be woken before them.
+    async fn end_leases_that_ran_out(&self, queue: &str) -> Result<(), Unavailable> {
+        let ids = self.index.lock().queue(&self.shard, queue)?.running.run_out(self.shard.now_ms(), WAKE_STEP);
+        if !ids.is_empty() {
+            self.wake(&ids).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn try_lease(&self, request: &LeaseRequest) -> Result<Try, Unavailable> {
+        loop {
+            let (taken, lease_ms) = {
+                let mut index = self.index.lock();
+                let queue = index.queue(&self.shard, &request.queue)?;
+                let lease_ms = request.lease_ms.unwrap_or(queue.settings.lease_ms());
+                (queue.take(&self.shard, &request.queue, request.max)?, lease_ms)
+            };
+            let leased = match taken {
+                Taken::Tasks(ids) => self.lease_all(request, ids, lease_ms).await?,
+                Taken::Nothing(at) => return Ok(Try::Nothing(at)),
+            };
+            if !leased.is_empty() {
+                return Ok(Try::Leased(leased));
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// `None` if the task is deleted, or has expired.
+    pub(super) fn payload(&self, id: &str) -> Result<Option<JsonText>, Unavailable> {
+        let now_ms = self.shard.now_ms();
+        let payload = |task: &tasks::State| {
+            task.spec.as_ref().filter(|_| !task.at(now_ms).has_expired).map(|spec| spec.payload.clone())
+        };
+        Ok(self.shard.look::<Task, _>(id, payload)?.flatten())
+    }
+
     /// Leases tasks that were taken from the queue. Leaves out those that were cancelled meanwhile.
     async fn lease_all(
         &self,
-        queue: &str,
+        request: &LeaseRequest,
         ids: Vec<Arc<str>>,
-        worker: &str,
         lease_ms: u64,
     ) -> Result<Vec<LeasedTask>, Unavailable> {
-        let _taken = TakenTasks { dispatcher: self, queue, ids: &ids };
+        let _taken = TakenTasks { dispatcher: self, queue: &request.queue, ids: &ids };
         let cluster = self.cluster()?;
+        let (cluster, keyed) = (&cluster, request.idempotency.as_ref().map(token::request));
         let asked = join_all(ids.iter().map(|id| {
-            let command = tasks::Command::Lease { worker: worker.to_owned(), lease_ms };
-            self.ask(&cluster, id, command, AskOptions::default())
+            let worker = request.worker.clone();
+            async move {
+                match keyed {
+                    Some(request) => {
+                        self.ask_until_known(cluster, id, tasks::Command::LeaseFor { worker, lease_ms, request }).await
+                    }
+                    None => {
+                        self.ask(cluster, id, tasks::Command::Lease { worker, lease_ms }, AskOptions::default()).await
+                    }
+                }
+            }
         }));
         let (mut leased, mut failed) = (Vec::with_capacity(ids.len()), None);
         for (id, answer) in ids.iter().zip(asked.await) {
@@ -186,12 +206,5 @@ impl Drop for TakenTasks<'_> {
     fn drop(&mut self) {
         self.dispatcher.index.lock().leased(self.queue, self.ids);
         self.ids.iter().for_each(|id| self.dispatcher.update(id));
-    }
-}
-
-impl KeptLease {
-    fn of(leased: &LeasedTask) -> Self {
-        let task = leased.id.rsplit_once('.').map_or("", |(_, task)| task).to_owned();
-        Self { task, attempt: leased.attempt, token: leased.token, until_ms: leased.until_ms }
     }
 }

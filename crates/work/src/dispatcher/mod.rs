@@ -17,13 +17,17 @@
 mod complete;
 mod enqueue;
 mod index;
+mod keyed_lease;
 mod keyed_locks;
 mod lease;
+mod running;
+mod unique;
 mod window;
 
 pub use complete::{Complete, DoneTask, complete};
 pub use enqueue::{Enqueue, Enqueued, NewTask, enqueue};
 pub use lease::{LeaseRequest, Leased, LeasedTask};
+pub use unique::{Retried, retry};
 
 use crate::{
     queues::Queue,
@@ -55,6 +59,10 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const WAKE_STEP: usize = 256;
 /// Pause after tasks could not be woken.
 const WAKE_PAUSE: Duration = Duration::from_millis(100);
+/// Pause before a task is asked again after a command with an unknown outcome.
+const ASK_PAUSE: Duration = Duration::from_millis(100);
+/// The first protocol version with [`Request::CompleteOnce`] and [`tasks::Reply::Holder`].
+const KEPT_ANSWERS_PROTOCOL: u16 = 3;
 
 pub struct Dispatcher {
     shard: OwnedShard,
@@ -76,6 +84,10 @@ pub enum Request {
     Enqueue(Enqueue),
     Lease(LeaseRequest),
     Complete(Complete),
+    /// Like `Complete`, for the request with this name. Needs protocol 3.
+    CompleteOnce(Complete, String),
+    /// Run the failed task with this id again. Only the node that owns the shard sends it.
+    Retry(String),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -83,6 +95,7 @@ pub enum Reply {
     Enqueued(Result<Vec<Enqueued>, Refused>),
     Leased(Result<Leased, Refused>),
     Completed(Result<Vec<Result<(), Rejection>>, Refused>),
+    Retried(Result<Retried, Refused>),
 }
 
 /// The reason why a request was not carried out, or not completely.
@@ -125,7 +138,9 @@ impl OwnerService for Dispatcher {
         match request {
             Request::Enqueue(request) => Reply::Enqueued(self.enqueue(request).await),
             Request::Lease(request) => Reply::Leased(self.lease(request).await),
-            Request::Complete(request) => Reply::Completed(self.complete(request).await),
+            Request::Complete(request) => Reply::Completed(self.complete(request, None).await),
+            Request::CompleteOnce(request, name) => Reply::Completed(self.complete(request, Some(&name)).await),
+            Request::Retry(id) => Reply::Retried(self.detached(self.clone().retry(id)).await),
         }
     }
 }
@@ -178,6 +193,22 @@ impl Dispatcher {
         cluster.entity::<Task>(id).ask_with(command, options).await
     }
 
+    /// Like [`Dispatcher::ask`], for a command that may be repeated. After an unknown outcome, it asks until the task has
+    /// answered. The caller can so hold a lock until the command cannot take effect any more.
+    async fn ask_until_known(
+        &self,
+        cluster: &Cluster,
+        id: &str,
+        command: tasks::Command,
+    ) -> Result<Answer<tasks::Reply>, AskError<Rejection>> {
+        loop {
+            match self.ask(cluster, id, command.clone(), AskOptions::default()).await {
+                Err(AskError::Unavailable(Unavailable::OutcomeUnknown { .. })) => tokio::time::sleep(ASK_PAUSE).await,
+                known => return known,
+            }
+        }
+    }
+
     async fn follow_tasks(self: Arc<Self>, mut changes: quorate_runtime::cluster::ChangesOf) {
         loop {
             match changes.next().await {
@@ -209,7 +240,7 @@ impl Dispatcher {
     fn update(&self, id: &Arc<str>) {
         // Locked before the task is read: an older state must not replace a newer one.
         let mut index = self.index.lock();
-        match self.shard.look::<Task, _>(id, index::Seen::of) {
+        match self.shard.look::<Task, _>(id, |state| index::Seen::of(id, state)) {
             Ok(seen) => {
                 if index.update(id, seen.unwrap_or_default()) {
                     self.due_changed.notify_one();
@@ -249,8 +280,9 @@ impl Dispatcher {
     /// Returns `false` if some tasks must be woken again.
     async fn wake(&self, ids: &[Arc<str>]) -> bool {
         let Ok(cluster) = self.cluster() else { return false };
+        let wake = self.wake_command();
         let woken = join_all(ids.iter().map(|id| {
-            let woken = self.ask(&cluster, id, tasks::Command::Wake, AskOptions::default());
+            let woken = self.ask(&cluster, id, wake.clone(), AskOptions::default());
             async { woken.await.is_ok() }
         }));
         let all = woken.await.into_iter().all(|woken| woken);
@@ -258,4 +290,18 @@ impl Dispatcher {
         ids.iter().for_each(|id| self.update(id));
         all
     }
+
+    /// Tasks whose deadline passes while they wait can be very many. They get at most half of the room for dead letters, so
+    /// that they push no other letter out.
+    fn wake_command(&self) -> tasks::Command {
+        match self.shard.has_many_dead_letters() {
+            true => tasks::Command::WakeWithoutLetter,
+            false => tasks::Command::Wake,
+        }
+    }
+}
+
+/// True if a task with this policy exists for as long as an idempotency key is kept.
+fn outlives_keys(cluster: &Cluster, policy: &tasks::Policy) -> bool {
+    u128::from(policy.retention_ms) >= cluster.config().shard.idempotency_retention.as_millis()
 }

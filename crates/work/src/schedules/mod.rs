@@ -9,6 +9,7 @@
 //! The id of the task follows from the schedule and the time. So each time gives exactly one task, whatever fails in
 //! between.
 
+mod catch_up;
 mod enqueue;
 pub(crate) mod request;
 pub(crate) mod routes;
@@ -21,6 +22,7 @@ pub use enqueue::{HANDLER, Occurrence, run};
 pub use timing::Timing;
 
 use crate::{json, tasks::request::EnqueueTask};
+use catch_up::CatchUp;
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -28,10 +30,13 @@ use utoipa::ToSchema;
 /// The list of all schedules, sorted by name.
 pub const ALL: &str = "all";
 const TIMER: &str = "next";
-/// A time is missed if its task could not be enqueued within this time.
+/// The rule for missed times applies if the first task that is due is later than this.
 const GRACE_MS: u64 = 60_000;
 /// Maximum number of tasks that one decision enqueues.
 const RUNS_MAX: usize = 100;
+/// Pause between two decisions that make up for missed times. The runtime counts timers with shorter pauses as one chain of
+/// effects, and ends that at `shard.chain_max`.
+const CATCH_UP_PAUSE_MS: u64 = 100;
 /// A schedule that has run for the last time is deleted after this time.
 const KEPT_MS: u64 = 24 * 3_600_000;
 /// After this number of events, the history begins again with a snapshot.
@@ -61,7 +66,7 @@ pub struct Plan {
     pub task: EnqueueTask,
 }
 
-/// The rule for times at which the cluster could not enqueue the task.
+/// The rule for times at which the cluster could not enqueue the task for more than a minute.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Missed {
@@ -139,29 +144,35 @@ impl Entity for Schedule {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let at_ms = context.now_ms;
-        if let Command::Put(plan) = command {
-            return put(state, *plan, context);
-        }
-        let Some(plan) = &state.plan else {
+        let Some(plan) = state.plan.as_ref().filter(|_| !state.has_expired(at_ms)) else {
             return match command {
+                Command::Put(plan) => put(&State::default(), *plan, context),
+                Command::Due if state.plan.is_some() => erase(),
                 // It was deleted meanwhile.
                 Command::Due => Decision::reply(Reply::Deleted),
                 _ => Decision::reject(Rejection::NotFound),
             };
         };
-        let next_at_ms = || plan.timing.next(at_ms);
+        // A command may come before a late timer. The times that are due by then still get their tasks.
+        let due = || CatchUp::of(state, plan, context);
         match command {
+            Command::Put(new) if plan.is_same(&new) => unchanged(state),
+            Command::Put(new) => {
+                let due = due();
+                put(&due.state, *new, context).with_all(due.effects)
+            }
             Command::Delete => erase(),
             Command::Pause if state.paused => unchanged(state),
-            Command::Pause => change(state, Event::Paused { at_ms }),
+            Command::Pause => change(due(), Some(Event::Paused { at_ms })),
             Command::Resume if !state.paused => unchanged(state),
-            Command::Resume => change(state, Event::Resumed { at_ms, next_at_ms: next_at_ms() }),
+            Command::Resume => change(due(), Some(Event::Resumed { at_ms, next_at_ms: plan.timing.next(at_ms) })),
             Command::Trigger => {
-                let occurrence = Occurrence::triggered(plan, context, state.created_at_ms);
+                let (due, occurrence) = (due(), Occurrence::triggered(plan, context, state.created_at_ms));
                 let last = Some(Run { at_ms, task: occurrence.id.clone() });
-                change(state, Event::Ran { at_ms, last, next_at_ms: state.next_at_ms }).with(occurrence.effect())
+                let ran = Event::Ran { at_ms, last, next_at_ms: due.state.next_at_ms };
+                change(due, Some(ran)).with(occurrence.effect())
             }
-            Command::Due | Command::Put(_) => due(state, plan, context),
+            Command::Due => change(due(), None),
         }
     }
 
@@ -189,9 +200,6 @@ impl Entity for Schedule {
 
 fn put(state: &State, plan: Plan, context: &Context<'_>) -> Decision<Schedule> {
     let at_ms = context.now_ms;
-    if state.plan.as_ref().is_some_and(|present| present.is_same(&plan)) {
-        return unchanged(state);
-    }
     let plan = plan.starting(at_ms);
     let next_at_ms = plan.timing.next(at_ms);
     if next_at_ms.is_none() {
@@ -213,34 +221,6 @@ fn put(state: &State, plan: Plan, context: &Context<'_>) -> Decision<Schedule> {
     decision.with(Effect::forget_history()).with(Effect::versions_from(at_ms))
 }
 
-/// Enqueues the tasks that are due, as far as the rule for missed times wants them.
-fn due(state: &State, plan: &Plan, context: &Context<'_>) -> Decision<Schedule> {
-    let now_ms = context.now_ms;
-    let Some(first_ms) = state.next_at_ms else {
-        let is_over = !state.paused && now_ms >= state.updated_at_ms.saturating_add(KEPT_MS);
-        return if is_over { erase() } else { unchanged(state) };
-    };
-    if first_ms > now_ms {
-        return unchanged(state);
-    }
-    let last_ms = plan.timing.last(now_ms).map_or(first_ms, |last_ms| last_ms.max(first_ms));
-    let (times, next_at_ms) = match plan.missed {
-        Missed::Skip if now_ms - last_ms > GRACE_MS => (Vec::new(), plan.timing.next(now_ms)),
-        Missed::Skip | Missed::Once => (vec![last_ms], plan.timing.next(now_ms)),
-        Missed::All => {
-            let (mut times, mut next) = (Vec::new(), Some(first_ms));
-            while let Some(at_ms) = next.filter(|at_ms| *at_ms <= now_ms && times.len() < RUNS_MAX) {
-                times.push(at_ms);
-                next = plan.timing.next(at_ms);
-            }
-            (times, next)
-        }
-    };
-    let runs: Vec<_> = times.iter().map(|at_ms| Occurrence::at(plan, context, state.created_at_ms, *at_ms)).collect();
-    let last = times.last().zip(runs.last()).map(|(at_ms, run)| Run { at_ms: *at_ms, task: run.id.clone() });
-    change(state, Event::Ran { at_ms: now_ms, last, next_at_ms }).with_all(runs.into_iter().map(Occurrence::effect))
-}
-
 fn unchanged(state: &State) -> Decision<Schedule> {
     Decision::reply(Reply::Is(Box::new(state.clone())))
 }
@@ -249,23 +229,39 @@ fn erase() -> Decision<Schedule> {
     Decision::reply(Reply::Deleted).with(Effect::cancel_schedule(TIMER)).with(Effect::erase())
 }
 
-fn change(state: &State, event: Event) -> Decision<Schedule> {
-    let mut after = state.clone();
-    Schedule::evolve(&mut after, &event);
-    let timer = timer(&after);
-    let whole = Box::new(after);
-    if whole.events < EVENTS_MAX {
-        return Decision::accept(vec![event], Reply::Is(whole)).with(timer);
+/// Records the times that were due, and then `event`.
+fn change(due: CatchUp, event: Option<Event>) -> Decision<Schedule> {
+    let CatchUp { mut state, ran, effects } = due;
+    event.iter().for_each(|event| Schedule::evolve(&mut state, event));
+    let events: Vec<_> = ran.into_iter().chain(event).collect();
+    if events.is_empty() {
+        return unchanged(&state);
     }
-    Decision::accept(vec![Event::Is(whole.clone())], Reply::Is(whole)).with(timer).with(Effect::forget_history())
+    let timer = timer(&state);
+    let whole = Box::new(state);
+    let decision = match whole.events < EVENTS_MAX {
+        true => Decision::accept(events, Reply::Is(whole)),
+        false => Decision::accept(vec![Event::Is(whole.clone())], Reply::Is(whole)).with(Effect::forget_history()),
+    };
+    decision.with(timer).with_all(effects)
 }
 
 /// The timer for the next time, or for the deletion after the last one.
 fn timer(state: &State) -> Effect {
     match state.next_at_ms {
+        Some(at_ms) if at_ms <= state.updated_at_ms => {
+            Effect::schedule::<Schedule>(TIMER, state.updated_at_ms + CATCH_UP_PAUSE_MS, &Command::Due)
+        }
         Some(at_ms) => Effect::schedule::<Schedule>(TIMER, at_ms, &Command::Due),
         None if state.paused => Effect::cancel_schedule(TIMER),
         None => Effect::schedule::<Schedule>(TIMER, state.updated_at_ms.saturating_add(KEPT_MS), &Command::Due),
+    }
+}
+
+impl State {
+    /// True if the schedule has run for the last time and is due for deletion. It counts as absent then.
+    pub fn has_expired(&self, now_ms: u64) -> bool {
+        !self.paused && self.next_at_ms.is_none() && now_ms >= self.updated_at_ms.saturating_add(KEPT_MS)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{ALL, Command, Rejection, Reply, Schedule, request::PutSchedule, view::ScheduleView};
 use crate::{
+    expiry,
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
     tasks::{Task, id},
 };
@@ -16,7 +17,7 @@ use quorate_http::{
     Api,
     change::{Change, OptionalChange},
     extract::{Nothing, Params},
-    lists::{Asked, no_place, page},
+    lists::{Asked, no_place},
     problem::{Code, Problem},
     reply::{self, List},
     resource::{self, Get},
@@ -66,6 +67,7 @@ async fn write(name: &str, change: Change<Command>) -> Result<Response, Problem>
         Reply::Is(state) => Some((StatusCode::OK, *state)),
         Reply::Deleted => None,
     };
+    expiry::wake_for_condition::<Schedule>(&change.api, &change.headers, name, Command::Due).await?;
     resource::write::<Schedule>(name, change, shown, rejected).await
 }
 
@@ -87,7 +89,11 @@ fn rejected(name: &str, reason: &Rejection) -> Problem {
     )
 )]
 pub async fn read(Path(name): Path<String>, get: Get) -> Result<Response, Problem> {
-    get.entity::<Schedule>(checked(name)?).await
+    let name = checked(name)?;
+    let found = get.api.cluster.entity::<Schedule>(name.as_str()).state(get.consistency).await?;
+    let view = ScheduleView::at(&name, &found.state, found.version, get.api.cluster.now_ms());
+    let view = view.ok_or_else(|| Problem::not_found("schedule", &name))?;
+    Ok(get.respond(&view, found.version, found.applied_index))
 }
 
 /// List schedules, sorted by name.
@@ -107,7 +113,8 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<Schedule
         // The list is sorted by name, so any name marks a position, even without a schedule.
         after => after.clone().map(|id| Place { order: 0, id }),
     };
-    page::<Schedule>(&api, &asked, Listing::of(ALL, "").after(after)).await
+    let view = |name: &str, state: &super::State, version| ScheduleView::at(name, state, version, api.cluster.now_ms());
+    expiry::page::<Schedule, _>(&api, &asked, Listing::of(ALL, "").after(after), view).await
 }
 
 /// Delete a schedule.
@@ -123,6 +130,7 @@ pub async fn delete(
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
     let name = checked(name)?;
+    expiry::wake_for_condition::<Schedule>(&change.api, &change.headers, &name, Command::Due).await?;
     let options = change.ask_options();
     let asked = change.api.cluster.entity::<Schedule>(name.as_str()).ask_with(Command::Delete, options).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(&name, &reason)))?;

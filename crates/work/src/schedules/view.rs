@@ -55,6 +55,11 @@ impl Shown for Schedule {
 }
 
 impl ScheduleView {
+    /// `None` for a schedule that does not exist at this time.
+    pub fn at(name: &str, state: &State, version: u64, now_ms: u64) -> Option<Self> {
+        Self::of(name, state, version).filter(|_| !state.has_expired(now_ms))
+    }
+
     /// `None` for a schedule that does not exist.
     pub fn of(name: &str, state: &State, version: u64) -> Option<Self> {
         let plan = state.plan.clone()?;

@@ -3,10 +3,10 @@
 use super::{
     Rejection, Status, TaskView, id,
     request::{BATCH_MAX, CompleteTasks, CompletedTask, EnqueueTasks, check_size, parse_token},
-    routes::{new_id, present, rejected},
+    routes::{new_id, rejected, with_view},
 };
 use crate::{
-    dispatcher::{self, Complete, DoneTask, Enqueue, Enqueued, NewTask},
+    dispatcher::{self, Complete, DoneTask, Enqueue, NewTask},
     json::JsonText,
     keys,
     openapi::KeyHeader,
@@ -67,10 +67,7 @@ pub async fn enqueue(
         let queue = task.queue.clone();
         tasks.push((queue, task.into_new(&format!("tasks[{number}]."), now_ms, &mut errors)?));
     }
-    if !errors.is_empty() {
-        return Err(Problem::validation(errors));
-    }
-    let claim = keys::claim(&api, &conditions, &bytes).await?;
+    let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
     let mut queues = BTreeMap::<String, Vec<(usize, NewTask)>>::new();
     for (number, (queue, mut new)) in tasks.into_iter().enumerate() {
         new.id = new_id(&queue, claim.as_ref(), number);
@@ -115,10 +112,8 @@ async fn enqueue_all(
         let request = Enqueue { queue: queue.clone(), tasks: tasks.clone(), idempotency: idempotency.clone() };
         let answers = dispatcher::enqueue(&api.cluster, request, TIMEOUT).await?;
         for ((number, new), answer) in numbers.into_iter().zip(tasks).zip(answers) {
-            done.push(match answer {
-                Enqueued::Created { creation, .. } => (number, TaskView::created(&queue, new, creation)),
-                Enqueued::Exists { id, .. } => (number, present(api, &id).await?),
-            });
+            let (_, view) = with_view(api, &queue, new, idempotency.as_ref(), answer).await?;
+            done.push((number, view));
         }
     }
     Ok(done)
@@ -197,15 +192,12 @@ pub async fn complete(
         }
         tasks.push(DoneTask { id, token: parse_token(&lease_token), result });
     }
-    if !errors.is_empty() {
-        return Err(Problem::validation(errors));
-    }
-    // The tokens make a repetition harmless, so the key is not stored with each task.
-    let claim = keys::claim(&api, &conditions, &bytes).await?;
+    let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
+    let claimed = claim.as_ref().map(|claim| claim.request.clone());
     let mut completed = Vec::with_capacity(tasks.len());
     for tasks in parts(tasks, |task| task.result.as_ref().map_or(0, JsonText::len)) {
         let request = Complete { queue: name.clone(), tasks: tasks.clone() };
-        let results = dispatcher::complete(&api.cluster, request, TIMEOUT).await?;
+        let results = dispatcher::complete(&api.cluster, request, claimed.clone(), TIMEOUT).await?;
         completed.extend(tasks.into_iter().zip(results).map(|(task, result)| CompletedTaskView::of(task.id, result)));
     }
     let mut response = JsonBody(CompletedTasks { tasks: completed }).into_response();

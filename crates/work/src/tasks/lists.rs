@@ -4,13 +4,16 @@ use super::{
     Status, Task, TaskView, id,
     state::{ALL, QUEUE, STATUS},
 };
-use crate::openapi::{ConsistencyParam, PageParams, TaskFilters};
+use crate::{
+    expiry,
+    openapi::{ConsistencyParam, PageParams, TaskFilters},
+};
 use axum::{Json, extract::State, http::Uri};
 use quorate_entity::Place;
 use quorate_http::{
     Api,
     extract::{Params, invalid},
-    lists::{Asked, no_place, page},
+    lists::{Asked, no_place},
     problem::Problem,
     reply::List,
 };
@@ -44,7 +47,11 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
         (None, Some(status)) => Listing::of(STATUS, status.name()),
         (None, None) => Listing::of(ALL, ""),
     };
-    page::<Task>(&api, &asked, listing.after(after)).await
+    let view = |id: &str, state: &super::State, version| {
+        let view = TaskView::at(id, state, version, api.cluster.now_ms())?;
+        status.is_none_or(|status| status == view.status).then_some(view)
+    };
+    expiry::page::<Task, _>(&api, &asked, listing.after(after), view).await
 }
 
 /// The position of a task in the lists. It never changes.

@@ -14,19 +14,22 @@
 pub(crate) mod batch_routes;
 pub(crate) mod id;
 pub(crate) mod lists;
+mod overdue;
 pub(crate) mod request;
 pub(crate) mod routes;
 pub(crate) mod state;
 #[cfg(test)]
 mod tests;
+pub(crate) mod token;
 pub(crate) mod view;
 pub(crate) mod worker_routes;
 
 pub use state::{End, Lease, Phase, Policy, Spec, State, Status};
 pub use view::TaskView;
 
-use crate::{effects, json::JsonText};
-use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row, Task as EffectTask};
+use crate::{dead_letters, json::JsonText};
+use overdue::Present;
+use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 use serde::{Deserialize, Serialize};
 
 pub struct Task;
@@ -66,6 +69,25 @@ pub enum Command {
     Wake,
     /// Run a failed task again, with all attempts.
     Retry,
+    /// Like [`Command::Lease`], for a request with an idempotency key. The token of the lease names that request. May be
+    /// repeated.
+    LeaseFor {
+        worker: String,
+        lease_ms: u64,
+        request: u64,
+    },
+    /// Like [`Command::Wake`], but a task whose deadline has passed while it waited leaves no dead letter.
+    WakeWithoutLetter,
+    /// Like [`Command::Refer`]. The kept answer includes the other task, which may be deleted before the key is.
+    ReferWith(Box<Holder>),
+}
+
+/// The task that had a unique key when another one asked for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    pub id: String,
+    pub state: State,
+    pub version: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,6 +139,8 @@ pub enum Reply {
     /// The task after the change.
     Task(Box<State>),
     Nothing,
+    /// Like [`Reply::Other`], with the task as it was then.
+    Holder(Box<Holder>),
 }
 
 /// The values chosen at the creation of a task. With the request, they give the first answer again at any time.
@@ -160,19 +184,28 @@ impl Entity for Task {
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let Some(spec) = &state.spec else { return begin(command, context) };
         let now_ms = context.now_ms;
-        let step = Step { state, spec, context };
+        let present = state.at(now_ms);
+        let step = Step { state, present: &present, spec, context };
         match command {
             // The id belongs to this one request, which was sent again.
             Command::Create(_) => Decision::reply(Reply::CreatedBefore(spec.creation())),
-            Command::Refer { to } => Decision::reply(Reply::Other { id: to }),
-            Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms),
-            Command::Wake => step.wake(),
-            Command::Cancel => match &state.phase {
+            Command::Refer { .. } | Command::ReferWith(_) => begin(command, context),
+            Command::Wake => step.wake(true),
+            Command::WakeWithoutLetter => step.wake(!present.ends_waiting),
+            _ if present.has_expired => Decision::reject(Rejection::NotFound),
+            Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, context.random),
+            Command::LeaseFor { worker, lease_ms, request } => match &state.phase {
+                Phase::Running(lease) if token::request_of(context.id, lease) == request => {
+                    Decision::reply(Reply::Leased(lease.clone()))
+                }
+                _ => step.lease(worker, lease_ms, token::of_request(context.id, state.attempts + 1, request)),
+            },
+            Command::Cancel => match &present.state.phase {
                 Phase::Ended(End::Cancelled) => step.unchanged(),
-                Phase::Ended(_) => Decision::reject(Rejection::Ended { status: state.status() }),
+                Phase::Ended(_) => Decision::reject(Rejection::Ended { status: present.state.status() }),
                 _ => step.change(Fact::Cancelled),
             },
-            Command::Retry => match &state.phase {
+            Command::Retry => match &present.state.phase {
                 Phase::Ended(End::Failed) => {
                     let time_ms = spec.deadline_ms.map(|deadline| deadline.saturating_sub(spec.created_at_ms));
                     step.change(Fact::Retried { deadline_ms: time_ms.map(|time_ms| now_ms.saturating_add(time_ms)) })
@@ -219,25 +252,29 @@ fn begin(command: Command, context: &Context<'_>) -> Decision<Task> {
             Decision::accept(vec![Event { at_ms, fact: Fact::Created(spec) }], created)
         }
         Command::Refer { to } => Decision::reply(Reply::Other { id: to }),
+        Command::ReferWith(holder) => Decision::reply(Reply::Holder(holder)),
         // It was deleted meanwhile.
-        Command::Wake => Decision::reply(Reply::Nothing),
+        Command::Wake | Command::WakeWithoutLetter => Decision::reply(Reply::Nothing),
         _ => Decision::reject(Rejection::NotFound),
     }
 }
 
 /// A decision on an existing task.
 struct Step<'a> {
+    /// The stored state.
     state: &'a State,
+    present: &'a Present<'a>,
     spec: &'a Spec,
     context: &'a Context<'a>,
 }
 
 impl Step<'_> {
+    /// Stores the overdue events, and then `fact`.
     fn change(&self, fact: Fact) -> Decision<Task> {
         let event = Event { at_ms: self.context.now_ms, fact };
-        let mut after = self.state.clone();
+        let mut after = State::clone(&self.present.state);
         after.apply(&event);
-        Decision::accept(vec![event], Reply::Task(Box::new(after)))
+        Decision::accept(self.present.overdue.iter().cloned().chain([event]).collect(), Reply::Task(Box::new(after)))
     }
 
     fn unchanged(&self) -> Decision<Task> {
@@ -245,7 +282,8 @@ impl Step<'_> {
     }
 
     fn lost(&self) -> Decision<Task> {
-        Decision::reject(Rejection::LeaseLost { status: self.state.status() })
+        let ended = Some(self.present.state.status()).filter(|status| status.has_ended());
+        Decision::reject(Rejection::LeaseLost { status: ended.unwrap_or(self.state.status()) })
     }
 
     /// The present lease, if it has this token and has not run out.
@@ -266,11 +304,11 @@ impl Step<'_> {
         self.spec.deadline_ms.map_or(until_ms, |deadline_ms| deadline_ms.min(until_ms))
     }
 
-    fn lease(&self, worker: String, lease_ms: u64) -> Decision<Task> {
+    fn lease(&self, worker: String, lease_ms: u64, token: u64) -> Decision<Task> {
         if self.state.phase != Phase::Ready || self.is_too_late(self.context.now_ms) {
             return Decision::reject(Rejection::NotReady);
         }
-        let (token, until_ms) = (self.context.random, self.lease_end(lease_ms));
+        let until_ms = self.lease_end(lease_ms);
         let lease = Lease { token, worker, attempt: self.state.attempts + 1, until_ms };
         let event = Event { at_ms: self.context.now_ms, fact: Fact::Leased(lease.clone()) };
         Decision::accept(vec![event], Reply::Leased(lease))
@@ -293,38 +331,26 @@ impl Step<'_> {
         self.change(Fact::AttemptFailed { error, retry_at_ms })
     }
 
-    fn wake(&self) -> Decision<Task> {
-        let now_ms = self.context.now_ms;
-        let too_late = || match &self.state.last_error {
-            Some(error) => format!("not done by its deadline; the last attempt: {error}"),
-            None => "its deadline passed before its first attempt".to_owned(),
+    /// Stores the overdue events, or deletes an expired task.
+    fn wake(&self, leaves_letter: bool) -> Decision<Task> {
+        let Present { overdue, state, has_expired, .. } = self.present;
+        let Some(last) = overdue.last() else {
+            return Decision::reply(Reply::Nothing).with_all(has_expired.then(Effect::erase));
         };
-        match &self.state.phase {
-            Phase::Ended(_) if self.state.delete_at_ms() <= now_ms => {
-                Decision::reply(Reply::Nothing).with(Effect::erase())
-            }
-            Phase::Waiting { .. } | Phase::Ready if self.is_too_late(now_ms) => self.give_up(too_late()),
-            Phase::Waiting { until_ms } if *until_ms <= now_ms => self.change(Fact::Queued),
-            Phase::Running(lease) if lease.until_ms <= now_ms => {
-                let error = format!("the lease of worker `{}` ran out", lease.worker);
-                match self.state.attempts >= self.spec.policy.retry.attempts_max || self.is_too_late(now_ms) {
-                    true => self.give_up(error),
-                    false => self.change(Fact::LeaseLost { error }),
-                }
-            }
-            _ => Decision::reply(Reply::Nothing),
-        }
+        let letter = match &last.fact {
+            Fact::Failed { error } if leaves_letter => self.dead_letter(error.clone()),
+            _ => None,
+        };
+        Decision::accept(overdue.clone(), Reply::Task(Box::new(State::clone(state)))).with_all(letter)
     }
 
-    /// Ends the task. An operator finds it among the dead letters, unless an entity requested it: that request becomes a
-    /// dead letter itself.
     fn give_up(&self, error: String) -> Decision<Task> {
-        let failed = self.change(Fact::Failed { error: error.clone() });
-        if self.spec.requested_by.is_some() {
-            return failed;
-        }
-        let handler = format!("{}{}", effects::QUEUE_PREFIX, self.spec.queue);
-        let task = EffectTask::new(handler, self.context.id, self.spec.payload.as_str().as_bytes().to_vec());
-        failed.with(Effect::dead_letter(task, self.state.attempts, error))
+        self.change(Fact::Failed { error: error.clone() }).with_all(self.dead_letter(error))
+    }
+
+    /// `None` if an entity requested the task: that request becomes a dead letter itself.
+    fn dead_letter(&self, error: String) -> Option<Effect> {
+        let letter = || dead_letters::effect(self.context.id, self.spec, self.state.attempts, error);
+        self.spec.requested_by.is_none().then(letter)
     }
 }

@@ -2,7 +2,8 @@
 
 use super::{Command, Rejection, Reply, Task, TaskView, id, request::EnqueueTask};
 use crate::{
-    dispatcher::{self, Enqueue, Enqueued, Refused},
+    dispatcher::{self, Enqueue, Enqueued, NewTask, Refused},
+    expiry,
     keys::{self, Claim},
     openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WaitHeader, WriteHeaders},
 };
@@ -21,7 +22,7 @@ use quorate_http::{
     reply,
     resource::{self, Get, OWNER_PAUSE, add_location, add_waited},
 };
-use quorate_runtime::cluster::{Consistency, Snapshot};
+use quorate_runtime::cluster::{AskOptions, Consistency, Idempotency, Snapshot};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -58,35 +59,67 @@ pub async fn enqueue(
     let mut errors = Vec::new();
     let queue = value.queue.clone();
     let mut new = value.into_new("", api.cluster.now_ms(), &mut errors)?;
-    if !errors.is_empty() {
-        return Err(Problem::validation(errors));
-    }
-    let claim = keys::claim(&api, &conditions, &bytes).await?;
+    let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
     new.id = new_id(&queue, claim.as_ref(), 0);
     let idempotency = claim.map(|claim| claim.idempotency);
-    let request = Enqueue { queue: queue.clone(), tasks: vec![new.clone()], idempotency };
-    let enqueued = dispatcher::enqueue(&api.cluster, request, api.options.write_timeout).await?;
-    match enqueued.into_iter().next() {
-        Some(Enqueued::Created { creation, replayed, receipt }) => {
-            let view = TaskView::created(&queue, new, creation);
+    let answer = enqueue_one(&api, &queue, &new, idempotency.as_ref()).await?;
+    match with_view(&api, &queue, new, idempotency.as_ref(), answer).await? {
+        (Enqueued::Created { replayed, receipt, .. }, view) => {
             // Without a key, only the cluster itself repeated the request.
             let replayed = replayed && conditions.key.is_some();
             let mut response = reply::written(StatusCode::CREATED, &view, view.version, replayed);
             add_location(&mut response, "/v1/tasks", &view.id);
             Ok(reply::with_receipt(response, receipt))
         }
-        Some(Enqueued::Exists { id, replayed }) => {
-            let view = present(&api, &id).await?;
-            Ok(reply::written(StatusCode::OK, &view, view.version, replayed))
-        }
-        None => Err(Problem::new(Code::Internal, "the queue gave no answer")),
+        (Enqueued::Exists { replayed, .. }, view) => Ok(reply::written(StatusCode::OK, &view, view.version, replayed)),
     }
 }
 
-/// The task as it is now.
-pub async fn present(api: &Api, id: &str) -> Result<TaskView, Problem> {
-    let found = api.cluster.entity::<Task>(id).state(Consistency::Linearizable).await?;
-    TaskView::of(id, &found.state, found.version).ok_or_else(|| Problem::not_found("task", id))
+async fn enqueue_one(
+    api: &Api,
+    queue: &str,
+    new: &NewTask,
+    idempotency: Option<&Idempotency>,
+) -> Result<Enqueued, Problem> {
+    let request = Enqueue { queue: queue.to_owned(), tasks: vec![new.clone()], idempotency: idempotency.cloned() };
+    let enqueued = dispatcher::enqueue(&api.cluster, request, api.options.write_timeout).await?;
+    enqueued.into_iter().next().ok_or_else(|| Problem::new(Code::Internal, "the queue gave no answer"))
+}
+
+/// Adds the task that the client sees to the dispatcher's answer: the new one, or the one that has the unique key.
+pub async fn with_view(
+    api: &Api,
+    queue: &str,
+    new: NewTask,
+    idempotency: Option<&Idempotency>,
+    mut answer: Enqueued,
+) -> Result<(Enqueued, TaskView), Problem> {
+    let view = loop {
+        let id = match &answer {
+            Enqueued::Created { creation, .. } => break TaskView::created(queue, new, *creation),
+            Enqueued::Exists { id, .. } => id,
+        };
+        let found = api.cluster.entity::<Task>(id.as_str()).state(Consistency::Linearizable).await?;
+        match (TaskView::at(id, &found.state, found.version, api.cluster.now_ms()), idempotency) {
+            (Some(view), _) => break view,
+            (None, Some(idempotency)) => break kept_holder(api, &new.id, id, idempotency).await?,
+            // The other task was deleted just now, so the unique key is free.
+            (None, None) => answer = enqueue_one(api, queue, &new, None).await?,
+        }
+    };
+    Ok((answer, view))
+}
+
+/// The deleted task `holder` as it was when the request for the task `id` first met it.
+async fn kept_holder(api: &Api, id: &str, holder: &str, idempotency: &Idempotency) -> Result<TaskView, Problem> {
+    let options = AskOptions { idempotency: Some(idempotency.clone()), ..AskOptions::default() };
+    let kept = api.cluster.entity::<Task>(id).ask_with(Command::Refer { to: holder.to_owned() }, options).await;
+    let view = match kept.map_err(Refused::from)?.reply {
+        Reply::Holder(kept) => TaskView::of(&kept.id, &kept.state, kept.version),
+        // An answer of format 2 has only the id.
+        _ => None,
+    };
+    view.ok_or_else(|| Problem::not_found("task", holder))
 }
 
 /// Read a task.
@@ -104,12 +137,15 @@ pub async fn present(api: &Api, id: &str) -> Result<TaskView, Problem> {
 pub async fn read(Path(id): Path<String>, headers: HeaderMap, get: Get) -> Result<Response, Problem> {
     let id = entity_id("task", id)?;
     let mut found = get.api.cluster.entity::<Task>(id.as_str()).state(get.consistency).await?;
+    let shown = |found: &Snapshot<_>| TaskView::at(&id, &found.state, found.version, get.api.cluster.now_ms());
+    let mut view = shown(&found).ok_or_else(|| Problem::not_found("task", &id))?;
     let wait = prefer_wait(&headers, get.api.options.prefer_wait_max);
-    if let Some(wait) = wait.filter(|_| found.version > 0) {
+    if let Some(wait) = wait.filter(|_| !view.status.has_ended()) {
         found = until_ended(&get.api, &id, found, wait).await;
+        // A client that has waited gets the result, however short the retention is.
+        view = shown(&found).or_else(|| TaskView::of(&id, &found.state, found.version)).unwrap_or(view);
     }
-    let view = TaskView::of(&id, &found.state, found.version).ok_or_else(|| Problem::not_found("task", &id))?;
-    let mut response = get.respond(&view, found.version, found.applied_index);
+    let mut response = get.respond(&view, view.version, found.applied_index);
     add_waited(&mut response, wait);
     Ok(response)
 }
@@ -156,7 +192,9 @@ pub async fn change(id: String, change: Change<Command>) -> Result<Response, Pro
         Reply::Task(state) => Some((StatusCode::OK, *state)),
         _ => None,
     };
-    resource::write::<Task>(&entity_id("task", id)?, change, shown, rejected).await
+    let id = entity_id("task", id)?;
+    expiry::wake_for_condition::<Task>(&change.api, &change.headers, &id, Command::Wake).await?;
+    resource::write::<Task>(&id, change, shown, rejected).await
 }
 
 pub fn rejected(id: &str, reason: &Rejection) -> Problem {

@@ -269,7 +269,7 @@ impl Spec {
     }
 
     /// The place in the queue: the highest priority first, then the oldest task.
-    fn place(&self) -> u64 {
+    pub(crate) fn place(&self) -> u64 {
         let priority = u64::from(PRIORITY_MAX.saturating_sub(self.priority));
         priority << SEQUENCE_BITS | (self.sequence & ((1 << SEQUENCE_BITS) - 1))
     }

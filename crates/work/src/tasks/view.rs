@@ -64,6 +64,12 @@ impl Shown for Task {
 }
 
 impl TaskView {
+    /// The task as it is at this time, also if it was not woken yet. `None` if it does not exist then.
+    pub fn at(id: &str, stored: &State, version: u64, now_ms: u64) -> Option<Self> {
+        let present = stored.at(now_ms);
+        Self::of(id, &present.state, version + present.overdue.len() as u64).filter(|_| !present.has_expired)
+    }
+
     /// `None` for a task that does not exist.
     pub fn of(id: &str, state: &State, version: u64) -> Option<Self> {
         let spec = state.spec.as_ref()?;

@@ -113,12 +113,12 @@ pub async fn lease(
     };
     let wait = value.wait.map_or(Duration::ZERO, |wait| wait.duration().min(WAIT_MAX));
     let (client, leased) = oneshot::channel();
-    tokio::spawn(lease_for(api.clone(), request, wait, client));
+    tokio::spawn(lease_for(api.clone(), request.clone(), wait, client));
     let Leased { tasks, replayed } = tokio::select! {
         biased;
         leased = leased => leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))??,
-        // The worker asks another node. Tasks that are leased for it here go back to the queue.
-        () = stopping(&api, draining.map(|Extension(draining)| draining)) => Leased::default(),
+        // The worker asks another node.
+        () = stopping(&api, draining.map(|Extension(draining)| draining)) => end_early(&api, request).await?,
     };
     let tasks = tasks.into_iter().map(LeasedTaskView::from).collect();
     let mut response = JsonBody(LeasedTasks { tasks }).into_response();
@@ -126,6 +126,15 @@ pub async fn lease(
         reply::mark_replayed(&mut response);
     }
     Ok(response)
+}
+
+/// The answer to a request that stops waiting. Without a key, tasks that are leased for it later go back to the queue. With
+/// a key, the answer is stored first, so that none is leased later.
+async fn end_early(api: &Api, request: LeaseRequest) -> Result<Leased, Problem> {
+    match request.idempotency {
+        Some(_) => ask(api, LeaseRequest { max: 0, is_last: true, ..request }, api.options.write_timeout).await,
+        None => Ok(Leased::default()),
+    }
 }
 
 type Client = oneshot::Sender<Result<Leased, Problem>>;
@@ -158,17 +167,18 @@ async fn wait_for_tasks(
         let step = deadline.saturating_duration_since(Instant::now()).min(WAIT_STEP);
         let is_last = Instant::now() + step >= deadline;
         let wait_ms = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
-        let ask = Request::Lease(LeaseRequest { wait_ms, is_last, ..request.clone() });
-        let asked = api.cluster.ask_owner::<Dispatcher>(&request.queue, &ask, step + LEASE_TIMEOUT).await?;
-        match asked {
-            Reply::Leased(leased) => {
-                let leased = leased?;
-                if !leased.tasks.is_empty() || leased.replayed || is_last || client.is_closed() {
-                    return Ok(leased);
-                }
-            }
-            _ => return Err(Problem::new(Code::Internal, "the owner sent an unexpected reply")),
+        let leased = ask(api, LeaseRequest { wait_ms, is_last, ..request.clone() }, step + LEASE_TIMEOUT).await?;
+        if !leased.tasks.is_empty() || leased.replayed || is_last || client.is_closed() {
+            return Ok(leased);
         }
+    }
+}
+
+async fn ask(api: &Api, request: LeaseRequest, timeout: Duration) -> Result<Leased, Problem> {
+    let queue = request.queue.clone();
+    match api.cluster.ask_owner::<Dispatcher>(&queue, &Request::Lease(request), timeout).await? {
+        Reply::Leased(leased) => Ok(leased?),
+        _ => Err(Problem::new(Code::Internal, "the owner sent an unexpected reply")),
     }
 }
 
