@@ -85,6 +85,25 @@ impl Cluster {
         self.nodes.iter_mut().for_each(|node| node.through = command.to_vec());
     }
 
+    /// Gives a stopped node another cluster address. The seeds stay the same.
+    pub fn move_node(&mut self, index: usize, listen: &str) {
+        self.nodes[index].process.listen = listen.to_owned();
+    }
+
+    /// Sets the seeds of all nodes for their next start.
+    pub fn use_seeds(&mut self, seeds: &str) {
+        for options in self.nodes.iter_mut().map(|node| &mut node.process.options) {
+            let flag = options.iter().position(|option| option == "--seeds").expect("every node has seeds");
+            options[flag + 1] = seeds.to_owned();
+        }
+    }
+
+    /// Makes the present addresses of the first `count` nodes the seeds.
+    pub fn use_first_as_seeds(&mut self, count: usize) {
+        let seeds: Vec<&str> = self.nodes[..count].iter().map(|node| node.listen.as_str()).collect();
+        self.use_seeds(&seeds.join(","));
+    }
+
     /// A directory for the test's own files.
     pub fn dir(&self) -> &Path {
         self.dir.path()

@@ -14,6 +14,7 @@ mod chaos_load;
 mod clocks;
 mod copies;
 mod cut_off;
+mod forming;
 mod frozen;
 #[path = "../cluster/harness.rs"]
 mod harness;

@@ -3,15 +3,26 @@
 //! A new node asks its seeds. If one of them belongs to a cluster, the node joins that cluster. A cluster is founded
 //! only when *every* seed answers, is new, and lists the same seeds; the first of them by name founds it. So two
 //! clusters can never form from one list, in whatever order the nodes start.
+//!
+//! NO-ACCIDENTAL-CLUSTER: no cluster is founded with a node that knows of an existing one, from `node.replace` or from
+//! the call of a member ([`Callers`]). Such a node asks its callers as it asks its seeds.
 
-use super::{Founding, Identity, LogEnd, Member, Start, View, plan};
+use super::{Callers, Founding, Identity, LogEnd, Member, Start, View, plan};
 use bytes::Bytes;
 use futures::future::join_all;
 use quorate_entity::{ClusterId, GroupId, InstanceId, NodeId, wire};
 use quorate_net::transport::{Counterpart, Transport};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::Instant;
 
+/// Time in which the members of an existing cluster can call a new node, before it founds a cluster.
+pub const LISTEN_BEFORE_FOUNDING: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of the first request at a restart. It is short, so that a node that is down does not delay the restart.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,6 +43,8 @@ pub enum Introduction {
     },
     /// A node that starts on a used data directory asks for objections.
     Restart(Restart),
+    /// A member of this cluster asks for the addresses of the others. Nodes of protocol 2 answer with an error.
+    Addresses(ClusterId),
 }
 
 /// A start on a used data directory, before the node takes part in anything.
@@ -76,6 +89,8 @@ pub enum Welcome {
     Runs(String),
     /// The data directory lacks later writes of its node.
     OldDirectory(String),
+    /// The latest known address of each member.
+    Addresses(Vec<String>),
 }
 
 /// The reason why a node can never become a member. The text is one line for the operator.
@@ -89,6 +104,9 @@ pub struct Bootstrap {
     pub shards: u16,
     pub replication_factor: u8,
     pub replace: bool,
+    pub callers: Arc<Callers>,
+    /// The earliest time at which this node founds a cluster.
+    pub founds_from: Instant,
     pub transport: Arc<dyn Transport>,
 }
 
@@ -98,6 +116,8 @@ enum Round {
     Refused(Refused),
     /// Not decided yet. The reason is logged.
     Waiting(String),
+    /// This node founds the cluster, unless a member of an existing one calls first.
+    Listening,
 }
 
 impl Bootstrap {
@@ -113,29 +133,57 @@ impl Bootstrap {
                     (wait, last) = (ROUND_MIN, why);
                 }
                 Round::Waiting(_) => wait = (wait * 2).min(ROUND_MAX),
+                Round::Listening => wait = self.founds_from.saturating_duration_since(Instant::now()).min(ROUND_MAX),
             }
             tokio::time::sleep(wait).await;
         }
     }
 
     async fn round(&self) -> Round {
-        let answers = ask_all(&self.transport, &self.hello).await;
-        let clusters = answers.iter().filter_map(|(seed, hello)| Some((seed, hello.as_ref().ok()?.0.cluster?)));
-        if let Some((seed, _)) = clusters.into_iter().next() {
-            return self.join(seed).await;
+        let addresses = self.hello.seeds.iter().cloned().chain(self.callers.addresses()).collect();
+        let answers = ask_all(&self.transport, &self.hello, addresses).await;
+        let answered: Vec<(&str, &Hello)> =
+            answers.iter().filter_map(|(seed, hello)| Some((seed.as_str(), hello.as_ref().ok()?))).collect();
+        match self.seed_to_join(&answered) {
+            Ok(Some(seed)) => return self.join(seed).await,
+            Ok(None) => {}
+            Err(why) => return Round::Waiting(why),
         }
         let silent: Vec<String> =
             answers.iter().filter_map(|(seed, h)| Some(format!("{seed} ({})", h.as_ref().err()?))).collect();
-        if !silent.is_empty() {
-            return Round::Waiting(format!("no answer from {}", silent.join(", ")));
+        let silent = (!silent.is_empty()).then(|| format!("no answer from {}", silent.join(", ")));
+        let obstacles: Vec<String> =
+            self.callers.objection_to_founding(self.replace).into_iter().chain(silent).collect();
+        if !obstacles.is_empty() {
+            return Round::Waiting(obstacles.join("; "));
         }
-        let founders: Vec<(&str, &Hello)> =
-            answers.iter().filter_map(|(seed, hello)| Some((seed.as_str(), &hello.as_ref().ok()?.0))).collect();
-        if let Some((seed, other)) = founders.iter().find(|(_, h)| h.seeds != self.hello.seeds) {
+        if let Some((seed, other)) = answered.iter().find(|(_, h)| h.seeds != self.hello.seeds) {
             let theirs = other.seeds.iter().cloned().collect::<Vec<_>>().join(",");
             return Round::Waiting(format!("{} at {seed} lists other seeds: {theirs}", other.name));
         }
-        self.found(&founders)
+        self.found(&answered)
+    }
+
+    /// A seed of the cluster to join, if any seed belongs to one. A stranger may have the address of a seed, so the
+    /// cluster that lists the same seeds is preferred, and then the one of which most nodes have answered.
+    fn seed_to_join<'a>(&self, answered: &[(&'a str, &Hello)]) -> Result<Option<&'a str>, String> {
+        let rank = |cluster| {
+            let members = || answered.iter().map(|(_, hello)| hello).filter(|hello| hello.cluster == Some(cluster));
+            let names: BTreeSet<&String> = members().map(|hello| &hello.name).collect();
+            (members().any(|hello| hello.seeds == self.hello.seeds), names.len())
+        };
+        // Reversed, so that the first seed of each cluster is kept.
+        let seeds: BTreeMap<ClusterId, &str> =
+            answered.iter().rev().filter_map(|(seed, hello)| Some((hello.cluster?, *seed))).collect();
+        let mut clusters: Vec<(ClusterId, &str)> = seeds.into_iter().collect();
+        clusters.sort_by_key(|(cluster, _)| Reverse(rank(*cluster)));
+        match clusters[..] {
+            [(one, seed), (other, other_seed), ..] if rank(one) == rank(other) => Err(format!(
+                "{seed} belongs to cluster {one}, and {other_seed} to cluster {other}; list only nodes of one cluster \
+                 in `node.seeds`"
+            )),
+            _ => Ok(clusters.first().map(|(_, seed)| *seed)),
+        }
     }
 
     /// Founds the cluster if this node is the first by name.
@@ -153,6 +201,9 @@ impl Bootstrap {
                 true => format!("{first} founds the cluster"),
                 false => "this node is not among its seeds, and none of them belongs to a cluster".into(),
             });
+        }
+        if Instant::now() < self.founds_from {
+            return Round::Listening;
         }
         let member = |(index, name): (usize, &&str)| {
             let hello = founders.iter().find(|(_, h)| h.name == **name).map(|(_, h)| *h)?;
@@ -184,7 +235,7 @@ impl Bootstrap {
                 Round::Refused(Refused(why))
             }
             Ok((Welcome::NotYet(why), _)) => Round::Waiting(format!("{seed}: {why}")),
-            Ok((Welcome::Hello(_) | Welcome::Unopposed(_) | Welcome::Runs(_), _)) => {
+            Ok((Welcome::Hello(_) | Welcome::Unopposed(_) | Welcome::Runs(_) | Welcome::Addresses(_), _)) => {
                 Round::Waiting(format!("{seed} answers another question"))
             }
             Err(why) => Round::Waiting(why),
@@ -214,31 +265,6 @@ pub fn is_of(view: &View, speaker: &Counterpart) -> bool {
     *speaker == Counterpart::Anyone || view.members.iter().any(|member| speaker.may_be(&member.name))
 }
 
-/// Looks for a seed that belongs to another cluster. In that case this node's data directory does not belong here. A
-/// node that already serves only believes `members`: another node that took over the address of a seed must not end
-/// it.
-pub async fn check_cluster(
-    transport: &Arc<dyn Transport>,
-    hello: &Hello,
-    mine: ClusterId,
-    members: Option<&View>,
-) -> Result<(), Refused> {
-    for (seed, answer) in ask_all(transport, hello).await {
-        let Ok((answer, by)) = answer else { continue };
-        if members.is_some_and(|view| !is_of(view, &by)) {
-            continue;
-        }
-        if let Some(theirs) = answer.cluster.filter(|theirs| *theirs != mine) {
-            return Err(Refused(format!(
-                "the data directory of {} belongs to cluster {mine}, but the seed {seed} is a member of cluster \
-                 {theirs}; start with the seeds of its own cluster, or with an empty `node.data_dir`",
-                hello.name
-            )));
-        }
-    }
-    Ok(())
-}
-
 /// The answers of the other nodes to a restart.
 #[derive(Debug, Default)]
 pub struct Opinions {
@@ -253,6 +279,11 @@ pub struct Opinions {
 }
 
 impl Opinions {
+    /// True if a member of this node's cluster has answered.
+    pub fn has_heard_a_member(&self) -> bool {
+        !self.unopposed.is_empty() || self.runs_at.is_some() || self.old_directory.is_some()
+    }
+
     /// True if the members without an objection, together with this node, are a majority of the catalog's voters.
     pub fn have_majority(&self, me: NodeId, view: &View) -> bool {
         let Some(catalog) = view.placement(GroupId::CATALOG) else { return false };
@@ -301,24 +332,40 @@ pub async fn rejoin(
     introduce(transport, seed, &join, JOIN_TIMEOUT).await
 }
 
-/// Asks every seed concurrently; this node answers for itself. The errors are for the log.
-async fn ask_all(transport: &Arc<dyn Transport>, hello: &Hello) -> Vec<(String, Result<(Hello, Counterpart), String>)> {
+/// Exchanges hellos with the node at `address`. The error is for the log.
+pub async fn greet(transport: &Arc<dyn Transport>, address: &str, hello: &Hello) -> Result<Hello, String> {
+    match introduce(transport, address, &Introduction::Hello(hello.clone()), ASK_TIMEOUT).await? {
+        (Welcome::Hello(answer), by) => by.check(&answer.name).map(|()| answer),
+        (Welcome::NotYet(why), _) => Err(why),
+        _ => Err("answers another question".into()),
+    }
+}
+
+/// The addresses of the members, as the node at `address` knows them. Empty if it does not tell.
+pub async fn ask_for_addresses(transport: &Arc<dyn Transport>, address: &str, cluster: ClusterId) -> Vec<String> {
+    match introduce(transport, address, &Introduction::Addresses(cluster), ASK_TIMEOUT).await {
+        Ok((Welcome::Addresses(addresses), _)) => addresses,
+        _ => Vec::new(),
+    }
+}
+
+/// Greets all `seeds` concurrently; this node answers for itself.
+pub(super) async fn ask_all(
+    transport: &Arc<dyn Transport>,
+    hello: &Hello,
+    seeds: BTreeSet<String>,
+) -> Vec<(String, Result<Hello, String>)> {
     let ask = |seed: String| async move {
         if seed == hello.address {
-            return (seed, Ok((hello.clone(), Counterpart::Anyone)));
+            return (seed, Ok(hello.clone()));
         }
-        let question = Introduction::Hello(hello.clone());
-        let answer = match introduce(transport, &seed, &question, ASK_TIMEOUT).await {
-            Ok((Welcome::Hello(answer), by)) => by.check(&answer.name).map(|()| (answer, by)),
-            Ok(_) => Err("answers another question".into()),
-            Err(error) => Err(error),
-        };
+        let answer = greet(transport, &seed, hello).await;
         if let Err(error) = &answer {
             tracing::debug!(seed, error, "a seed does not answer");
         }
         (seed, answer)
     };
-    join_all(hello.seeds.iter().cloned().map(ask)).await
+    join_all(seeds.into_iter().map(ask)).await
 }
 
 async fn introduce(
@@ -333,114 +380,4 @@ async fn introduce(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::catalog::Placement;
-    use futures::future::BoxFuture;
-    use quorate_net::transport::{Class, Error, Introduced, LinkView, Peer};
-    use std::collections::BTreeMap;
-
-    /// The simulated seeds by address: the answers to a hello and to a join, and the owner of the certificate.
-    struct Seeds(BTreeMap<String, (Welcome, Welcome, Counterpart)>);
-
-    impl Transport for Seeds {
-        fn introduce(&self, address: String, request: Bytes, _: Duration) -> BoxFuture<'static, Introduced> {
-            let found = self.0.get(&address).cloned();
-            Box::pin(async move {
-                let (hello, join, by) = found.ok_or("nobody listens there")?;
-                let question = wire::decode("introduction", &request).map_err(|error| error.to_string())?;
-                let answer = if matches!(question, Introduction::Hello(_)) { hello } else { join };
-                let answer = wire::encode("introduction", &answer).map_err(|error| error.to_string())?;
-                Ok((answer.into(), by))
-            })
-        }
-
-        fn request(&self, to: NodeId, _: Class, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, Error>> {
-            Box::pin(async move { Err(Error::NotConnected(to)) })
-        }
-
-        fn set_peers(&self, _: NodeId, _: Vec<Peer>) {}
-
-        fn links(&self) -> tokio::sync::watch::Receiver<LinkView> {
-            tokio::sync::watch::channel(LinkView::new()).1
-        }
-
-        fn close(&self, _: Duration) -> BoxFuture<'static, ()> {
-            Box::pin(async {})
-        }
-    }
-
-    fn named(name: &str) -> Counterpart {
-        Counterpart::Named([name.to_owned()].into())
-    }
-
-    fn hello(name: &str, cluster: Option<ClusterId>) -> Hello {
-        Hello {
-            name: name.into(),
-            instance: InstanceId(1),
-            seeds: ["a".into(), "b".into()].into(),
-            cluster,
-            address: name.into(),
-            http: String::new(),
-            zone: None,
-        }
-    }
-
-    fn view(members: &[&str]) -> View {
-        let members: Vec<Member> =
-            (1..).zip(members).map(|(node, name)| hello(name, None).member(NodeId(node))).collect();
-        View::founded(Founding {
-            cluster: ClusterId(7),
-            shards: 1,
-            replication_factor: 1,
-            members,
-            placements: Vec::<Placement>::new(),
-        })
-    }
-
-    /// The result of one round of a new node `b` with a seed `a` that has this certificate.
-    async fn round(hello_back: Hello, joined: Welcome, by: Counterpart) -> Round {
-        let seeds = Seeds([("a".to_owned(), (Welcome::Hello(hello_back), joined, by))].into());
-        let transport: Arc<dyn Transport> = Arc::new(seeds);
-        let hello = hello("b", None);
-        Bootstrap { hello, shards: 1, replication_factor: 1, replace: false, transport }.round().await
-    }
-
-    #[tokio::test]
-    async fn a_seed_is_who_its_certificate_says_or_it_is_as_if_it_were_silent() {
-        let joined = Welcome::NotYet("busy".into());
-        let Round::Waiting(why) = round(hello("a", None), joined.clone(), named("z")).await else { panic!("believed") };
-        assert_eq!(why, "no answer from a (the certificate is for z, not for a)");
-        for by in [named("a"), Counterpart::Anyone] {
-            let Round::Waiting(why) = round(hello("a", None), joined.clone(), by).await else { panic!("founded") };
-            assert_eq!(why, "a founds the cluster");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_node_is_let_in_by_members_only() {
-        let let_in = |members: &[&str]| Welcome::Joined { node: NodeId(3), view: view(members) };
-        let there = || hello("a", Some(ClusterId(7)));
-        let Round::Waiting(why) = round(there(), let_in(&["c"]), named("a")).await else { panic!("let in") };
-        assert!(why.contains("not a member of the cluster"), "{why}");
-        assert!(matches!(round(there(), let_in(&["a", "c"]), named("a")).await, Round::Member(_)));
-        assert!(matches!(round(there(), let_in(&["c"]), Counterpart::Anyone).await, Round::Member(_)));
-    }
-
-    #[tokio::test]
-    async fn a_serving_node_believes_of_another_cluster_what_members_say() {
-        let other = Welcome::Hello(hello("a", Some(ClusterId(9))));
-        for (by, members, is_believed) in [
-            (named("a"), Some(view(&["a", "b"])), true),
-            (named("a"), Some(view(&["b", "c"])), false),
-            (named("a"), None, true),
-            (named("z"), None, false),
-            (Counterpart::Anyone, Some(view(&["b", "c"])), true),
-        ] {
-            let seeds = Seeds([("a".to_owned(), (other.clone(), other.clone(), by.clone()))].into());
-            let transport: Arc<dyn Transport> = Arc::new(seeds);
-            let checked = check_cluster(&transport, &hello("b", None), ClusterId(7), members.as_ref()).await;
-            assert_eq!(checked.is_err(), is_believed, "{by}, {members:?}");
-        }
-    }
-}
+mod tests;

@@ -5,11 +5,14 @@
 //! the nodes start. [`Identity`] is the part that a node keeps on disk.
 
 pub mod bootstrap;
+mod callers;
 mod entity;
 mod identity;
 mod placement;
+pub mod strangers;
 mod types;
 
+pub use callers::Callers;
 pub use entity::{CATALOG_ID, Catalog, Command, Founding, OLD_DIRECTORY_FIX, Rejection, Reply};
 pub use identity::{Identity, LastStart, View, load_instance};
 pub use placement::plan;

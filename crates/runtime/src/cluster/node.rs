@@ -5,8 +5,10 @@
 //! stop:  draining ─▶ hand leadership over ─▶ leave gossip ─▶ groups ─▶ links ─▶ storage
 //! ```
 
+mod addresses;
 mod roster;
 
+use self::addresses::Addresses;
 use super::{
     audit::{self, Differences},
     builder::StartError,
@@ -24,8 +26,8 @@ use super::{
 use crate::{
     Config,
     catalog::{
-        Catalog, Identity, Rejection, Start, View,
-        bootstrap::{Bootstrap, Hello, Opinions},
+        Callers, Catalog, Identity, Rejection, Start, View,
+        bootstrap::{Bootstrap, Hello, LISTEN_BEFORE_FOUNDING, Opinions},
         load_instance,
     },
     clock::{Clock, ClusterClock},
@@ -99,6 +101,11 @@ pub struct Node {
     pub(super) storage: Arc<dyn Storage>,
     pub(super) transport: Arc<dyn Transport>,
     instance: InstanceId,
+    /// The cluster that the data directory belonged to at the start.
+    stored_cluster: Option<ClusterId>,
+    /// The members that have called this node before it has joined.
+    pub(super) callers: Arc<Callers>,
+    addresses: Mutex<Addresses>,
     started: Instant,
     /// This start, as it is sent to the catalog to be counted.
     start: Mutex<Start>,
@@ -157,6 +164,9 @@ impl Node {
             storage,
             transport,
             instance,
+            stored_cluster: used.as_ref().map(|used| used.identity.view.cluster),
+            callers: Arc::default(),
+            addresses: Mutex::default(),
             started: Instant::now(),
             start: Mutex::new(used.as_ref().map_or(Start::FIRST, |used| used.start)),
             is_counted: AtomicBool::new(used.is_none()),
@@ -202,7 +212,7 @@ impl Node {
                 self.wait_until_leases_expire().await;
                 self.clone().take_part(identity, Some(opinions), gossip).await
             }
-            None => match self.bootstrap().await {
+            None => match self.bootstrap(gossip.is_some()).await {
                 Ok(identity) => self.clone().take_part(identity, None, gossip).await,
                 Err(why) => Err(why),
             },
@@ -247,12 +257,16 @@ impl Node {
         *self.left.borrow()
     }
 
-    async fn bootstrap(&self) -> Result<Identity, String> {
+    /// Joins or founds a cluster. Without a network, no member of another process can call.
+    async fn bootstrap(&self, has_network: bool) -> Result<Identity, String> {
+        let listen = if has_network { LISTEN_BEFORE_FOUNDING } else { Duration::ZERO };
         let bootstrap = Bootstrap {
             hello: self.hello(),
             shards: self.config.cluster.shards,
             replication_factor: self.config.cluster.replication_factor,
             replace: self.config.node.replace,
+            callers: self.callers.clone(),
+            founds_from: tokio::time::Instant::now() + listen,
             transport: self.transport.clone(),
         };
         let identity = bootstrap.settle().await.map_err(|refused| refused.to_string())?;
@@ -280,6 +294,7 @@ impl Node {
             return Err("this node entered a cluster twice".into());
         }
         self.phase.send_replace(Phase::Recovering);
+        self.spawn(self.clone().find_members(cluster));
         match opinions {
             Some(opinions) => {
                 if !self.wait_to_take_part(&in_cluster, &identity, opinions).await? {
@@ -305,7 +320,7 @@ impl Node {
         self.spawn(replicas::keep_in_place(self.clone()));
         self.spawn(down_members::watch(self.clone()));
         self.spawn(self.clone().follow_catalog(identity.clone()));
-        self.spawn(self.clone().check_regularly(cluster));
+        self.spawn(self.clone().check_regularly());
         self.spawn(self.clone().announce(self.hello().member(me)));
         self.spawn(audit::run(self.clone()));
         self.spawn(self.clone().become_ready());
@@ -443,7 +458,7 @@ impl Node {
     }
 
     pub fn hello(&self) -> Hello {
-        hello(&self.config, self.instance, self.member.get().map(|m| m.peers.cluster))
+        hello(&self.config, self.instance, self.member.get().map(|m| m.peers.cluster).or(self.stored_cluster))
     }
 
     /// Starts draining. The node still serves everything.

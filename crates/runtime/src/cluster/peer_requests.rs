@@ -61,23 +61,38 @@ impl Handler for PeerRequestHandler {
             let node = node?;
             let introduction = wire::decode("introduction", &request).map_err(|e| e.to_string())?;
             let welcome = match introduction {
-                Introduction::Hello(hello) => Welcome::Hello(hello_back(&node, &hello)),
+                Introduction::Hello(hello) => hello_back(&node, &hello, &caller),
                 Introduction::Join { member, cluster, replace, start } => match caller.check(&member.name) {
                     Ok(()) => join(&node, member, cluster, replace, start).await,
                     Err(other) => Welcome::Refused(format!("{} may not join: {other}", member.name)),
                 },
                 Introduction::Restart(restart) => opinion_of(&node, &restart),
+                Introduction::Addresses(cluster) => match node.hello().cluster == Some(cluster) {
+                    true => Welcome::Addresses(node.member_addresses()),
+                    false => Welcome::NotYet("this node is not a member of that cluster".into()),
+                },
             };
             wire::encode("introduction", &welcome).map(Bytes::from).map_err(|e| e.to_string())
         })
     }
 }
 
-fn hello_back(node: &Node, caller: &Hello) -> Hello {
-    tracing::debug!(caller = caller.name, "an introduction");
-    let mut hello = node.hello();
-    hello.cluster = node.membership_of_cluster().map(|m| m.peers.cluster);
-    hello
+/// Records the caller, and answers with this node's hello. A new node that knows of an existing cluster sends its
+/// objection instead, so that no other seed founds a cluster with it.
+fn hello_back(node: &Node, theirs: &Hello, caller: &Counterpart) -> Welcome {
+    tracing::debug!(caller = theirs.name, "an introduction");
+    let (mine, replace) = (node.hello(), node.config().node.replace);
+    if caller.may_be(&theirs.name) {
+        match mine.cluster {
+            Some(_) => node.note_address(theirs),
+            None => node.callers.note(theirs, &mine, replace),
+        }
+    }
+    let is_founding = mine.cluster.is_none() && theirs.cluster.is_none();
+    match node.callers.objection_to_founding(replace).filter(|_| is_founding) {
+        Some(why) => Welcome::NotYet(format!("{} says: {why}", mine.name)),
+        None => Welcome::Hello(mine),
+    }
 }
 
 /// This node's objection to a start on a used data directory, if it has one.
@@ -121,7 +136,8 @@ pub(super) async fn join(
     };
     if let Some(theirs) = cluster.filter(|theirs| *theirs != member.peers.cluster) {
         let mine = member.peers.cluster;
-        return Welcome::Refused(format!("{} belongs to cluster {theirs}, this node to {mine}", joining.name));
+        // A refusal would end a caller of protocol 2.
+        return Welcome::NotYet(format!("{} belongs to cluster {theirs}, this node to {mine}", joining.name));
     }
     let view = node.view();
     if let Some(known) = view.member_named(&joining.name) {
@@ -250,7 +266,9 @@ mod tests {
                 return self.links.introduce(to, question, timeout);
             }
             let lie = wire::encode("introduction", &Welcome::NotAMember("you are none of us".into()));
-            self.told.send_modify(|told| *told += 1);
+            if matches!(wire::decode("introduction", &question), Ok(Introduction::Join { .. })) {
+                self.told.send_modify(|told| *told += 1);
+            }
             let answer = lie.map(|lie| (lie.into(), self.by.clone())).map_err(|error| error.to_string());
             Box::pin(async move { answer })
         }
@@ -278,7 +296,8 @@ mod tests {
         }
     }
 
-    /// Starts two nodes on these storages. `liar` sends false answers to the second one; the receiver counts them.
+    /// Starts two nodes on these storages. `liar` sends false answers to the second one; the receiver counts those
+    /// to joins.
     async fn start(
         network: &Network,
         storages: &[Arc<MemoryStorage>],
@@ -329,8 +348,7 @@ mod tests {
                     assert_eq!(why.as_deref(), Ok("you are none of us"));
                 }
                 false => {
-                    // Two answers to checks of the seeds, and one to a check of the membership.
-                    tokio::time::timeout(PATIENCE, told.wait_for(|told| *told >= 3))
+                    tokio::time::timeout(PATIENCE, told.wait_for(|told| *told >= 1))
                         .await
                         .expect("told")
                         .expect("open");

@@ -20,10 +20,12 @@ use crate::{
     catalog::{
         Identity, LastStart, LogEnd, Member, Start, View,
         bootstrap::{self, Opinions, Restart, Welcome},
+        strangers,
     },
     replica::applied::checkpointed_index,
     replication::log_end,
 };
+use quorate_entity::ClusterId;
 use quorate_net::transport::Transport;
 use quorate_storage as storage;
 use quorate_storage::Storage;
@@ -48,10 +50,9 @@ pub(super) enum MembershipAnswer {
     Unknown,
 }
 
-/// The addresses of all other known nodes.
-fn others(config: &Config, view: &View) -> Vec<String> {
-    let known = view.members.iter().map(|member| member.address.clone());
-    let others: BTreeSet<String> = config.node.seeds.iter().cloned().chain(known).collect();
+/// The seeds and the addresses of the members, without this node's own.
+fn others(config: &Config, members: impl IntoIterator<Item = String>) -> Vec<String> {
+    let others: BTreeSet<String> = config.node.seeds.iter().cloned().chain(members).collect();
     others.into_iter().filter(|other| other != config.node.advertised()).collect()
 }
 
@@ -74,15 +75,18 @@ pub(super) async fn begin(
 ) -> Result<(Arc<dyn Storage>, Option<UsedDirectory>), String> {
     let last = LastStart::load(&*storage).map_err(|e| e.to_string())?;
     let start = last.next(boot_id);
-    let hello = hello(config, identity.instance, None);
-    let (same_cluster, opinions) = tokio::join!(
-        tokio::time::timeout(CHECK_TIMEOUT, bootstrap::check_cluster(transport, &hello, identity.view.cluster, None)),
-        ask(config, transport, &storage, &identity, (boot_id, start)),
+    let hello = hello(config, identity.instance, Some(identity.view.cluster));
+    let others = others(config, identity.view.members.iter().map(|member| member.address.clone()));
+    let (seeds, opinions) = tokio::join!(
+        tokio::time::timeout(CHECK_TIMEOUT, strangers::check_seeds(transport, &hello, &identity.view)),
+        ask(&others, transport, &storage, &identity, (boot_id, start)),
     );
-    if let Ok(Err(refused)) = same_cluster {
+    let opinions = opinions?;
+    if let Ok(Err(refused)) = seeds
+        && !opinions.has_heard_a_member()
+    {
         return Err(refused.to_string());
     }
-    let opinions = opinions?;
     if let (Some(why), Some(empty)) = (&opinions.old_directory, empty)
         && config.node.replace
         && opinions.runs_at.is_none()
@@ -98,7 +102,7 @@ pub(super) async fn begin(
 
 /// Asks all other nodes for objections to a start on this data directory.
 async fn ask(
-    config: &Config,
+    others: &[String],
     transport: &Arc<dyn Transport>,
     storage: &Arc<dyn Storage>,
     identity: &Identity,
@@ -107,7 +111,7 @@ async fn ask(
     let (node, cluster) = (identity.node, identity.view.cluster);
     let logs = log_ends(storage, &identity.view)?;
     let restart = Restart { node, cluster, boot_id, start, logs };
-    Ok(bootstrap::ask_to_restart(transport, &others(config, &identity.view), restart, &identity.view).await)
+    Ok(bootstrap::ask_to_restart(transport, others, restart, &identity.view).await)
 }
 
 fn log_ends(storage: &Arc<dyn Storage>, view: &View) -> Result<Vec<LogEnd>, String> {
@@ -161,7 +165,7 @@ impl Node {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(ROUND_MAX);
             let start = (self.boot_id(), self.this_start());
-            opinions = ask(self.config(), &self.transport, &self.storage, identity, start).await?;
+            opinions = ask(&self.others(), &self.transport, &self.storage, identity, start).await?;
         }
     }
 
@@ -198,7 +202,7 @@ impl Node {
     pub(super) async fn announce(self: Arc<Self>, mine: Member) {
         let mut pause = ROUND_MIN;
         loop {
-            let others = others(self.config(), &self.view());
+            let others = self.others();
             let membership = match self.is_counted() {
                 false => self.count_start(others).await,
                 true if self.view().member_named(&mine.name).is_some_and(|known| *known == mine) => return,
@@ -216,7 +220,17 @@ impl Node {
 
     /// Asks the others if this node is still a member, and sends them its present addresses.
     pub(super) async fn check_membership(self: &Arc<Self>) -> MembershipAnswer {
-        self.rejoin(others(self.config(), &self.view())).await
+        self.rejoin(self.others()).await
+    }
+
+    fn others(&self) -> Vec<String> {
+        others(self.config(), self.member_addresses())
+    }
+
+    /// True if the node at `address` says that it belongs to `cluster`.
+    async fn is_in_cluster(&self, address: &str, cluster: ClusterId) -> bool {
+        let answer = bootstrap::greet(&self.transport, address, &self.hello()).await;
+        answer.is_ok_and(|answer| answer.cluster == Some(cluster))
     }
 
     /// Asks `others` until one has an answer. A refusal by a known member ends the node.
@@ -237,6 +251,8 @@ impl Node {
         for other in others {
             let answer = bootstrap::rejoin(&self.transport, &other, mine.clone(), cluster, start).await;
             let welcome = match answer {
+                // A stranger refuses, too, if it speaks protocol 2 or does not accept this node's certificate.
+                Ok((Welcome::Refused(_), _)) if !self.is_in_cluster(&other, cluster).await => continue,
                 Ok((welcome, by)) if bootstrap::is_of(&self.view(), &by) => welcome,
                 // All members that this node knew may have been replaced while it was down.
                 Ok((Welcome::Joined { node, view }, by)) if view.cluster == cluster && bootstrap::is_of(&view, &by) => {
@@ -267,7 +283,11 @@ impl Node {
             Welcome::Refused(why) => self.fail(why),
             Welcome::OldDirectory(why) => self.fail(blame(self.config(), &why)),
             Welcome::NotAMember(why) => self.handle_removal(why).await,
-            Welcome::Hello(_) | Welcome::NotYet(_) | Welcome::Unopposed(_) | Welcome::Runs(_) => {
+            Welcome::Hello(_)
+            | Welcome::NotYet(_)
+            | Welcome::Unopposed(_)
+            | Welcome::Runs(_)
+            | Welcome::Addresses(_) => {
                 return MembershipAnswer::Unknown;
             }
         }

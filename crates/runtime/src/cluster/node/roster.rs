@@ -2,13 +2,12 @@
 
 use super::{Node, not_a_member};
 use crate::{
-    catalog::{CATALOG_ID, Catalog, Command, Founding, Identity, Member, Rejection, View, bootstrap},
+    catalog::{CATALOG_ID, Catalog, Command, Founding, Identity, Member, Rejection, View, strangers},
     cluster::{peer_requests::decode_view, restart, types::Phase},
     request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
     routing::Routes,
 };
-use quorate_entity::{ClusterId, Entity, EntityKey, GroupId, NodeId, encode_command};
-use quorate_net::transport::Peer;
+use quorate_entity::{Entity, EntityKey, GroupId, encode_command};
 use quorate_storage as storage;
 use std::{sync::Arc, time::Duration};
 
@@ -24,7 +23,7 @@ impl Node {
     }
 
     pub fn known_members(&self) -> Vec<Member> {
-        self.view().members
+        self.view.read().as_ref().map(|view| view.members.clone()).unwrap_or_default()
     }
 
     /// Records a view of the catalog from another node.
@@ -33,11 +32,6 @@ impl Node {
         if heard.as_ref().is_none_or(|known| known.version < view.version) {
             *heard = Some(view);
         }
-    }
-
-    pub(super) fn link_with(&self, me: NodeId, members: &[Member]) {
-        let peer = |m: &Member| Peer { node: m.node, name: m.name.clone(), address: m.address.clone() };
-        self.transport.set_peers(me, members.iter().filter(|m| m.node != me).map(peer).collect());
     }
 
     /// Founds the catalog if necessary, and follows its changes.
@@ -119,17 +113,14 @@ impl Node {
         }
     }
 
-    /// Checks regularly if a seed belongs to another cluster (a mistake in the configuration), and if this node was
-    /// replaced while it was down. Its own replica of the catalog would never show the latter.
-    pub(super) async fn check_regularly(self: Arc<Self>, cluster: ClusterId) {
+    /// Warns regularly of seeds that belong to another cluster, and checks if this node was replaced while it was down.
+    /// Its own replica of the catalog would never show the latter.
+    pub(super) async fn check_regularly(self: Arc<Self>) {
         let mut tick = tokio::time::interval(CHECK_INTERVAL);
         loop {
             tick.tick().await;
-            if let Err(refused) =
-                bootstrap::check_cluster(&self.transport, &self.hello(), cluster, Some(&self.view())).await
-            {
-                self.fail(refused.to_string());
-            }
+            // A node that takes part has found its cluster, whatever the seeds say.
+            _ = strangers::check_seeds(&self.transport, &self.hello(), &self.view()).await;
             self.check_membership().await;
         }
     }
