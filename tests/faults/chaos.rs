@@ -70,6 +70,17 @@ async fn machines_are_suspended_and_run_out_of_files_and_disk_space() {
 }
 
 #[tokio::test]
+async fn the_cluster_survives_new_addresses_a_stranger_at_a_seed_and_a_cut_link() {
+    let _turn = turn().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let arguments = ["--duration", "9s", "--faults", "new-addresses,stranger-at-seed,cut-link", "--seed", "3"];
+    let (output, said) = chaos(&arguments, dir.path()).await;
+    assert_eq!(output.status.code(), Some(0), "{said}");
+    let report = report(dir.path());
+    assert_eq!((&report["verdict"], report["faults"].as_array().map(Vec::len)), (&"passed".into(), Some(3)));
+}
+
+#[tokio::test]
 async fn partitions_in_a_namespace_violate_nothing_and_leave_nothing_behind() {
     let _turn = turn().await;
     let dir = tempfile::tempdir().expect("a directory");

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A node's connections come from its own address, so a proxy or a packet filter can tell which node is talking to
-//! which.
+//! which. A node that gets new addresses moves between 127.0.1.i and 127.0.4.i, and its proxy to 127.0.5.i. A node of
+//! another cluster has its own addresses at 127.0.6.i and 127.0.7.i.
 //!
 //! Invariant: the processes and the directory are removed with it, unless the directory is kept.
 
@@ -27,6 +28,7 @@ const CERTIFICATES: &str = "certs";
 
 pub struct Cluster {
     nodes: Vec<Node>,
+    by_proxy: bool,
     home: Home,
 }
 
@@ -35,7 +37,11 @@ pub struct Node {
     process: local::Node,
     /// From 1.
     pub number: u16,
+    /// Its addresses at the start.
     pub place: Place,
+    /// Its addresses after an odd number of moves.
+    pub other_place: Place,
+    is_moved: AtomicBool,
     nodes: u16,
     /// Stands still while the node is suspended. An error is the reason why it cannot.
     pub clock: Result<SuspendedClock, String>,
@@ -106,7 +112,7 @@ impl Cluster {
             }
             Ok(node)
         };
-        Ok(Self { nodes: (1..=plan.nodes).map(node).collect::<io::Result<_>>()?, home })
+        Ok(Self { nodes: (1..=plan.nodes).map(node).collect::<io::Result<_>>()?, by_proxy, home })
     }
 
     /// Creates the certificates for the links between the nodes, with the commands that an operator uses.
@@ -126,6 +132,38 @@ impl Cluster {
     /// The node with this number, counted from 1.
     pub fn node(&self, number: u16) -> &Node {
         &self.nodes[usize::from(number.max(1) - 1) % self.nodes.len()]
+    }
+
+    /// The address at which the other nodes reach a node.
+    pub fn advertised(&self, node: &Node) -> SocketAddrV4 {
+        let place = node.current_place();
+        if self.by_proxy { place.proxied } else { place.listen }
+    }
+
+    /// Gives these nodes their other addresses. Every node has the new seeds from its next start on.
+    pub fn move_nodes(&self, numbers: &[u16]) {
+        for node in numbers.iter().map(|number| self.node(*number)) {
+            node.is_moved.fetch_xor(true, Ordering::Relaxed);
+            node.replace_argument("--listen", node.current_place().listen);
+            node.replace_argument("--advertise", self.advertised(node));
+        }
+        let seeds: Vec<String> = self.nodes.iter().map(|node| self.advertised(node).to_string()).collect();
+        self.nodes.iter().for_each(|node| node.replace_argument("--seeds", seeds.join(",")));
+    }
+
+    /// The only node of another cluster, with the name, the secret and the certificate of `like`. It has addresses of
+    /// its own and an empty directory, and is not started.
+    ///
+    /// # Errors
+    /// The directory cannot be created.
+    pub fn stranger(&self, like: &Node, number: u64) -> io::Result<Node> {
+        let port = like.place.listen.port();
+        let [listen, http] = [STRANGER, STRANGER_HTTP].map(|role| SocketAddrV4::new(host(role, like.number), port));
+        let mut stranger = Node::new(like.number, like.nodes, port, self.dir());
+        stranger.process = local::Node::new(&like.name, self.dir().join(format!("stranger-{number}")), listen, http);
+        stranger.process.options.clone_from(&like.options);
+        stranger.stand_alone_at(listen);
+        fs::create_dir_all(&stranger.dir).map(|()| stranger)
     }
 
     pub fn urls(&self) -> Vec<String> {
@@ -176,16 +214,30 @@ pub fn list(answer: &Value) -> &[Value] {
 
 impl Node {
     fn new(number: u16, nodes: u16, port: u16, home: &Path) -> Self {
-        let [listen, proxied, http] = [LISTEN, PROXIED, HTTP].map(|role| SocketAddrV4::new(host(role, number), port));
+        let address = |role| SocketAddrV4::new(host(role, number), port);
+        let [listen, proxied, http] = [LISTEN, PROXIED, HTTP].map(address);
         let name = format!("n{number}");
         Self {
             process: local::Node::new(&name, home.join(&name), listen, http),
             number,
             place: Place { listen, proxied },
+            other_place: Place { listen: address(OTHER_LISTEN), proxied: address(OTHER_PROXIED) },
+            is_moved: AtomicBool::new(false),
             nodes,
             clock: Err("it is not planned".into()),
             meddled_with: AtomicBool::new(false),
             busy: tokio::sync::Mutex::new(()),
+        }
+    }
+
+    pub fn current_place(&self) -> Place {
+        if self.is_moved.load(Ordering::Relaxed) { self.other_place } else { self.place }
+    }
+
+    /// From its next start on, the node listens at this address and is its own only seed.
+    pub fn stand_alone_at(&self, address: SocketAddrV4) {
+        for flag in ["--listen", "--advertise", "--seeds"] {
+            self.replace_argument(flag, address);
         }
     }
 
@@ -249,6 +301,10 @@ impl Deref for Node {
 const LISTEN: u8 = 1;
 const PROXIED: u8 = 2;
 const HTTP: u8 = 3;
+const OTHER_LISTEN: u8 = 4;
+const OTHER_PROXIED: u8 = 5;
+const STRANGER: u8 = 6;
+const STRANGER_HTTP: u8 = 7;
 
 fn host(role: u8, number: u16) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, role, number as u8)
@@ -256,7 +312,7 @@ fn host(role: u8, number: u16) -> Ipv4Addr {
 
 /// A port that is free on every address of every node.
 fn free_port(nodes: u16) -> io::Result<u16> {
-    let roles = [LISTEN, PROXIED, HTTP];
+    let roles = [LISTEN, PROXIED, HTTP, OTHER_LISTEN, OTHER_PROXIED, STRANGER, STRANGER_HTTP];
     let hosts: Vec<_> = roles.into_iter().flat_map(|role| (1..=nodes).map(move |number| host(role, number))).collect();
     let linux = |error| io::Error::other(format!("{error}; chaos needs Linux, where all of 127/8 is loopback"));
     local::free_port(&hosts).map_err(linux)

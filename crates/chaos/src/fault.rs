@@ -33,6 +33,9 @@ pub enum Kind {
     RollingRestart,
     RestartLoop,
     Leave,
+    NewAddresses,
+    StrangerAtSeed,
+    CutLink,
 }
 
 /// Name and applicable parameters. docs/chaos.md describes each kind.
@@ -65,6 +68,9 @@ const KINDS: &[Entry] = &[
     (Kind::RollingRestart, "rolling-restart", &[]),
     (Kind::RestartLoop, "restart-loop", &["node", "times"]),
     (Kind::Leave, "leave", &["node"]),
+    (Kind::NewAddresses, "new-addresses", &[]),
+    (Kind::StrangerAtSeed, "stranger-at-seed", &["node"]),
+    (Kind::CutLink, "cut-link", &["node", "peer"]),
 ];
 
 impl Kind {
@@ -212,6 +218,17 @@ pub enum Fault {
     Leave {
         node: u16,
     },
+    /// These nodes are a majority, or all.
+    NewAddresses {
+        nodes: Vec<u16>,
+    },
+    StrangerAtSeed {
+        node: u16,
+    },
+    CutLink {
+        node: u16,
+        peer: u16,
+    },
 }
 
 /// The size of the cluster for which a fault is drawn.
@@ -280,6 +297,14 @@ impl Fault {
             Kind::RollingRestart => Self::RollingRestart,
             Kind::RestartLoop => Self::RestartLoop { node, times: wish.times.unwrap_or(3) },
             Kind::Leave => Self::Leave { node },
+            Kind::NewAddresses => {
+                let staying = usize::from(dice.random_range(0..=ground.minority()));
+                let mut nodes: Vec<u16> = std::iter::once(node).chain(others).skip(staying).collect();
+                nodes.sort_unstable();
+                Self::NewAddresses { nodes }
+            }
+            Kind::StrangerAtSeed => Self::StrangerAtSeed { node },
+            Kind::CutLink => Self::CutLink { node: node.min(peer), peer: node.max(peer) },
         })
     }
 
@@ -311,6 +336,9 @@ impl Fault {
             Self::RollingRestart => Kind::RollingRestart,
             Self::RestartLoop { .. } => Kind::RestartLoop,
             Self::Leave { .. } => Kind::Leave,
+            Self::NewAddresses { .. } => Kind::NewAddresses,
+            Self::StrangerAtSeed { .. } => Kind::StrangerAtSeed,
+            Self::CutLink { .. } => Kind::CutLink,
         }
     }
 
@@ -318,7 +346,7 @@ impl Fault {
     pub fn away(&self, ground: Ground) -> u16 {
         match self {
             Self::KillAll => ground.nodes,
-            Self::Partition { nodes } => nodes.len() as u16,
+            Self::Partition { nodes } | Self::NewAddresses { nodes } => nodes.len() as u16,
             Self::Loss { .. }
             | Self::Delay { .. }
             | Self::Reorder { .. }
@@ -331,7 +359,12 @@ impl Fault {
 
     /// True if the fault removes a majority on purpose.
     pub fn spares_nobody(&self) -> bool {
-        *self == Self::KillAll
+        matches!(self, Self::KillAll | Self::NewAddresses { .. })
+    }
+
+    /// True if the fault checks the other nodes while it lasts, so that no other fault may disturb them.
+    pub fn runs_alone(&self) -> bool {
+        matches!(self, Self::StrangerAtSeed { .. } | Self::CutLink { .. })
     }
 
     /// True if only a proxy between the nodes can cause the fault. nft can only drop packets.
@@ -367,6 +400,11 @@ impl Fault {
             Self::Leave { .. } => {
                 "its shards move to other nodes, then it ends with exit code 0; as a new member it gets its share of them"
             }
+            Self::NewAddresses { .. } => {
+                "the nodes find each other at their new addresses, and the catalog records these"
+            }
+            Self::StrangerAtSeed { .. } => "the other nodes warn and go on; the two clusters do not merge",
+            Self::CutLink { .. } => "after 5 s both nodes answer every request, and the status names the link",
             _ => "the other nodes take over, and the node restarts",
         }
     }
@@ -376,15 +414,16 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = self.kind();
         let percent = |probability: &f64| (probability * 100.0).round();
+        let names = |nodes: &[u16]| nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>().join(" ");
         match self {
             Self::KillAll | Self::RollingRestart => write!(f, "{kind}"),
             Self::KillOwner { shard } => write!(f, "{kind} of shard {shard}"),
-            Self::Partition { nodes } => {
-                let names: Vec<String> = nodes.iter().map(|node| format!("n{node}")).collect();
-                write!(f, "{kind} {} | the others", names.join(" "))
-            }
+            Self::Partition { nodes } => write!(f, "{kind} {} | the others", names(nodes)),
+            Self::NewAddresses { nodes } => write!(f, "{kind} {}", names(nodes)),
             Self::PartitionOneWay { node } => write!(f, "{kind} n{node} is not heard"),
-            Self::PartitionPartial { node, peer } => write!(f, "{kind} n{node} | n{peer}"),
+            Self::PartitionPartial { node, peer } | Self::CutLink { node, peer } => {
+                write!(f, "{kind} n{node} | n{peer}")
+            }
             Self::Loss { probability } | Self::Reorder { probability } | Self::Duplicate { probability } => {
                 write!(f, "{kind} {} %", percent(probability))
             }
@@ -404,6 +443,7 @@ impl fmt::Display for Fault {
             | Self::Wipe { node }
             | Self::RestoredCopy { node }
             | Self::FewFiles { node }
+            | Self::StrangerAtSeed { node }
             | Self::Leave { node } => write!(f, "{kind} n{node}"),
         }
     }

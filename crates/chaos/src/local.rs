@@ -13,6 +13,7 @@ use quorate_client::node::{Client, Error, Response};
 use rand::Rng as _;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::{
+    collections::BTreeMap,
     ffi::OsStr,
     fmt::Display,
     fs::{self, File},
@@ -50,6 +51,8 @@ pub struct Node {
     pub dir: PathBuf,
     /// Arguments besides the name, the addresses and the data directory.
     pub options: Vec<String>,
+    /// Flags whose values replace those above.
+    replaced: Mutex<BTreeMap<&'static str, String>>,
     process: Mutex<Option<Child>>,
 }
 
@@ -57,7 +60,15 @@ impl Node {
     /// A node that has not been started, with its files in `dir`. `listen` and `http` are `host:port`.
     pub fn new(name: impl Into<String>, dir: PathBuf, listen: impl Display, http: impl Display) -> Self {
         let (listen, url) = (listen.to_string(), format!("http://{http}"));
-        Self { name: name.into(), listen, url, dir, options: Vec::new(), process: Mutex::new(None) }
+        Self {
+            name: name.into(),
+            listen,
+            url,
+            dir,
+            options: Vec::new(),
+            replaced: Mutex::default(),
+            process: Mutex::new(None),
+        }
     }
 
     pub fn data_dir(&self) -> PathBuf {
@@ -78,7 +89,18 @@ impl Node {
         let data_dir = self.data_dir().display().to_string();
         let own =
             ["node", "--name", &self.name, "--listen", &self.listen, "--http", self.http(), "--data-dir", &data_dir];
-        own.into_iter().map(str::to_owned).chain(self.options.iter().cloned()).collect()
+        let mut arguments: Vec<_> = own.into_iter().map(str::to_owned).chain(self.options.iter().cloned()).collect();
+        for (flag, value) in self.replaced.lock().iter() {
+            if let Some(old) = arguments.iter_mut().skip_while(|argument| argument != flag).nth(1) {
+                old.clone_from(value);
+            }
+        }
+        arguments
+    }
+
+    /// Gives one of the node's flags another value, from the next start on.
+    pub fn replace_argument(&self, flag: &'static str, value: impl Display) {
+        self.replaced.lock().insert(flag, value.to_string());
     }
 
     /// Starts the process, unless it runs already. `command` runs the binary; the node's arguments and then `more` are

@@ -3,7 +3,7 @@
 use super::{
     check,
     cluster::Cluster,
-    fault::Fault,
+    fault::{Fault, Kind},
     faults::{self, Moment, Stage, Times, Trouble},
     load::{self, Load, Workload},
     local::describe,
@@ -22,7 +22,10 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{sync::Semaphore, task::JoinSet};
+use tokio::{
+    sync::{RwLock, Semaphore},
+    task::JoinSet,
+};
 
 /// Longest wait until every node of a new cluster is ready.
 const READY_WITHIN: Duration = Duration::from_secs(90);
@@ -106,6 +109,8 @@ struct Run {
     gateway: Gateway,
     /// One permit for each node that may be down while every shard keeps a majority.
     spare: Semaphore,
+    /// Held for writing by a fault that runs alone, and for reading by all others.
+    alone: RwLock<()>,
     own: Mutex<Own>,
     records: Mutex<Vec<FaultRecord>>,
     in_force: Mutex<Vec<(u64, String)>>,
@@ -136,7 +141,10 @@ impl Run {
         let by_proxy = settings.way.needs_proxies(&settings.plan);
         let cluster = Cluster::prepare(&settings.plan, by_proxy, &gateway.settings()).map_err(environment)?;
         cluster.certify().map_err(environment)?;
-        let places: Vec<Place> = cluster.nodes().iter().map(|node| node.place).collect();
+        let mut places: Vec<Place> = cluster.nodes().iter().map(|node| node.place).collect();
+        if settings.plan.events.iter().any(|event| event.fault.kind() == Kind::NewAddresses) {
+            places.extend(cluster.nodes().iter().map(|node| node.other_place));
+        }
         let network = Network::start(&settings.way, &settings.plan, &places).await.map_err(Error::Environment)?;
         for node in cluster.nodes() {
             node.start(&[]).map_err(environment)?;
@@ -149,7 +157,7 @@ impl Run {
         stays_up.checked = u64::from(settings.plan.nodes);
         let own = Own { heals: Verdict::new("heals"), as_expected: Verdict::new("faults-do-what-they-must"), stays_up };
         let (own, records, in_force) = (Mutex::new(own), Mutex::default(), Mutex::default());
-        Ok(Self { settings, cluster, network, gateway, spare, own, records, in_force })
+        Ok(Self { settings, cluster, network, gateway, spare, alone: RwLock::default(), own, records, in_force })
     }
 
     async fn described_network(&self) -> report::Network {
@@ -238,6 +246,10 @@ impl Run {
         tokio::time::sleep_until((started + event.at).into()).await;
         let ground = self.settings.plan.ground();
         let away = u32::from(event.fault.away(ground).min(ground.minority()));
+        let (_alone, _with_others) = match event.fault.runs_alone() {
+            true => (Some(self.alone.write().await), None),
+            false => (None, Some(self.alone.read().await)),
+        };
         // The previous fault may take longer to recover than planned.
         let Ok(_spare) = self.spare.acquire_many(away).await else { return };
         let times = Mutex::new(Times::default());

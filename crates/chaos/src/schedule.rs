@@ -34,8 +34,10 @@ impl Event {
 /// long.
 const QUIET_MAX: Duration = Duration::from_secs(3);
 /// Limits for the duration of a fault together with the quiet time after it.
-const SLOT_MIN: Duration = Duration::from_secs(2);
+const SLOT_MIN: Duration = Duration::from_millis(1750);
 const SLOT_MAX: Duration = Duration::from_secs(10);
+/// Shortest planned time between two faults.
+const GAP_MIN: Duration = Duration::from_millis(500);
 
 /// Draws a schedule with faults of these kinds.
 ///
@@ -50,7 +52,7 @@ pub fn draw(kinds: &[Kind], ground: Ground, duration: Duration, seed: u64) -> Re
     let count = u32::try_from(kinds.len()).unwrap_or(u32::MAX);
     let slot = (window / count).min(SLOT_MAX);
     if slot < SLOT_MIN {
-        let least = SLOT_MIN * count + 2 * QUIET_MAX;
+        let least = Duration::from_secs((SLOT_MIN * count + 2 * QUIET_MAX).as_millis().div_ceil(1000) as u64);
         return Err(format!(
             "{count} kinds of faults do not fit into {duration:?}; use at least {least:?}, or fewer kinds"
         ));
@@ -65,7 +67,7 @@ pub fn draw(kinds: &[Kind], ground: Ground, duration: Duration, seed: u64) -> Re
         }
         let Some(kind) = deck.pop() else { break };
         let fault = Fault::draw(kind, &Wish::default(), ground, &mut dice)?;
-        let lasts = slot.mul_f64(dice.random_range(0.35..0.6));
+        let lasts = slot.mul_f64(dice.random_range(0.35..0.6)).min(slot.mul_f64(0.85) - GAP_MIN);
         let at = quiet + slot * number + slot.mul_f64(dice.random_range(0.0..0.15));
         events.push(Event { at: whole_ms(at), lasts: whole_ms(lasts), fault });
     }
@@ -145,7 +147,7 @@ mod tests {
     fn too_many_kinds_for_the_time_are_refused_with_the_time_that_they_need() {
         let all: Vec<Kind> = Kind::all().collect();
         let refused = draw(&all, GROUND, Duration::from_secs(20), 1).expect_err("too many");
-        assert!(refused.contains("58s"), "{refused}");
+        assert!(refused.contains("57s"), "{refused}");
         assert_eq!(draw(&[], GROUND, Duration::from_secs(1), 1), Ok(Vec::new()));
     }
 

@@ -7,6 +7,8 @@
 //! Only one fault at a time changes a node's process. [`Stage::take`] locks the node for it and marks the end of the
 //! process as expected.
 
+mod addresses;
+mod cut_link;
 mod directory;
 mod disk;
 mod files;
@@ -18,6 +20,7 @@ mod process;
 use super::{
     cluster::{Cluster, Node},
     fault::Fault,
+    local::POLL,
     network::Network,
 };
 use parking_lot::Mutex;
@@ -103,6 +106,31 @@ impl<'a> Stage<'a> {
         tokio::time::sleep(self.lasts).await;
     }
 
+    /// Repeats a check until it holds, for at most the recovery time. Returns its last error.
+    pub async fn until<F>(&self, check: impl Fn() -> F) -> Result<(), String>
+    where
+        F: Future<Output = Result<(), String>>,
+    {
+        let started = Instant::now();
+        loop {
+            match check().await {
+                Err(_) if started.elapsed() < self.recover_within => tokio::time::sleep(POLL * 10).await,
+                result => return result,
+            }
+        }
+    }
+
+    /// Starts the nodes together, and waits until all are ready.
+    pub async fn bring_back_all(&self, nodes: &[Taken<'_>]) -> Result<(), Trouble> {
+        for node in nodes {
+            node.start(&[]).map_err(|error| Trouble::NotDone(format!("{} cannot be started: {error}", node.name)))?;
+        }
+        for node in nodes {
+            node.ready_within(self.recover_within).await.map_err(Trouble::NotHealed)?;
+        }
+        Ok(())
+    }
+
     /// Starts a node and waits until it is ready.
     pub async fn bring_back(&self, node: &Node) -> Result<(), Trouble> {
         self.bring_back_with(node, &[]).await
@@ -144,5 +172,8 @@ pub async fn carry_out(stage: &Stage<'_>, fault: &Fault) -> Result<(), Trouble> 
         Fault::Wipe { node } => directory::wipe(stage, *node).await,
         Fault::RestoredCopy { node } => directory::restored_copy(stage, *node).await,
         Fault::Leave { node } => members::leave(stage, *node).await,
+        Fault::NewAddresses { nodes } => addresses::change(stage, nodes).await,
+        Fault::StrangerAtSeed { node } => addresses::stranger_at_seed(stage, *node).await,
+        Fault::CutLink { node, peer } => cut_link::cut(stage, *node, *peer).await,
     }
 }

@@ -31,13 +31,7 @@ pub async fn kill_all(stage: &Stage<'_>) -> Result<(), Trouble> {
     stage.begun();
     stage.last().await;
     stage.healed();
-    for node in &nodes {
-        node.start(&[]).map_err(|error| Trouble::NotDone(format!("{} cannot be started: {error}", node.name)))?;
-    }
-    for node in &nodes {
-        node.ready_within(stage.recover_within).await.map_err(Trouble::NotHealed)?;
-    }
-    Ok(())
+    stage.bring_back_all(&nodes).await
 }
 
 pub async fn pause(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {

@@ -62,12 +62,15 @@ pub struct Place {
 pub struct Network {
     filter: Option<Filter>,
     proxies: Option<Proxies>,
+    /// For each node, the numbers of its places, from 1.
+    places_of: Vec<Vec<u16>>,
     /// For people: the way, and the reason for it.
     pub about: String,
 }
 
 impl Network {
-    /// Must be called inside a tokio runtime.
+    /// `places` has one place for each node, and then a second one for each if nodes change their addresses. Must be
+    /// called inside a tokio runtime.
     ///
     /// # Errors
     /// An address that cannot be listened on, or a namespace that cannot be set up.
@@ -90,7 +93,8 @@ impl Network {
                 namespace.id()
             ),
         };
-        Ok(Self { filter, proxies, about })
+        let places_of = |node| (node..=places.len() as u16).step_by(plan.nodes.into()).collect();
+        Ok(Self { filter, proxies, places_of: (1..=plan.nodes).map(places_of).collect(), about })
     }
 
     /// Activates a change until [`Network::restore`] is called with the same number.
@@ -98,6 +102,7 @@ impl Network {
     /// # Errors
     /// The change was not applied, or only in part.
     pub async fn apply(&self, number: u64, change: Change) -> Result<(), String> {
+        let change = Change { pairs: self.between_places(&change.pairs), ..change };
         let (dropped, rest) = match self.filter {
             Some(_) => split(&change),
             None => (None, Some(change)),
@@ -143,13 +148,23 @@ impl Network {
     /// There are no proxies.
     pub fn reset(&self, node: u16) -> Result<(), String> {
         let proxies = self.proxies.as_ref().ok_or("there is no proxy between the nodes")?;
-        proxies.reset(node);
+        self.places_of(node).for_each(|place| proxies.reset(place));
         Ok(())
     }
 
     /// Number of packets that the kernel has dropped. `None` without a namespace.
     pub async fn packets_dropped(&self) -> Option<u64> {
         self.filter.as_ref()?.packets_dropped().await.ok()
+    }
+
+    fn places_of(&self, node: u16) -> impl Iterator<Item = u16> {
+        self.places_of.get(usize::from(node).wrapping_sub(1)).into_iter().flatten().copied()
+    }
+
+    /// Turns directions between nodes into the directions between all their places.
+    fn between_places(&self, pairs: &[(u16, u16)]) -> Vec<(u16, u16)> {
+        let from_places = pairs.iter().flat_map(|(from, to)| self.places_of(*from).map(|from| (from, *to)));
+        from_places.flat_map(|(from, to)| self.places_of(to).map(move |to| (from, to))).collect()
     }
 }
 
@@ -191,9 +206,16 @@ mod tests {
         assert!(Way::Proxy { why: String::new() }.needs_proxies(&plan(&[Kind::Kill])));
     }
 
+    #[test]
+    fn a_fault_follows_nodes_to_their_other_addresses() {
+        let places_of = vec![vec![1, 4], vec![2, 5], vec![3, 6]];
+        let network = Network { filter: None, proxies: None, places_of, about: String::new() };
+        assert_eq!(network.between_places(&[(1, 3)]), [(1, 3), (1, 6), (4, 3), (4, 6)]);
+    }
+
     #[tokio::test]
     async fn what_nobody_is_there_for_is_an_error_and_not_done() {
-        let network = Network { filter: None, proxies: None, about: String::new() };
+        let network = Network { filter: None, proxies: None, places_of: vec![vec![1], vec![2]], about: String::new() };
         let slow = Condition { delay: Duration::from_millis(5), ..Condition::default() };
         let applied = network.apply(1, Change { pairs: vec![(1, 2)], condition: slow }).await;
         assert!(applied.is_err() && network.reset(1).is_err());
