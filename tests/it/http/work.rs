@@ -1,8 +1,11 @@
 //! Tasks, schedules and documents over clusters in memory.
 
+mod dead_letters;
 mod documents;
 mod effects;
+mod expiry;
 mod owners;
+mod replays;
 mod schedules;
 mod session;
 mod tasks;
@@ -10,7 +13,7 @@ mod tasks;
 use super::{Answer, Shop};
 use quorate::{
     Builder, Cluster,
-    cluster::Consistency,
+    cluster::{Clock, ClockHand, Consistency},
     entity::{Context, Decision, Effect, Entity, TaskOutcome},
 };
 use quorate_net::transport::memory::Network;
@@ -22,6 +25,12 @@ async fn start(nodes: usize) -> Shop {
 
 async fn start_on(builder: Builder, nodes: usize) -> Shop {
     Shop::start_on(quorate::work::register(builder), nodes).await
+}
+
+/// One node whose time the test can move forward.
+async fn start_with_clock() -> (Shop, ClockHand) {
+    let (clock, hand) = Clock::movable();
+    (start_on(Cluster::in_memory(1).clock(clock), 1).await, hand)
 }
 
 /// Enqueues a task, and returns its id.

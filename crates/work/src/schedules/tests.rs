@@ -143,3 +143,57 @@ fn a_long_history_begins_again_with_a_snapshot() {
     }
     assert_eq!(forgotten, 2);
 }
+
+fn every_second(missed: Missed) -> [Plan; 2] {
+    let cron = Timing::Cron { expression: "* * * * * *".into(), timezone: "UTC".into() };
+    [cron, Timing::Every { interval_ms: 1000, from_ms: 0 }].map(|timing| Plan { timing, ..every_minute(missed) })
+}
+
+#[test]
+fn an_outage_of_up_to_a_minute_loses_no_time_under_any_rule() {
+    for plan in [Missed::Skip, Missed::Once, Missed::All].into_iter().flat_map(every_second) {
+        let mut schedule = Bench::of(plan.clone());
+        assert_eq!(schedule.due_at(5400), ["2000", "3000", "4000", "5000"], "{plan:?}");
+        assert_eq!(schedule.due_at(6000 + GRACE_MS).len(), 61, "{plan:?}");
+        assert_eq!(schedule.timer(), Some(7000 + GRACE_MS));
+    }
+}
+
+#[test]
+fn a_longer_outage_ends_without_a_burst_of_tasks() {
+    for plan in [Missed::Skip, Missed::Once].into_iter().flat_map(every_second) {
+        assert_eq!(Bench::of(plan).due_at(2001 + GRACE_MS), ["62000"]);
+    }
+}
+
+#[test]
+fn a_command_that_comes_before_a_late_timer_loses_no_time() {
+    let other = Command::Put(Box::new(every_minute(Missed::Skip)));
+    for (command, tasks) in [(Command::Pause, 3), (other, 3), (Command::Trigger, 4)] {
+        let [plan, _] = every_second(Missed::Skip);
+        let mut schedule = Bench::of(plan);
+        schedule.now_ms = 4500;
+        schedule.ask(command).expect("it exists");
+        assert_eq!(schedule.effects.iter().filter(|effect| matches!(effect, Effect::Task(_))).count(), tasks);
+        assert!(schedule.due_at(4600).is_empty(), "each time runs once");
+    }
+}
+
+#[test]
+fn steps_that_make_up_for_missed_times_have_a_pause_between_them() {
+    let mut schedule = Bench::of(every_minute(Missed::All));
+    schedule.due_at(250 * MINUTE);
+    assert_eq!(schedule.timer(), Some(250 * MINUTE + CATCH_UP_PAUSE_MS));
+}
+
+#[test]
+fn an_expired_schedule_is_absent_before_its_timer_fires() {
+    let mut schedule = Bench::of(Plan { timing: Timing::At { at_ms: 2000 }, ..every_minute(Missed::Skip) });
+    schedule.due_at(2000);
+    schedule.now_ms = 2000 + KEPT_MS;
+    for command in [Command::Pause, Command::Resume, Command::Trigger, Command::Delete] {
+        assert_eq!(schedule.ask(command), Err(Rejection::NotFound));
+    }
+    assert!(matches!(schedule.ask(Command::Put(Box::new(every_minute(Missed::Skip)))), Ok(Reply::Created(_))));
+    assert_eq!((schedule.state.last, schedule.state.created_at_ms), (None, 2000 + KEPT_MS));
+}

@@ -259,3 +259,49 @@ proptest! {
         prop_assert_eq!(task.version, 0, "{:?}", task.state);
     }
 }
+
+#[test]
+fn a_late_wake_stores_what_a_read_has_shown_before() {
+    let mut task = Bench::with(|spec| spec.deadline_ms = Some(2000));
+    task.lease();
+    let shown = |task: &Bench, now_ms| TaskView::at(ID, &task.state, task.version, now_ms);
+    let statuses = [1099, 1100, 2000, 2000 + RETENTION_MS].map(|now_ms| shown(&task, now_ms).map(|view| view.status));
+    assert_eq!(statuses, [Some(Status::Running), Some(Status::Queued), Some(Status::Failed), None]);
+    let before = shown(&task, 2500);
+    task.wake_at(3000);
+    assert_eq!(TaskView::of(ID, &task.state, task.version), before);
+}
+
+#[test]
+fn commands_do_not_revive_a_task_that_was_not_woken_yet() {
+    let mut task = Bench::with(|spec| spec.deadline_ms = Some(1050));
+    let token = task.lease().token;
+    task.now_ms = 1050;
+    assert_eq!(task.ask(Command::Cancel), Err(Rejection::Ended { status: Status::Failed }));
+    assert_eq!(task.fail(token), Err(Rejection::LeaseLost { status: Status::Failed }));
+    task.now_ms = 1050 + RETENTION_MS;
+    for command in [Command::Cancel, Command::Retry, Command::Complete { token, result: None }] {
+        assert_eq!(task.ask(command), Err(Rejection::NotFound));
+    }
+}
+
+#[test]
+fn only_a_task_that_expires_while_it_waits_can_end_without_a_dead_letter() {
+    for (is_leased, letters) in [(false, 0), (true, 1)] {
+        let mut task = Bench::with(|spec| spec.deadline_ms = Some(1050));
+        if is_leased {
+            task.lease();
+        }
+        task.now_ms = 1050;
+        task.ask(Command::WakeWithoutLetter).expect("a wake is never refused");
+        assert_eq!((task.status(), task.effects.len()), (Status::Failed, letters));
+    }
+}
+
+#[test]
+fn a_lease_for_a_request_can_be_repeated_only_by_that_request() {
+    let mut task = Bench::with(|_| {});
+    let lease = |request| Command::LeaseFor { worker: "w".into(), lease_ms: 100, request };
+    let first = task.ask(lease(7)).expect("it is ready");
+    assert_eq!((task.ask(lease(7)), task.ask(lease(8))), (Ok(first), Err(Rejection::NotReady)));
+}

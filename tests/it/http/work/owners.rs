@@ -134,7 +134,7 @@ async fn each_time_of_a_schedule_gives_one_task_while_its_owner_goes_away() {
     let network = Network::new();
     let shop = start_on(Cluster::in_memory_over(network.clone(), 3), 3).await;
     let plan = json!({"every": "1s", "missed": "all", "task": {"queue": "ticks", "payload": 1}});
-    shop.send("PUT", "/v1/schedules/tick").json(&plan).await_answer().await.is(201);
+    let created = shop.send("PUT", "/v1/schedules/tick").json(&plan).await_answer().await.is(201);
     let gone = owner(&shop, "schedule", "tick").await;
     let node = (gone + 1) % 3;
     shop.wait_until("/v1/tasks?queue=ticks", "the first task", |page| page["data"][0].is_object()).await;
@@ -146,11 +146,10 @@ async fn each_time_of_a_schedule_gives_one_task_while_its_owner_goes_away() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     network.heal_all();
-    insist(&shop, node, "POST", "/v1/schedules/tick/pause", "pause", &json!({})).await.is(200);
-    let history = shop.cluster.on_node(node).entity::<quorate::work::schedules::Schedule>("tick");
-    let history = history.history(0, 100, Consistency::Linearizable).await.expect("a healthy cluster answers");
+    let paused = insist(&shop, node, "POST", "/v1/schedules/tick/pause", "pause", &json!({})).await.is(200);
+    let ms = |time: &str| quorate_http::time::parse_rfc3339(time).expect("a time");
     let runs =
-        history.iter().filter(|recorded| matches!(recorded.event, quorate::work::schedules::Event::Ran { .. })).count();
+        usize::try_from((ms(paused.text("last_run_at")) - ms(created.text("next_run_at"))) / 1000 + 1).expect("few");
     let tasks = |page: &Value| page["data"].as_array().map(Vec::len) == Some(runs);
     shop.wait_until("/v1/tasks?queue=ticks&limit=100", "as many tasks as times", tasks).await;
     shop.stop().await;
