@@ -1,18 +1,34 @@
 //! Generates the messages and services of `proto/`, with the attributes that make serde read and write the messages as
-//! the HTTP interface does.
+//! the HTTP interface does. Also generates the health service, and the descriptors that reflection serves.
 
-use std::error::Error;
+use std::{env, error::Error, path::Path};
 use tonic_prost_build::Config;
 
 const FOLDER: &str = "proto";
+const HEALTH: &str = "src/grpc/health/v1/health.proto";
 const PACKAGE: &str = "quorate.v1";
 /// Texts that hold JSON.
 const JSON_FIELDS: [&str; 4] = ["payload", "result", "document", "patch"];
 
 fn main() -> Result<(), Box<dyn Error>> {
+    let out = env::var("OUT_DIR")?;
+    generate_services(&Path::new(&out).join("quorate.bin"))?;
+    generate_health(&Path::new(&out).join("health.bin"))
+}
+
+fn generate_health(descriptors: &Path) -> Result<(), Box<dyn Error>> {
+    println!("cargo:rerun-if-changed={HEALTH}");
+    let mut config = Config::new();
+    config.protoc_executable(protoc_bin_vendored::protoc_bin_path()?).file_descriptor_set_path(descriptors);
+    let files = config.load_fds(&[HEALTH], &["src"])?;
+    tonic_prost_build::configure().build_client(false).compile_fds_with_config(files, config)?;
+    Ok(())
+}
+
+fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed={FOLDER}");
     let mut config = Config::new();
-    config.protoc_executable(protoc_bin_vendored::protoc_bin_path()?);
+    config.protoc_executable(protoc_bin_vendored::protoc_bin_path()?).file_descriptor_set_path(descriptors);
     let protos = ["tasks", "documents", "orders"].map(|name| format!("{FOLDER}/quorate/v1/{name}.proto"));
     let includes = [FOLDER.into(), protoc_bin_vendored::include_path()?];
     let files = config.load_fds(&protos, &includes)?;

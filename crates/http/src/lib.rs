@@ -42,6 +42,7 @@ pub mod openapi;
 mod ops;
 mod places;
 pub mod problem;
+mod readiness;
 mod refuse;
 pub mod reply;
 pub mod resource;
@@ -52,6 +53,7 @@ mod tasks;
 pub mod time;
 pub mod tls;
 
+pub use readiness::Readiness;
 pub use serve::{Draining, serve};
 
 use axum::{Router, extract::FromRef, routing::get};

@@ -3,12 +3,12 @@
 //! Liveness depends only on this process, so that an outage of peers never restarts a healthy node.
 
 use super::{
-    Api,
+    Api, Readiness,
     extract::Params,
     problem::{Code, Problem},
 };
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     extract::State,
     http::{Uri, header},
     response::{IntoResponse, Response},
@@ -73,8 +73,9 @@ pub async fn healthz(uri: Uri) -> Result<Response, Problem> {
     get, operation_id = "check_readiness", path = "/readyz", tag = "operations", params(("verbose" = Option<bool>, Query, description = "List the checks")),
     responses((status = 200, description = "Ready", body = Health))
 )]
-pub async fn readyz(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
-    answer(&uri, readiness(&api.cluster.status()))
+pub async fn readyz(State(api): State<Api>, uri: Uri) -> Response {
+    let answer = answer(&uri, readiness(&api.cluster.status()));
+    (Extension(Readiness(api)), answer).into_response()
 }
 
 /// Check whether this node has joined its cluster.
