@@ -215,6 +215,8 @@ impl Builder {
             // Before the first thing is counted.
             quorate_telemetry::metrics();
         }
+        #[cfg(feature = "cli")]
+        let runtime = with_scheduled_backups(runtime, &config.backup)?;
         let runtime = runtime.start().await?;
         Ok(Cluster {
             runtime,
@@ -222,4 +224,16 @@ impl Builder {
             config: Arc::from(config),
         })
     }
+}
+
+/// Makes each node follow the section `[backup]` from its start until it stops.
+#[cfg(feature = "cli")]
+fn with_scheduled_backups(runtime: AppBuilder, options: &quorate_backup::Options) -> Result<AppBuilder, StartError> {
+    let store = options.store().map_err(|error| StartError::Config(format!("`backup.to`: {error}")))?;
+    let Some(store) = store else { return Ok(runtime) };
+    let options = options.clone();
+    Ok(runtime.extend(move |node| {
+        let (store, options) = (store.clone(), options.clone());
+        node.service(move |cluster| quorate_backup::run(cluster, store, options));
+    }))
 }

@@ -357,6 +357,9 @@ pub(super) struct BackupSource {
     /// A backup from `quorate backup list`; without it, the latest one
     #[arg(long, value_name = "NAME")]
     pub backup: Option<String>,
+    /// The latest backup of this cluster, if the store has several: its id, or the first characters of it
+    #[arg(long, value_name = "ID", conflicts_with = "backup")]
+    pub cluster: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -365,6 +368,7 @@ pub(super) struct BackupSource {
     after_help = "\
   quorate restore monday.qb --url http://10.1.0.1:8080
   quorate restore s3://shop-backups/quorate --backup 2026-12-24T03-00-00Z-1f2e3d4c
+  quorate restore s3://shop-backups/quorate --cluster 0c5c1bd0      if the store has the backups of several clusters
 Restores into a NEW cluster without data. The number of its shards may differ. Checks the whole backup before it
 sends anything. The cluster serves no requests until the restore is complete. To continue after an
 interruption, repeat the command. Make sure that the old cluster never runs again: both would send the same effects."
@@ -581,9 +585,10 @@ the same schedule.
   quorate chaos                                      kill, pause and partition for one minute
   quorate chaos --faults all --duration 3m --nodes 5
   quorate chaos --plan cluster-config/chaos/disks.toml
-Faults: kill kill-owner kill-all pause partition partition-one-way partition-partial loss delay
-  reorder duplicate reset slow-disk full-disk failed-fsync torn-write flip-bytes wipe clock-jump
-  rolling-restart restart-loop (docs/chaos.md describes each)")]
+Faults: kill kill-owner kill-all pause suspend partition partition-one-way partition-partial loss
+  delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
+  flip-bytes wipe restored-copy clock-jump few-files rolling-restart restart-loop leave
+  new-addresses stranger-at-seed cut-link (docs/chaos.md describes each)")]
 pub(super) struct Chaos {
     /// Number of nodes, 3 to 9 [default: 3]
     #[arg(long)]

@@ -40,7 +40,6 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     }
     config.cluster.resolve_secret().map_err(Failure::usage)?;
     config.http.check_files().map_err(Failure::usage)?;
-    let backups = config.backup.store().map_err(|error| Failure::usage(format!("`backup.to`: {error}")))?;
     let (exporter, spans) = traces(&config)?.unzip();
     // Fails only on a second setup, which cannot happen: this process runs one node.
     telemetry::init(&config.telemetry, exporter).map_err(|error| Failure::usage(error.to_string()))?;
@@ -54,7 +53,7 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     let http = bind_http(&config)?;
     try_cluster_port(&config)?;
     let runtime = super::multi_threaded()?;
-    let result = runtime.block_on(live(config, http, backups, args));
+    let result = runtime.block_on(live(config, http, args));
     // A thread that is still blocked after the drain must not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     if let Some(spans) = spans {
@@ -87,12 +86,7 @@ impl NoSpans {
 }
 
 /// Starts the node, serves, and drains after a signal. Ends at once after a fatal error.
-async fn live(
-    config: Config,
-    http: TcpListener,
-    backups: Option<quorate_backup::Store>,
-    args: &args::Node,
-) -> Result<(), Failure> {
+async fn live(config: Config, http: TcpListener, args: &args::Node) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     if args.drain_on_stdin_eof {
         signals = signals.and_stdin();
@@ -114,10 +108,6 @@ async fn live(
         // An error means that the sender is gone, which is also a reason to stop.
         serve::http(http, serving, &options, async { _ = stopped.await }).await
     });
-    if let Some(store) = backups {
-        // Ends with the runtime.
-        tokio::spawn(quorate_backup::run(quorate_runtime::Cluster::clone(&cluster), store, config.backup.clone()));
-    }
     tokio::select! {
         why = signals.next() => {
             tracing::info!(node = %config.node.name, "{why}: draining");

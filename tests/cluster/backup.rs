@@ -1,13 +1,14 @@
-//! Backups and restores on real nodes that are killed partway through.
+//! Backups and restores on real nodes.
 
 use crate::{
-    audit::audit_on,
-    harness::{Cluster, Node, PATIENCE, run, shared_turn, wait_until},
+    audit::{audit, audit_on},
+    harness::{Cluster, Node, PATIENCE, assert_one_line, run, shared_turn, wait_until},
     shop::{self, Customer, Load, Placed},
 };
 use futures::future::join_all;
 use serde_json::{Value, json};
 use std::{
+    fs,
     path::{Path, PathBuf},
     process::Output,
 };
@@ -97,11 +98,7 @@ async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
     let mut cluster = Some(Cluster::start_with(3, &["--set", &to, "--set", "backup.every=1s"]).await);
     let node = |index: usize| cluster.as_ref().expect("it runs").node(index);
     assert_eq!(node(0).put("/v1/inventory/mug", &json!({"on_hand": 7})).await.status, 200);
-    let listed = || async {
-        let listed = run(&["backup", "list", &store, "--json"]).await;
-        let listed: Value = serde_json::from_slice(&listed.stdout).expect("JSON");
-        listed["data"].as_array().expect("a list").len()
-    };
+    let listed = || async { list(&store).await.len() };
     // A backup in progress may predate the stock change. The next one cannot.
     let before = listed().await;
     wait_until("there are two more backups", PATIENCE, || async { listed().await >= before + 2 }).await;
@@ -118,6 +115,88 @@ async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
     let restored = run(&["restore", &store, "--url", &into.node(0).url]).await;
     assert_eq!(restored.status.code(), Some(0), "{}", text(&restored.stderr));
     assert_eq!(into.node(0).http_get("/v1/inventory/mug").await.json()["on_hand"], 7);
+}
+
+/// The backups in a store, latest first.
+async fn list(store: &str) -> Vec<Value> {
+    let listed = run(&["backup", "list", store, "--json"]).await;
+    let listed: Value = serde_json::from_slice(&listed.stdout).expect("JSON");
+    listed["data"].as_array().expect("a list").clone()
+}
+
+/// Waits for a backup that was begun after this call. The next one may be in progress already.
+async fn wait_for_backup(store: &str) {
+    for _ in 0..2 {
+        let latest = list(store).await.first().cloned();
+        wait_until("there is another backup", PATIENCE, || async { list(store).await.first() != latest.as_ref() })
+            .await;
+    }
+}
+
+/// Runs the command, which must succeed, and returns its output.
+async fn succeed(arguments: &[&str]) -> String {
+    let output = run(arguments).await;
+    assert_eq!(output.status.code(), Some(0), "{arguments:?}: {}", text(&output.stderr));
+    text(&output.stdout)
+}
+
+/// Follows docs/operations.md, "When everything is lost".
+#[tokio::test]
+async fn runbook_restores_the_latest_backup_into_new_nodes_with_the_same_configuration() {
+    let _turn = shared_turn().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = dir.path().display().to_string();
+    let to = format!("backup.to={store}");
+    let cluster = Cluster::start_with(3, &["--set", &to, "--set", "backup.every=1s", "--set", "backup.keep=1s"]).await;
+    shop::stock_up(cluster.node(0)).await;
+    let load = Load::start(&cluster, "runbook", 8);
+    load.wait_more(20, "before everything is lost").await;
+    let placed = load.finish().await;
+    wait_for_backup(&store).await;
+    cluster.nodes().iter().for_each(|node| node.kill9());
+    cluster.nodes().iter().for_each(|node| fs::remove_dir_all(node.data_dir()).expect("removed"));
+    let before = list(&store).await;
+
+    cluster.nodes().iter().for_each(Node::restart);
+    cluster.wait_ready("on empty directories").await;
+    let refusals =
+        || cluster.nodes().iter().map(|node| node.log_text().matches("was not restored from").count()).sum::<usize>();
+    wait_until("`backup.every` has passed twice", PATIENCE, || async { refusals() >= 3 }).await;
+    let url = cluster.node(0).url.as_str();
+    assert_one_line(&run(&["backup", &store, "--url", url]).await, 1, &["was not restored from", "quorate restore"]);
+    assert_eq!(list(&store).await, before, "the new cluster neither adds nor deletes");
+
+    succeed(&["status", "--url", url]).await;
+    let said = succeed(&["restore", &store, "--url", url]).await;
+    assert!(said.starts_with("restored backup ") && said.ends_with("B (format 3)\n"), "{said}");
+    audit(&cluster, &placed).await;
+
+    wait_for_backup(&store).await;
+    let latest = list(&store).await.swap_remove(0);
+    assert_eq!(latest["restored_from"], json!([before[0]["cluster"]]), "the restored cluster goes on in the store");
+}
+
+#[tokio::test]
+async fn restore_from_a_store_with_several_clusters_needs_the_cluster() {
+    let _turn = shared_turn().await;
+    let (original, drill, into) = tokio::join!(Cluster::start(1), Cluster::start(1), Cluster::start(1));
+    let store = format!("{}/store/", original.dir().display());
+    let back_up = async |node: &Node, on_hand: u64| {
+        assert_eq!(node.put("/v1/inventory/mug", &json!({"on_hand": on_hand})).await.status, 200);
+        succeed(&["backup", &store, "--url", &node.url]).await;
+        list(&store).await[0]["cluster"].as_str().expect("an id").to_owned()
+    };
+    back_up(original.node(0), 1).await;
+    succeed(&["restore", &store, "--url", &drill.node(0).url]).await;
+    let (of_original, of_drill) = (back_up(original.node(0), 2).await, back_up(drill.node(0), 3).await);
+
+    let url = into.node(0).url.as_str();
+    assert_one_line(&run(&["restore", &store, "--url", url]).await, 2, &[&of_original, &of_drill, "--cluster"]);
+    assert_one_line(&run(&["restore", &store, "--url", url, "--cluster", "x"]).await, 2, &["no cluster"]);
+    let verified: Value = serde_json::from_str(&succeed(&["backup", "verify", &store, "--json"]).await).expect("JSON");
+    assert_eq!([&verified["cluster"], &verified["others"][0]["cluster"]], [&json!(of_drill), &json!(of_original)]);
+    succeed(&["restore", &store, "--url", url, "--cluster", &of_original[..8]]).await;
+    assert_eq!(into.node(0).http_get("/v1/inventory/mug").await.json()["on_hand"], 2);
 }
 
 /// Kills a node during the restore, then runs the restore again.

@@ -1,5 +1,7 @@
 //! Backups of in-memory clusters, taken while money moves between shards.
 
+mod stores;
+
 use futures::{StreamExt, future::join_all, stream};
 use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,

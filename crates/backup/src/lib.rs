@@ -7,15 +7,17 @@
 //! ```
 //!
 //! Invariant: a backup is written after its blocks, so what is listed is whole. [`Store::read`] gives the file that a node
-//! has sent.
+//! has sent. A cluster adds to and prunes only its own [`Series`].
 
 mod check;
 mod place;
 mod schedule;
+mod series;
 mod store;
 #[cfg(test)]
 mod tests;
 
 pub use check::{Check, Contents};
 pub use schedule::{Options, run};
+pub use series::{Entry, Series};
 pub use store::{Added, Error, Store, Stored};

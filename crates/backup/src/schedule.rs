@@ -1,13 +1,15 @@
 //! Takes backups regularly, on one node at a time.
 
-use crate::{Error, Store};
-use quorate_runtime::cluster::Cluster;
+use crate::{Entry, Error, Store};
+use quorate_runtime::cluster::{Cluster, backup::Lineage};
 use quorate_telemetry::names;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::MissedTickBehavior;
 
 /// Interval between two looks at the store.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
+const LOOK_EVERY_MIN: Duration = Duration::from_millis(10);
 
 /// When nodes take backups, and where they put them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +44,8 @@ impl Options {
 
 /// Takes backups while this node owns the first shard, until it is dropped.
 pub async fn run(cluster: Cluster, store: Store, options: Options) {
-    let mut tick = tokio::time::interval(LOOK_EVERY.min(options.every));
+    let mut tick = tokio::time::interval(options.every.clamp(LOOK_EVERY_MIN, LOOK_EVERY));
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
         if !owns_first_shard(&cluster) {
@@ -59,7 +62,13 @@ fn owns_first_shard(cluster: &Cluster) -> bool {
 }
 
 async fn take_if_due(cluster: &Cluster, store: &Store, options: &Options) -> Result<(), Error> {
-    if let Some(latest) = store.list().await?.first() {
+    let lineage = cluster.lineage().await.map_err(|error| Error::Unreadable(error.to_string()))?;
+    // A backup that this cluster took before its restore is empty, and does not count.
+    let is_before_restore =
+        |of: &Lineage| of.cluster == lineage.cluster && of.ancestors.is_empty() && !lineage.ancestors.is_empty();
+    let latest =
+        store.latest_of(&lineage).await?.filter(|entry| !entry.lineage.as_ref().is_some_and(is_before_restore));
+    if let Some(Entry { stored: latest, .. }) = latest {
         let seconds = latest.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
         // Another node may have taken it.
         metrics::gauge!(names::BACKUP_LAST_SUCCESS).set(seconds);
@@ -75,7 +84,7 @@ async fn take_if_due(cluster: &Cluster, store: &Store, options: &Options) -> Res
         new_bytes = added.new_bytes,
         "took a scheduled backup"
     );
-    let pruned = store.prune(options.keep).await?;
+    let pruned = store.prune_for(&added.contents.header.lineage(), options.keep).await?;
     if pruned > 0 {
         tracing::info!(pruned, "deleted old backups");
     }

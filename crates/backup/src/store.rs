@@ -3,20 +3,21 @@
 use crate::{
     check::{Check, Contents},
     place::{Place, S3},
+    series::{self, Entry, Series},
 };
 use blake3::Hash;
 use bytes::{Bytes, BytesMut};
 use futures::{
-    Stream, StreamExt as _,
+    Stream, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use quorate_runtime::cluster::backup::{BackupHeader, DamagedBackup, RawSection, Sections, magic};
+use quorate_runtime::cluster::backup::{BackupHeader, DamagedBackup, Lineage, RawSection, Sections, magic};
 use std::{
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     fmt::Display,
     io,
     path::Path,
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::task::JoinSet;
@@ -25,8 +26,6 @@ const BACKUPS: &str = "backups";
 const BLOCKS: &str = "blocks";
 /// Blocks that are written or read at a time.
 const AT_ONCE: usize = 8;
-/// Backups that are kept, however old they are: another process may be adding one that shares blocks with the latest.
-const KEPT_MIN: usize = 2;
 /// A younger block may belong to a backup that is being added.
 const BLOCK_AGE_MIN: Duration = Duration::from_secs(24 * 3600);
 
@@ -46,6 +45,15 @@ pub enum Error {
     /// The node that sent the backup has failed.
     #[error("the backup could not be read to its end: {0}")]
     Unreadable(String),
+    /// The store belongs to an unrelated cluster. Nothing was written.
+    #[error(
+        "{store} has the backups of cluster {owner}, and cluster {cluster} was not restored from them; nothing was \
+         added or deleted: restore one with `quorate restore {store}`, or give this cluster another directory or prefix"
+    )]
+    OtherCluster { store: String, owner: String, cluster: String },
+    /// The store has no single latest backup: see [`Store::series`].
+    #[error("{store} has the backups of several clusters: {clusters}")]
+    SeveralClusters { store: String, clusters: String },
 }
 
 /// A backup in a store.
@@ -68,6 +76,8 @@ pub struct Added {
 pub struct Store {
     place: Arc<Place>,
     name: String,
+    /// The result of the last listing, by name. A manifest never changes, so it need not be read again.
+    known: Arc<Mutex<HashMap<String, Entry>>>,
 }
 
 impl Store {
@@ -79,7 +89,7 @@ impl Store {
     /// `s3://BUCKET/PREFIX`, or a directory.
     pub fn open(name: &str) -> Result<Self, Error> {
         let place = Place::open(name).map_err(|why| Error::Unusable { store: name.to_owned(), why })?;
-        Ok(Self { place: Arc::new(place), name: name.to_owned() })
+        Ok(Self { place: Arc::new(place), name: name.to_owned(), known: Arc::default() })
     }
 
     /// Its backups, latest first.
@@ -91,21 +101,79 @@ impl Store {
         Ok(stored)
     }
 
+    /// Its backups with their clusters, latest first.
+    pub async fn entries(&self) -> Result<Vec<Entry>, Error> {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let read = stream::iter(self.list().await?).map(|stored| {
+            let known = known.get(&stored.name).filter(|entry| entry.lineage.is_some()).cloned();
+            async move { if known.is_some() { Ok(known) } else { self.entry(stored).await } }
+        });
+        let entries: Vec<Option<Entry>> = read.buffered(AT_ONCE).try_collect().await?;
+        let mut entries: Vec<Entry> = entries.into_iter().flatten().collect();
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.stored.taken_at));
+        let by_name = entries.iter().map(|entry| (entry.stored.name.clone(), entry.clone())).collect();
+        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = by_name;
+        Ok(entries)
+    }
+
+    /// `None` if another process has deleted the backup.
+    async fn entry(&self, stored: Stored) -> Result<Option<Entry>, Error> {
+        let Some(manifest) = self.manifest_if_there(&stored.name).await? else { return Ok(None) };
+        let mut sections = Sections::default();
+        sections.feed(&manifest);
+        let header = sections.next_section().ok().flatten().and_then(|section| section.header());
+        Ok(Some(Entry::of(stored, header.as_ref())))
+    }
+
+    /// The series of backups that a restore can choose from, the one with the latest backup first.
+    pub async fn series(&self) -> Result<Vec<Series>, Error> {
+        Ok(series::all(&self.entries().await?))
+    }
+
     /// The backup with this name, or the latest one.
+    ///
+    /// # Errors
+    /// Without a name, [`Error::SeveralClusters`] if the store has more than one series.
     pub async fn find(&self, name: Option<&str>) -> Result<Stored, Error> {
         let store = self.name.clone();
-        let mut all = self.list().await?.into_iter();
-        match name {
-            None => all.next().ok_or(Error::Empty { store }),
-            Some(name) => {
-                let found = all.find(|stored| stored.name == name);
-                found.ok_or_else(|| Error::NotFound { store, name: name.to_owned() })
-            }
+        if let Some(name) = name {
+            let found = self.list().await?.into_iter().find(|stored| stored.name == name);
+            return found.ok_or_else(|| Error::NotFound { store, name: name.to_owned() });
         }
+        let entries = self.entries().await?;
+        let latest = self.only_series(&entries)?.map(|series| series.latest);
+        // An unreadable backup may be the latest of this series. Its reader must fail, and not get an older one.
+        let unreadable = entries.into_iter().next().filter(|entry| entry.lineage.is_none());
+        unreadable.map(|entry| entry.stored).or(latest).ok_or(Error::Empty { store })
+    }
+
+    fn only_series(&self, entries: &[Entry]) -> Result<Option<Series>, Error> {
+        let mut all = series::all(entries);
+        if all.len() > 1 {
+            let clusters = all.iter().map(Series::to_string).collect::<Vec<_>>().join("; ");
+            return Err(Error::SeveralClusters { store: self.name.clone(), clusters });
+        }
+        Ok(all.pop())
+    }
+
+    /// The latest backup in the series of a cluster.
+    ///
+    /// # Errors
+    /// [`Error::OtherCluster`] if this cluster may not add to the store.
+    pub(crate) async fn latest_of(&self, lineage: &Lineage) -> Result<Option<Entry>, Error> {
+        let entries = self.entries().await?;
+        if let Some(owner) = series::other_owner(&entries, lineage) {
+            let (owner, cluster) = (owner.cluster.to_string(), lineage.cluster.to_string());
+            return Err(Error::OtherCluster { store: self.name.clone(), owner, cluster });
+        }
+        Ok(series::of(&entries, lineage).first().copied().cloned())
     }
 
     /// Adds a backup as its bytes arrive. It is checked, and listed only if it is whole. A block that it shares with the
     /// latest backup is read, and written again if it is lost or damaged.
+    ///
+    /// # Errors
+    /// [`Error::OtherCluster`] if the store belongs to a cluster that is not related to that of the backup.
     pub async fn add<E: Display>(&self, file: impl Stream<Item = Result<Bytes, E>> + Unpin) -> Result<Added, Error> {
         // Tasks go on while the file has no new bytes, so their requests do not time out.
         let mut writing = JoinSet::new();
@@ -122,8 +190,7 @@ impl Store {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
         writing: &mut JoinSet<Result<u64, Error>>,
     ) -> Result<Added, Error> {
-        let reusable = self.blocks_of_latest().await?;
-        let mut seen = HashSet::new();
+        let (mut reusable, mut seen) = (HashSet::new(), HashSet::new());
         let (mut check, mut sections, mut new_bytes) = (Check::default(), Sections::default(), 0);
         let mut manifest = BytesMut::from(magic());
         while let Some(bytes) = file.next().await {
@@ -131,6 +198,10 @@ impl Store {
             check.feed(&bytes).map_err(|error| refused(check.newer_format(), error))?;
             sections.feed(&bytes);
             while let Some(section) = sections.next_section()? {
+                // The header comes before all blocks.
+                if let Some(header) = section.header() {
+                    reusable = self.blocks_of_latest(&header.lineage()).await?;
+                }
                 if !section.is_block() {
                     manifest.extend_from_slice(&section.encode());
                     continue;
@@ -152,9 +223,9 @@ impl Store {
     }
 
     /// Only these blocks are safe from [`Store::prune`]. If the latest manifest cannot be read, all blocks are written.
-    async fn blocks_of_latest(&self) -> Result<HashSet<Hash>, Error> {
-        let Some(latest) = self.list().await?.into_iter().next() else { return Ok(HashSet::new()) };
-        Ok(self.manifest(&latest.name).await.and_then(|manifest| references(&manifest)).unwrap_or_default())
+    async fn blocks_of_latest(&self, lineage: &Lineage) -> Result<HashSet<Hash>, Error> {
+        let Some(latest) = self.latest_of(lineage).await? else { return Ok(HashSet::new()) };
+        Ok(self.manifest(&latest.stored.name).await.and_then(|manifest| references(&manifest)).unwrap_or_default())
     }
 
     /// Writes a block, unless it is reusable and intact. Returns the number of written bytes.
@@ -211,24 +282,33 @@ impl Store {
         Ok(RawSection::block(body).encode())
     }
 
-    /// Deletes backups that were taken more than `keep` ago, and the blocks that only they need. The latest two stay.
-    /// Returns the number of deleted backups. No block is deleted while a backup of a newer format stays.
+    /// Like [`Store::prune_for`], for the only series in the store.
+    ///
+    /// # Errors
+    /// [`Error::SeveralClusters`] if it has more than one.
     pub async fn prune(&self, keep: Duration) -> Result<usize, Error> {
+        match self.only_series(&self.entries().await?)? {
+            Some(series) => self.prune_for(&series.lineage, keep).await,
+            None => Ok(0),
+        }
+    }
+
+    /// Deletes the backups in a cluster's series that were taken more than `keep` ago, and the blocks that only they
+    /// need. The latest two stay, and the last one of each ancestor. Returns the number of deleted backups. No block is
+    /// deleted while a backup of a newer format stays.
+    pub async fn prune_for(&self, lineage: &Lineage, keep: Duration) -> Result<usize, Error> {
         let now = SystemTime::now();
         let is_older = |time: SystemTime, than| now.duration_since(time).is_ok_and(|age| age > than);
-        let all = self.list().await?;
-        let (old, kept): (Vec<_>, Vec<_>) =
-            all.into_iter().enumerate().partition(|(at, stored)| *at >= KEPT_MIN && is_older(stored.taken_at, keep));
-        for (_, stored) in &old {
-            self.delete(&format!("{BACKUPS}/{}", stored.name)).await?;
+        let entries = self.entries().await?;
+        let mut old = series::prunable(&entries, lineage);
+        old.retain(|entry| is_older(entry.stored.taken_at, keep));
+        for entry in &old {
+            self.delete(&format!("{BACKUPS}/{}", entry.stored.name)).await?;
         }
         if old.is_empty() {
             return Ok(0);
         }
-        let mut needed = HashSet::new();
-        for (_, stored) in kept {
-            needed.extend(references(&self.manifest(&stored.name).await?)?.into_iter().map(block));
-        }
+        let needed = self.needed_blocks().await?;
         for (name, written_at) in self.place.list(BLOCKS).await.map_err(|error| self.unusable(&error))? {
             let name = format!("{BLOCKS}/{name}");
             if !needed.contains(&name) && is_older(written_at, BLOCK_AGE_MIN) {
@@ -238,13 +318,39 @@ impl Store {
         Ok(old.len())
     }
 
+    /// The blocks of all backups of all clusters.
+    async fn needed_blocks(&self) -> Result<HashSet<String>, Error> {
+        let mut needed = HashSet::new();
+        for stored in self.list().await? {
+            let Some(manifest) = self.manifest_if_there(&stored.name).await? else { continue };
+            match references(&manifest) {
+                Ok(hashes) => needed.extend(hashes.into_iter().map(block)),
+                Err(error @ Error::Damaged(_)) => {
+                    tracing::warn!(store = self.name, name = stored.name, %error, "a backup cannot be restored");
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(needed)
+    }
+
     async fn delete(&self, name: &str) -> Result<(), Error> {
-        self.place.delete(name).await.map_err(|error| self.unusable(&format!("{name}: {error}")))
+        match self.place.delete(name).await {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(self.unusable(&format!("{name}: {error}"))),
+            // Another cluster may prune at the same time.
+            _ => Ok(()),
+        }
     }
 
     async fn manifest(&self, name: &str) -> Result<Bytes, Error> {
-        let read = self.place.get(&format!("{BACKUPS}/{name}")).await;
-        read.map_err(|error| self.unusable(&format!("{name}: {error}")))
+        self.manifest_if_there(name).await?.ok_or_else(|| self.unusable(&format!("{name} does not exist")))
+    }
+
+    async fn manifest_if_there(&self, name: &str) -> Result<Option<Bytes>, Error> {
+        match self.place.get(&format!("{BACKUPS}/{name}")).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|error| self.unusable(&format!("{name}: {error}"))),
+        }
     }
 
     fn unusable(&self, why: &dyn Display) -> Error {

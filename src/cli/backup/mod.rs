@@ -7,6 +7,7 @@
 //!
 //! Invariants: FILE is always a complete backup; nothing of a damaged backup is sent.
 
+mod choice;
 mod part;
 mod source;
 
@@ -24,7 +25,7 @@ use bytes::Bytes;
 use bytesize::ByteSize;
 use futures::{StreamExt as _, stream};
 use part::Part;
-use quorate_backup::{Added, Check, Contents, Store};
+use quorate_backup::{Added, Check, Contents, Entry, Store};
 use quorate_client::node::{Answer, Client, Download, Error};
 use quorate_http::time::rfc3339;
 use quorate_runtime::cluster::backup::{BackupHeader, DamagedBackup};
@@ -53,33 +54,52 @@ pub(super) async fn backup(args: &args::Backup) -> Result<(), Failure> {
     let summary = take(args, to).await?;
     match args.operator.json {
         true => output::answer(&summary.json().to_string()),
-        false => output::answer(&format!("{summary} in {to}")),
+        false => summary.answer(&format!("{summary} in {to}")),
     }
 }
 
 async fn list(name: &str, json: bool) -> Result<(), Failure> {
-    let stored = source::open_store(name)?.list().await.map_err(|error| Failure::operation(error.to_string()))?;
-    let taken_at = |stored: &quorate_backup::Stored| {
-        let since = stored.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
-        rfc3339(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    let entries = source::open_store(name)?.entries().await.map_err(|error| Failure::operation(error.to_string()))?;
+    let taken_at = |entry: &Entry| {
+        // In whole seconds, as in the name.
+        let since = entry.stored.taken_at.duration_since(UNIX_EPOCH).unwrap_or_default();
+        rfc3339(since.as_secs().saturating_mul(1000))
     };
+    let cluster = |entry: &Entry| entry.lineage.as_ref().map(|lineage| lineage.cluster.to_string());
     if json {
-        let data: Vec<Value> =
-            stored.iter().map(|stored| json!({"name": stored.name, "taken_at": taken_at(stored)})).collect();
-        return output::answer(&json!({"data": data}).to_string());
+        let item = |entry: &Entry| {
+            let ancestors = entry.lineage.iter().flat_map(|lineage| lineage.ancestors.keys());
+            json!({
+                "name": entry.stored.name,
+                "taken_at": taken_at(entry),
+                "cluster": cluster(entry),
+                "restored_from": ancestors.map(ToString::to_string).collect::<Vec<_>>(),
+            })
+        };
+        return output::answer(&json!({"data": entries.iter().map(item).collect::<Vec<_>>()}).to_string());
     }
-    let mut table = Table::new(&["NAME", "TAKEN AT"]);
-    stored.iter().for_each(|stored| table.row(vec![stored.name.clone(), taken_at(stored)]));
+    let mut table = Table::new(&["NAME", "TAKEN AT", "CLUSTER"]);
+    for entry in &entries {
+        table.row(vec![entry.stored.name.clone(), taken_at(entry), cluster(entry).unwrap_or("unreadable".into())]);
+    }
     output::answer(table.render().trim_end())
 }
 
+/// Checks each backup that a restore could choose. In JSON, those after the first are in `others`.
 async fn verify(source: &BackupSource, json: bool) -> Result<(), Failure> {
-    let source = Source::open(source).await?;
-    let summary = check(&source).await?;
-    match json {
-        true => output::answer(&summary.json().to_string()),
-        false => output::answer(&format!("{summary} in {source}: complete and undamaged")),
+    let mut checked = Vec::new();
+    for source in Source::candidates(source).await? {
+        let summary = check(&source).await?;
+        if !json {
+            summary.answer(&format!("{summary} in {source}: complete and undamaged"))?;
+        }
+        checked.push(summary.json());
     }
+    let Some((first, others)) = checked.split_first_mut().filter(|_| json) else { return Ok(()) };
+    if !others.is_empty() {
+        first["others"] = others.to_vec().into();
+    }
+    output::answer(&first.to_string())
 }
 
 /// `quorate restore FILE|STORE`
@@ -92,9 +112,12 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
         return output::answer(&answer.to_string());
     }
     if answer["was_before"] == true {
-        return output::answer(&format!("already restored: {summary}; nothing was changed"));
+        return summary.answer(&format!("already restored: {summary}; nothing was changed"));
     }
-    output::answer(&format!("restored {summary}"))?;
+    summary.answer(&format!("restored {summary}"))?;
+    if summary.contents.pairs == 0 {
+        output::note("warning: the backup is empty: its cluster had no data");
+    }
     output::note(&format!(
         "changes after {} are not in the backup: compare the card gateway's records with the payments since then \
          (docs/operations.md, \"After a restore\")",
@@ -188,7 +211,7 @@ fn interrupted(bytes: u64) -> Failure {
 /// Returns a summary of the backup, and the answer of the node.
 async fn put_back(args: &args::Restore) -> Result<(Summary, Value), Failure> {
     let client = client(&args.operator.target)?;
-    let source = Source::open(&args.source).await?;
+    let source = Source::choose(&args.source, !args.operator.json).await?;
     let summary = check(&source).await?;
     let key = new_key();
     let headers = [("idempotency-key", key.as_str()), ("content-type", "application/octet-stream")];
@@ -241,6 +264,11 @@ struct Summary {
 }
 
 impl Summary {
+    /// Prints a line about the backup. The format comes last, because scripts split the line.
+    fn answer(&self, line: &str) -> Result<(), Failure> {
+        output::answer(&format!("{line} (format {})", self.contents.header.state_format))
+    }
+
     fn taken_at(&self) -> String {
         rfc3339(self.contents.header.taken_at_ms)
     }
@@ -267,14 +295,9 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Contents { header: BackupHeader { backup, cluster, shards, state_format, .. }, pairs, bytes } =
-            &self.contents;
+        let Contents { header: BackupHeader { backup, cluster, shards, .. }, pairs, bytes } = &self.contents;
         let bytes = ByteSize::b(*bytes).display().si();
-        write!(
-            f,
-            "backup {backup} of cluster {cluster}: format {state_format}, {} shards, {pairs} pairs, {bytes}",
-            shards.len()
-        )?;
+        write!(f, "backup {backup} of cluster {cluster}: {} shards, {pairs} pairs, {bytes}", shards.len())?;
         match &self.added {
             Some((name, new)) => write!(f, ", {} of them new: {name}", ByteSize::b(*new).display().si()),
             None => Ok(()),

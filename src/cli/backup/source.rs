@@ -1,13 +1,13 @@
 //! Where a backup is read from.
 
-use super::{Failure, Progress};
+use super::{Failure, Progress, choice};
 use crate::cli::args::BackupSource;
 use bytes::Bytes;
 use futures::{
     StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use quorate_backup::{Error, Store};
+use quorate_backup::{Error, Series, Store};
 use std::{
     fmt,
     fs::File,
@@ -28,23 +28,29 @@ pub(super) fn open_store(name: &str) -> Result<Store, Failure> {
 }
 
 impl Source {
-    pub async fn open(source: &BackupSource) -> Result<Self, Failure> {
-        let BackupSource { from, backup } = source;
-        if !Store::is_store(from) {
-            return match backup {
-                None => Ok(Self::File(from.into())),
-                Some(_) => Err(Failure::usage(format!("{from} is one backup: leave out --backup"))),
-            };
-        }
-        let store = open_store(from)?;
-        let stored = store.find(backup.as_deref()).await.map_err(|error| match error {
-            Error::Empty { .. } => {
-                Failure::usage(format!("{error}; name a file or a store that `quorate backup` wrote"))
+    /// The backup that the arguments name. If they fit several, asks on a terminal, or fails with a list of them.
+    pub async fn choose(source: &BackupSource, may_ask: bool) -> Result<Self, Failure> {
+        match find(source).await? {
+            Found::One(source) => Ok(source),
+            Found::Several(store, series) => {
+                let chosen = choice::choose(&source.from, &series, may_ask)?;
+                Ok(Self::latest(store, &source.from, chosen))
             }
-            Error::NotFound { .. } => Failure::usage(format!("{error}: see `quorate backup list {from}`")),
-            error => Failure::operation(error.to_string()),
-        })?;
-        Ok(Self::Store { store, place: from.clone(), name: stored.name })
+        }
+    }
+
+    /// All backups that fit the arguments, latest first.
+    pub async fn candidates(source: &BackupSource) -> Result<Vec<Self>, Failure> {
+        Ok(match find(source).await? {
+            Found::One(source) => vec![source],
+            Found::Several(store, series) => {
+                series.iter().map(|series| Self::latest(store.clone(), &source.from, series)).collect()
+            }
+        })
+    }
+
+    fn latest(store: Store, place: &str, series: &Series) -> Self {
+        Self::Store { store, place: place.to_owned(), name: series.latest.name.clone() }
     }
 
     /// Its bytes, from the first one. The progress line says what is done with them.
@@ -77,6 +83,38 @@ impl fmt::Display for Source {
             Self::Store { place, name, .. } => write!(f, "{place}, {name}"),
         }
     }
+}
+
+enum Found {
+    One(Source),
+    Several(Store, Vec<Series>),
+}
+
+async fn find(BackupSource { from, backup, cluster }: &BackupSource) -> Result<Found, Failure> {
+    if !Store::is_store(from) {
+        return match (backup, cluster) {
+            (None, None) => Ok(Found::One(Source::File(from.into()))),
+            (Some(_), _) => Err(Failure::usage(format!("{from} is one backup: leave out --backup"))),
+            (_, Some(_)) => Err(Failure::usage(format!("{from} is one backup: leave out --cluster"))),
+        };
+    }
+    let store = open_store(from)?;
+    let failure = |error: Error| match error {
+        Error::Empty { .. } => Failure::usage(format!("{error}; name a file or a store that `quorate backup` wrote")),
+        Error::NotFound { .. } => Failure::usage(format!("{error}: see `quorate backup list {from}`")),
+        error => Failure::operation(error.to_string()),
+    };
+    let stored = match cluster {
+        Some(id) => choice::latest_of_cluster(from, store.entries().await.map_err(failure)?, id)?,
+        None => match store.find(backup.as_deref()).await {
+            Err(Error::SeveralClusters { .. }) => {
+                let series = store.series().await.map_err(failure)?;
+                return Ok(Found::Several(store, series));
+            }
+            found => found.map_err(failure)?,
+        },
+    };
+    Ok(Found::One(Source::Store { store, place: from.clone(), name: stored.name }))
 }
 
 fn pieces(mut file: File) -> impl Iterator<Item = io::Result<Bytes>> {

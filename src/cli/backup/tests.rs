@@ -124,10 +124,7 @@ async fn a_whole_backup_is_kept_byte_by_byte_for_this_user_only() {
     let (backup, cluster) = (format!("{:032x}", 0xb), format!("{:032x}", 0xc));
     let size = ByteSize::b(bytes.len() as u64).display().si().to_string();
     assert!(size.ends_with(" kB"), "{size}");
-    assert_eq!(
-        summary.to_string(),
-        format!("backup {backup} of cluster {cluster}: format 3, 2 shards, 600 pairs, {size}")
-    );
+    assert_eq!(summary.to_string(), format!("backup {backup} of cluster {cluster}: 2 shards, 600 pairs, {size}"));
     let expected = json!({
         "backup": backup, "cluster": cluster, "taken_at": TAKEN_AT,
         "format": 3, "shards": 2, "pairs": 600, "bytes": bytes.len(), "file": file.to_str(),

@@ -166,6 +166,11 @@ impl RawSection {
         self.kind == REFERENCE
     }
 
+    /// The header, if this section is one that this build can read. Its `state_format` may be 1 for a backup of format 2.
+    pub fn header(&self) -> Option<BackupHeader> {
+        (self.kind == HEADER).then(|| format::decode_header(&self.body).ok()).flatten()
+    }
+
     /// The section with its head.
     pub fn encode(&self) -> Bytes {
         section(self.kind, &self.body).into()

@@ -4,6 +4,7 @@
 mod cut;
 mod file;
 mod format;
+mod lineage;
 mod restore;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ pub use file::{
     BackupHeader, BackupReader, BackupWriter, DamagedBackup, RawSection, SECTION_BYTES_MAX, Section, Sections, magic,
 };
 pub use format::STATE_FORMAT;
+pub use lineage::Lineage;
 pub use restore::{RestoreError, RestoredBackup};
 
 impl Cluster {

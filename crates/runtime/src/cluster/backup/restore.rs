@@ -284,9 +284,9 @@ impl Restoring {
     /// their former state. Returns true if all of them already have this backup.
     async fn begin(&self, header: &BackupHeader, heads: &[ShardHead]) -> Result<bool, RestoreError> {
         let was_before = self.probe(header.backup).await?;
-        for head in heads {
-            let step = Restore::Begin { cluster: header.cluster, head: head.clone() };
-            if let Err(error) = self.send(header.backup, head.shard, step).await {
+        for head in header.with_record(heads) {
+            let (shard, step) = (head.shard, Restore::Begin { cluster: header.cluster, head });
+            if let Err(error) = self.send(header.backup, shard, step).await {
                 return Err(self.take_back(header.backup, error).await);
             }
         }

@@ -1,0 +1,72 @@
+//! The clusters from which a cluster has its data. A store of backups needs them to tell a restored cluster from an
+//! unrelated one.
+//!
+//! A restore records them among the origins of shard 0, which every build stores and copies into its backups. Such an
+//! origin covers no effect, names [`NO_SHARD`], and has the time of the restored backup as its offset.
+
+use super::{BackupHeader, Origin, ShardHead};
+use crate::{cluster::Cluster, request::Unavailable};
+use quorate_entity::{ClusterId, ShardId};
+use std::collections::BTreeMap;
+
+const NO_SHARD: ShardId = ShardId(u16::MAX);
+
+/// A cluster and its ancestors: the cluster whose backup it was restored from, and the ancestors of that one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Lineage {
+    pub cluster: ClusterId,
+    /// For each ancestor, the time of its backup that was restored, in milliseconds since the epoch. Builds of format 2
+    /// did not record the time.
+    pub ancestors: BTreeMap<ClusterId, Option<u64>>,
+}
+
+impl Lineage {
+    fn of(cluster: ClusterId, heads: &[ShardHead]) -> Self {
+        let mut ancestors = BTreeMap::new();
+        for origin in heads.iter().flat_map(|head| &head.origins).filter(|origin| origin.cluster != cluster) {
+            let taken_at_ms: &mut Option<u64> = ancestors.entry(origin.cluster).or_default();
+            // Another number of shards shifts the copies that are not in the first shards.
+            if origin.shard == NO_SHARD && origin.effects == 0 {
+                *taken_at_ms = Some(origin.offset);
+            }
+        }
+        Self { cluster, ancestors }
+    }
+}
+
+impl BackupHeader {
+    /// The lineage of the cluster from which the backup was taken.
+    pub fn lineage(&self) -> Lineage {
+        Lineage::of(self.cluster, &self.shards)
+    }
+
+    /// Adds the record of a restore of this backup to the heads of the new cluster's shards.
+    pub(super) fn with_record(&self, heads: &[ShardHead]) -> Vec<ShardHead> {
+        let mut ancestors = self.lineage().ancestors;
+        ancestors.insert(self.cluster, Some(self.taken_at_ms));
+        let records = ancestors.into_iter().filter_map(|(cluster, taken_at_ms)| {
+            Some(Origin { effects: 0, cluster, shard: NO_SHARD, offset: taken_at_ms? })
+        });
+        let mut heads = heads.to_vec();
+        for head in &mut heads {
+            head.origins.retain(|origin| origin.shard != NO_SHARD);
+        }
+        if let Some(first) = heads.first_mut() {
+            first.origins.splice(..0, records);
+        }
+        heads
+    }
+}
+
+impl Cluster {
+    /// The lineage of this cluster, as the replicas on this node know it. It is complete at the owner of shard 0.
+    ///
+    /// # Errors
+    /// This node has not joined a cluster.
+    pub async fn lineage(&self) -> Result<Lineage, Unavailable> {
+        let router = self.founded_way().await?;
+        let heads: Vec<_> = router.hosts().iter().map(|host| host.machine().look(|state| state.head())).collect();
+        Ok(Lineage::of(router.cluster(), &heads))
+    }
+}
