@@ -11,7 +11,7 @@ use quorate_net::transport::memory::Network;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     ops::Deref,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -196,6 +196,15 @@ impl Builder {
     /// [`Builder::clock`] has no effect.
     pub fn allow_faults(self) -> Self {
         self.app(quorate_runtime::Builder::allow_faults)
+    }
+
+    /// Reads the data directory of a stopped node as a backup, and starts no node: see
+    /// [`AppBuilder::salvage`](quorate_runtime::Builder::salvage).
+    ///
+    /// # Errors
+    /// [`backup::SalvageError`].
+    pub fn salvage(self, data_dir: &Path, scratch: &Path) -> Result<backup::Salvage, backup::SalvageError> {
+        self.runtime.salvage(data_dir, scratch)
     }
 
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see

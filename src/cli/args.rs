@@ -54,6 +54,8 @@ pub(super) enum Command {
     Backup(Backup),
     /// Restore a backup into a new cluster
     Restore(Restore),
+    /// Write a backup from the data directory of one stopped node, and say what may be missing
+    Salvage(Salvage),
     /// Check a configuration file, or show the configuration in effect
     Config(Config),
     /// Create certificates: an authority, one for the links of each node, and one for HTTPS
@@ -378,6 +380,25 @@ pub(super) struct Restore {
     pub source: BackupSource,
     #[command(flatten)]
     pub operator: Operator,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+  quorate salvage /var/lib/quorate /mnt/rescue/last.qb
+  quorate restore /mnt/rescue/last.qb --url http://10.1.0.1:8080
+The last resort when a majority of the disks is lost. The node must be stopped. Its directory is only read: the command
+works on a temporary copy beside FILE, which needs as much space as the directory. One node may lack the last writes,
+and whole shards if the cluster has more nodes than replicas: read the warnings.")]
+pub(super) struct Salvage {
+    /// The `node.data_dir` of the node
+    #[arg(value_name = "DATA_DIR")]
+    pub data_dir: PathBuf,
+    /// A new file, outside of that directory
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
 }
 
 #[derive(Debug, clap::Args)]

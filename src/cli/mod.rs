@@ -7,6 +7,7 @@
 //!                      ├─ status, ready, members, leave, remove, shards, entity, tasks, sagas, dead-letters
 //!                      │     └─▶ http ─▶ a running node
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
+//!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
 //!                      ├─ config check | show
 //!                      ├─ certs init | node ─▶ PEM files
 //!                      ├─ verify ─▶ receipts compared with every replica
@@ -86,6 +87,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::DeadLetters(args) => single_threaded()?.block_on(tasks::dead_letters(&args.command)),
         Command::Backup(args) => single_threaded()?.block_on(backup::backup(&args)),
         Command::Restore(args) => single_threaded()?.block_on(backup::restore(&args)),
+        Command::Salvage(args) => backup::salvage(&args),
         Command::Config(args) => config::run(&args),
         Command::Certs(args) => certs::run(&args),
         Command::Verify(args) => single_threaded()?.block_on(verify::run(&args)),

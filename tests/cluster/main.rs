@@ -19,6 +19,7 @@ mod metrics;
 mod quorum;
 mod resources;
 mod restart;
+mod salvage;
 mod shop;
 mod tokens;
 mod traces;

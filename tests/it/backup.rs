@@ -1,5 +1,6 @@
 //! Backups of in-memory clusters, taken while money moves between shards.
 
+mod salvage;
 mod stores;
 
 use futures::{StreamExt, future::join_all, stream};

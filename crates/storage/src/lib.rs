@@ -26,6 +26,7 @@
 //! | `disk`, `recover` | the store on disk, read, opened and checked |
 //! | `format` | the format of the data directory |
 //! | `set_aside` | moves away a store that its cluster refuses |
+//! | `copy` | copies a closed store without changing it |
 //! | `memory` | a store in memory that can lose unflushed writes |
 //! | `faults` | disk faults for tests |
 //!
@@ -36,6 +37,7 @@ mod admission;
 #[cfg(any(test, fuzzing))]
 #[cfg_attr(not(test), allow(dead_code, reason = "the fuzz target needs only a part"))]
 mod conformance;
+mod copy;
 mod disk;
 mod faults;
 mod format;
@@ -54,6 +56,7 @@ mod tests;
 
 pub use access::create_data_dir;
 pub use admission::{ENTRY_BYTES_MAX, MARK_BYTES_MAX, STATE_KEY_BYTES_MAX, STATE_VALUE_BYTES_MAX, WRITE_BYTES_MAX};
+pub use copy::copy_store;
 pub use disk::SledStorage;
 pub use faults::Faults;
 pub use format::{FORMAT, FORMAT_MIN};

@@ -9,10 +9,13 @@
 
 mod choice;
 mod part;
+mod salvage;
 mod source;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) use salvage::salvage;
 
 use super::{
     Failure,

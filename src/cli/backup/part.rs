@@ -50,6 +50,14 @@ impl Part {
         self.file.write_all(bytes).map_err(|error| self.failed(&error))
     }
 
+    /// The directory of the file.
+    pub fn directory(goal: &Path) -> &Path {
+        match goal.parent() {
+            Some(dir) if dir.as_os_str().is_empty() => Path::new("."),
+            dir => dir.unwrap_or(Path::new("/")),
+        }
+    }
+
     /// Completes the file: syncs it to disk, then gives it its final name.
     pub fn keep(mut self) -> Result<(), Failure> {
         self.file.sync_all().map_err(|error| self.failed(&error))?;
@@ -69,11 +77,7 @@ impl Part {
             }
         }
         self.is_kept = true;
-        let dir = match self.goal.parent() {
-            Some(dir) if dir.as_os_str().is_empty() => Path::new("."),
-            dir => dir.unwrap_or(Path::new("/")),
-        };
-        File::open(dir).and_then(|dir| dir.sync_all()).map_err(|error| {
+        File::open(Self::directory(&self.goal)).and_then(|dir| dir.sync_all()).map_err(|error| {
             let goal = self.goal.display();
             Failure::operation(format!(
                 "{goal} is complete, but a power failure may remove it: its directory cannot be synced: {error}"

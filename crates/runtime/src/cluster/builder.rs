@@ -194,6 +194,11 @@ impl Builder {
         self
     }
 
+    /// All that a node of this builder would have registered.
+    pub(super) fn into_registry(self) -> Arc<Registry> {
+        Extended::of(self.registry, &self.extensions).registry
+    }
+
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
     /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
     pub async fn start(self) -> Result<Cluster, StartError> {

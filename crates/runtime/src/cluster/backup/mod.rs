@@ -6,6 +6,7 @@ mod file;
 mod format;
 mod lineage;
 mod restore;
+mod salvage;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ pub use file::{
 pub use format::STATE_FORMAT;
 pub use lineage::Lineage;
 pub use restore::{RestoreError, RestoredBackup};
+pub use salvage::{Coverage, Salvage, SalvageError, SalvagedShard};
 
 impl Cluster {
     /// The router to all shards, once this node knows their number.
