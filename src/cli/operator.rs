@@ -14,7 +14,8 @@ use quorate_client::{
 use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-/// `quorate status`: after its output, fails if a shard lacks a quorum or replicas, or if the disk is full.
+/// `quorate status`: after its output, fails if a shard lacks a quorum or replicas, if the disk is full, or if a link
+/// is cut.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let client = client(&args.target)?;
     let answer = get(&client, "/admin/v1/status").await?;
@@ -25,6 +26,10 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
             return Err(Failure::operation(
                 "the disk of this node is full, so it accepts no writes: free some space, or enlarge the disk",
             ));
+        }
+        (0, 0) if count("cut_links") > 0 => {
+            let cut = render_cut_links(&answer["cut_links"]);
+            return Err(Failure::operation(format!("cut links: {cut}; requests are served, but repair the network")));
         }
         (0, 0) => return Ok(()),
         (0, missing) => format!("{missing} shards are under-replicated"),
@@ -195,6 +200,7 @@ fn render_status(status: &Value) -> String {
         ("without an owner", unowned),
         ("without a quorum", render_problems(&status["shards_without_quorum"])),
         ("under-replicated", render_problems(&status["shards_under_replicated"])),
+        ("cut links", render_cut_links(&status["cut_links"])),
         ("violations", violations),
         ("clock", render_clock(&status["clock_ahead_ms"])),
         ("disk", if status["disk_full"] == true { "FULL: no writes" } else { "ok" }.into()),
@@ -215,6 +221,22 @@ fn render_problems(problems: &Value) -> String {
     match by_age.is_empty() {
         true => "none".into(),
         false => by_age.iter().map(group).collect::<Vec<_>>().join("; "),
+    }
+}
+
+/// `between n1 and n2 (n3 relays)`
+fn render_cut_links(links: &Value) -> String {
+    let render = |link: &Value| {
+        format!(
+            "between {} and {} ({} relays)",
+            text(&link["between"][0]),
+            text(&link["between"][1]),
+            text(&link["via"])
+        )
+    };
+    match list(links) {
+        [] => "none".into(),
+        links => links.iter().map(render).collect::<Vec<_>>().join(", "),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Partitions an owner through its admin interface, in both directions and in one. Another node takes over, writes
 //! continue, and the fault expires.
 
-use crate::harness::{Cluster, Node, PATIENCE, SHORT_SUSPICION, shared_turn, wait_until};
+use crate::harness::{Cluster, Node, PATIENCE, SHORT_SUSPICION, run, shared_turn, wait_until};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -56,10 +56,6 @@ async fn gossip_and_links_between_two_named_nodes_are_cut_and_no_others() {
     let _turn = shared_turn().await;
     let cluster = Cluster::start_with(3, &["--allow-faults"]).await;
     let (a, b, c) = (cluster.node(0), cluster.node(1), cluster.node(2));
-    let id = c.http_get("/admin/v1/status").await.json()["node"].take();
-    wait_until("n3 owns a shard", PATIENCE, || async { !owned(c, &id).await.is_empty() }).await;
-    // Requests go to the owner directly, so it must be one that both others reach.
-    let sku = sku_of(c, owned(c, &id).await[0]).await;
     let cut = json!({"fault": "cut", "peers": ["n2"], "duration_ms": 120_000});
     let taken = a.post("/admin/v1/faults", &cut, &[]).await;
     assert_eq!(taken.status, 201, "{}", taken.text());
@@ -73,7 +69,23 @@ async fn gossip_and_links_between_two_named_nodes_are_cut_and_no_others() {
     // Gossip probes the node indirectly through its peers, so it does not mark the node as down.
     assert_ne!(member(a, "n2").await["gossip"], "down");
     for node in cluster.nodes() {
-        write(node, &sku, 7).await;
+        wait_until(&format!("{} names the link", node.name), PATIENCE, || async {
+            let status = run(&["status", "--url", &node.url]).await;
+            let is_named = String::from_utf8_lossy(&status.stdout).contains("between n1 and n2 (n3 relays)");
+            is_named && status.status.code() == Some(1)
+        })
+        .await;
+        let status = node.http_get("/admin/v1/status").await.json();
+        assert_eq!(status["cut_links"], json!([{"between": ["n1", "n2"], "via": "n3"}]));
+    }
+    for node in cluster.nodes() {
+        for number in 0..30 {
+            let key = format!("{}-{number}", node.name);
+            let path = format!("/v1/inventory/{key}");
+            write(node, &key, 7).await;
+            assert_eq!(node.http_get(&path).await.json()["on_hand"], 7);
+        }
+        assert_eq!(node.http_get("/v1/orders").await.status, 200);
     }
     end(a, &taken.json()["id"]).await;
     for (seen_by, other) in [(a, "n2"), (b, "n1")] {

@@ -18,9 +18,13 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
+        Self::of(3).await
+    }
+
+    async fn of(nodes: usize) -> Self {
         let network = Network::new();
         let cluster =
-            Cluster::in_memory_over(network.clone(), 3).entity::<Counter>().start().await.expect("three nodes start");
+            Cluster::in_memory_over(network.clone(), nodes).entity::<Counter>().start().await.expect("the nodes start");
         Self { cluster, network }
     }
 
@@ -146,4 +150,48 @@ async fn effects_cross_a_partition_once() {
         crate::entities::wait_value(cluster, &format!("to-{i}"), 1, "an effect arrives, once").await;
     }
     cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_serves_every_shard_while_one_link_is_cut() {
+    for (nodes, both_directions) in [(3, true), (5, false)] {
+        let Fixture { cluster, network } = Fixture::of(nodes).await;
+        network.cut("node-1", "node-2");
+        if both_directions {
+            network.cut("node-2", "node-1");
+        }
+        let is_named = |node| {
+            let cut = cluster.on_node(node).cut_links();
+            cut.len() == 1 && cut[0].between == ["node-1", "node-2"]
+        };
+        let is_served = |node| cluster.on_node(node).status().shards_under_replicated.is_empty();
+        wait_until("every node names the link", || (0..nodes).all(|node| is_named(node) && is_served(node))).await;
+        let mut value = 0;
+        let mut ask_everywhere = async || {
+            for node in 0..nodes {
+                value += 1;
+                for id in 0..16 {
+                    let counter = cluster.on_node(node).entity::<Counter>(format!("c{id}"));
+                    // With a key, a request survives a change of the owner.
+                    let idempotency = Some(Idempotency { key: value.to_string(), fingerprint: [0; 16] });
+                    let added = counter.ask_with(Command::Add(1), AskOptions { idempotency, ..AskOptions::default() });
+                    assert_eq!(added.await.unwrap().reply, value);
+                    assert_eq!(counter.state(Consistency::Linearizable).await.unwrap().state.value(), value);
+                }
+            }
+        };
+        ask_everywhere().await;
+        network.heal_all();
+        wait_until("no link is cut", || (0..nodes).all(|node| cluster.on_node(node).cut_links().is_empty())).await;
+        ask_everywhere().await;
+        cluster.shutdown().await;
+    }
+}
+
+async fn wait_until(reason: &str, holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + DEADLINE;
+    while !holds() {
+        assert!(Instant::now() < deadline, "never happened: {reason}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
 }

@@ -16,7 +16,7 @@ use axum::{
     routing::{get, post},
 };
 use quorate_entity::EntityKey;
-use quorate_runtime::cluster::{EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus};
+use quorate_runtime::cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -33,14 +33,25 @@ pub fn routes() -> Router<Api> {
         .route("/admin/v1/config", get(config))
 }
 
+/// A node's own summary, as `quorate status` shows it.
+#[derive(Serialize, ToSchema)]
+#[schema(as = NodeStatus)]
+pub struct StatusWithLinks {
+    #[serde(flatten)]
+    #[schema(inline)]
+    node: NodeStatus,
+    /// The cut links of this node, and of the members that it is linked with.
+    cut_links: Vec<CutLink>,
+}
+
 /// Read the status of this node.
 #[utoipa::path(
     get, operation_id = "read_status", path = "/admin/v1/status", tag = "administration",
-    responses((status = 200, description = "This node", body = NodeStatus))
+    responses((status = 200, description = "This node", body = StatusWithLinks))
 )]
-pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<NodeStatus>, Problem> {
+pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithLinks>, Problem> {
     Params::none(&uri)?;
-    Ok(Json(api.cluster.status()))
+    Ok(Json(StatusWithLinks { node: api.cluster.status(), cut_links: api.cluster.cut_links() }))
 }
 
 /// List the members of the cluster, as this node sees them.

@@ -68,8 +68,12 @@ async function clusterCases() {
     call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/violations")]);
   const since = (ms) => new Date(Date.now() - ms).toISOString();
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
+  const isRelayed = (member) => node.cut_links.some((cut) => cut.between.includes(member.name));
   return [
-    ...members.data.filter((member) => !isUp(member)).map((member) => (
+    ...node.cut_links.map(({ between, via }) => ({
+      key: `link ${between.join(" ")}`, what: `Link between ${between.join(" and ")}`,
+      why: `It is cut, and ${via} relays the requests. Repair the network.`, since: null, actions: openLink("cluster") })),
+    ...members.data.filter((member) => !isUp(member) && !isRelayed(member)).map((member) => (
       { key: member.name, what: `Node ${member.name}`, why: "It does not answer. Start it again, or remove it permanently.", since: null, actions: openLink("cluster") })),
     ...node.shards_without_quorum.map((lack) => shard(lack, "It takes no writes, because most of its replicas are missing.")),
     ...node.shards_under_replicated.map((lack) => shard(lack, "It misses a replica.")),

@@ -9,7 +9,7 @@
 
 use super::{
     BATCH_BYTES_MAX, Class, Counterpart, Error, FRAME_BYTES_MAX, Handler, Options, Peer, Transport,
-    frame::{self, Frame, Frames, HEADER_BYTES, Header, Malformed, Outcome},
+    frame::{self, Address, Envelope, Frame, Frames, HEADER_BYTES, Header, Leg, Malformed, Outcome, Report},
     links::Links,
     ractor_wire,
     wire::{Line, LinkId, Process},
@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use quorate_fuzzing::{Input, Target};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -32,6 +32,7 @@ use tokio::{runtime::Builder, task::JoinHandle};
 const ME: NodeId = NodeId(2);
 /// The smaller id. It dials, so this side needs no wire.
 const PEER: NodeId = NodeId(1);
+const PROCESS: Process = Process { boot_id: 8, version: 3 };
 const LINK: LinkId = LinkId(0x11);
 const STEPS_MAX: usize = 64;
 /// Long enough that no timeout expires.
@@ -52,10 +53,24 @@ pub fn seeds() -> Vec<Vec<u8>> {
     Header { flags: frame::ACK_WANTED, link: LINK.0, position: 0, ack: 0 }.put(&mut batch);
     frame::put_request(&mut batch, 1, Class::Command, 1000, b"a command");
     frame::put_request(&mut batch, 2, Class::Raft, 1000, b"an append");
-    for outcome in [Outcome::Done("done".into()), Outcome::Refused("no".into()), Outcome::Overloaded] {
+    for outcome in [
+        Outcome::Done("done".into()),
+        Outcome::Refused("no".into()),
+        Outcome::Overloaded,
+        Outcome::Unreachable,
+        Outcome::Lost,
+    ] {
         frame::put_reply(&mut batch, 3, &outcome);
     }
-    let mut seeds = vec![[&[0][..], &batch].concat()];
+    let address = Address { node: PEER, boot_id: PROCESS.boot_id };
+    for (leg, is_probe) in [(Leg::To, false), (Leg::From, false), (Leg::From, true)] {
+        frame::put_relayed(&mut batch, 4, Class::Command, 1000, Envelope { leg, address, is_probe }, b"relayed");
+    }
+    frame::put_report(&mut batch, &Report { links: vec![(NodeId(3), PROCESS)], cuts: vec![(NodeId(4), NodeId(3))] });
+    // The same frames over an open link.
+    let frames = &batch[HEADER_BYTES..];
+    let on_link = [&[3, 6, 1, 1, 0, 0, 0, 255], frames].concat();
+    let mut seeds = vec![on_link, [&[0][..], &batch].concat()];
     seeds.extend(ractor_wire::fuzzing::seeds().into_iter().map(|seed| [&[2][..], &seed].concat()));
     // Requests in both directions, reading, replies, and invalid batches.
     let script: [&[u8]; 7] = [
@@ -82,17 +97,8 @@ fn bytes(batch: &[u8]) {
     let Ok(frames) = Frames(rest).collect::<Result<Vec<_>, _>>() else { return };
     let mut again = Vec::new();
     header.put(&mut again);
-    frames.iter().for_each(|frame| put(&mut again, frame));
+    frames.iter().for_each(|frame| frame::put(&mut again, frame));
     assert_eq!(again, batch, "{header:?} {frames:?}");
-}
-
-fn put(batch: &mut Vec<u8>, frame: &Frame) {
-    match frame {
-        Frame::Request { correlation, class, timeout_ms, body } => {
-            frame::put_request(batch, *correlation, *class, *timeout_ms, body);
-        }
-        Frame::Reply { correlation, outcome } => frame::put_reply(batch, *correlation, outcome),
-    }
 }
 
 async fn link(mut input: Input<'_>) {
@@ -125,6 +131,8 @@ struct PeerSide {
     /// The requests under each correlation id, and the number of replies to it.
     asked: BTreeMap<u64, Vec<Bytes>>,
     replies: BTreeMap<u64, usize>,
+    /// The correlation ids of the requests that this node was asked to pass on.
+    relayed: BTreeSet<u64>,
     /// Requests of this node that the peer has not answered.
     unanswered: Vec<u64>,
     /// Bodies of the peer's replies.
@@ -138,7 +146,7 @@ impl PeerSide {
         let links = Links::new("me".into(), 7, options, Arc::new(Echo), crate::impairment::Impairments::none());
         links.set_peers(ME, vec![Peer { node: PEER, name: "peer".into(), address: "peer:1".into() }]);
         let line = Arc::new(Heard::default());
-        assert!(links.link_up(LINK, PEER, Process { boot_id: 8, version: 1 }, line.clone()), "the peer is known");
+        assert!(links.link_up(LINK, PEER, PROCESS, line.clone()), "the peer is known");
         Self {
             links,
             line,
@@ -147,6 +155,7 @@ impl PeerSide {
             claimed: 0,
             asked: BTreeMap::new(),
             replies: BTreeMap::new(),
+            relayed: BTreeSet::new(),
             unanswered: Vec::new(),
             answered: Vec::new(),
             requests: Vec::new(),
@@ -188,10 +197,7 @@ impl PeerSide {
             let outcome = match input.below(4) {
                 0 => Outcome::Overloaded,
                 1 => Outcome::Refused(body),
-                _ => {
-                    self.answered.push(body.clone());
-                    Outcome::Done(body)
-                }
+                _ => Outcome::Done(body),
             };
             frame::put_reply(&mut batch, correlation, &outcome);
         }
@@ -220,11 +226,22 @@ impl PeerSide {
         let (length, mut rest) = (batch.len() as u64, batch.clone());
         if let Ok(header) = Header::take(&mut rest) {
             self.claimed = self.claimed.max(header.position.saturating_add(length));
-            for (correlation, body) in requests_in(rest) {
-                self.asked.entry(correlation).or_default().push(body);
-            }
+            Frames(rest).filter_map(Result::ok).for_each(|frame| self.note(frame));
         }
         self.links.received(batch);
+    }
+
+    /// Records a frame that the peer sends.
+    fn note(&mut self, frame: Frame) {
+        match frame {
+            Frame::Request { correlation, body, .. } => self.asked.entry(correlation).or_default().push(body),
+            Frame::Relayed { correlation, envelope, body, .. } => {
+                self.relayed.extend((envelope.leg == Leg::To).then_some(correlation));
+                self.asked.entry(correlation).or_default().push(body);
+            }
+            Frame::Reply { outcome: Outcome::Done(body), .. } => self.answered.push(body),
+            Frame::Reply { .. } | Frame::Report(_) => {}
+        }
     }
 
     /// Lets this node run, and checks the batches that it sends.
@@ -249,13 +266,20 @@ impl PeerSide {
     fn hear(&mut self, frame: Frame) {
         match frame {
             Frame::Request { correlation, .. } => self.unanswered.push(correlation),
+            Frame::Relayed { correlation, body, .. } => {
+                assert!(self.asked.values().flatten().any(|asked| *asked == body), "relays what nobody sent");
+                self.unanswered.push(correlation);
+            }
+            Frame::Report(report) => assert!(report.links.iter().all(|link| *link == (PEER, PROCESS)), "{report:?}"),
             Frame::Reply { correlation, outcome } => {
                 let asked = self.asked.get(&correlation).expect("an answer to what was asked");
                 let replies = self.replies.entry(correlation).or_default();
                 *replies += 1;
                 assert!(*replies <= asked.len(), "{replies} replies to {} requests", asked.len());
                 if let Outcome::Done(body) = outcome {
-                    assert!(asked.contains(&body), "the answer to another request");
+                    // The reply to a request that was passed on is the peer's own.
+                    let is_relayed = self.relayed.contains(&correlation) && self.answered.contains(&body);
+                    assert!(asked.contains(&body) || is_relayed, "the answer to another request");
                 }
             }
         }
@@ -276,14 +300,6 @@ impl PeerSide {
         assert!(self.came == 0 || self.came >= HEADER_BYTES as u64);
         assert!(self.line.is_hung_up.load(Ordering::Relaxed) || self.line.batches.lock().is_empty());
     }
-}
-
-fn requests_in(frames: Bytes) -> Vec<(u64, Bytes)> {
-    let requests = Frames(frames).filter_map(Result::ok).filter_map(|frame| match frame {
-        Frame::Request { correlation, body, .. } => Some((correlation, body)),
-        Frame::Reply { .. } => None,
-    });
-    requests.collect()
 }
 
 fn any_class(input: &mut Input<'_>) -> Class {

@@ -5,15 +5,17 @@
 
 use super::{
     Class, Error, FRAME_BYTES_MAX, Handler, Options,
-    frame::{Frame, Frames, Header, Malformed, Outcome},
+    frame::{Envelope, Frame, Frames, Header, Leg, Malformed, Outcome, Report},
     impaired::Gate,
+    links::Links,
     outbox::Outbox,
-    slot::{Running, Slot},
-    wire::{Line, LinkId},
+    slot::Slot,
+    wire::{Line, LinkId, Process},
 };
 use bytes::Bytes;
 use futures::FutureExt;
 use parking_lot::Mutex;
+use quorate_entity::NodeId;
 use std::{collections::HashMap, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, oneshot},
@@ -26,8 +28,19 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 /// An incoming batch: its header, its frames, and its length with the header.
 pub(super) type Arrived = (Header, Bytes, u64);
 
+/// A request that has come in, without its body.
+#[derive(Clone, Copy)]
+pub(super) struct Incoming {
+    correlation: u64,
+    pub class: Class,
+    pub timeout: Duration,
+    /// The link was draining when the request came.
+    draining: bool,
+}
+
 pub(super) struct Link {
     pub id: LinkId,
+    pub process: Process,
     pub slot: Arc<Slot>,
     /// Incoming batches pass this gate, if they can be impaired on purpose.
     pub inlet: Option<Gate<Arrived>>,
@@ -44,17 +57,21 @@ pub(super) struct Link {
 
 struct State {
     outbox: Outbox,
-    pending: HashMap<u64, oneshot::Sender<Result<Bytes, Error>>>,
+    pending: HashMap<u64, oneshot::Sender<Outcome>>,
     correlation: u64,
     last_heard: Instant,
     closed: bool,
     /// Incoming requests are answered "overloaded".
     draining: bool,
+    /// The last report of the peer, and the last one of this node.
+    heard: Report,
+    told: Report,
 }
 
 impl Link {
     pub fn new(
         id: LinkId,
+        process: Process,
         slot: Arc<Slot>,
         line: Arc<dyn Line>,
         inlet: Option<Gate<Arrived>>,
@@ -68,9 +85,12 @@ impl Link {
             last_heard: Instant::now(),
             closed: false,
             draining: false,
+            heard: Report::default(),
+            told: Report::default(),
         };
         Arc::new(Self {
             id,
+            process,
             slot,
             inlet,
             line,
@@ -82,39 +102,52 @@ impl Link {
         })
     }
 
-    /// See [`super::Transport::request`].
-    pub async fn request(self: Arc<Self>, class: Class, body: Bytes, timeout: Duration) -> Result<Bytes, Error> {
-        let node = self.slot.node;
+    /// See [`super::Transport::request`]. Errors name the receiver, also if the peer is only its relay.
+    pub async fn request(
+        self: Arc<Self>,
+        class: Class,
+        envelope: Option<Envelope>,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, Error> {
+        let node = envelope.filter(|envelope| envelope.leg == Leg::To).map_or(self.slot.node, |to| to.address.node);
         if body.len() > FRAME_BYTES_MAX {
             let detail = format!("a request of {} bytes exceeds the limit of {FRAME_BYTES_MAX} bytes", body.len());
             return Err(Error::Refused { node, detail });
         }
         let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
-        let (correlation, reply) = self.enqueue(class, body, deadline)?;
+        let (correlation, reply) = self.enqueue(node, class, envelope, body, deadline)?;
         let _forget = Forget { link: &self, correlation };
         match timeout_at(deadline, reply).await {
-            Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(Error::Broken(node)),
+            Ok(Ok(Outcome::Done(body))) => Ok(body),
+            Ok(Ok(Outcome::Refused(detail))) => {
+                Err(Error::Refused { node, detail: String::from_utf8_lossy(&detail).into_owned() })
+            }
+            Ok(Ok(Outcome::Overloaded)) => Err(Error::Overloaded(node)),
+            Ok(Ok(Outcome::Unreachable)) => Err(Error::NotConnected(node)),
+            Ok(Ok(Outcome::Lost) | Err(_)) => Err(Error::Broken(node)),
             Err(_) => Err(Error::TimedOut(node)),
         }
     }
 
     fn enqueue(
         &self,
+        node: NodeId,
         class: Class,
+        envelope: Option<Envelope>,
         body: Bytes,
         deadline: Instant,
-    ) -> Result<(u64, oneshot::Receiver<Result<Bytes, Error>>), Error> {
+    ) -> Result<(u64, oneshot::Receiver<Outcome>), Error> {
         let (sender, receiver) = oneshot::channel();
         let mut state = self.state.lock();
         if state.closed || state.draining {
-            return Err(Error::NotConnected(self.slot.node));
+            return Err(Error::NotConnected(node));
         }
         state.correlation += 1;
         let correlation = state.correlation;
-        if state.outbox.push_request(class, correlation, deadline, body).is_err() {
+        if state.outbox.push_request(class, correlation, deadline, envelope, body).is_err() {
             metrics::counter!("quorate_link_overloaded_total").increment(1);
-            return Err(Error::Overloaded(self.slot.node));
+            return Err(Error::Overloaded(node));
         }
         state.pending.insert(correlation, sender);
         drop(state);
@@ -146,7 +179,7 @@ impl Link {
     }
 
     /// Handles a batch. After an error, the link must be closed.
-    pub fn receive(self: &Arc<Self>, (header, frames, batch_len): Arrived) -> Result<(), Malformed> {
+    pub fn receive(self: &Arc<Self>, links: &Links, (header, frames, batch_len): Arrived) -> Result<(), Malformed> {
         let (wake, draining) = {
             let mut state = self.state.lock();
             state.last_heard = Instant::now();
@@ -156,11 +189,24 @@ impl Link {
         };
         let mut replies = Vec::new();
         let mut result = Ok(());
+        let incoming = |correlation, class, timeout_ms| {
+            let timeout = Duration::from_millis(u64::from(timeout_ms)).min(TIMEOUT_MAX);
+            Incoming { correlation, class, timeout, draining }
+        };
         for frame in Frames(frames) {
             match frame {
                 Ok(Frame::Reply { correlation, outcome }) => replies.push((correlation, outcome)),
                 Ok(Frame::Request { correlation, class, timeout_ms, body }) => {
-                    self.serve(correlation, class, timeout_ms, body, draining);
+                    self.handle(incoming(correlation, class, timeout_ms), self.slot.node, body);
+                }
+                Ok(_) if !self.relays() => result = Err(Malformed("has a frame of a later version of the protocol")),
+                Ok(Frame::Relayed { correlation, class, timeout_ms, envelope, body }) => {
+                    links.relayed(self, incoming(correlation, class, timeout_ms), envelope, body);
+                }
+                Ok(Frame::Report(report)) => {
+                    if std::mem::replace(&mut self.state.lock().heard, report.clone()) != report {
+                        links.note_change();
+                    }
                 }
                 Err(malformed) => result = Err(malformed),
             }
@@ -179,7 +225,6 @@ impl Link {
         if replies.is_empty() {
             return;
         }
-        let node = self.slot.node;
         let mut waiting = Vec::with_capacity(replies.len());
         {
             let mut state = self.state.lock();
@@ -191,18 +236,22 @@ impl Link {
             }
         }
         for (sender, outcome) in waiting {
-            let _ = sender.send(match outcome {
-                Outcome::Done(body) => Ok(body),
-                Outcome::Refused(detail) => {
-                    Err(Error::Refused { node, detail: String::from_utf8_lossy(&detail).into_owned() })
-                }
-                Outcome::Overloaded => Err(Error::Overloaded(node)),
-            });
+            let _ = sender.send(outcome);
         }
     }
 
-    /// Starts the handler of a request, or answers that there are too many.
-    fn serve(self: &Arc<Self>, correlation: u64, class: Class, timeout_ms: u32, body: Bytes, draining: bool) {
+    /// Gives a request of the node `from` to the handler.
+    pub fn handle(self: &Arc<Self>, incoming: Incoming, from: NodeId, body: Bytes) {
+        let handler = self.handler.clone();
+        self.serve(incoming, async move {
+            let handled = AssertUnwindSafe(async { handler.handle(from, incoming.class, body).await });
+            Some(outcome_of(handled.catch_unwind().await.unwrap_or_else(|_| Err("the handler panicked".into()))))
+        });
+    }
+
+    /// Starts the work on a request and sends its outcome, if it has one; or answers that there are too many requests.
+    pub fn serve(self: &Arc<Self>, incoming: Incoming, work: impl Future<Output = Option<Outcome>> + Send + 'static) {
+        let Incoming { correlation, class, timeout, draining } = incoming;
         let running = if draining { None } else { self.slot.admit(class) };
         let Some(running) = running else {
             // If there is no room for this answer either, the caller's request times out.
@@ -210,27 +259,16 @@ impl Link {
             self.wake.notify_one();
             return;
         };
-        let deadline = Instant::now() + Duration::from_millis(u64::from(timeout_ms)).min(TIMEOUT_MAX);
-        tokio::spawn(self.clone().answer(correlation, class, deadline, body, running));
-    }
-
-    async fn answer(self: Arc<Self>, correlation: u64, class: Class, deadline: Instant, body: Bytes, running: Running) {
-        let node = self.slot.node;
-        let handled = AssertUnwindSafe(async { self.handler.handle(node, class, body).await }).catch_unwind().await;
-        let outcome = match handled {
-            Ok(Ok(body)) if body.len() <= FRAME_BYTES_MAX => Outcome::Done(body),
-            Ok(Ok(body)) => {
-                let detail = format!("the reply of {} bytes exceeds the limit of {FRAME_BYTES_MAX} bytes", body.len());
-                Outcome::Refused(detail.into())
+        let (link, deadline) = (self.clone(), Instant::now() + timeout);
+        tokio::spawn(async move {
+            // The handler counts as running until its reply is queued. So a peer that does not read replies uses up its
+            // own handlers, not this node's memory.
+            if let Some(outcome) = work.await {
+                let _ = timeout_at(deadline, link.reply(class, correlation, outcome)).await;
             }
-            Ok(Err(detail)) => Outcome::Refused(clip(detail).into()),
-            Err(_) => Outcome::Refused(Bytes::from_static(b"the handler panicked")),
-        };
-        // The handler counts as running until its reply is queued. So a peer that does not read replies uses up its own
-        // handlers, not this node's memory.
-        let _ = timeout_at(deadline, self.reply(class, correlation, outcome)).await;
-        drop(running);
-        self.progress.notify_waiters();
+            drop(running);
+            link.progress.notify_waiters();
+        });
     }
 
     async fn reply(&self, class: Class, correlation: u64, mut outcome: Outcome) {
@@ -251,6 +289,28 @@ impl Link {
             room.await;
         }
         self.wake.notify_one();
+    }
+
+    /// Sends this node's report if it has changed, or if `again` is set.
+    pub fn tell(&self, report: &Report, again: bool) {
+        let mut state = self.state.lock();
+        if again || state.told != *report {
+            state.told.clone_from(report);
+            state.outbox.push_report(report.clone());
+            drop(state);
+            self.wake.notify_one();
+        }
+    }
+
+    /// The last report of the peer.
+    pub fn report(&self) -> Report {
+        self.state.lock().heard.clone()
+    }
+
+    /// The process of `node` to which the peer can relay, with the newest version that all three speak.
+    pub fn reported(&self, node: NodeId) -> Option<Process> {
+        let (_, process) = *self.state.lock().heard.links.iter().find(|(linked, _)| *linked == node)?;
+        Some(Process { version: process.version.min(self.process.version), ..process })
     }
 
     /// Time since the peer was last heard.
@@ -297,9 +357,7 @@ impl Link {
             state.closed = true;
             std::mem::take(&mut state.pending)
         };
-        for sender in pending.into_values() {
-            let _ = sender.send(Err(Error::Broken(self.slot.node)));
-        }
+        drop(pending);
         self.wake.notify_one();
         self.room.notify_waiters();
         self.progress.notify_waiters();
@@ -319,6 +377,18 @@ struct Forget<'a> {
 impl Drop for Forget<'_> {
     fn drop(&mut self) {
         self.link.state.lock().pending.remove(&self.correlation);
+    }
+}
+
+/// The reply for a handler's result, within the size of a frame.
+pub(super) fn outcome_of(result: Result<Bytes, String>) -> Outcome {
+    match result {
+        Ok(body) if body.len() <= FRAME_BYTES_MAX => Outcome::Done(body),
+        Ok(body) => {
+            let detail = format!("the reply of {} bytes exceeds the limit of {FRAME_BYTES_MAX} bytes", body.len());
+            Outcome::Refused(detail.into())
+        }
+        Err(detail) => Outcome::Refused(clip(detail).into()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The links of one node over any [`Wire`]: its peers, the links that are up, and the dialling.
 //!
 //! ```text
-//! request ─▶ slot of the peer ─▶ link ─▶ line (wire)
+//! request ─▶ slot of the peer ─▶ its link, or that of its relay ─▶ line (wire)
 //! wire ─▶ greet · link_up · received · link_down ─▶ link ─▶ handler
 //! ```
 //!
@@ -11,11 +11,12 @@
 //! - No lock is held while a line or a handler is called.
 
 use super::{
-    Class, Counterpart, Error, Handler, INTRODUCTION_BYTES_MAX, Introduced, LinkState, LinkView, Options, Peer,
-    Transport, dialer,
-    frame::Header,
+    Class, Counterpart, CutLink, Error, Handler, INTRODUCTION_BYTES_MAX, Introduced, LinkState, LinkView, Options,
+    Peer, Transport, dialer,
+    frame::{Address, Envelope, Header, Leg},
     impaired::{self, Gate},
     link::{Arrived, Link},
+    relay::{Route, route},
     slot::Slot,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
@@ -37,6 +38,9 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
+/// Reports are repeated after this many heartbeats, because a batch can be lost.
+const REPORT_EVERY_BEATS: u64 = 5;
+
 /// See the module documentation. Created together with its wire by `transport::start` or a memory network.
 pub(super) struct Links {
     pub name: String,
@@ -49,6 +53,8 @@ pub(super) struct Links {
     peers: RwLock<Peers>,
     open: RwLock<HashMap<LinkId, Arc<Link>>>,
     view: watch::Sender<LinkView>,
+    /// Changes with every link, route and report.
+    changes: watch::Sender<()>,
     closing: AtomicBool,
 }
 
@@ -87,6 +93,7 @@ impl Links {
             peers: RwLock::default(),
             open: RwLock::default(),
             view: watch::Sender::new(LinkView::new()),
+            changes: watch::Sender::new(()),
             closing: AtomicBool::new(false),
         })
     }
@@ -140,7 +147,7 @@ impl Links {
         let name = slot.peer.read().name.clone();
         let line = impaired::outgoing(&self.impairments, &name, line);
         let inlet = self.inlet(id, &name);
-        let link = Link::new(id, slot.clone(), line, inlet, self.handler.clone(), &self.options);
+        let link = Link::new(id, process, slot.clone(), line, inlet, self.handler.clone(), &self.options);
         let former = {
             let mut open = self.open.write();
             // Checked under the lock that `shut` takes, so that no link is added after it.
@@ -152,9 +159,11 @@ impl Links {
             if let Some(former) = &former {
                 open.remove(&former.id);
             }
-            self.show(peer, LinkState { up: true, boot_id, version });
             former
         };
+        self.change_route(&slot, |route| {
+            route.take_if(|route| !route.outlasts_new_link || route.process.boot_id != boot_id);
+        });
         if let Some(former) = former {
             tracing::debug!(node = %peer, "a new connection replaces the former one");
             former.close();
@@ -174,18 +183,10 @@ impl Links {
         let link = {
             let mut open = self.open.write();
             let Some(link) = open.remove(&id) else { return };
-            let mut current = link.slot.link.write();
-            if current.as_ref().is_some_and(|current| current.id == id) {
-                *current = None;
-                self.view.send_modify(|view| {
-                    if let Some(state) = view.get_mut(&link.slot.node) {
-                        state.up = false;
-                    }
-                });
-            }
-            drop(current);
+            link.slot.link.write().take_if(|current| current.id == id);
             link
         };
+        self.show(&link.slot);
         match self.is_closing() {
             true => tracing::info!(node = %link.slot.node, reason, "link is down"),
             false => tracing::warn!(node = %link.slot.node, reason, "link is down"),
@@ -217,7 +218,7 @@ impl Links {
     }
 
     fn take_in(&self, link: &Arc<Link>, arrived: Arrived) {
-        if let Err(malformed) = link.receive(arrived) {
+        if let Err(malformed) = link.receive(self, arrived) {
             self.drop_link(link, &malformed.to_string());
         }
     }
@@ -280,23 +281,56 @@ impl Links {
         self.wire.get().cloned()
     }
 
-    fn slot(&self, node: NodeId) -> Option<Arc<Slot>> {
+    /// Changes the route to a peer, and publishes the result.
+    pub fn change_route(&self, slot: &Slot, change: impl FnOnce(&mut Option<Route>)) {
+        change(&mut slot.route.write());
+        self.show(slot);
+    }
+
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    pub fn note_change(&self) {
+        self.changes.send_replace(());
+    }
+
+    pub fn slots(&self) -> Vec<Arc<Slot>> {
+        self.peers.read().slots.values().cloned().collect()
+    }
+
+    pub fn slot(&self, node: NodeId) -> Option<Arc<Slot>> {
         self.peers.read().slots.get(&node).cloned()
     }
 
-    fn current(&self, node: NodeId) -> Option<Arc<Link>> {
+    pub fn current(&self, node: NodeId) -> Option<Arc<Link>> {
         self.peers.read().slots.get(&node)?.link.read().clone()
     }
 
-    /// Publishes a link's state, if the node is still a peer.
-    fn show(&self, node: NodeId, now: LinkState) {
-        self.view.send_if_modified(|view| match view.get_mut(&node) {
-            Some(state) => {
-                *state = now;
-                true
-            }
-            None => false,
+    /// The link that carries the requests for a peer, with their envelope if it leads to a relay.
+    fn way(&self, to: NodeId) -> Option<(Arc<Link>, Option<Envelope>)> {
+        let slot = self.slot(to)?;
+        let relayed = slot.route().and_then(|route| {
+            let address = Address { node: to, boot_id: route.process.boot_id };
+            let relay = self.current(route.via).filter(|relay| relay.relays())?;
+            Some((relay, Some(Envelope { leg: Leg::To, address, is_probe: false })))
         });
+        relayed.or_else(|| Some((slot.link()?, None)))
+    }
+
+    /// Publishes the state of a peer to this node, if it still is a peer, and to the other peers.
+    fn show(&self, slot: &Slot) {
+        // The slot is read under the lock of the view, so that an older state does not replace a newer one.
+        self.view.send_if_modified(|view| {
+            let Some(state) = view.get_mut(&slot.node) else { return false };
+            match slot.link().map(|link| link.process).or_else(|| slot.route().map(|route| route.process)) {
+                Some(Process { boot_id, version }) => *state = LinkState { up: true, boot_id, version },
+                None => state.up = false,
+            }
+            true
+        });
+        self.note_change();
+        self.announce(false);
     }
 
     fn drop_link(&self, link: &Arc<Link>, reason: &str) {
@@ -323,11 +357,8 @@ impl Links {
             }
         }
         for slot in removed {
-            if let Some(dialer) = slot.dialer.lock().take() {
-                dialer.abort();
-            }
-            let link = slot.link.read().clone();
-            if let Some(link) = link {
+            slot.stop_tasks();
+            if let Some(link) = slot.link() {
                 self.drop_link(&link, "the peer was removed");
             }
             self.view.send_modify(|view| {
@@ -350,8 +381,10 @@ impl Links {
         });
         if me < node {
             let task = dialer::run(Arc::downgrade(self), me, Arc::downgrade(&slot));
-            *slot.dialer.lock() = Some(self.runtime.spawn(task).abort_handle());
+            slot.tasks.lock().push(self.runtime.spawn(task).abort_handle());
         }
+        let task = route::run(Arc::downgrade(self), me, Arc::downgrade(&slot));
+        slot.tasks.lock().push(self.runtime.spawn(task).abort_handle());
         peers.slots.insert(node, slot);
     }
 
@@ -362,10 +395,9 @@ impl Links {
             self.closing.store(true, Ordering::Release);
             open.values().cloned().collect()
         };
-        for slot in self.peers.read().slots.values() {
-            if let Some(dialer) = slot.dialer.lock().take() {
-                dialer.abort();
-            }
+        for slot in self.slots() {
+            slot.stop_tasks();
+            self.change_route(&slot, |route| *route = None);
         }
         if tokio::time::timeout_at(deadline, join_all(open.iter().map(|link| link.drained()))).await.is_err() {
             tracing::warn!("closing links before peers acknowledged everything");
@@ -387,8 +419,8 @@ impl Transport for Arc<Links> {
         request: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, Error>> {
-        match self.current(to) {
-            Some(link) => Box::pin(link.request(class, request, timeout)),
+        match self.way(to) {
+            Some((link, envelope)) => Box::pin(link.request(class, envelope, request, timeout)),
             None => Box::pin(async move { Err(Error::NotConnected(to)) }),
         }
     }
@@ -427,6 +459,15 @@ impl Transport for Arc<Links> {
         self.view.subscribe()
     }
 
+    fn is_linked(&self, peer: NodeId) -> bool {
+        self.current(peer).is_some()
+    }
+
+    fn cut_links(&self) -> Vec<CutLink> {
+        let me = self.peers.read().me;
+        me.map(|me| self.known_cuts(me)).unwrap_or_default()
+    }
+
     fn close(&self, timeout: Duration) -> BoxFuture<'static, ()> {
         Box::pin(self.clone().shut(timeout))
     }
@@ -439,9 +480,7 @@ impl Drop for Links {
             link.hang_up();
         }
         for slot in self.peers.get_mut().slots.values() {
-            if let Some(dialer) = slot.dialer.lock().take() {
-                dialer.abort();
-            }
+            slot.stop_tasks();
         }
         if let Some(wire) = self.wire.get() {
             wire.abandon();
@@ -454,7 +493,7 @@ async fn beat(links: Weak<Links>, interval: Duration) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut former = Instant::now();
-    loop {
+    for beat in 1_u64.. {
         ticks.tick().await;
         let Some(links) = links.upgrade() else { return };
         // A late tick means that this node was stopped, not its peers. Handle their waiting batches first.
@@ -469,5 +508,6 @@ async fn beat(links: Weak<Links>, interval: Duration) {
                 link.heartbeat();
             }
         }
+        links.announce(beat.is_multiple_of(REPORT_EVERY_BEATS));
     }
 }

@@ -1,7 +1,8 @@
 //! Node links: bounded request/reply between the nodes of a cluster.
 //!
 //! The upper layer, `Links`, is the same for every wire. It gives each peer a bounded queue that is sent in batches of
-//! at most 64 KiB, correlation ids, deadlines, explicit errors, a credit window and heartbeats.
+//! at most 64 KiB, correlation ids, deadlines, explicit errors, a credit window and heartbeats. While a link is cut, it
+//! sends the requests through a third node (`relay`).
 //!
 //! The lower layer is a wire, which carries batches of bytes to a peer: `ractor_cluster` over TCP in production, or a
 //! channel in memory for many nodes in one process. This module knows nothing of Raft or entities.
@@ -17,6 +18,7 @@ pub mod memory;
 mod options;
 mod outbox;
 mod ractor_wire;
+mod relay;
 mod slot;
 #[cfg(test)]
 mod tests;
@@ -77,6 +79,7 @@ pub const PROTOCOLS: RangeInclusive<u16> = 2..=3;
 /// The state of the link with a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinkState {
+    /// Requests reach the peer, over the link or through a relay.
     pub up: bool,
     /// Random number of the peer's process. A new number means that the peer restarted.
     pub boot_id: u64,
@@ -87,14 +90,22 @@ pub struct LinkState {
 /// The current state of every link.
 pub type LinkView = BTreeMap<NodeId, LinkState>;
 
-/// Returns `true` if there is a link with a peer and it is up.
+/// A link that is down while both of its nodes run, and reach each other through a third one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CutLink {
+    /// The smaller id comes first.
+    pub between: [NodeId; 2],
+    pub via: NodeId,
+}
+
+/// Returns `true` if requests reach a peer, over its link or through a relay.
 pub fn is_up(links: &LinkView, peer: NodeId) -> bool {
     links.get(&peer).is_some_and(|link| link.up)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Nothing was sent, so the request certainly did not arrive.
+    /// There is no way to the peer. The request certainly was not handled.
     #[error("no link to node {0}")]
     NotConnected(NodeId),
     /// A limit was reached, here or at the peer. The request certainly was not handled.
@@ -147,6 +158,16 @@ pub trait Transport: Send + Sync + 'static {
 
     /// The states of all links, and their changes.
     fn links(&self) -> tokio::sync::watch::Receiver<LinkView>;
+
+    /// Returns `true` if the link with a peer is up itself. A relay does not count.
+    fn is_linked(&self, peer: NodeId) -> bool {
+        is_up(&self.links().borrow(), peer)
+    }
+
+    /// The cut links of this node and of the peers that it is linked with.
+    fn cut_links(&self) -> Vec<CutLink> {
+        Vec::new()
+    }
 
     /// Sends everything queued, waits for at most `timeout` until the peers acknowledge it, then closes the links.
     fn close(&self, timeout: Duration) -> BoxFuture<'static, ()>;

@@ -13,7 +13,7 @@
 
 use super::{
     BATCH_BYTES_MAX, Class, Options,
-    frame::{self, Header, Malformed, Outcome},
+    frame::{self, Envelope, Header, Malformed, Outcome, Report},
 };
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -38,7 +38,7 @@ struct Lane {
 
 #[derive(Debug)]
 enum Item {
-    Request { correlation: u64, deadline: Instant, body: Bytes },
+    Request { correlation: u64, deadline: Instant, envelope: Option<Envelope>, body: Bytes },
     Reply { correlation: u64, outcome: Outcome },
 }
 
@@ -60,6 +60,8 @@ pub(super) struct Outbox {
     /// `speak` sends a batch even without frames; `ask` also requests one in return.
     speak: bool,
     ask: bool,
+    /// The report that waits to be sent. A newer one replaces it.
+    report: Option<Report>,
 }
 
 impl Outbox {
@@ -78,12 +80,21 @@ impl Outbox {
             told: 0,
             speak: false,
             ask: false,
+            report: None,
         }
     }
 
     /// Queues a request. Refuses it if the window is used up; for commands, three quarters of the window.
-    pub fn push_request(&mut self, class: Class, correlation: u64, deadline: Instant, body: Bytes) -> Result<(), Full> {
-        let bytes = frame::request_len(body.len()) as u64;
+    pub fn push_request(
+        &mut self,
+        class: Class,
+        correlation: u64,
+        deadline: Instant,
+        envelope: Option<Envelope>,
+        body: Bytes,
+    ) -> Result<(), Full> {
+        let request = Item::Request { correlation, deadline, envelope, body };
+        let bytes = request.len() as u64;
         let limit = match class {
             Class::Raft => self.window,
             Class::Command => self.window / 4 * 3,
@@ -98,7 +109,7 @@ impl Outbox {
         }
         lane.requests += 1;
         lane.request_bytes += bytes;
-        lane.items.push_back(Item::Request { correlation, deadline, body });
+        lane.items.push_back(request);
         Ok(())
     }
 
@@ -115,18 +126,25 @@ impl Outbox {
         Ok(())
     }
 
+    /// Sends a report in the next batch, even if the pipe is full.
+    pub fn push_report(&mut self, report: Report) {
+        self.report = Some(report);
+    }
+
     /// The next batch to send, if there is one and the pipe has room. Requests past their deadline are left out.
     pub fn next_batch(&mut self, now: Instant) -> Option<Vec<u8>> {
         let blocked = self.in_transit() >= self.pipe;
         let idle = self.raft.items.is_empty() && self.commands.items.is_empty();
-        let speak = self.speak || self.ask || self.ack_due();
+        let speak = self.speak || self.ask || self.ack_due() || self.report.is_some();
         if (blocked || idle) && !speak {
             return None;
         }
         let queued = if blocked { 0 } else { self.raft.bytes() + self.commands.bytes() };
         let mut batch = Vec::with_capacity(frame::HEADER_BYTES + queued.min(BATCH_BYTES_MAX as u64) as usize);
         self.header().put(&mut batch);
-        if !blocked {
+        if let Some(report) = self.report.take() {
+            frame::put_report(&mut batch, &report);
+        } else if !blocked {
             self.pack(&mut batch, now);
         }
         if batch.len() == frame::HEADER_BYTES && !speak {
@@ -231,9 +249,12 @@ impl Lane {
             self.forget(&item);
             match item {
                 Item::Request { .. } if expired => {}
-                Item::Request { correlation, deadline, body } => {
+                Item::Request { correlation, deadline, envelope, body } => {
                     let left = u32::try_from((deadline - now).as_millis()).unwrap_or(u32::MAX);
-                    frame::put_request(batch, correlation, class, left.max(1), &body);
+                    match envelope {
+                        Some(envelope) => frame::put_relayed(batch, correlation, class, left.max(1), envelope, &body),
+                        None => frame::put_request(batch, correlation, class, left.max(1), &body),
+                    }
                 }
                 Item::Reply { correlation, outcome } => frame::put_reply(batch, correlation, &outcome),
             }
@@ -256,7 +277,8 @@ impl Item {
     /// Bytes in a batch.
     fn len(&self) -> usize {
         match self {
-            Self::Request { body, .. } => frame::request_len(body.len()),
+            Self::Request { body, envelope: None, .. } => frame::request_len(body.len()),
+            Self::Request { body, .. } => frame::request_len(body.len()) + frame::ENVELOPE_BYTES,
             Self::Reply { outcome, .. } => frame::reply_len(outcome),
         }
     }

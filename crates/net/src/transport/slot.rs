@@ -1,6 +1,6 @@
-//! The state of one peer: its address, its link if there is one, and its running handlers.
+//! The state of one peer: its address, its link or its route through a relay, and its running handlers.
 
-use super::{Class, Options, Peer, link::Link};
+use super::{Class, Options, Peer, link::Link, relay::Route};
 use parking_lot::{Mutex, RwLock};
 use quorate_entity::NodeId;
 use std::{
@@ -20,9 +20,12 @@ pub(super) struct Slot {
     /// The name and the address may change; the node id does not.
     pub peer: RwLock<Peer>,
     pub link: RwLock<Option<Arc<Link>>>,
+    /// Requests take the route while there is one. Locked before `link`.
+    pub route: RwLock<Option<Route>>,
     /// Wakes the dialler when the link went down or the address changed.
     pub poke: Notify,
-    pub dialer: Mutex<Option<AbortHandle>>,
+    /// The dialler and the task that keeps the route.
+    pub tasks: Mutex<Vec<AbortHandle>>,
     /// Boot ids of the peer's processes, the present one last.
     processes: Mutex<VecDeque<u64>>,
     raft: Limit,
@@ -49,27 +52,46 @@ impl Slot {
             peer: RwLock::new(peer),
             link: RwLock::new(None),
             poke: Notify::new(),
-            dialer: Mutex::new(None),
+            route: RwLock::new(None),
+            tasks: Mutex::default(),
             processes: Mutex::default(),
             raft: limit(options.raft_handlers_max),
             commands: limit(options.command_handlers_max),
         })
     }
 
+    pub fn link(&self) -> Option<Arc<Link>> {
+        self.link.read().clone()
+    }
+
+    pub fn route(&self) -> Option<Route> {
+        *self.route.read()
+    }
+
+    pub fn stop_tasks(&self) {
+        self.tasks.lock().drain(..).for_each(|task| task.abort());
+    }
+
+    /// The boot id of the peer's present process.
+    pub fn present(&self) -> Option<u64> {
+        self.processes.lock().back().copied()
+    }
+
+    /// Returns `true` if this is the peer's present process or an earlier one.
+    pub fn knows(&self, boot_id: u64) -> bool {
+        self.processes.lock().contains(&boot_id)
+    }
+
     /// Returns `true` if this process of the peer may have the link. A process that another one has replaced may never
     /// have it again: two processes that act for one node could vote twice.
     pub fn follows(&self, boot_id: u64) -> bool {
+        follow(&mut self.processes.lock(), boot_id)
+    }
+
+    /// Like [`follows`](Self::follows), but only if the present process still is `before`.
+    pub fn follows_after(&self, before: Option<u64>, boot_id: u64) -> bool {
         let mut processes = self.processes.lock();
-        match processes.iter().position(|known| *known == boot_id) {
-            Some(at) => at + 1 == processes.len(),
-            None => {
-                processes.push_back(boot_id);
-                if processes.len() > PROCESSES_MAX {
-                    processes.pop_front();
-                }
-                true
-            }
-        }
+        processes.back().copied() == before && follow(&mut processes, boot_id)
     }
 
     /// Makes room for one more handler, if its class is below its limit. Raft has its own limit.
@@ -103,8 +125,19 @@ impl Drop for Running {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        if let Some(dialer) = self.dialer.lock().take() {
-            dialer.abort();
+        self.stop_tasks();
+    }
+}
+
+fn follow(processes: &mut VecDeque<u64>, boot_id: u64) -> bool {
+    match processes.iter().position(|known| *known == boot_id) {
+        Some(at) => at + 1 == processes.len(),
+        None => {
+            processes.push_back(boot_id);
+            if processes.len() > PROCESSES_MAX {
+                processes.pop_front();
+            }
+            true
         }
     }
 }

@@ -46,9 +46,9 @@ pub(super) async fn watch(node: Arc<Node>) {
     }
 }
 
-/// Members without a link and without recent gossip. So gossip can delay a move, but never cause one.
+/// Members that no request reaches, and without recent gossip. So gossip can delay a move, but never cause one.
 fn down(node: &Node) -> Vec<NodeId> {
-    let is_down = |member: &MemberStatus| !member.linked && member.gossip == "down";
+    let is_down = |member: &MemberStatus| !node.reaches(member.node) && member.gossip == "down";
     node.members().into_iter().filter(is_down).map(|member| member.node).collect()
 }
 

@@ -5,13 +5,13 @@ use super::{
     entity_ref::EntityRef,
     faults::{FaultError, FaultSwitch},
     node::Node,
-    types::{EntityStatus, MemberStatus, NodeStatus, Phase, ShardStatus},
+    types::{CutLink, EntityStatus, MemberStatus, NodeStatus, Phase, ShardStatus},
 };
 use crate::{
     Config,
     request::{Consistency, Query, QueryReply, QueryRequest, StoredState, Unavailable},
 };
-use quorate_entity::{Entity, EntityKey, ShardId};
+use quorate_entity::{Entity, EntityKey, NodeId, ShardId};
 use quorate_net::transport;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::watch;
@@ -106,6 +106,16 @@ impl Cluster {
     /// The members, as this node knows them.
     pub fn members(&self) -> Vec<MemberStatus> {
         self.node().members()
+    }
+
+    /// Returns `true` if this node's requests reach a member, over their link or through a relay. True for itself.
+    pub fn reaches(&self, member: NodeId) -> bool {
+        self.node().reaches(member)
+    }
+
+    /// The cut links of this node, and of the members that it is linked with.
+    pub fn cut_links(&self) -> Vec<CutLink> {
+        self.node().cut_links()
     }
 
     /// The newest protocol version that every member speaks. During a rolling upgrade, it is that of the older build.

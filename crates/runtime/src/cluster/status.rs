@@ -3,11 +3,11 @@
 use super::{
     health::{self, Problem},
     node::Node,
-    types::{MemberStatus, NodeStatus, Phase, ShardStatus},
+    types::{CutLink, MemberStatus, NodeStatus, Phase, ShardStatus},
 };
 use crate::{catalog::Placement, owner::ShardHost};
 use quorate_entity::{GroupId, NodeId, ShardId};
-use quorate_net::transport::{PROTOCOLS, is_up};
+use quorate_net::transport::{self, PROTOCOLS, is_up};
 use std::sync::Arc;
 
 /// The version of this software.
@@ -52,11 +52,11 @@ impl Node {
             let is_self = Some(member.node) == me;
             let gossip_record = gossip.get(&member.node);
             let seen = gossip_record.map_or("down", |m| m.state.as_str());
-            let linked = is_self || is_up(&links, member.node);
+            let linked = is_self || self.transport.is_linked(member.node);
             // Without gossip (in one process), only the link shows the state.
             let gossip = match (is_self, gossip.is_empty()) {
                 (true, _) => "alive",
-                (false, true) if linked => "alive",
+                (false, true) if is_up(&links, member.node) => "alive",
                 _ => seen,
             };
             MemberStatus {
@@ -83,6 +83,19 @@ impl Node {
             }
         };
         view.members.iter().cloned().map(status).collect()
+    }
+
+    pub fn reaches(&self, member: NodeId) -> bool {
+        self.membership_of_cluster().is_some_and(|me| me.node == member) || is_up(&self.links(), member)
+    }
+
+    pub fn cut_links(&self) -> Vec<CutLink> {
+        let members = self.known_members();
+        let name = |node| members.iter().find(|member| member.node == node).map(|member| member.name.clone());
+        let named = |transport::CutLink { between: [one, other], via }| {
+            Some(CutLink { between: [name(one)?, name(other)?], via: name(via)? })
+        };
+        self.transport.cut_links().into_iter().filter_map(named).collect()
     }
 
     pub fn shards(&self) -> Vec<ShardStatus> {

@@ -90,7 +90,7 @@ pub struct MemberStatus {
     pub zone: Option<String>,
     /// `alive`, `suspect` or `down` as this node sees it; `alive` for itself.
     pub gossip: String,
-    /// True if this node's link to it is up. True for itself.
+    /// True if this node's link to it is up. True for itself. Without a link, a third node may relay the requests.
     pub linked: bool,
     pub is_self: bool,
     /// It is leaving. It is removed once no shard depends on it.
@@ -144,6 +144,17 @@ pub struct ShardStatus {
 pub struct ShardProblem {
     pub shard: ShardId,
     pub for_ms: u64,
+}
+
+/// A link that is down while both of its nodes run. A third node relays their requests.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct CutLink {
+    /// The names of the two nodes.
+    pub between: [String; 2],
+    /// The name of the node that relays.
+    pub via: String,
 }
 
 /// A node's own summary, as `quorate status` shows it.

@@ -26,7 +26,7 @@ use tokio::time::Instant;
 /// Interval at which a copy is confirmed while nothing changes.
 const CONFIRM_EVERY: Duration = Duration::from_secs(2);
 const OWNER_PAUSE: Duration = Duration::from_millis(100);
-/// Interval at which a request that waits for the other nodes checks which nodes are linked.
+/// Interval at which a request that waits for the other nodes checks which nodes it reaches.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// The endpoints as one node knows them.
@@ -107,7 +107,7 @@ async fn follow(cluster: &Cluster, copy: &Copy, seen: Option<u64>) -> Result<u64
     Ok(found.version)
 }
 
-/// Waits until every linked node knows the endpoints at this version, at most for [`COPY_VALID`]: after
+/// Waits until every reachable node knows the endpoints at this version, at most for [`COPY_VALID`]: after
 /// that, older copies are no longer valid.
 pub async fn spread(cluster: &Cluster, version: u64) {
     let copies = cluster.entity::<Copies>(ALL);
@@ -115,8 +115,8 @@ pub async fn spread(cluster: &Cluster, version: u64) {
     let mut found = Snapshot { state: BTreeMap::new(), version: 0, applied_index: 0 };
     while Instant::now() < deadline {
         let knows = |name: &str| found.state.get(name).is_some_and(|known| *known >= version);
-        let mut linked = cluster.members().into_iter().filter(|member| member.linked);
-        if found.version > 0 && linked.all(|member| knows(&member.name)) {
+        let mut reached = cluster.members().into_iter().filter(|member| cluster.reaches(member.node));
+        if found.version > 0 && reached.all(|member| knows(&member.name)) {
             return;
         }
         let left = deadline.saturating_duration_since(Instant::now());

@@ -4,6 +4,7 @@ mod conformance;
 mod faults;
 mod impaired;
 mod processes;
+mod relay;
 mod strangers;
 mod tls;
 

@@ -23,7 +23,7 @@ fn decode(batch: Vec<u8>) -> (Header, Vec<Frame>) {
 fn classes(frames: &[Frame]) -> Vec<Class> {
     let class = |frame: &Frame| match frame {
         Frame::Request { class, .. } => *class,
-        Frame::Reply { .. } => panic!("a reply"),
+        other => panic!("{other:?}"),
     };
     frames.iter().map(class).collect()
 }
@@ -31,8 +31,8 @@ fn classes(frames: &[Frame]) -> Vec<Class> {
 #[tokio::test]
 async fn frames_gather_in_one_batch_raft_first() {
     let mut outbox = outbox();
-    outbox.push_request(Class::Command, 1, later(), Bytes::from_static(b"c")).unwrap();
-    outbox.push_request(Class::Raft, 2, later(), Bytes::from_static(b"r")).unwrap();
+    outbox.push_request(Class::Command, 1, later(), None, Bytes::from_static(b"c")).unwrap();
+    outbox.push_request(Class::Raft, 2, later(), None, Bytes::from_static(b"r")).unwrap();
     outbox.push_reply(Class::Command, 9, Outcome::Overloaded).unwrap();
     let (header, frames) = decode(outbox.next_batch(Instant::now()).unwrap());
     assert_eq!((header.link, header.position, header.ack, header.flags), (7, 0, 0, 0));
@@ -45,7 +45,7 @@ async fn frames_gather_in_one_batch_raft_first() {
 async fn a_batch_ends_at_its_limit_but_takes_a_single_larger_frame() {
     let mut outbox = outbox();
     for size in [30_000, 30_000, 30_000, FRAME_BYTES_MAX, 10] {
-        outbox.push_request(Class::Raft, 1, later(), Bytes::from(vec![0; size])).unwrap();
+        outbox.push_request(Class::Raft, 1, later(), None, Bytes::from(vec![0; size])).unwrap();
     }
     let mut lens = Vec::new();
     let mut acked = 0;
@@ -67,12 +67,12 @@ async fn commands_stop_at_three_quarters_of_the_window_raft_at_all_of_it() {
     let mut outbox = outbox();
     let body = Bytes::from(vec![0; 64 * 1024 - 17]);
     let fill = |outbox: &mut Outbox, class| {
-        (0..1000).take_while(|_| outbox.push_request(class, 1, later(), body.clone()).is_ok()).count()
+        (0..1000).take_while(|_| outbox.push_request(class, 1, later(), None, body.clone()).is_ok()).count()
     };
     assert_eq!(fill(&mut outbox, Class::Command), 48);
-    assert_eq!(outbox.push_request(Class::Command, 1, later(), body.clone()), Err(Full));
+    assert_eq!(outbox.push_request(Class::Command, 1, later(), None, body.clone()), Err(Full));
     assert_eq!(fill(&mut outbox, Class::Raft), 16);
-    assert_eq!(outbox.push_request(Class::Raft, 1, later(), body.clone()), Err(Full));
+    assert_eq!(outbox.push_request(Class::Raft, 1, later(), None, body.clone()), Err(Full));
     // Replies have their own limit.
     outbox.push_reply(Class::Raft, 1, Outcome::Done(body.clone())).unwrap();
 }
@@ -80,7 +80,7 @@ async fn commands_stop_at_three_quarters_of_the_window_raft_at_all_of_it() {
 #[tokio::test]
 async fn the_number_of_queued_requests_is_bounded() {
     let mut outbox = Outbox::new(7, &Options { queue_frames_max: 3, ..Options::default() });
-    let push = |outbox: &mut Outbox, class| outbox.push_request(class, 1, later(), Bytes::new());
+    let push = |outbox: &mut Outbox, class| outbox.push_request(class, 1, later(), None, Bytes::new());
     assert!((0..3).all(|_| push(&mut outbox, Class::Command).is_ok()));
     assert_eq!(push(&mut outbox, Class::Command), Err(Full));
     assert_eq!(push(&mut outbox, Class::Raft), Ok(()));
@@ -108,7 +108,7 @@ async fn replies_past_their_bound_come_back() {
 async fn a_full_pipe_holds_frames_back_until_acknowledged_but_never_acknowledgements() {
     let mut outbox = Outbox::new(7, &Options { pipe: ByteSize::kib(256), ..Options::default() });
     for _ in 0..40 {
-        outbox.push_request(Class::Raft, 1, later(), Bytes::from(vec![0; 60_000])).unwrap();
+        outbox.push_request(Class::Raft, 1, later(), None, Bytes::from(vec![0; 60_000])).unwrap();
     }
     let sent: usize = std::iter::from_fn(|| outbox.next_batch(Instant::now())).map(|batch| batch.len()).sum();
     assert!((256 * 1024..256 * 1024 + BATCH_BYTES_MAX).contains(&sent), "{sent}");
@@ -123,7 +123,7 @@ async fn a_full_pipe_holds_frames_back_until_acknowledged_but_never_acknowledgem
 #[tokio::test]
 async fn a_lost_batch_does_not_leak_credit() {
     let mut outbox = outbox();
-    outbox.push_request(Class::Raft, 1, later(), Bytes::from(vec![0; 50_000])).unwrap();
+    outbox.push_request(Class::Raft, 1, later(), None, Bytes::from(vec![0; 50_000])).unwrap();
     let lost = outbox.next_batch(Instant::now()).unwrap();
     outbox.heartbeat(false);
     let (header, _) = decode(outbox.next_batch(Instant::now()).unwrap());
@@ -150,10 +150,12 @@ async fn an_acknowledgement_of_more_than_was_sent_is_malformed() {
 async fn an_expired_request_is_not_sent() {
     let mut outbox = outbox();
     let now = Instant::now();
-    outbox.push_request(Class::Command, 1, now, Bytes::from_static(b"old")).unwrap();
+    outbox.push_request(Class::Command, 1, now, None, Bytes::from_static(b"old")).unwrap();
     assert_eq!(outbox.next_batch(now), None);
     assert!(outbox.drained());
-    outbox.push_request(Class::Command, 2, now + Duration::from_millis(1500), Bytes::from_static(b"new")).unwrap();
+    outbox
+        .push_request(Class::Command, 2, now + Duration::from_millis(1500), None, Bytes::from_static(b"new"))
+        .unwrap();
     let (_, frames) = decode(outbox.next_batch(now).unwrap());
     assert!(matches!(frames[..], [Frame::Request { correlation: 2, timeout_ms: 1500, .. }]));
 }
@@ -162,11 +164,11 @@ async fn an_expired_request_is_not_sent() {
 async fn commands_get_a_batch_although_raft_could_fill_every_one() {
     let mut outbox = outbox();
     let body = Bytes::from(vec![0; 60_000]);
-    outbox.push_request(Class::Command, 1, later(), body.clone()).unwrap();
+    outbox.push_request(Class::Command, 1, later(), None, body.clone()).unwrap();
     let mut order = Vec::new();
     for _ in 0..6 {
-        outbox.push_request(Class::Raft, 1, later(), body.clone()).unwrap();
-        outbox.push_request(Class::Raft, 1, later(), body.clone()).unwrap();
+        outbox.push_request(Class::Raft, 1, later(), None, body.clone()).unwrap();
+        outbox.push_request(Class::Raft, 1, later(), None, body.clone()).unwrap();
         order.push(classes(&decode(outbox.next_batch(Instant::now()).unwrap()).1)[0]);
         outbox.acknowledged(outbox.sent).unwrap();
     }
