@@ -24,7 +24,7 @@ use crate::impairment::{Direction, Impairments};
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
-use quorate_entity::NodeId;
+use quorate_entity::{ClusterId, NodeId};
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{
@@ -48,6 +48,7 @@ pub(super) struct Links {
     pub options: Options,
     handler: Arc<dyn Handler>,
     impairments: Impairments,
+    cluster: OnceLock<ClusterId>,
     wire: OnceLock<Arc<dyn Wire>>,
     runtime: tokio::runtime::Handle,
     peers: RwLock<Peers>,
@@ -88,6 +89,7 @@ impl Links {
             options,
             handler,
             impairments,
+            cluster: OnceLock::new(),
             wire: OnceLock::new(),
             runtime: tokio::runtime::Handle::current(),
             peers: RwLock::default(),
@@ -109,6 +111,10 @@ impl Links {
     pub fn greet(&self, hello: &Hello) -> Result<(), HelloRefusal> {
         if self.closing.load(Ordering::Acquire) {
             return Err(HelloRefusal::Refused(format!("node {} is shutting down", self.name)));
+        }
+        if let Some((mine, theirs)) = self.cluster().zip(hello.cluster).filter(|(mine, theirs)| mine != theirs) {
+            let detail = format!("node {} belongs to cluster {mine}, not to cluster {theirs}", self.name);
+            return Err(HelloRefusal::Refused(detail));
         }
         let peers = self.peers.read();
         let Some(me) = peers.me else {
@@ -271,6 +277,10 @@ impl Links {
             ));
         }
         Ok(reply)
+    }
+
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.cluster.get().copied()
     }
 
     pub fn is_closing(&self) -> bool {
@@ -449,6 +459,10 @@ impl Transport for Arc<Links> {
                 Err(_) => Err(format!("{address} did not answer within {timeout:?}")),
             }
         })
+    }
+
+    fn set_cluster(&self, cluster: ClusterId) {
+        assert_eq!(*self.cluster.get_or_init(|| cluster), cluster, "a node never changes its cluster");
     }
 
     fn set_peers(&self, me: NodeId, peers: Vec<Peer>) {

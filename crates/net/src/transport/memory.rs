@@ -264,6 +264,7 @@ impl Wire for MemoryWire {
             boot_id: self.boot_id,
             to: peer.node,
             to_name: peer.name,
+            cluster: self.links.upgrade().and_then(|links| links.cluster()),
         };
         let dial = Dial {
             network: self.network.clone(),

@@ -28,7 +28,7 @@ mod wire;
 use crate::impairment::Impairments;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_entity::NodeId;
+use quorate_entity::{ClusterId, NodeId};
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 pub use options::{BATCH_BYTES_MAX, FRAME_BYTES_MAX, INTRODUCTION_BYTES_MAX, Identity, Options};
@@ -152,6 +152,10 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Sends a request to the node at `address` (`host:port`) without a link. Used to bootstrap and join.
     fn introduce(&self, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Introduced>;
+
+    /// Sets the cluster of this node, once. Links with nodes that name another cluster are refused. Call it before
+    /// [`set_peers`](Self::set_peers).
+    fn set_cluster(&self, _cluster: ClusterId) {}
 
     /// Sets the peers to keep links with, without this node itself. Replaces the former list.
     fn set_peers(&self, me: NodeId, peers: Vec<Peer>);

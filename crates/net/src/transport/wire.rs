@@ -3,7 +3,7 @@
 use super::{Introduced, Peer};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_entity::NodeId;
+use quorate_entity::{ClusterId, NodeId};
 use std::time::Duration;
 
 /// Identifies one connection between two nodes. Random, chosen by the side that dials.
@@ -53,6 +53,8 @@ pub(super) struct Hello {
     /// The node that the caller wants. A node that was given another's address must refuse.
     pub to: NodeId,
     pub to_name: String,
+    /// Names and ids repeat in a cluster that was set up like this one. Absent before version 3.
+    pub cluster: Option<ClusterId>,
 }
 
 /// The reason why a link could not be opened.

@@ -6,7 +6,7 @@ use crate::transport::{
     wire::{Hello, LinkId},
 };
 use bytes::Bytes;
-use quorate_entity::NodeId;
+use quorate_entity::{ClusterId, NodeId};
 use quorate_fuzzing::Input;
 
 const SECRET: &[u8] = b"secret";
@@ -43,10 +43,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         boot_id: 8,
         to: NodeId(2),
         to_name: "me".into(),
+        cluster: Some(ClusterId(9)),
     };
     let start = [&b"QUORATE\n"[..], &PROTOCOLS.end().to_be_bytes()].concat();
     vec![
-        [&[1, 2, 0, 2, 8, 8][..], &hello.encode()].concat(),
+        [&[1, 2, 0, 2, 8, 8][..], &hello.encode(*PROTOCOLS.end())].concat(),
         [&[0, 0][..], &start, &[1], &[7; 64]].concat(),
         [&[1, 1, 0][..], &start, &[7; 80]].concat(),
     ]
@@ -89,6 +90,6 @@ async fn agree(keys: &Keys, purpose: Purpose, body: &[u8], answer: Answer) {
         _ => panic!("said {answer:?}, heard {dialled:?}"),
     }
     if let Ok(hello) = Hello::decode(proven.body.clone()) {
-        assert_eq!(hello.encode(), proven.body);
+        assert_eq!(hello.encode(proven.version), proven.body);
     }
 }

@@ -26,7 +26,7 @@ use crate::transport::{
     wire::{Hello, LinkId},
 };
 use bytes::{Buf, Bytes};
-use quorate_entity::NodeId;
+use quorate_entity::{ClusterId, NodeId};
 use ring::{hmac, rand::SecureRandom};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -46,6 +46,9 @@ const TAG_BYTES: usize = 32;
 const NAME_BYTES_MAX: usize = 255;
 /// Longest error text for a refused connection, in bytes.
 const REFUSAL_BYTES_MAX: usize = 1024;
+
+/// The first version in which a hello may end with the id of the cluster.
+const CLUSTER_SINCE_VERSION: u16 = 3;
 
 const PURPOSE_LINK: u8 = 1;
 const PURPOSE_INTRODUCTION: u8 = 2;
@@ -348,10 +351,10 @@ async fn read_body<S: AsyncRead + Unpin>(stream: &mut S, len_max: usize) -> Resu
 
 impl Hello {
     /// Longest encoding of a hello.
-    pub(super) const BYTES_MAX: usize = 4 * 8 + 2 * (1 + NAME_BYTES_MAX);
+    pub(super) const BYTES_MAX: usize = 4 * 8 + 2 * (1 + NAME_BYTES_MAX) + 16;
 
     /// The body of a link handshake. Names longer than 255 bytes are truncated, and then refused by the peer.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self, version: u16) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(Self::BYTES_MAX);
         for number in [self.link.0, self.from.0, self.boot_id, self.to.0] {
             bytes.extend_from_slice(&number.to_be_bytes());
@@ -360,6 +363,9 @@ impl Hello {
             let name = &name.as_bytes()[..name.len().min(NAME_BYTES_MAX)];
             bytes.push(name.len() as u8);
             bytes.extend_from_slice(name);
+        }
+        if let Some(cluster) = self.cluster.filter(|_| version >= CLUSTER_SINCE_VERSION) {
+            bytes.extend_from_slice(&cluster.0.to_be_bytes());
         }
         bytes
     }
@@ -376,10 +382,11 @@ impl Hello {
             String::from_utf8(bytes.split_to(len).to_vec()).map_err(|_| Error::Malformed("a name is not UTF-8"))
         };
         let (from_name, to_name) = (name()?, name()?);
+        let cluster = bytes.try_get_u128().ok().map(ClusterId);
         if !bytes.is_empty() {
             return Err(Error::Malformed("long hello"));
         }
-        Ok(Self { link: LinkId(link), from: NodeId(from), from_name, boot_id, to: NodeId(to), to_name })
+        Ok(Self { link: LinkId(link), from: NodeId(from), from_name, boot_id, to: NodeId(to), to_name, cluster })
     }
 }
 

@@ -193,9 +193,11 @@ impl RactorWire {
             boot_id: self.boot_id,
             to: peer.node,
             to_name: peer.name.clone(),
+            cluster: self.links.upgrade().and_then(|links| links.cluster()),
         };
         let within = self.options.handshake_timeout;
-        let reached = self.reach(&address, Some(&peer.name), Purpose::Link, &hello.encode(), within).await;
+        let reached =
+            self.reach(&address, Some(&peer.name), Purpose::Link, |version| hello.encode(version), within).await;
         let Reached { channel, version, answer, .. } = reached.map_err(DialError::Failed)?;
         let boot_id = match answer {
             Answer::Done(mut body) => body.try_get_u64().map_err(|_| failed(&"malformed welcome"))?,
@@ -243,7 +245,7 @@ impl RactorWire {
     async fn ask(&self, address: &str, request: &[u8]) -> Introduced {
         // Any node may listen there: only its address is known.
         let Reached { there, answer, .. } =
-            self.reach(address, None, Purpose::Introduction, request, Duration::MAX).await?;
+            self.reach(address, None, Purpose::Introduction, |_| request.to_vec(), Duration::MAX).await?;
         match answer {
             Answer::Done(reply) => Ok((reply, there)),
             Answer::Unknown(detail) | Answer::Refused(detail) => Err(format!("{address} refused: {detail}")),
@@ -251,13 +253,13 @@ impl RactorWire {
     }
 
     /// Connects and shakes hands, in the newest version that the other side understands. `name` is the name that it must
-    /// have, if that is known.
+    /// have, if that is known. `body` encodes the request for a version.
     async fn reach(
         &self,
         address: &str,
         name: Option<&str>,
         purpose: Purpose,
-        body: &[u8],
+        body: impl Fn(u16) -> Vec<u8>,
         within: Duration,
     ) -> Result<Reached, String> {
         let mut version = *PROTOCOLS.end();
@@ -266,7 +268,8 @@ impl RactorWire {
             if let Some(name) = name {
                 there.check(name).map_err(|error| format!("{address}: {error}"))?;
             }
-            let shake = handshake::dial(&mut channel, &self.keys, version, purpose, body);
+            let body = body(version);
+            let shake = handshake::dial(&mut channel, &self.keys, version, purpose, &body);
             match timeout(within, shake).await {
                 Ok(Ok(answer)) => return Ok(Reached { channel, there, version, answer }),
                 Ok(Err(handshake::Error::Version { theirs })) if (*PROTOCOLS.start()..version).contains(&theirs) => {

@@ -204,3 +204,26 @@ async fn a_node_that_is_gone_dials_nobody() {
     let ghost = view.wait_for(|links| links.get(&pair.a.peer.node).is_some_and(|link| link.up));
     assert!(tokio::time::timeout(Duration::from_millis(500), ghost).await.is_err(), "a ghost has called");
 }
+
+#[tokio::test]
+async fn a_node_of_another_cluster_gets_no_link_although_names_and_ids_agree() {
+    for (kind, other_cluster) in [(Kind::Memory, 2), (Kind::Ractor, 2), (Kind::Ractor, 1)] {
+        let (network, tag) = ((kind == Kind::Memory).then(|| Network::with(quick(), 1)), rand::random::<u32>());
+        let start = async |number, cluster| {
+            let (name, handler) = (format!("{tag:08x}-{number}"), Arc::new(Obedient::default()));
+            let node = Node::start((network.as_ref(), None), number, &name, quick(), handler).await;
+            node.transport.set_cluster(ClusterId(cluster));
+            node
+        };
+        let pair = Pair { a: start(1, 1).await, b: start(2, other_cluster).await, network: None, certificates: None };
+        pair.acquaint();
+        if other_cluster == 1 {
+            pair.wait_up().await;
+        } else {
+            let mut view = pair.b.transport.links();
+            let linked = view.wait_for(|links| is_up(links, NodeId(1)));
+            assert!(timeout(Duration::from_millis(500), linked).await.is_err(), "{kind:?} has linked them");
+        }
+        pair.close().await;
+    }
+}

@@ -5,7 +5,15 @@ use tokio::{io::duplex, time::timeout};
 const VERSION: u16 = *PROTOCOLS.end();
 
 fn hello() -> Hello {
-    Hello { link: LinkId(1), from: NodeId(2), from_name: "a".into(), boot_id: 3, to: NodeId(4), to_name: "b".into() }
+    Hello {
+        link: LinkId(1),
+        from: NodeId(2),
+        from_name: "a".into(),
+        boot_id: 3,
+        to: NodeId(4),
+        to_name: "b".into(),
+        cluster: None,
+    }
 }
 
 /// Runs both sides. The acceptor answers a proven dialler with `answer`.
@@ -28,7 +36,7 @@ async fn shake(
 
 #[tokio::test]
 async fn both_sides_with_the_secret_agree() {
-    let body = hello().encode();
+    let body = hello().encode(VERSION);
     let (dialed, accepted) = shake("s", "s", Purpose::Link, &body, Answer::Done(Bytes::from_static(b"boot"))).await;
     assert_eq!(dialed.unwrap(), Answer::Done(Bytes::from_static(b"boot")));
     let proven = accepted.unwrap();
@@ -141,13 +149,20 @@ async fn http_is_not_quorate() {
 
 #[test]
 fn a_hello_survives_encoding_and_nothing_else_does() {
-    let encoded = hello().encode();
+    let encoded = hello().encode(VERSION);
     assert!(encoded.len() <= Hello::BYTES_MAX);
     assert_eq!(Hello::decode(encoded.clone().into()).unwrap(), hello());
     for len in 0..encoded.len() {
         assert!(Hello::decode(encoded[..len].to_vec().into()).is_err(), "{len}");
     }
     assert!(Hello::decode([encoded, vec![0]].concat().into()).is_err());
+}
+
+#[test]
+fn a_hello_names_its_cluster_from_version_3_on() {
+    let named = Hello { cluster: Some(ClusterId(9)), ..hello() };
+    assert_eq!(Hello::decode(named.encode(3).into()).unwrap(), named);
+    assert_eq!(named.encode(2), hello().encode(2));
 }
 
 #[test]
