@@ -24,8 +24,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// The probe of a link that has come back. It is larger than any packet.
-static LARGE_PROBE: [u8; 16 * 1024] = [0; 16 * 1024];
+/// The body of a probe. It is larger than any packet, so a path that loses large packets fails it.
+static PROBE: [u8; 16 * 1024] = [0; 16 * 1024];
 /// A link that has come back is used once it has lasted this many times `dead_after`.
 const TRIAL_PERIODS: u32 = 3;
 
@@ -173,14 +173,14 @@ impl Keeper {
     fn probe_through(&self, relay: Arc<Link>, process: Process) -> Option<Probe> {
         let address = Address { node: self.slot.upgrade()?.node, boot_id: process.boot_id };
         let envelope = Envelope { leg: Leg::To, address, is_probe: true };
-        Some(Box::pin(relay.request(Class::Raft, Some(envelope), Bytes::new(), self.dead_after)))
+        Some(Box::pin(relay.request(Class::Raft, Some(envelope), Bytes::from_static(&PROBE), self.dead_after)))
     }
 
     /// The peer returns the probe, so it tests both directions.
     fn probe_link(&self, link: Arc<Link>) -> Option<Probe> {
         let address = Address { node: self.me, boot_id: self.links.upgrade()?.boot_id };
         let envelope = Envelope { leg: Leg::From, address, is_probe: true };
-        Some(Box::pin(link.request(Class::Raft, Some(envelope), Bytes::from_static(&LARGE_PROBE), self.dead_after)))
+        Some(Box::pin(link.request(Class::Raft, Some(envelope), Bytes::from_static(&PROBE), self.dead_after)))
     }
 
     fn parts(&self) -> Option<(Arc<Links>, Arc<Slot>)> {
