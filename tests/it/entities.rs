@@ -1,5 +1,7 @@
 //! The programming model on three in-process nodes.
 
+mod large_events;
+
 use quorate::{
     Cluster, Context, Decision, Effect, Entity,
     cluster::{AskError, AskOptions, Consistency, Idempotency, Unavailable},

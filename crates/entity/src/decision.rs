@@ -2,17 +2,27 @@
 
 use super::{Effect, Entity};
 
+/// No entity has this many events: a version from here on is counted from a time in microseconds.
+pub const SKIPPED_VERSIONS_MIN: u64 = 100_000_000_000_000;
+
 /// Facts chosen once by the owner, so that `decide` needs no clock and no random source.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
     /// The deciding entity's id.
     pub id: &'a str,
-    /// Events so far; the next event gets this number plus one.
+    /// Events so far, unless versions were skipped; the next event gets this number plus one.
     pub version: u64,
     /// Milliseconds since the Unix epoch. Never goes backwards for one entity.
     pub now_ms: u64,
     /// 64 random bits, fresh for each command.
     pub random: u64,
+}
+
+impl Context<'_> {
+    /// True if `version` is not the number of events: see [`Entity::SKIPS_UNDONE_VERSIONS`] and [`Effect::versions_from`].
+    pub fn has_skipped_versions(&self) -> bool {
+        self.version >= SKIPPED_VERSIONS_MIN
+    }
 }
 
 /// The outcome of a command.

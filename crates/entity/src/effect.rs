@@ -23,7 +23,7 @@ pub enum Effect {
     Erase,
     /// Delete the events before those of this decision.
     ForgetHistory,
-    /// Count the versions of this entity from this number. Only with its first events.
+    /// Count the versions of this entity from this number. Only with its first events, or its first after a restore.
     StartVersion(u64),
     /// Add a task to the dead letters, after `attempts` attempts that the runtime did not make.
     DeadLetter { task: Task, attempts: u32, error: String },
@@ -68,7 +68,8 @@ impl Effect {
 
     /// Makes the versions of this entity begin with the present time in microseconds, and not with 1. Add it to the first
     /// events of a type whose entities are erased and created again: a version of an erased entity never comes again, so
-    /// an old condition on a version cannot match. It has no effect on an entity with events.
+    /// an old condition on a version cannot match. On an entity with events, it has an effect only with the first
+    /// events after a restore.
     pub fn versions_from(now_ms: u64) -> Self {
         Self::StartVersion(now_ms.saturating_mul(1000))
     }

@@ -13,6 +13,7 @@
 //! the owner. This crate never waits, stores or sends anything.
 
 pub mod codec;
+mod condition;
 mod decision;
 mod effect;
 mod ids;
@@ -23,7 +24,8 @@ mod task;
 pub mod wire;
 
 pub use codec::{Codec, Versioned};
-pub use decision::{Context, Decision};
+pub use condition::{Condition, Versions};
+pub use decision::{Context, Decision, SKIPPED_VERSIONS_MIN};
 pub use effect::Effect;
 pub use ids::{ClusterId, GroupId, InstanceId, NodeId, ShardId, bits128};
 pub use key::{EntityKey, InvalidId};
@@ -49,6 +51,11 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// Version of the lists; 0 means that the type has none. Raise it whenever [`Entity::rows`] or the fields that it
     /// reads change. Each node then writes all rows again when it opens its replicas.
     const LISTS_VERSION: u16 = 0;
+    /// Set it if clients hold versions, for example as `ETag`s. A restore undoes the writes after its backup, and their
+    /// versions must not name other content. So the first events after a restore are numbered from the time of the
+    /// restore in microseconds. The history has a gap there, and [`Context::version`] is not the number of events: it is
+    /// above 0 even for a new entity.
+    const SKIPS_UNDONE_VERSIONS: bool = false;
 
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -70,6 +77,13 @@ pub trait Entity: Sized + Send + Sync + 'static {
 
     /// Applies one event to the state. Pure and total: an event is a fact and cannot be refused.
     fn evolve(state: &mut Self::State, event: &Self::Event);
+
+    /// False if an entity with events counts as absent at this time, for example because it has expired and its timer
+    /// has not fired yet. Conditions then see version 0, and lists leave it out. Pure. Lists pass the part of the state
+    /// that [`Entity::listed`] returns.
+    fn exists(_state: &Self::State, _now_ms: u64) -> bool {
+        true
+    }
 
     /// The list rows of an entity that has events. Pure. A list shows all changes that its replica has applied.
     fn rows(_state: &Self::State) -> Vec<Row> {

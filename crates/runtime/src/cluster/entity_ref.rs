@@ -6,12 +6,12 @@ use super::{
 };
 use crate::{
     request::{
-        CausalChain, Cause, CommandReply, CommandRequest, Consistency, Idempotency, Query, QueryReply, QueryRequest,
-        StoredEvent, StoredState, Unavailable,
+        CausalChain, Cause, CommandReply, CommandRequest, Consistency, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX,
+        Idempotency, Query, QueryReply, QueryRequest, StoredEvent, StoredState, Unavailable,
     },
     routing::Router,
 };
-use quorate_entity::{Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
+use quorate_entity::{Condition, Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
 use quorate_telemetry::Traceparent;
 use std::{marker::PhantomData, sync::Arc, time::Duration};
 
@@ -48,13 +48,33 @@ impl<E: Entity> EntityRef<E> {
         command: impl Into<E::Command>,
         options: AskOptions,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
+        self.send(command.into(), options, None).await
+    }
+
+    /// Like [`EntityRef::ask_with`], with `condition` in place of `options.if_version`. The entity decides the command
+    /// only at a version for which the condition holds. A repeated idempotency key gets its first answer at any version.
+    pub async fn ask_if(
+        &self,
+        command: impl Into<E::Command>,
+        options: AskOptions,
+        condition: &Condition,
+    ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
+        self.send(command.into(), AskOptions { if_version: condition.if_version(), ..options }, Some(condition)).await
+    }
+
+    async fn send(
+        &self,
+        command: E::Command,
+        options: AskOptions,
+        condition: Option<&Condition>,
+    ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
         check_idempotency(options.idempotency.as_ref())?;
         let request = CommandRequest {
             idempotency: options.idempotency,
             if_version: options.if_version,
             ..CommandRequest::new(
                 self.key()?,
-                encode_command::<E>(&command.into()).map_err(invalid)?,
+                encode_command::<E>(&command).map_err(invalid)?,
                 Cause::Client,
                 CausalChain::default(),
             )
@@ -64,7 +84,7 @@ impl<E: Entity> EntityRef<E> {
         let router = self.node.router(timeout).await?;
         let key = request.key.clone();
         let span = tracing::debug_span!("ask", entity = %request.key);
-        let asked = Box::pin(router.command(request, timeout.saturating_sub(started.elapsed())));
+        let asked = Box::pin(command_if(&router, request, condition, timeout.saturating_sub(started.elapsed())));
         let reply = Traceparent::run(None, span, asked).await;
         let answer = understand::<E>(reply, || ShardId(router.group_of(&key).0));
         let outcome = answer.as_ref().err().map_or("done", outcome_label);
@@ -83,19 +103,48 @@ impl<E: Entity> EntityRef<E> {
         }
     }
 
-    /// Events after number `after`, oldest first, at most `limit` (and at most 1,000).
+    /// Events after number `after`, oldest first, at most `limit` (and at most 1,000). A shorter result is the end of the
+    /// history. Large events take several requests to the owner.
     pub async fn history(
         &self,
         after: u64,
         limit: usize,
         consistency: Consistency,
     ) -> Result<Vec<Recorded<E::Event>>, Unavailable> {
+        let first = self.history_page(after, limit, consistency).await?;
+        self.complete(first, limit, consistency).await
+    }
+
+    async fn history_page(
+        &self,
+        after: u64,
+        limit: usize,
+        consistency: Consistency,
+    ) -> Result<Vec<StoredEvent>, Unavailable> {
         let (router, timeout) = self.open().await?;
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
         let request = QueryRequest { key: self.key()?, query: Query::History { after, limit }, consistency };
         match Box::pin(router.query(request, timeout)).await? {
-            QueryReply::History(stored) => recorded::<E>(stored),
+            QueryReply::History(stored) => Ok(stored),
             _ => Err(Unavailable::mixed_up()),
+        }
+    }
+
+    /// Adds further pages to the first one, as long as the last one may have been cut short because of its size.
+    async fn complete(
+        &self,
+        mut page: Vec<StoredEvent>,
+        limit: usize,
+        consistency: Consistency,
+    ) -> Result<Vec<Recorded<E::Event>>, Unavailable> {
+        let limit = limit.min(HISTORY_EVENTS_MAX);
+        let mut events: Vec<Recorded<E::Event>> = Vec::new();
+        loop {
+            let may_be_cut = page.iter().map(StoredEvent::bytes).sum::<usize>() >= HISTORY_CUT_BYTES_MIN;
+            events.extend(recorded::<E>(page)?);
+            let last = events.last().map(|last| last.sequence).filter(|_| may_be_cut && events.len() < limit);
+            let Some(after) = last else { return Ok(events) };
+            page = self.history_page(after, limit - events.len(), consistency).await?;
         }
     }
 
@@ -120,7 +169,7 @@ impl<E: Entity> EntityRef<E> {
         let events = u32::try_from(limit).unwrap_or(u32::MAX);
         let query = |timeout_ms| Query::NewEvents { after, limit: events, timeout_ms };
         match self.wait(after, timeout, query).await?.1 {
-            QueryReply::History(stored) => recorded::<E>(stored),
+            QueryReply::History(first) => self.complete(first, limit, Consistency::Linearizable).await,
             // The owner runs an older build.
             QueryReply::State(stored) if stored.version > after => {
                 self.history(after, limit, Consistency::Linearizable).await
@@ -202,6 +251,31 @@ impl<E: Entity> EntityRef<E> {
             after = last;
         }
         Ok(state)
+    }
+}
+
+/// Sends a command. The owner compares one version, so if it refuses at another one for which `condition` holds, the
+/// command is sent again for that version.
+async fn command_if(
+    router: &Router,
+    mut request: CommandRequest,
+    condition: Option<&Condition>,
+    timeout: Duration,
+) -> CommandReply {
+    let Some(condition) = condition.filter(|_| request.if_version.is_some()) else {
+        return router.command(request, timeout).await;
+    };
+    let started = tokio::time::Instant::now();
+    loop {
+        match router.command(request.clone(), timeout.saturating_sub(started.elapsed())).await {
+            CommandReply::VersionMismatch { actual } if condition.holds(actual) => request.if_version = Some(actual),
+            reply => return reply,
+        }
+        // The last attempt needs time, too: without an answer, its outcome would be unknown.
+        if started.elapsed() > timeout / 2 {
+            let limit = "the time for a condition on an entity that keeps changing".into();
+            return CommandReply::Unavailable(Unavailable::Overloaded { limit });
+        }
     }
 }
 

@@ -109,24 +109,48 @@ impl Cluster {
     /// consistent snapshot. It may be shorter than its limit if its states are large; `has_more` is correct in any
     /// case.
     ///
+    /// Entities that count as absent ([`Entity::exists`]) are left out.
+    ///
     /// # Errors
     /// One shard did not answer.
     pub async fn list<E: Entity>(&self, listing: &Listing) -> Result<Page<Listed<E::State>>, Unavailable> {
+        self.list_where::<E>(listing, |_| true).await
+    }
+
+    /// Like [`Cluster::list`], with only the states that `keep` accepts. This node reads the others, too, so use it
+    /// where those are few.
+    ///
+    /// # Errors
+    /// One shard did not answer.
+    pub async fn list_where<E: Entity>(
+        &self,
+        listing: &Listing,
+        keep: impl Fn(&E::State) -> bool,
+    ) -> Result<Page<Listed<E::State>>, Unavailable> {
         let (router, timeout) = self.way().await?;
-        let fan = PageRequest {
+        let mut fan = PageRequest {
             query: listing.query(E::TYPE, router.shards()),
             consistency: listing.consistency,
             deadline: Instant::now() + timeout,
             router,
         };
-        let page = fan.page(listing.limit).await?;
-        let mut data = Vec::with_capacity(page.data.len());
-        for ListEntry { place, state } in page.data {
-            let entity = EntityRef::<E>::new(self.node().clone(), place.id.clone());
+        let mut merge = Merge::of(fan.router.shards(), listing.after.as_ref());
+        let (mut data, mut bytes, now_ms) = (Vec::new(), 0, self.now_ms());
+        while let Some(ListEntry { place, state }) = fan.next(&mut merge).await? {
+            let (entity, size) = (EntityRef::<E>::new(self.node().clone(), place.id.clone()), state.bytes());
             let found = entity.snapshot(&fan.router, state, listing.consistency).await?;
+            if !(E::exists(&found.state, now_ms) && keep(&found.state)) {
+                // Many more may follow, for example all that expired while the cluster was down.
+                fan.query.limit = (fan.query.limit + 1).min(ENTRIES_MAX);
+                continue;
+            }
+            bytes += size;
+            if data.len() == listing.limit || (bytes > PAGE_BYTES_MAX && !data.is_empty()) {
+                return Ok(Page { data, has_more: true });
+            }
             data.push(Listed { place, state: found.state, version: found.version });
         }
-        Ok(Page { data, has_more: page.has_more })
+        Ok(Page { data, has_more: false })
     }
 }
 
@@ -139,20 +163,12 @@ struct PageRequest {
 }
 
 impl PageRequest {
-    async fn page(&self, limit: usize) -> Result<Page<ListEntry>, Unavailable> {
-        let mut merge = Merge::of(self.router.shards(), self.query.after.as_ref());
-        let (mut data, mut bytes) = (Vec::new(), 0);
-        loop {
-            self.fill(&mut merge).await?;
-            while merge.is_filled() {
-                let Some(entry) = merge.pop() else { return Ok(Page { data, has_more: false }) };
-                bytes += entry.state.bytes();
-                if data.len() == limit || (bytes > PAGE_BYTES_MAX && !data.is_empty()) {
-                    return Ok(Page { data, has_more: true });
-                }
-                data.push(entry);
-            }
+    /// The next entry of all shards.
+    async fn next(&self, merge: &mut Merge) -> Result<Option<ListEntry>, Unavailable> {
+        while !merge.is_filled() {
+            self.fill(merge).await?;
         }
+        Ok(merge.pop())
     }
 
     /// Asks every shard whose entries are used up for more.

@@ -64,7 +64,9 @@ impl Node {
         let options = Arc::new(self.config().shard.clone());
         let (clock, queues, tasks) = (self.clock.clone(), self.queues.clone(), self.tasks.clone());
         let services = self.services.clone();
-        let parts = Parts { group: group.clone(), machine, options, clock, queues, services, tasks };
+        let node = Arc::downgrade(self);
+        let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
+        let parts = Parts { group: group.clone(), machine, options, clock, common_protocol, queues, services, tasks };
         member.router.add_host(ShardHost::start(parts, Arc::new(member.router.clone())));
         if let Some(founding) = founding.filter(|founding| founding.is_on(member.node)) {
             self.spawn(initialize(group.clone(), founding.clone(), self.transport.links()));

@@ -19,7 +19,7 @@ use crate::{
     request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
 };
 use parking_lot::Mutex;
-use quorate_entity::{Context, Effect, EntityKey, ShardId, codec};
+use quorate_entity::{Condition, Context, Effect, EntityKey, ShardId, codec};
 use quorate_telemetry::{Traceparent, panic_message};
 use std::{
     collections::{HashMap, HashSet, hash_map::Entry},
@@ -95,6 +95,8 @@ pub struct EntityActor {
     in_flight: Arc<Mutex<InFlight>>,
     state: State,
     version: u64,
+    /// The shard's version floor; 0 unless it was restored.
+    version_floor: u64,
     at_ms: u64,
     /// Size of the changes since the state was last measured, in bytes.
     unmeasured: usize,
@@ -180,6 +182,7 @@ impl EntityActor {
             in_flight: Arc::default(),
             state,
             version,
+            version_floor: session.machine.look(|state| state.restores.version_floor()),
             at_ms,
             unmeasured: if version == 0 { 0 } else { MEASURE_EVERY },
             too_large: false,
@@ -217,18 +220,18 @@ impl EntityActor {
         if self.session.machine.is_stopped(&self.key) {
             return Err(Unavailable::Stopped { key: self.key.to_string() });
         }
-        if let Some(expected) = request.if_version.filter(|v| *v != self.version) {
-            tracing::debug!(entity = %self.key, expected, actual = self.version, "version mismatch");
-            return Ok(Step::AfterPending(CommandReply::VersionMismatch { actual: self.version }));
+        // A clock may have been set back since a timer fired. The timer would then come too early, and only once.
+        let fired_at_ms = if let Cause::Timer { at_ms, .. } = request.cause { at_ms } else { 0 };
+        let now_ms = self.session.clock.now_ms().max(self.at_ms).max(fired_at_ms);
+        if let Some(actual) = request.if_version.and_then(|expected| self.mismatch(expected, now_ms)) {
+            tracing::debug!(entity = %self.key, expected = request.if_version, actual, "version mismatch");
+            return Ok(Step::AfterPending(CommandReply::VersionMismatch { actual }));
         }
         if self.is_too_large() {
             let detail = format!("the state of {} is larger than {} bytes", self.key, codec::STATE_BYTES_MAX);
             return Err(Unavailable::Invalid { detail });
         }
-        // A clock may have been set back since a timer fired. The timer would then come too early, and only once.
-        let fired_at_ms = if let Cause::Timer { at_ms, .. } = request.cause { at_ms } else { 0 };
-        let now_ms = self.session.clock.now_ms().max(self.at_ms).max(fired_at_ms);
-        let context = Context { id: &self.key.id, version: self.version, now_ms, random: rand::random() };
+        let context = Context { id: &self.key.id, version: self.next_base(), now_ms, random: rand::random() };
         match self.entity_type.decide(&self.state, &request.command, &context)? {
             Decided::Reject(reason) => self.reject(request, now_ms, reason),
             Decided::Accept(Accepted { events, effects, reply, .. })
@@ -242,6 +245,18 @@ impl EntityActor {
             }
             Decided::Accept(accepted) => self.change(request, now_ms, accepted),
         }
+    }
+
+    /// The version that conditions see, if it is not the expected one. It is 0 for an entity that counts as absent.
+    fn mismatch(&self, expected: u64, now_ms: u64) -> Option<u64> {
+        let actual = if self.entity_type.exists(&self.state, now_ms) { self.version } else { 0 };
+        let is_met = if expected == Condition::EXISTS { actual > 0 } else { actual == expected };
+        (!is_met).then_some(actual)
+    }
+
+    /// The version from which the next events are numbered.
+    fn next_base(&self) -> u64 {
+        if self.entity_type.skips_undone_versions() { self.version.max(self.version_floor) } else { self.version }
     }
 
     /// BOUNDED-CAUSES: refuses the command for now. It is sent again until enough of the effects with its root are
@@ -288,7 +303,11 @@ impl EntityActor {
     /// Turns a decision into a proposal. The entity's state changes only after it is certain that the decision can be
     /// proposed.
     fn change(&mut self, request: CommandRequest, at_ms: u64, accepted: Accepted) -> Result<Step, Unavailable> {
-        let Accepted { events, read_back, effects, reply } = accepted;
+        let Accepted { events, read_back, mut effects, reply } = accepted;
+        // The skip is part of the entry, so that it does not depend on the types that a replica knows.
+        if !events.is_empty() && self.next_base() > self.version {
+            effects.push(Effect::StartVersion(self.next_base()));
+        }
         let (key, registry) = (self.key.clone(), self.session.machine.registry());
         let checked = effects.iter().try_for_each(|effect| registry.check_effect(&key, effect));
         checked.map_err(|detail| Unavailable::InvalidDecision { key: key.to_string(), detail })?;
@@ -298,7 +317,7 @@ impl EntityActor {
         let marks = self.mark(&request, sent(&effects));
         let is_erased = effects.contains(&Effect::Erase);
         let base_version = self.version;
-        let version = entry::start_version(base_version, &events, &effects) + events.len() as u64;
+        let version = entry::start_version(base_version, self.version_floor, &events, &effects) + events.len() as u64;
         let answer = request.idempotency.map(|given| self.keyed(given, reply.clone(), version, at_ms));
         let (cause, chain) = (request.cause, request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };

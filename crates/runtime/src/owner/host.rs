@@ -15,7 +15,10 @@ use crate::{
         entry::{self, Pack, Proposal},
     },
     replication::{Group, Lag, Leadership},
-    request::{Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest, Unavailable},
+    request::{
+        Cause, CommandReply, CommandRequest, Consistency, HISTORY_EVENTS_MAX, Query, QueryReply, QueryRequest,
+        Unavailable,
+    },
 };
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, NodeId, ShardId};
@@ -29,8 +32,6 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 const CHECKPOINT_TICK: Duration = Duration::from_millis(250);
 /// A node's shards write their checkpoints at this many different times of the interval.
 const CHECKPOINT_PHASES: u16 = 16;
-/// Maximum number of events in one answer about a history.
-const HISTORY_MAX: u32 = 1000;
 /// Maximum lag of a replica that can take over leadership, in log entries.
 const TRANSFER_LAG_MAX: u64 = 64;
 
@@ -44,12 +45,16 @@ impl OwnerLost {
     }
 }
 
+/// Returns the newest protocol version that every member speaks.
+type CommonProtocol = Box<dyn Fn() -> u16 + Send + Sync>;
+
 pub struct ShardHost {
     group: Arc<Group>,
     machine: ShardMachine,
     session: Mutex<Option<Arc<Session>>>,
     options: Arc<Options>,
     clock: ClusterClock,
+    common_protocol: CommonProtocol,
     queues: Queues,
     services: Services,
     cuts: Cuts,
@@ -63,6 +68,7 @@ pub struct Parts {
     pub machine: ShardMachine,
     pub options: Arc<Options>,
     pub clock: ClusterClock,
+    pub common_protocol: CommonProtocol,
     /// The node's task queues, shared by its shards.
     pub queues: Queues,
     pub services: Services,
@@ -72,13 +78,14 @@ pub struct Parts {
 
 impl ShardHost {
     pub fn start(parts: Parts, others: Arc<dyn OtherShards>) -> Arc<Self> {
-        let Parts { group, machine, options, clock, queues, services, tasks } = parts;
+        let Parts { group, machine, options, clock, common_protocol, queues, services, tasks } = parts;
         let host = Arc::new(Self {
             group,
             machine,
             session: Mutex::default(),
             options,
             clock,
+            common_protocol,
             queues,
             services,
             cuts: Cuts::default(),
@@ -108,6 +115,14 @@ impl ShardHost {
 
     pub fn machine(&self) -> &ShardMachine {
         &self.machine
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.clock.now_ms()
+    }
+
+    pub(super) fn common_protocol(&self) -> u16 {
+        (self.common_protocol)()
     }
 
     pub fn cuts(&self) -> &Cuts {
@@ -352,7 +367,7 @@ impl ShardHost {
     }
 
     fn history(&self, key: &EntityKey, after: u64, limit: u32) -> Result<QueryReply, quorate_storage::Error> {
-        self.machine.history(key, after, limit.min(HISTORY_MAX) as usize).map(QueryReply::History)
+        self.machine.history(key, after, HISTORY_EVENTS_MAX.min(limit as usize)).map(QueryReply::History)
     }
 
     /// Waits until the entity's version is above `after`, but no longer than `timeout_ms`. Ends early if this node loses

@@ -9,7 +9,10 @@ use crate::{
     },
     replication::{Capacity, ProposeError},
 };
+use quorate_entity::SKIPPED_VERSIONS_MIN;
 
+/// Nodes with this protocol version read [`Restore::OpenAbove`].
+const VERSION_FLOOR_PROTOCOL: u16 = 3;
 /// Number of rows that one entry deletes when a restore is cancelled.
 const CLEAR_STEP: u32 = 1024;
 /// Maximum size of unwritten changes during a restore, as a multiple of `checkpoint_bytes`.
@@ -40,7 +43,8 @@ impl ShardHost {
                 let probed = self.machine().look_mut(|state| state.probe(backup));
                 probed.map_err(|error| ProposeError::Stopped(error.to_string()))
             }
-            Restore::End { .. } | Restore::Open => self.step(backup, step).await,
+            Restore::End { .. } => self.step(backup, step).await,
+            Restore::Open | Restore::OpenAbove { .. } => self.step(backup, self.last_step()).await,
         };
         match answer {
             Ok(Outcome::Declined(why)) => Answer::Restore(RestoreAnswer::Declined(why)),
@@ -49,6 +53,18 @@ impl ShardHost {
             Err(ProposeError::NotLeader { leader }) => Answer::NotOwner { hint: leader },
             Err(ProposeError::Unknown | ProposeError::Stopped(_)) => Answer::Unknown,
         }
+    }
+
+    /// RELEASED-IS-FOREVER: a shard gets a version floor only if every member reads it.
+    fn last_step(&self) -> Restore {
+        if self.common_protocol() < VERSION_FLOOR_PROTOCOL {
+            tracing::warn!(
+                shard = %self.shard(),
+                "a member is not known to run this version, so the `ETag`s of undone writes can match new content"
+            );
+            return Restore::Open;
+        }
+        Restore::OpenAbove { version_floor: self.now_ms().saturating_mul(1000).max(SKIPPED_VERSIONS_MIN) }
     }
 
     async fn room(&self) {

@@ -3,6 +3,8 @@
 //! DETERMINISTIC-APPLY: this module reads no clock and draws no random numbers. The result of an item depends only on
 //! the item and the state, so all replicas end up with the same state.
 
+mod history;
+
 use super::{
     applied_entries::{AppliedEntryIndex, LogPlace},
     backup::Restores,
@@ -15,7 +17,7 @@ use super::{
 };
 use crate::{
     replication::{self, Position},
-    request::{CausalChain, Cause, StoredEvent},
+    request::{CausalChain, Cause},
 };
 use bytes::Bytes;
 use foldhash::HashMap;
@@ -27,9 +29,6 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
 };
-
-/// Up to this number of an entity's latest events are read by their keys. A scan would search every run of the store.
-const LATEST_EVENTS_MAX: u64 = 32;
 
 /// Progress and counters, written with every checkpoint.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -371,7 +370,7 @@ impl AppliedState {
             match effect {
                 Effect::Erase => self.erase(&change.key)?,
                 Effect::ForgetHistory if change.events.is_empty() => {}
-                Effect::ForgetHistory => self.forget_history(&change.key, change.base_version)?,
+                Effect::ForgetHistory => self.forget_history(&change.key, version - change.events.len() as u64)?,
                 effect => self.add_effect(&change.key, effect, change.at_ms, chain)?,
             }
         }
@@ -420,7 +419,8 @@ impl AppliedState {
     /// Appends the events to the history and folds them into the state.
     fn fold(&mut self, change: &Change) -> Result<u64, Error> {
         let entity_type = self.registry.entity_type(&change.key.entity_type).cloned();
-        let start = entry::start_version(change.base_version, &change.events, &change.effects);
+        let floor = self.restores.version_floor();
+        let start = entry::start_version(change.base_version, floor, &change.events, &change.effects);
         let mut version = start;
         for event in &change.events {
             version += 1;
@@ -445,7 +445,9 @@ impl AppliedState {
             }
         }
         entity.version = version;
-        entity.forgotten += start - change.base_version;
+        if change.base_version == 0 {
+            entity.forgotten = start;
+        }
         // An entity without events needs no row.
         if version > 0 {
             entity.at_ms = entity.at_ms.max(change.at_ms);
@@ -470,18 +472,6 @@ impl AppliedState {
             _ => self.rows_are_lost(&key.entity_type),
         }
         self.overlay.local().delete(keys::entity(key));
-        Ok(())
-    }
-
-    /// Deletes an entity's events up to this number.
-    fn forget_history(&mut self, key: &EntityKey, upto: u64) -> Result<(), Error> {
-        let entity = self.entity(key)?;
-        let upto = upto.min(entity.version);
-        let deleted = entity.forgotten + 1..=upto;
-        entity.forgotten = entity.forgotten.max(upto);
-        for sequence in deleted {
-            self.overlay.replicated().delete(keys::history(key, sequence));
-        }
         Ok(())
     }
 
@@ -763,29 +753,6 @@ impl AppliedState {
         Ok(Some(state))
     }
 
-    /// Events after number `after`, oldest first.
-    pub fn history(&self, key: &EntityKey, after: u64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
-        let mut events = Vec::new();
-        let mut add = |sequence, record: &[u8]| {
-            decode(record).map(|EventRecord { at_ms, event }| events.push(StoredEvent { sequence, at_ms, event }))
-        };
-        let first = after.saturating_add(1);
-        if let Some(entity) = self.entities.get(key)
-            && entity.version.saturating_sub(after) <= LATEST_EVENTS_MAX
-        {
-            for sequence in (first.max(entity.forgotten + 1)..=entity.version).take(limit) {
-                let Some(record) = self.overlay.get(&keys::history(key, sequence))? else { continue };
-                add(sequence, &record)?;
-            }
-        } else {
-            for (key, record) in self.overlay.scan(&keys::history(key, first), &keys::history(key, u64::MAX), limit)? {
-                let Some(sequence) = key.last_chunk() else { continue };
-                add(u64::from_be_bytes(*sequence), &record)?;
-            }
-        }
-        Ok(events)
-    }
-
     /// The entity's version, the time of its last change, and a copy of its state.
     pub fn copy_of(&mut self, key: &EntityKey) -> Result<(u64, u64, Option<State>), Error> {
         let entity_type = self.registry.entity_type(&key.entity_type).cloned();
@@ -868,7 +835,8 @@ impl AppliedState {
     }
 }
 
-/// An entity's record without its state, which follows from the history, and the number of its events.
+/// An entity's record without its state, which follows from the history, and the number of its events. That number
+/// includes the versions that were skipped after a restore.
 pub fn without_state(record: &[u8]) -> Result<(Bytes, u64), Error> {
     let record = EntityRecord { state: None, ..decode(record)? };
     Ok((encode(&record)?.into(), record.version.saturating_sub(record.forgotten)))

@@ -113,12 +113,12 @@ pub struct Change {
     pub answer: Option<KeyedAnswer>,
 }
 
-/// The version before the first of these events. It is higher than `base_version` for an entity whose versions start with
-/// a time: see [`Effect::versions_from`].
-pub fn start_version(base_version: u64, events: &[Versioned], effects: &[Effect]) -> u64 {
-    match (base_version, events) {
-        (0, [_, ..]) => Effect::start_version(effects),
-        _ => base_version,
+/// The version before the first of these events. [`Effect::StartVersion`] can raise it above `base_version` for a new
+/// entity, and for one that has not changed since a restore: its version is below the shard's `version_floor`.
+pub fn start_version(base_version: u64, version_floor: u64, events: &[Versioned], effects: &[Effect]) -> u64 {
+    match !events.is_empty() && (base_version == 0 || base_version < version_floor) {
+        true => Effect::start_version(effects).max(base_version),
+        false => base_version,
     }
 }
 

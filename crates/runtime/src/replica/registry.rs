@@ -50,6 +50,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn placement<'a>(&self, id: &'a str) -> &'a str;
     /// The versions in which its events and commands are encoded.
     fn versions(&self) -> TypeVersions;
+    fn skips_undone_versions(&self) -> bool;
+    fn exists(&self, state: &State, now_ms: u64) -> bool;
     fn empty(&self) -> State;
     fn copy(&self, state: &State) -> State;
     /// Encodes a state. Fails if that is impossible or the result is too large; the history is then folded instead.
@@ -114,6 +116,14 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn versions(&self) -> TypeVersions {
         TypeVersions { event: E::EVENT_VERSION, command: E::COMMAND_VERSION }
+    }
+
+    fn skips_undone_versions(&self) -> bool {
+        E::SKIPS_UNDONE_VERSIONS
+    }
+
+    fn exists(&self, state: &State, now_ms: u64) -> bool {
+        self.state(state).is_ok_and(|state| E::exists(state, now_ms))
     }
 
     fn empty(&self) -> State {

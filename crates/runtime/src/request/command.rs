@@ -2,9 +2,16 @@
 
 use super::causal_chain::CausalChain;
 use crate::request::{Consistency, Idempotency, Receipt, Unavailable};
-use quorate_entity::{EntityKey, GroupId, NodeId, Versioned};
+use quorate_entity::{EntityKey, GroupId, NodeId, Versioned, codec::VALUE_BYTES_MAX};
 use quorate_telemetry::Traceparent;
 use serde::{Deserialize, Serialize};
+
+/// Maximum number of events in one answer about a history.
+pub const HISTORY_EVENTS_MAX: usize = 1000;
+/// Maximum size of the events in one answer about a history, in bytes: what fits into a reply over a link.
+pub const HISTORY_BYTES_MAX: usize = VALUE_BYTES_MAX - 16;
+/// A smaller answer has room for any further event, so it was not cut short by [`HISTORY_BYTES_MAX`].
+pub const HISTORY_CUT_BYTES_MIN: usize = VALUE_BYTES_MAX / 4;
 
 /// A command for one entity.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -89,7 +96,7 @@ pub struct QueryRequest {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Query {
     State,
-    /// Events after number `after`, oldest first.
+    /// Events after number `after`, oldest first, up to [`HISTORY_EVENTS_MAX`] and [`HISTORY_BYTES_MAX`].
     History {
         after: u64,
         limit: u32,
@@ -139,4 +146,13 @@ pub struct StoredEvent {
     pub sequence: u64,
     pub at_ms: u64,
     pub event: Versioned,
+}
+
+impl StoredEvent {
+    /// An upper bound of its size in an answer, in bytes.
+    pub fn bytes(&self) -> usize {
+        /// Sequence, time, version and length.
+        const HEAD_BYTES_MAX: usize = 9 + 9 + 3 + 5;
+        HEAD_BYTES_MAX + self.event.bytes.len()
+    }
 }

@@ -6,4 +6,7 @@ mod command;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
 pub use causal_chain::CausalChain;
-pub use command::{Cause, CommandReply, CommandRequest, Query, QueryReply, QueryRequest, StoredEvent, StoredState};
+pub use command::{
+    Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,
+    QueryReply, QueryRequest, StoredEvent, StoredState,
+};

@@ -10,6 +10,7 @@ use crate::replica::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
+use quorate_entity::SKIPPED_VERSIONS_MIN;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
@@ -79,7 +80,7 @@ impl Pinned {
             let rows = self.state.scan(place.from.as_ref().unwrap_or(&start), &end, ROWS_PER_LOOK)?;
             let has_more = rows.len() == ROWS_PER_LOOK;
             for (key, value) in rows {
-                let (value, folded) = portable(&key, value)?;
+                let (value, folded) = portable(&self.state, &key, value)?;
                 let (may_end, next) = (may_end(&key), [key.as_slice(), &[0]].concat());
                 if !chunk.take(key, value, folded) {
                     return part(chunk.pairs, Some(&place));
@@ -121,12 +122,18 @@ fn range(number: usize, entities: &Entities) -> Option<(Vec<u8>, Vec<u8>)> {
         return Some((start.to_vec(), end.to_vec()));
     };
     let (_, record) = entities.found.get(number / 2)?;
-    let history = [b"h", &record[1..]].concat();
     Some(match number % 2 {
-        // A sequence number has eight bytes.
-        0 => (history.clone(), [history.as_slice(), &[u8::MAX; 9]].concat()),
+        0 => history_of(record),
         _ => (record.clone(), [record.as_slice(), &[0]].concat()),
     })
+}
+
+/// The key range of the history that belongs to the key of an entity's record.
+fn history_of(record: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    let start = [b"h", &record[1..]].concat();
+    // A sequence number has eight bytes.
+    let end = [start.as_slice(), &[u8::MAX; 9]].concat();
+    (start, end)
 }
 
 /// True for one key in [`CHUNK_ENDS`]. Chunks end at such keys if they can, so that a new entity changes only the chunks
@@ -173,11 +180,16 @@ fn part(pairs: Pairs, next: Option<&Place>) -> Result<Part, Error> {
 }
 
 /// The part of a value that is valid in another cluster, and the work of folding it there.
-fn portable(key: &[u8], value: Bytes) -> Result<(Bytes, Folded), Error> {
+fn portable(state: &Overlay, key: &[u8], value: Bytes) -> Result<(Bytes, Folded), Error> {
     match key.first() {
         // The state follows from the history, in any version of the software.
         Some(b'e') => {
-            let (record, events) = without_state(&value)?;
+            let (record, mut events) = without_state(&value)?;
+            // Its history has a gap, so the record does not tell the number.
+            if events >= SKIPPED_VERSIONS_MIN {
+                let (start, end) = history_of(key);
+                events = state.scan(&start, &end, FOLDED_EVENTS as usize + 1)?.len() as u64;
+            }
             Ok((record, Folded { bytes: value.len(), events }))
         }
         // The value is a position in this cluster's log.

@@ -43,6 +43,9 @@ pub enum Restore {
     Clear { limit: u32 },
     /// Checks if a restore could begin. Never part of a log entry.
     Probe,
+    /// Like `Open`, and sets the shard's version floor. The leader proposes it in place of `Open` if every member reads
+    /// format 3.
+    OpenAbove { version_floor: u64 },
 }
 
 /// The reason why a step was refused. Nothing has changed.
@@ -102,6 +105,7 @@ pub struct Restored {
 pub struct Restores {
     now: Option<Restoring>,
     past: Option<Restored>,
+    version_floor: u64,
 }
 
 impl Restores {
@@ -117,6 +121,11 @@ impl Restores {
     /// True if clients may hold receipts for entries of another cluster's log.
     pub fn has_past(&self) -> bool {
         self.past.is_some()
+    }
+
+    /// A version above those of all writes that the last restore has undone: its time in microseconds. 0 if there is none.
+    pub fn version_floor(&self) -> u64 {
+        self.version_floor
     }
 
     pub fn origins(&self) -> &[Origin] {
@@ -135,7 +144,8 @@ impl AppliedState {
     pub fn load_restores(&mut self) -> Result<(), Error> {
         let now = self.overlay.get(keys::RESTORING)?.map(|bytes| decode(&bytes)).transpose()?;
         let past = self.overlay.get(keys::ORIGINS)?.map(|bytes| decode(&bytes)).transpose()?;
-        self.restores = Restores { now, past };
+        let version_floor = self.overlay.get(keys::VERSION_FLOOR)?.map_or(Ok(0), |bytes| decode(&bytes))?;
+        self.restores = Restores { now, past, version_floor };
         Ok(())
     }
 
@@ -174,7 +184,14 @@ impl AppliedState {
                 let now = now.clone();
                 self.open_restored(now)
             }
-            (Restore::Chunk { .. } | Restore::Open, Some(_)) | (_, None) => declined(Declined::OutOfOrder),
+            (Restore::OpenAbove { version_floor }, Some(now)) if now.has_ended => {
+                let now = now.clone();
+                self.overlay.replicated().put(keys::VERSION_FLOOR.to_vec(), encode(&version_floor)?);
+                self.open_restored(now)
+            }
+            (Restore::Chunk { .. } | Restore::Open | Restore::OpenAbove { .. }, Some(_)) | (_, None) => {
+                declined(Declined::OutOfOrder)
+            }
         }
     }
 
@@ -249,7 +266,7 @@ impl AppliedState {
         let past = Restored { backup, origins };
         self.overlay.replicated().put(keys::ORIGINS.to_vec(), encode(&past)?);
         self.overlay.replicated().delete(keys::RESTORING.to_vec());
-        self.restores = Restores { now: None, past: Some(past) };
+        self.load_restores()?;
         self.load()?;
         Ok(Outcome::Done)
     }

@@ -220,6 +220,33 @@ fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     }
 }
 
+/// A replica of format 2 knows no floor, so a restore without one must not change what `StartVersion` does.
+#[test]
+fn versions_are_skipped_once_and_only_below_a_floor() {
+    let pay = |state: &mut AppliedState, start: u64| {
+        let item = change(state, 0, vec![Effect::StartVersion(start)], Cause::Client, Some((1, false)));
+        let index = state.meta.progress.position.map_or(1, |last| last.index + 1);
+        apply_at(state, index, item)
+    };
+    let mut original = open(&disk());
+    pay(&mut original, 0);
+    let (head, chunks) = taken(&mut original);
+    for (last, version) in [(Restore::Open, 2), (Restore::OpenAbove { version_floor: 5000 }, 5001)] {
+        let (storage, mut steps) = (disk(), restore_of(&head, &chunks));
+        let mut restored = open(&storage);
+        steps.pop();
+        for wanted in steps.into_iter().chain([last]) {
+            assert_eq!(step(&mut restored, BACKUP, wanted), Outcome::Done);
+        }
+        checkpoint(&mut restored);
+        let mut restarted = open(&storage);
+        assert_eq!(pay(&mut restarted, 5000), Outcome::Changed { version });
+        assert_eq!(pay(&mut restarted, 9000), Outcome::Changed { version: version + 1 });
+        let history = restarted.history(&purse(0), 0, 10).expect("readable");
+        assert_eq!(history.iter().map(|event| event.sequence).collect::<Vec<_>>(), [1, version, version + 1]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]

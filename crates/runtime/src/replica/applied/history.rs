@@ -1,0 +1,98 @@
+//! Reads and deletes the events of an entity. Their numbers can have a gap where the shard was restored.
+
+use super::{AppliedState, EventRecord, decode};
+use crate::{
+    replica::keys,
+    request::{HISTORY_BYTES_MAX, StoredEvent},
+};
+use quorate_entity::EntityKey;
+use quorate_storage::Error;
+
+/// Up to this number of an entity's latest events are read by their keys. A scan would search every run of the store.
+const LATEST_EVENTS_MAX: u64 = 32;
+/// Number of events in the first scan for a page, when their size is unknown. Each further scan reads up to twice as many.
+const FIRST_SCAN_EVENTS: usize = 16;
+/// Up to this number of events are deleted by their keys. More are found by scans of this size.
+const DELETE_STEP: u64 = 1024;
+
+impl AppliedState {
+    /// Events after number `after`, oldest first: at most `limit`, and at most [`HISTORY_BYTES_MAX`].
+    pub fn history(&self, key: &EntityKey, after: u64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
+        let mut page = Page { events: Vec::new(), bytes: 0, limit };
+        let first = after.saturating_add(1);
+        match self.entities.get(key) {
+            Some(entity) if entity.version.saturating_sub(after) <= LATEST_EVENTS_MAX => {
+                for sequence in first.max(entity.forgotten + 1)..=entity.version {
+                    if let Some(record) = self.overlay.get(&keys::history(key, sequence))?
+                        && !page.add(sequence, &record)?
+                    {
+                        break;
+                    }
+                }
+            }
+            _ => self.scan_history(key, first, &mut page)?,
+        }
+        Ok(page.events)
+    }
+
+    fn scan_history(&self, key: &EntityKey, mut first: u64, page: &mut Page) -> Result<(), Error> {
+        let (end, mut step) = (keys::history(key, u64::MAX), FIRST_SCAN_EVENTS);
+        while page.events.len() < page.limit {
+            let wanted = step.min(page.limit - page.events.len());
+            let rows = self.overlay.scan(&keys::history(key, first), &end, wanted)?;
+            for (row, record) in &rows {
+                let Some(sequence) = row.last_chunk().copied().map(u64::from_be_bytes) else { continue };
+                if !page.add(sequence, record)? {
+                    return Ok(());
+                }
+                first = sequence + 1;
+            }
+            if rows.len() < wanted {
+                break;
+            }
+            step *= 2;
+        }
+        Ok(())
+    }
+
+    /// Deletes an entity's events up to this number.
+    pub(super) fn forget_history(&mut self, key: &EntityKey, upto: u64) -> Result<(), Error> {
+        let entity = self.entity(key)?;
+        let (forgotten, upto) = (entity.forgotten, upto.min(entity.version));
+        entity.forgotten = forgotten.max(upto);
+        if upto.saturating_sub(forgotten) <= DELETE_STEP {
+            for sequence in forgotten + 1..=upto {
+                self.overlay.replicated().delete(keys::history(key, sequence));
+            }
+            return Ok(());
+        }
+        let (mut start, end) = (keys::history(key, forgotten + 1), keys::history(key, upto + 1));
+        loop {
+            let rows = self.overlay.scan(&start, &end, DELETE_STEP as usize)?;
+            let Some((last, _)) = rows.last() else { return Ok(()) };
+            start = [last.as_slice(), &[0]].concat();
+            rows.into_iter().for_each(|(row, _)| self.overlay.replicated().delete(row));
+        }
+    }
+}
+
+/// A page of a history that is being filled.
+struct Page {
+    events: Vec<StoredEvent>,
+    bytes: usize,
+    limit: usize,
+}
+
+impl Page {
+    /// Adds an event. Returns `false` if there is no room for it. The first event may have any size.
+    fn add(&mut self, sequence: u64, record: &[u8]) -> Result<bool, Error> {
+        let EventRecord { at_ms, event } = decode(record)?;
+        let event = StoredEvent { sequence, at_ms, event };
+        self.bytes += event.bytes();
+        let has_room = self.events.len() < self.limit && (self.bytes <= HISTORY_BYTES_MAX || self.events.is_empty());
+        if has_room {
+            self.events.push(event);
+        }
+        Ok(has_room)
+    }
+}
