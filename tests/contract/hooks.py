@@ -37,6 +37,7 @@ NODES = os.environ["CONTRACT_NODES"].split(",")
 CALLS_FILE = os.environ["CONTRACT_CALLS"]
 EXAMPLE_KEY = "6f1f2f0e-5d4e-4b8f-9a54-0f5f6f1d2c3b"
 OF_ANOTHER = {"if-match": '"3"', "last-event-id": "evt_6h303vaz912sekgbtnhkqjstc6_2"}
+TAGS = r'\*|(W/)?"[!#-~]*"(, *(W/)?"[!#-~]*")*'
 EVENT_STREAM = "text/event-stream"
 CONFIG = pathlib.Path(__file__).with_name("schemathesis.toml")
 LEASE_TOKENS = json.loads((CONFIG.parent / "../../target/contract/ids/lease-tokens.json").read_text(encoding="utf-8"))
@@ -222,10 +223,10 @@ def _is_by_rule(case, response):
 
 def _has_another_tag(case, response):
     """Data that is called valid, but whose tag is none by the described pattern (seen: `"3`)."""
-    problem = _problem(response)
-    tags = [value for name, value in (case.headers or {}).items() if name.lower() == "if-match"]
-    named = [error["field"] for error in problem.get("errors", [])] == ["if-match"]
-    return named and not any(re.fullmatch('"(0|[1-9][0-9]{0,18})"', str(tag)) for tag in tags)
+    named = [error["field"] for error in _problem(response).get("errors", [])]
+    conditions = (["if-match"], ["if-none-match"])
+    tags = [value for name, value in (case.headers or {}).items() if named in conditions and [name.lower()] == named]
+    return bool(tags) and not any(re.fullmatch(TAGS, str(tag)) for tag in tags)
 
 
 def _is_unavailable(response):

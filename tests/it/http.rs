@@ -4,11 +4,13 @@ mod backorders;
 mod backup;
 mod bad_input;
 mod card_gateway;
+mod conditions;
 mod console;
 mod documented;
 mod events;
 mod every_post;
 mod evidence;
+mod expired;
 mod faults;
 mod gateway;
 mod https;
@@ -23,6 +25,7 @@ mod parcels;
 mod payments;
 mod receiver;
 mod reservations;
+mod restored_versions;
 mod restored_webhooks;
 mod routes_table;
 mod sagas;
@@ -81,6 +84,11 @@ impl Shop {
             routers.push(router(node));
         }
         Self { cluster, routers }
+    }
+
+    /// Starts with tasks and documents beside the shop.
+    async fn start_with_work(builder: Builder, nodes: usize) -> Self {
+        Self::start_on(quorate::work::register(quorate::shop::register(builder)), nodes).await
     }
 
     fn send(&self, method: &str, path: &str) -> Send<'_> {

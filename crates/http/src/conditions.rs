@@ -5,6 +5,7 @@ use super::{
     problem::{Code, Problem},
 };
 use axum::{extract::FromRequestParts, http::request::Parts};
+use quorate_entity::{Condition, Versions};
 use quorate_runtime::cluster::{AskOptions, Idempotency};
 use serde_json::Value;
 
@@ -12,8 +13,10 @@ use serde_json::Value;
 #[derive(Debug, Clone)]
 pub struct Conditions {
     pub key: Option<String>,
-    /// Refuse unless the entity is at this version; 0 means that it must not exist.
+    /// Refuse unless the entity is at this version; 0 means that it must not exist. It can be stricter than
+    /// [`Conditions::condition`].
     pub if_version: Option<u64>,
+    condition: Condition,
     method: String,
     path: String,
 }
@@ -22,9 +25,11 @@ impl<S: Sync> FromRequestParts<S> for Conditions {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        let (key, condition) = (headers::idempotency_key(&parts.headers)?, headers::condition(&parts.headers)?);
         Ok(Self {
-            key: headers::idempotency_key(&parts.headers)?,
-            if_version: headers::expected_version(&parts.headers)?,
+            key,
+            if_version: condition.if_version(),
+            condition,
             method: parts.method.to_string(),
             path: parts.uri.path().to_owned(),
         })
@@ -39,11 +44,20 @@ impl Conditions {
             .ok_or_else(|| Problem::new(Code::IdempotencyKeyMissing, "this route requires an Idempotency-Key header"))
     }
 
+    /// `If-Match` and `If-None-Match`, for `EntityRef::ask_if`.
+    pub fn condition(&self) -> Condition {
+        match self.if_version {
+            read if read == self.condition.if_version() => self.condition.clone(),
+            // A handler has set the field.
+            set => Condition { one_of: set.map(|version| Versions::Listed(vec![version])), none_of: None },
+        }
+    }
+
     /// Refuses `If-Match` on a route where nothing has a version; `why` explains this to the client.
     pub fn refuse_version(&self, why: &str) -> Result<(), Problem> {
-        match self.if_version {
-            None => Ok(()),
-            Some(_) => {
+        match self.condition() {
+            Condition { one_of: None, none_of: None | Some(Versions::Listed(_)) } => Ok(()),
+            _ => {
                 let detail = format!("{why}; send the request without a condition");
                 Err(Problem::new(Code::VersionMismatch, detail))
             }

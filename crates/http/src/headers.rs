@@ -3,8 +3,12 @@
 //! These are pure functions of a header map. An invalid value gives a [`Problem`] that names the header,
 //! except where a standard says that a bad value is ignored (`Prefer`, `traceparent`).
 
+mod tags;
+
+use self::tags::Comparison;
 use super::problem::{Code, Problem};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use quorate_entity::{Condition, Versions};
 use quorate_telemetry::Traceparent;
 use std::{sync::Arc, time::Duration};
 
@@ -64,48 +68,44 @@ fn unquote(rest: &str) -> Option<String> {
     }
 }
 
-/// The version that `If-Match` asks for, or 0 for `If-None-Match: *` (only if it does not exist).
+/// The condition of a write: `If-Match` and `If-None-Match` (RFC 9110, 13.1). A resource that does not exist has the tag
+/// `"0"`.
+pub fn condition(headers: &HeaderMap) -> Result<Condition, Problem> {
+    Ok(Condition { one_of: if_match(headers)?, none_of: if_none_match(headers)? })
+}
+
+/// The version that `If-Match` asks for, or 0 for `If-None-Match: *` (only if it does not exist). One version cannot
+/// express every [`condition`]: see [`Condition::if_version`].
 pub fn expected_version(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
-    if let Some(value) = headers.get(header::IF_MATCH) {
-        return if_match(value).map(Some);
-    }
-    match headers.get(header::IF_NONE_MATCH) {
-        None => Ok(None),
-        Some(value) if value.as_bytes().trim_ascii() == b"*" => Ok(Some(0)),
-        Some(_) => Err(Problem::field(Code::InvalidHeader, "if-none-match", "a write accepts only `*`")),
+    Ok(condition(headers)?.if_version())
+}
+
+/// Checks `If-Match` of a read that has found this version.
+pub fn check_read(headers: &HeaderMap, version: u64) -> Result<(), Problem> {
+    match if_match(headers)? {
+        Some(Versions::Listed(listed)) if !listed.contains(&version) => Err(Problem::version_mismatch(version)),
+        _ => Ok(()),
     }
 }
 
-fn if_match(value: &HeaderValue) -> Result<u64, Problem> {
-    let invalid = || Problem::field(Code::InvalidHeader, "if-match", "must be one quoted version, for instance \"3\"");
-    let text = value.to_str().map_err(|_| invalid())?.trim();
-    // A weak tag is well-formed but never matches (RFC 9110, strong comparison).
-    let (tag, weak) = match text.strip_prefix("W/") {
-        Some(tag) => (tag, true),
-        None => (text, false),
-    };
-    let inside = tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"')).ok_or_else(invalid)?;
-    if inside.contains('"') {
-        return Err(invalid());
-    }
-    match canonical_version(inside) {
-        Some(version) if !weak => Ok(version),
-        _ => Err(Problem::new(Code::VersionMismatch, format!("no version of the resource has the tag {text}"))),
-    }
-}
-
-/// Digits without sign or leading zeros, as [`etag`] writes them.
-fn canonical_version(text: &str) -> Option<u64> {
-    text.parse().ok().filter(|version: &u64| version.to_string() == text)
-}
-
-/// True if `If-None-Match` of a read names this version, so that the response is a 304.
+/// True if `If-None-Match` of a read names this version, so that the response is a 304. A malformed value is ignored,
+/// unless it is the version without quotes.
 pub fn not_modified(headers: &HeaderMap, version: u64) -> bool {
-    let Some(value) = headers.get(header::IF_NONE_MATCH).and_then(|value| value.to_str().ok()) else { return false };
-    value.split(',').map(str::trim).any(|tag| {
-        let tag = tag.strip_prefix("W/").unwrap_or(tag);
-        tag == "*" || tag.trim_matches('"').parse() == Ok(version)
-    })
+    match if_none_match(headers) {
+        Ok(None) => false,
+        Ok(Some(Versions::Any)) => true,
+        Ok(Some(Versions::Listed(listed))) => listed.contains(&version),
+        Err(_) => headers.get(header::IF_NONE_MATCH).is_some_and(|value| *value == version.to_string()),
+    }
+}
+
+/// Strong comparison: a weak tag never matches.
+fn if_match(headers: &HeaderMap) -> Result<Option<Versions>, Problem> {
+    tags::versions(headers, &header::IF_MATCH, Comparison::Strong)
+}
+
+fn if_none_match(headers: &HeaderMap) -> Result<Option<Versions>, Problem> {
+    tags::versions(headers, &header::IF_NONE_MATCH, Comparison::Weak)
 }
 
 /// `"<version>"`.
@@ -195,14 +195,22 @@ mod tests {
     }
 
     #[test]
-    fn if_match_takes_one_version() {
-        let version = |text: &str| expected_version(&headers(&[("if-match", text)])).map_err(|problem| problem.code);
-        assert_eq!(version("\"3\""), Ok(Some(3)));
-        for never in ["W/\"3\"", "\"03\"", "\"abc\"", "\"-1\"", "\"\""] {
-            assert_eq!(version(never), Err(Code::VersionMismatch), "{never}");
+    fn if_match_takes_a_star_or_a_list_of_tags() {
+        let one_of =
+            |text: &str| condition(&headers(&[("if-match", text)])).map(|read| read.one_of).map_err(|e| e.code);
+        assert_eq!(one_of(" * "), Ok(Some(Versions::Any)));
+        let lists: [(&str, &[u64]); 5] = [
+            (r#""3""#, &[3]),
+            (r#", "3" ,,"4","#, &[3, 4]),
+            (r#"W/"3", "5""#, &[5]),
+            (r#""03", "abc", "-1", "+1", "", "é""#, &[]),
+            (r#""1,2", "6""#, &[6]),
+        ];
+        for (text, versions) in lists {
+            assert_eq!(one_of(text), Ok(Some(Versions::Listed(versions.to_vec()))), "{text}");
         }
-        for bad in ["3", "*", "\"3\", \"4\"", "\"3"] {
-            assert_eq!(version(bad), Err(Code::InvalidHeader), "{bad}");
+        for bad in ["", ",", "3", "\"3", r#"*, "3""#, r#""3" "4""#, r#"w/"3""#, r#""a b""#] {
+            assert_eq!(one_of(bad), Err(Code::InvalidHeader), "{bad}");
         }
         assert_eq!(expected_version(&HeaderMap::new()).expect("absent is fine"), None);
     }
@@ -210,7 +218,6 @@ mod tests {
     #[test]
     fn if_none_match_of_anything_means_create_only() {
         assert_eq!(expected_version(&headers(&[("if-none-match", "*")])).expect("valid"), Some(0));
-        assert!(expected_version(&headers(&[("if-none-match", "\"3\"")])).is_err());
     }
 
     #[test]

@@ -54,7 +54,18 @@ impl<V> Part<V> {
         consistency: Consistency,
         view: impl Fn(&str, &E::State, u64) -> Option<V>,
     ) -> Result<Self, Problem> {
-        let found = api.cluster.list::<E>(&listing.clone().consistency(consistency)).await;
+        Self::read_where::<E>(api, listing, consistency, |_| true, view).await
+    }
+
+    /// Like [`Part::read`]. States that `keep` does not accept take no room in the part.
+    pub async fn read_where<E: Entity>(
+        api: &Api,
+        listing: &Listing,
+        consistency: Consistency,
+        keep: impl Fn(&E::State) -> bool,
+        view: impl Fn(&str, &E::State, u64) -> Option<V>,
+    ) -> Result<Self, Problem> {
+        let found = api.cluster.list_where::<E>(&listing.clone().consistency(consistency), keep).await;
         let Page { data, has_more } = found.map_err(|error| unavailable(error, consistency))?;
         let entry = |Listed { place, state, version }| {
             let view = view(&place.id, &state, version)?;

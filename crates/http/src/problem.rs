@@ -227,6 +227,11 @@ impl Problem {
         Self::new(Code::IdempotencyKeyReused, "this Idempotency-Key was first used with another method, path or body")
     }
 
+    /// A 412 problem with the present version of the resource.
+    pub fn version_mismatch(actual: u64) -> Self {
+        Self::new(Code::VersionMismatch, format!("the resource is at version {actual}")).with("version", json!(actual))
+    }
+
     /// A 404 problem for an entity, with the name of its type and its id.
     pub fn not_found(what: &str, id: &str) -> Self {
         Self::new(Code::NotFound, format!("there is no {what} `{id}`"))
@@ -261,10 +266,7 @@ impl Problem {
             AskError::Rejected(reason) => Self { is_decision: true, ..rejected(reason) },
             AskError::RejectedBefore(reason) => Self { is_decision: true, replayed: true, ..rejected(reason) },
             AskError::IdempotencyKeyReused => Self::key_reused(),
-            AskError::VersionMismatch { actual } => {
-                Self::new(Code::VersionMismatch, format!("the resource is at version {actual}"))
-                    .with("version", json!(actual))
-            }
+            AskError::VersionMismatch { actual } => Self::version_mismatch(actual),
             AskError::Unavailable(unavailable) => match unavailable {
                 U::NoQuorum { shard } => Self::new(
                     Code::NoQuorum,

@@ -71,8 +71,11 @@ pub struct Read<'a> {
 }
 
 impl Read<'_> {
-    /// 200 with the entity, or 304 if the client has this version.
+    /// 200 with the entity, 412 if `If-Match` does not name this version, or 304 if the client has it.
     pub fn respond<T: Serialize>(&self, body: &T) -> Response {
+        if let Err(problem) = headers::check_read(self.request, self.version) {
+            return problem.into_response();
+        }
         let mut response = if headers::not_modified(self.request, self.version) {
             StatusCode::NOT_MODIFIED.into_response()
         } else {

@@ -66,11 +66,18 @@ impl Get {
     pub async fn entity<E: Shown>(&self, id: String) -> Result<Response, Problem> {
         let id = entity_id(E::NAMED, id)?;
         let found = self.api.cluster.entity::<E>(id.as_str()).state(self.consistency).await?;
-        let view = E::view(&id, &found.state, found.version).ok_or_else(|| Problem::not_found(E::NAMED, &id))?;
+        let view = E::view(&id, &found.state, found.version);
+        let view = view.filter(|_| E::exists(&found.state, self.api.cluster.now_ms()));
+        let view = view.ok_or_else(|| Problem::not_found(E::NAMED, &id))?;
         Ok(self.respond(&view, found.version, found.applied_index))
     }
 
-    /// 200 with the resource, or 304 if the client has this version.
+    /// Ignores `If-None-Match`, for a view that has changed with time while its version has not.
+    pub fn ignore_cached(&mut self) {
+        self.request.remove(header::IF_NONE_MATCH);
+    }
+
+    /// 200 with the resource, 412 if `If-Match` does not name this version, or 304 if the client has it.
     pub fn respond<T: Serialize>(&self, view: &T, version: u64, applied_index: u64) -> Response {
         Read { request: &self.request, consistency: self.consistency, version, applied_index }.respond(view)
     }
@@ -85,8 +92,8 @@ pub async fn write<E: Shown>(
     rejected: fn(&str, &E::Rejection) -> Problem,
 ) -> Result<Response, Problem> {
     let options = change.ask_options();
-    let Change { api, headers, value: command, .. } = change;
-    let asked = api.cluster.entity::<E>(id).ask_with(command, options).await;
+    let Change { api, headers, conditions, value: command, .. } = change;
+    let asked = api.cluster.entity::<E>(id).ask_if(command, options, &conditions.condition()).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
     let (status, state) = shown(answer.reply).ok_or_else(|| no_answer::<E>(id))?;
     let written = Written::<E>::new(id, state, answer.version, answer.replayed, answer.receipt)?;

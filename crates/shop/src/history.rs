@@ -30,7 +30,7 @@ pub struct Asked {
 pub struct Event {
     #[schema(example = "evt_01h2xcejqtf2nbrexx3vqjhp41_1")]
     pub id: String,
-    /// 1 for the first, without gaps.
+    /// 1 for the first, without gaps. Only after a restore, it continues with a much higher number.
     pub sequence: u64,
     /// The type of the same event in webhooks, if they announce it.
     #[serde(rename = "type")]

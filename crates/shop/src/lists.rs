@@ -120,7 +120,8 @@ impl OrderSearch {
 pub async fn payments(State(api): State<Api>, uri: Uri) -> Result<Json<List<PaymentView>>, Problem> {
     let statuses = payment::Status::ALL.map(|status| (status.name(), status.name()));
     let created = |state: &payment::State| state.exists().then_some(state.created_at_ms);
-    by_status::<Payment>(&api, &uri, &statuses, created).await
+    let (asked, _, listing) = by_status::<Payment>(&api, &uri, &statuses, created).await?;
+    page::<Payment>(&api, &asked, listing).await
 }
 
 /// List standalone reservations, newest first. Those of orders are part of their order.
@@ -132,16 +133,21 @@ pub async fn payments(State(api): State<Api>, uri: Uri) -> Result<Json<List<Paym
 pub async fn reservations(State(api): State<Api>, uri: Uri) -> Result<Json<List<ReservationView>>, Problem> {
     let statuses = reservation::Status::ALL.map(|status| (status.name(), status.name()));
     let created = |state: &reservation::State| state.exists().then_some(state.created_at_ms);
-    by_status::<Reservation>(&api, &uri, &statuses, created).await
+    let (asked, status, listing) = by_status::<Reservation>(&api, &uri, &statuses, created).await?;
+    let now_ms = api.cluster.now_ms();
+    // An expired reservation is in the list of the held ones until its timer fires.
+    let keep = |state: &reservation::State| status.is_none_or(|status| state.status_at(now_ms).name() == status);
+    let view = |id: &str, state: &reservation::State, version| ReservationView::at(id, state, version, now_ms);
+    Ok(Part::read_where::<Reservation>(&api, &listing.limit(asked.limit), asked.consistency, keep, view).await?.into())
 }
 
-/// A page of entities that are in the lists `all` and `status`.
+/// The requested page, status and listing, for entities that are in the lists `all` and `status`.
 async fn by_status<E: Shown>(
     api: &Api,
     uri: &Uri,
-    statuses: &[(&str, &str)],
+    statuses: &[(&'static str, &'static str)],
     created_at_ms: impl Fn(&E::State) -> Option<u64>,
-) -> Result<Json<List<E::View>>, Problem> {
+) -> Result<(Asked, Option<&'static str>, Listing), Problem> {
     let mut params = Params::of(uri)?;
     let asked = Asked::of(&mut params)?;
     let status = params.choice("status", statuses)?;
@@ -155,7 +161,7 @@ async fn by_status<E: Shown>(
         None => None,
     };
     let listing = status.map_or_else(|| Listing::of(lists::ALL, ""), |status| Listing::of(lists::STATUS, status));
-    page::<E>(api, &asked, listing.after(after)).await
+    Ok((asked, status, listing.after(after)))
 }
 
 /// List stock, sorted by SKU. Filters apply to all SKUs.

@@ -27,8 +27,8 @@ const NAME: &str = "^[!-.0-~]+$";
 const SKU: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
 /// An idempotency key, bare or quoted, as `headers::idempotency_key` reads it.
 const KEY: &str = r#"^([!#-~][!-~]{0,254}|"([!#-\[\]-~]|\\["\\]){1,255}")$"#;
-/// A version. Other tags are well-formed but never match.
-const TAG: &str = r#"^"(0|[1-9][0-9]{0,18})"$"#;
+/// `*`, or a list of entity tags.
+const TAG: &str = r#"^(\*|(W/)?"[!#-~]*"(, *(W/)?"[!#-~]*")*)$"#;
 /// A receipt: shard, term, index and hash.
 const RECEIPT: &str = "^(0|[1-9][0-9]{0,3})-(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{8}$";
 /// Responses with these statuses say when to retry.
@@ -82,6 +82,7 @@ fn complete_schemas(schemas: &mut Value) {
 }
 
 fn complete_operation(path: &str, method: &str, operation: &mut Value) {
+    add_conditions(method, operation);
     let parameters = operation.get_mut("parameters").and_then(Value::as_array_mut);
     parameters.into_iter().flatten().for_each(complete_parameter);
     if let Some(schema) = operation.pointer_mut("/requestBody/content/application~1json/schema") {
@@ -102,6 +103,26 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
     }
 }
 
+/// Adds the conditions that routes do not list themselves: those of a read with a version, and `If-None-Match` of a `PUT`.
+fn add_conditions(method: &str, operation: &mut Value) {
+    let has_versions = operation["responses"].get("304").is_some();
+    let Some(parameters) = operation.get_mut("parameters").and_then(Value::as_array_mut) else { return };
+    let header = |name: &str, description: &str| json!({"name": name, "in": "header", "description": description, "required": false, "schema": {"type": "string"}});
+    if has_versions {
+        parameters.push(header("If-Match", "`ETag`s of which the resource must have one, or `*`."));
+        parameters.push(header("If-None-Match", "`ETag`s that the client has. For one of them, the response is 304."));
+    } else if method == "put" && parameters.iter().any(|parameter| parameter["name"] == "If-Match") {
+        parameters.push(header("If-None-Match", "`*` to only create the resource, or `ETag`s that it must not have."));
+        if let Some(added) = parameters.last_mut() {
+            added["schema"] = tags();
+        }
+    }
+}
+
+fn tags() -> Value {
+    json!({"type": "string", "pattern": TAG, "minLength": 1})
+}
+
 fn complete_parameter(parameter: &mut Value) {
     without_null(&mut parameter["schema"]);
     let place = parameter["in"].as_str().unwrap_or_default();
@@ -111,7 +132,7 @@ fn complete_parameter(parameter: &mut Value) {
         ("path", "id") => json!({"type": "string", "pattern": NAME, "minLength": 1, "maxLength": 255}),
         ("path", "receipt") => json!({"type": "string", "pattern": RECEIPT}),
         ("header", "Idempotency-Key") => json!({"type": "string", "pattern": KEY, "minLength": 1}),
-        ("header", "If-Match") => json!({"type": "string", "pattern": TAG, "minLength": 3}),
+        ("header", "If-Match") => tags(),
         ("query", "verbose") => json!({"type": "string", "enum": ["", "true", "1", "false", "0"]}),
         _ => return,
     };
@@ -173,6 +194,9 @@ impl Route {
         let mut all = BTreeSet::from([400, 500, 503]);
         if self.has_id {
             all.insert(404);
+        }
+        if self.has_versions {
+            all.insert(412);
         }
         if self.has_body {
             all.extend([408, 413, 415, 422]);
@@ -352,7 +376,7 @@ mod tests {
         let probe = completed("get", "/livez", json!({"responses": {"200": {}}}));
         assert_eq!(statuses(&probe), ["200", "400", "500", "503"]);
         let read = completed("get", "/v1/orders/{id}", json!({"responses": {"200": {}, "304": {}}}));
-        assert_eq!(statuses(&read), ["200", "304", "400", "401", "403", "404", "429", "500", "503"]);
+        assert_eq!(statuses(&read), ["200", "304", "400", "401", "403", "404", "412", "429", "500", "503"]);
         let metrics = completed("get", "/metrics", json!({"responses": {"200": {}}}));
         assert_eq!(statuses(&metrics), ["200", "400", "401", "500", "503"]);
         let admin = completed("get", "/admin/v1/status", json!({"responses": {"200": {}}}));

@@ -24,7 +24,7 @@ pub struct SettleHeaders {
     /// 1 to 255 visible ASCII characters. Requests with the same key make the change only once.
     #[param(rename = "Idempotency-Key", example = "6f1f2f0e-5d4e-4b8f-9a54-0f5f6f1d2c3b")]
     idempotency_key: Option<String>,
-    /// The `ETag` that the resource must have.
+    /// `ETag`s of which the resource must have one, or `*` if it only must exist.
     #[param(rename = "If-Match")]
     if_match: Option<String>,
     /// Wait up to this many seconds (at most 30) until nothing is in progress.

@@ -76,6 +76,7 @@ impl Entity for Order {
     const TYPE: &'static str = "order";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 2;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;

@@ -195,6 +195,9 @@ pub(super) async fn change_or_preview<T>(
     let (id, command) = (entity_id("order", id)?, command(request.value).map_err(invalid)?);
     let decided = dry_run::reply::<Order>(&request.api.cluster, &id, command).await;
     let (before, reply) = decided.map_err(|error| Problem::of_ask(error, |reason| rejected(&id, &reason)))?;
+    if !request.conditions.condition().holds(before.version) {
+        return Err(Problem::version_mismatch(before.version));
+    }
     let Reply::Order(after) = reply else { return Err(resource::no_answer::<Order>(&id)) };
     let mut view = OrderView::of(&id, &after, before.version).ok_or_else(|| resource::no_answer::<Order>(&id))?;
     view.would_refund = Money::new(before.state.refundable() - after.refundable(), view.currency).ok();

@@ -103,6 +103,7 @@ impl Entity for Payment {
     const TYPE: &'static str = "payment";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;

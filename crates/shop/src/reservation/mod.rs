@@ -41,6 +41,7 @@ impl Entity for Reservation {
     const TYPE: &'static str = "reservation";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;

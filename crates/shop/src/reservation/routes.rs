@@ -90,8 +90,15 @@ pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Proble
         (status = 304, description = "The client has this version"),
     )
 )]
-pub async fn read(Path(id): Path<String>, get: Get) -> Result<Response, Problem> {
-    get.entity::<Reservation>(id).await
+pub async fn read(Path(id): Path<String>, mut get: Get) -> Result<Response, Problem> {
+    let id = entity_id("reservation", id)?;
+    let found = get.api.cluster.entity::<Reservation>(id.as_str()).state(get.consistency).await?;
+    let view = ReservationView::at(&id, &found.state, found.version, get.api.cluster.now_ms());
+    let view = view.ok_or_else(|| Problem::not_found("reservation", &id))?;
+    if view.status != found.state.status {
+        get.ignore_cached();
+    }
+    Ok(get.respond(&view, found.version, found.applied_index))
 }
 
 /// Commit a reservation: the held units leave the stock.
@@ -173,8 +180,8 @@ async fn change<T>(
 }
 
 async fn write(id: &str, change: Change<Command>) -> Result<Answer<Reply>, Problem> {
-    let options = change.ask_options();
-    let asked = change.api.cluster.entity::<Reservation>(id).ask_with(change.value, options).await;
+    let (options, condition) = (change.ask_options(), change.conditions.condition());
+    let asked = change.api.cluster.entity::<Reservation>(id).ask_if(change.value, options, &condition).await;
     asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))
 }
 

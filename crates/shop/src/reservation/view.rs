@@ -40,6 +40,11 @@ impl Shown for Reservation {
 }
 
 impl ReservationView {
+    /// Like [`ReservationView::of`]. After its deadline the reservation is expired, even before its timer fires.
+    pub(crate) fn at(id: &str, state: &State, version: u64, now_ms: u64) -> Option<Self> {
+        Self::of(id, state, version).map(|view| Self { status: state.status_at(now_ms), ..view })
+    }
+
     /// `None` for a reservation that was never requested.
     pub fn of(id: &str, state: &State, version: u64) -> Option<Self> {
         state.exists().then(|| Self {

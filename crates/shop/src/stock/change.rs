@@ -7,6 +7,7 @@ pub use super::{
 
 use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
 use crate::format;
+use quorate_entity::Condition;
 use quorate_http::problem::Problem;
 use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
 
@@ -42,19 +43,20 @@ pub async fn set(
     sku: &str,
     setting: Setting,
     options: AskOptions,
+    condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
     let Setting { units, backorder_limit, create } = setting;
-    match units {
+    let (command, condition) = match units {
         Some(Units::Counted(_)) => {
-            let options = prepare_count(cluster, sku, options).await?;
-            ask(cluster, sku, Command::Supply(Supply::Set(setting)), options).await
+            (Command::Supply(Supply::Set(setting)), prepare_count(cluster, sku, condition).await?)
         }
-        _ if format::is_reached(cluster) => ask(cluster, sku, Command::Supply(Supply::Set(setting)), options).await,
+        _ if format::is_reached(cluster) => (Command::Supply(Supply::Set(setting)), condition),
         _ => {
             let on_hand = units.map(|(Units::OnHand(units) | Units::Counted(units))| units);
-            ask(cluster, sku, Command::Update { on_hand, backorder_limit, create }, options).await
+            (Command::Update { on_hand, backorder_limit, create }, condition)
         }
-    }
+    };
+    ask(cluster, sku, command, options, condition).await
 }
 
 /// Adds units to a stock, or removes them.
@@ -63,12 +65,13 @@ pub async fn adjust(
     sku: &str,
     (delta, reason): (i64, String),
     options: AskOptions,
+    condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
     let command = match format::is_reached(cluster) {
         true => Command::Supply(Supply::Adjust { delta, reason }),
         false => Command::Adjust { delta, reason },
     };
-    ask(cluster, sku, command, options).await
+    ask(cluster, sku, command, options, condition).await
 }
 
 /// What [`set`] would answer now. Changes nothing.
@@ -86,14 +89,19 @@ pub async fn preview(cluster: &Cluster, sku: &str, setting: Setting) -> Result<C
 }
 
 /// A count needs the unshipped units. If the stock must learn them first, that event does not fail the client's condition.
-async fn prepare_count(cluster: &Cluster, sku: &str, options: AskOptions) -> Result<AskOptions, AskError<Rejection>> {
-    let found = cluster.entity::<Stock>(sku::entity_id(sku)).state(Consistency::Linearizable).await?;
+async fn prepare_count(cluster: &Cluster, sku: &str, condition: Condition) -> Result<Condition, AskError<Rejection>> {
+    let stock = cluster.entity::<Stock>(sku::entity_id(sku));
+    let found = stock.state(Consistency::Linearizable).await?;
     if found.state.unshipped().is_some() {
-        return Ok(options);
+        return Ok(condition);
     }
-    survey::start_tracking(cluster, sku).await?;
-    let if_version = options.if_version.map(|version| version + u64::from(version == found.version));
-    Ok(AskOptions { if_version, ..options })
+    let Some(survey) = survey::of(cluster, sku, usize::MAX).await? else { return Ok(condition) };
+    let unchanged = AskOptions { if_version: Some(found.version), ..AskOptions::default() };
+    match stock.ask_with(Command::Track(survey), unchanged).await {
+        Ok(tracked) => Ok(condition.moved(found.version, tracked.version)),
+        Err(AskError::VersionMismatch { .. }) => stock.ask(Command::Track(survey)).await.map(|_| condition),
+        Err(error) => Err(error),
+    }
 }
 
 async fn ask(
@@ -101,8 +109,9 @@ async fn ask(
     sku: &str,
     command: Command,
     options: AskOptions,
+    condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
-    let answer = cluster.entity::<Stock>(sku::entity_id(sku)).ask_with(command, options).await?;
+    let answer = cluster.entity::<Stock>(sku::entity_id(sku)).ask_if(command, options, &condition).await?;
     let (mut view, outcome) = shown(sku, answer.reply, answer.version)?;
     complete(cluster, std::slice::from_mut(&mut view)).await;
     Ok(Changed { view, outcome, replayed: answer.replayed, receipt: answer.receipt })

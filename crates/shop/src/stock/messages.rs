@@ -192,6 +192,10 @@ pub enum Event {
     Expired {
         owners: Vec<Owner>,
     },
+    /// The first event after a restore, with its own number.
+    Renumbered {
+        number: u64,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -91,6 +91,7 @@ impl Entity for Stock {
     const TYPE: &'static str = "stock";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;
@@ -103,7 +104,7 @@ impl Entity for Stock {
             let setting = Setting { units: on_hand.map(Units::OnHand), backorder_limit, create };
             supply::decide_plain(state, Supply::Set(setting), context)
         };
-        match command {
+        let mut decision = match command {
             Command::Put { on_hand, backorder_limit } => set(Some(on_hand), Some(backorder_limit), true),
             Command::Update { on_hand, backorder_limit, create } => set(on_hand, backorder_limit, create),
             Command::Adjust { delta, reason } => supply::decide_plain(state, Supply::Adjust { delta, reason }, context),
@@ -115,7 +116,16 @@ impl Entity for Stock {
             Command::Undo(undo) => legs::give_back(state, undo, context),
             Command::Serve => serve::go_on(state, context),
             Command::Restock(returned) => restock::restock(state, returned, context),
+        };
+        // The state counts the events, because changes by people refer to each other by number.
+        if let Decision::Accept { events, .. } = &mut decision
+            && !events.is_empty()
+            && context.has_skipped_versions()
+            && context.version != state.version
+        {
+            events.insert(0, Event::Renumbered { number: context.version + 1 });
         }
+        decision
     }
 
     fn evolve(state: &mut State, event: &Event) {

@@ -75,13 +75,14 @@ pub async fn update(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Re
 pub async fn adjust(Path(sku): Path<String>, stock: Form<AdjustStock>) -> Result<Response, Problem> {
     let (sku, stock) = (known_sku(&sku)?, stock.check(AdjustStock::check)?);
     change::allow_skus(&stock.api.cluster, [sku.as_str()])?;
-    let options = stock.ask_options();
-    respond(&sku, change::adjust(&stock.api.cluster, &sku, stock.value, options).await)
+    let (options, condition) = (stock.ask_options(), stock.conditions.condition());
+    respond(&sku, change::adjust(&stock.api.cluster, &sku, stock.value, options, condition).await)
 }
 
 async fn set(sku: String, stock: Change<Setting>) -> Result<Response, Problem> {
     change::allow(&stock.api.cluster, &sku, &stock.value)?;
-    respond(&sku, change::set(&stock.api.cluster, &sku, stock.value, stock.ask_options()).await)
+    let (options, condition) = (stock.ask_options(), stock.conditions.condition());
+    respond(&sku, change::set(&stock.api.cluster, &sku, stock.value, options, condition).await)
 }
 
 fn respond(sku: &str, changed: Result<Changed, AskError<Rejection>>) -> Result<Response, Problem> {
@@ -177,7 +178,10 @@ impl Trail<'_> {
     async fn window(&self, last: u64) -> Result<Vec<Recorded<Event>>, Problem> {
         let after = last.saturating_sub(WINDOW);
         let stock = self.api.cluster.entity::<Stock>(sku::entity_id(self.sku));
-        Ok(stock.history(after, (last - after) as usize, self.consistency).await?)
+        let mut events = stock.history(after, (last - after) as usize, self.consistency).await?;
+        // After a restore, the numbers have a gap.
+        events.retain(|event| event.sequence <= last);
+        Ok(events)
     }
 }
 

@@ -12,7 +12,7 @@ pub struct State {
     pub open: Open,
     /// The owners that wait for new stock.
     pub waiting: Queue,
-    /// Number of events so far.
+    /// The number of the last event.
     pub version: u64,
     /// The number of the last `Put` or `Adjusted` event; 0 if there is none.
     pub last_supply: u64,
@@ -153,6 +153,7 @@ impl State {
             }
             Event::Cleared { id, quantity } => self.shelf.clear(id, *quantity),
             Event::Tracked { unshipped } => self.shelf.track(*unshipped),
+            Event::Renumbered { number } => self.version = *number,
             Event::Expired { owners } => {
                 let quantity = owners.iter().map(|owner| self.close(owner)).sum();
                 self.levels.release(quantity);

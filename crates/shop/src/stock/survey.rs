@@ -50,7 +50,7 @@ async fn complete_one(cluster: &Cluster, view: &mut StockView) {
 }
 
 /// Makes a stock keep track of its unshipped units. Needs format 3.
-pub(super) async fn start_tracking(cluster: &Cluster, sku: &str) -> Result<(), AskError<super::Rejection>> {
+async fn start_tracking(cluster: &Cluster, sku: &str) -> Result<(), AskError<super::Rejection>> {
     if let Some(survey) = of(cluster, sku, usize::MAX).await? {
         cluster.entity::<Stock>(sku::entity_id(sku)).ask(Command::Track(survey)).await?;
     }

@@ -200,6 +200,7 @@ fn stock_events() -> Vec<stock::Event> {
         Cleared { id: "ful_1_1".into(), quantity: 2 },
         Tracked { unshipped: 4 },
         Expired { owners: vec![order()] },
+        Renumbered { number: 1 << 50 },
     ]
 }
 

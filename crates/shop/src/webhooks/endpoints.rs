@@ -36,7 +36,7 @@ pub struct Endpoint {
     pub enabled: bool,
     pub secret: Secret,
     pub old_secrets: Vec<OldSecret>,
-    /// Number of changes so far, from 1.
+    /// Number of changes so far, from 1. After a restore, the number of the event that changed it last.
     pub version: u64,
     pub created_at_ms: u64,
     pub updated_at_ms: u64,
@@ -138,6 +138,7 @@ pub enum Rejection {
 impl Entity for Endpoints {
     const TYPE: &'static str = "webhook_endpoints";
     const CODEC: Codec = Codec::Bincode;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;
@@ -173,7 +174,15 @@ impl Entity for Endpoints {
         };
         match decided {
             Err(rejection) => Decision::Reject(rejection),
-            Ok((event, endpoint)) => Decision::accept(event.into_iter().collect(), Reply::Endpoint(Box::new(endpoint))),
+            Ok((mut event, mut endpoint)) => {
+                if context.has_skipped_versions()
+                    && let Some(Event::Updated(changed) | Event::SecretRotated(changed)) = &mut event
+                {
+                    changed.version = context.version + 1;
+                    endpoint.version = changed.version;
+                }
+                Decision::accept(event.into_iter().collect(), Reply::Endpoint(Box::new(endpoint)))
+            }
         }
     }
 

@@ -22,7 +22,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use quorate_entity::{Entity, newest_first};
+use quorate_entity::{Condition, Entity, newest_first};
 use quorate_http::{
     Api,
     conditions::Conditions,
@@ -34,12 +34,14 @@ use quorate_http::{
     reply::{self, List, Read},
     resource::add_location,
 };
-use quorate_runtime::cluster::{Answer, Consistency, Listing, Receipt};
+use quorate_runtime::cluster::{Answer, AskError, AskOptions, Consistency, Listing, Receipt, Unavailable};
 use serde_json::json;
 
 const NAMED: &str = "webhook endpoint";
 const ROUTE: &str = "/v1/webhook_endpoints";
 const LIMIT_DEFAULT: u64 = 20;
+/// Maximum number of times that a condition is checked, if endpoints are changed in between.
+const CONDITION_ATTEMPTS_MAX: usize = 32;
 
 pub fn routes() -> Router<Api> {
     Router::new()
@@ -337,23 +339,44 @@ async fn write(
     body: &[u8],
 ) -> Result<Answer<Reply>, Problem> {
     Params::none(uri)?;
-    let mut options = conditions.ask_options(body, &api.options);
-    // The version in the condition is that of the endpoint, not that of the entity.
-    let command = Command { id: id.to_owned(), if_version: options.if_version.take(), what };
-    let asked = api.cluster.entity::<Endpoints>(ALL).ask_with(command, options).await;
+    let asked = ask(api, id, what, conditions.ask_options(body, &api.options), &conditions.condition()).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
     copy::spread(&api.cluster, answer.version).await;
     Ok(answer)
+}
+
+/// The condition is about the version of the endpoint, not that of the entity. So it is checked here, and the command
+/// is sent for the state that it was checked on.
+async fn ask(
+    api: &Api,
+    id: &str,
+    what: What,
+    options: AskOptions,
+    condition: &Condition,
+) -> Result<Answer<Reply>, AskError<Rejection>> {
+    let endpoints = api.cluster.entity::<Endpoints>(ALL);
+    let command = |if_version| Command { id: id.to_owned(), if_version, what: what.clone() };
+    let options = |if_version| AskOptions { if_version, ..options.clone() };
+    if *condition == Condition::default() {
+        return endpoints.ask_with(command(None), options(None)).await;
+    }
+    for _ in 0..CONDITION_ATTEMPTS_MAX {
+        let found = endpoints.state(Consistency::Linearizable).await?;
+        let version = found.state.find(id).map_or(0, |endpoint| endpoint.version);
+        let expected = if condition.holds(version) { version } else { Condition::NEVER };
+        match endpoints.ask_with(command(Some(expected)), options(Some(found.version))).await {
+            Err(AskError::VersionMismatch { .. }) => {}
+            asked => return asked,
+        }
+    }
+    Err(Unavailable::Overloaded { limit: "the number of concurrent changes of webhook endpoints".into() }.into())
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {
     let conflict = |word: &str| Problem::new(Code::Conflict, reason.to_string()).with("reason", json!(word));
     match reason {
         Rejection::NotFound => Problem::not_found(NAMED, id),
-        Rejection::VersionMismatch { actual } => {
-            let detail = format!("the resource is at version {actual}");
-            Problem::new(Code::VersionMismatch, detail).with("version", json!(actual))
-        }
+        Rejection::VersionMismatch { actual } => Problem::version_mismatch(*actual),
         Rejection::TooManyEndpoints => conflict("too-many-endpoints"),
         Rejection::TooManySecrets => conflict("too-many-secrets"),
         Rejection::Disabled => conflict("disabled"),

@@ -78,6 +78,7 @@ impl Entity for Document {
     const TYPE: &'static str = "document";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;
@@ -119,6 +120,10 @@ impl Entity for Document {
             created_at_ms: event.created_at_ms,
             updated_at_ms: event.at_ms,
         };
+    }
+
+    fn exists(state: &State, now_ms: u64) -> bool {
+        state.exists_at(now_ms)
     }
 
     fn rows(state: &State) -> Vec<Row> {

@@ -87,7 +87,7 @@ impl Name {
 /// Store a document.
 ///
 /// The body is any JSON up to 256 KiB. It replaces the whole document and its expiry. `If-None-Match: *` only creates,
-/// `If-Match` only replaces that version.
+/// `If-Match` only replaces one of its versions, or any with `*`.
 #[utoipa::path(
     put, operation_id = "put_document", path = "/v1/documents/{collection}/{id}", tag = "documents",
     params(
@@ -147,7 +147,7 @@ async fn write(
     body: &[u8],
 ) -> Result<Answer<Reply>, Problem> {
     let options = conditions.ask_options(body, &api.options);
-    let asked = api.cluster.entity::<Document>(name.key()).ask_with(command, options).await;
+    let asked = api.cluster.entity::<Document>(name.key()).ask_if(command, options, &conditions.condition()).await;
     asked.map_err(|error| {
         Problem::of_ask(error, |reason| match reason {
             Rejection::NotFound => name.not_found(),

@@ -105,6 +105,7 @@ pub enum Never {}
 impl Entity for Queue {
     const TYPE: &'static str = "queue";
     const CODEC: Codec = Codec::MessagePack;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = Settings;
     type Command = Command;
@@ -113,8 +114,10 @@ impl Entity for Queue {
     type Rejection = Never;
 
     fn decide(state: &Settings, command: Command, context: &Context<'_>) -> Decision<Self> {
+        // After a restore, a new queue has a version, too.
+        let may_be_new = context.version == 0 || (context.has_skipped_versions() && *state == Settings::default());
         match command {
-            Command::Configure(settings) if settings == *state && context.version > 0 => {
+            Command::Configure(settings) if settings == *state && !may_be_new => {
                 Decision::reply(Reply::Settings(settings))
             }
             Command::Configure(settings) => Decision::accept(vec![settings.clone()], Reply::Settings(settings)),

@@ -135,6 +135,7 @@ impl Entity for Schedule {
     const TYPE: &'static str = "schedule";
     const CODEC: Codec = Codec::MessagePack;
     const LISTS_VERSION: u16 = 1;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;

@@ -131,8 +131,8 @@ pub async fn delete(
 ) -> Result<Response, Problem> {
     let name = checked(name)?;
     expiry::wake_for_condition::<Schedule>(&change.api, &change.headers, &name, Command::Due).await?;
-    let options = change.ask_options();
-    let asked = change.api.cluster.entity::<Schedule>(name.as_str()).ask_with(Command::Delete, options).await;
+    let (options, condition) = (change.ask_options(), change.conditions.condition());
+    let asked = change.api.cluster.entity::<Schedule>(name.as_str()).ask_if(Command::Delete, options, &condition).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(&name, &reason)))?;
     Ok(reply::deleted(&DeletedSchedule { name, deleted: true }, answer.replayed, answer.receipt))
 }

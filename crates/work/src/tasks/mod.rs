@@ -170,6 +170,7 @@ impl Entity for Task {
     const TYPE: &'static str = "task";
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
+    const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
     type Command = Command;

@@ -27,6 +27,7 @@ use axum::{
 };
 use futures::{StreamExt, stream};
 use plan::{Plan, Row};
+use quorate_entity::Condition;
 use quorate_http::{
     Api,
     conditions::Conditions,
@@ -146,7 +147,7 @@ async fn set(
     let mut attempt = 0;
     loop {
         let result = match &options {
-            Some(options) => change::set(cluster, &row.sku, row.setting(), options.clone()).await,
+            Some(options) => change::set(cluster, &row.sku, row.setting(), options.clone(), Condition::default()).await,
             None => change::preview(cluster, &row.sku, row.setting()).await,
         };
         match result {
