@@ -43,3 +43,20 @@ async fn nodes_warn_of_a_stranger_at_a_seed_and_go_on_also_after_a_restart() {
     assert_eq!(members(theirs.node(0)).await.len(), 1);
     assert_eq!(theirs.node(0).http_get(super::DOCUMENT).await.status, 404);
 }
+
+#[tokio::test]
+async fn clusters_with_the_same_names_and_node_ids_do_not_link() {
+    let _turn = shared_turn().await;
+    let ours = plan(3, 3);
+    start(&ours).await;
+    let theirs = take_over_last_address(&ours, 3);
+    start(&theirs).await;
+    for node in &ours.nodes()[..2] {
+        wait_logged(node, "not to cluster").await;
+        assert!(members(node).await.iter().any(|member| member["name"] == "n3" && member["linked"] == false));
+    }
+    write(ours.node(0), 1).await;
+    write(theirs.node(2), 2).await;
+    assert_reads(ours.node(1), 1).await;
+    assert_reads(theirs.node(0), 2).await;
+}

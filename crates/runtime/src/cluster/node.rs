@@ -285,6 +285,7 @@ impl Node {
         if !identity.view.is_member(me) {
             return Err(not_a_member(&identity.name));
         }
+        self.transport.set_cluster(cluster);
         let peers = PeerClient { transport: self.transport.clone(), cluster };
         let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE);
         router.set_routes(Routes::from(&identity.view));

@@ -18,7 +18,7 @@ use crate::catalog::{
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_entity::{ClusterId, NodeId};
-use quorate_net::transport::{Peer, is_up};
+use quorate_net::transport::Peer;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -118,9 +118,9 @@ impl Node {
     }
 
     fn unlinked_members(&self) -> Vec<Member> {
-        let (me, links) = (self.member.get().map(|me| me.node), self.links());
+        let me = self.member.get().map(|me| me.node);
         let mut members = self.known_members();
-        members.retain(|member| Some(member.node) != me && !is_up(&links, member.node));
+        members.retain(|member| Some(member.node) != me && !self.transport.is_linked(member.node));
         members
     }
 
