@@ -28,7 +28,9 @@ fn change(path: &str, number: u64) -> (&'static str, Value) {
         Some("documents") => ("PUT", json!(number)),
         Some("inventory") => ("PUT", json!({"on_hand": 100 + number})),
         Some("queues") => ("PUT", json!({"concurrency": 1 + number})),
-        Some("schedules") => ("PUT", json!({"every": format!("{}h", 1 + number), "task": {"queue": "mail"}})),
+        Some("schedules") => {
+            ("PUT", json!({"every": format!("{}h", 1 + number), "task": {"queue": "mail", "payload": 1}}))
+        }
         Some("orders") => ("PATCH", json!({"metadata": {"number": number.to_string()}})),
         _ => ("POST", json!({"description": number.to_string()})),
     }
@@ -130,5 +132,19 @@ async fn histories_and_webhooks_continue_across_restores() {
     let is_announced =
         |receiver: &Receiver| receiver.types_of(placed.text("id")).iter().any(|kind| kind == "order.fulfilled");
     receiver.wait_until("the webhook after the gap", is_announced).await;
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_that_is_enqueued_after_a_restore_has_the_tag_of_its_answer() {
+    let old = start(1, 2).await;
+    let shop = restored(&backup(&old).await, 3, 2).await;
+    old.stop().await;
+    for node in 0..3 {
+        let enqueue = shop.send_to(node, "POST", "/v1/tasks").json(&json!({"queue": "mail", "payload": 1}));
+        let created = enqueue.await_answer().await.is(201);
+        let cancel = shop.send("POST", &format!("{}/cancel", created.header("location")));
+        cancel.header("if-match", created.header("etag")).await_answer().await.is(200);
+    }
     shop.stop().await;
 }

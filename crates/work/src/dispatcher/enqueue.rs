@@ -7,8 +7,8 @@ use crate::{
     tasks::{self, Holder, Policy, Spec, Task},
 };
 use futures::future::join_all;
-use quorate_entity::Retry;
-use quorate_runtime::cluster::{AskOptions, Cluster, Idempotency, Receipt, Unavailable};
+use quorate_entity::{Retry, SKIPPED_VERSIONS_MIN};
+use quorate_runtime::cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -49,6 +49,13 @@ pub enum Enqueued {
     Exists {
         id: String,
         replayed: bool,
+    },
+    /// Like `Created`, in a restored shard: the first version of the task is not 1. Such shards need protocol 3.
+    CreatedAbove {
+        creation: tasks::Creation,
+        replayed: bool,
+        receipt: Option<Receipt>,
+        version: u64,
     },
 }
 
@@ -142,16 +149,31 @@ impl Creation {
         }
     }
 
+    /// The version at which a task was created that is at version `present`.
+    async fn first_version(&self, id: &str, present: u64) -> Result<u64, Unavailable> {
+        if present < SKIPPED_VERSIONS_MIN {
+            return Ok(1);
+        }
+        let first = self.cluster.entity::<Task>(id).history(0, 1, Consistency::Linearizable).await?;
+        Ok(first.first().map_or(present, |event| event.sequence))
+    }
+
     async fn ask(&self, id: &str, command: tasks::Command) -> Result<Enqueued, Refused> {
         let options = AskOptions { idempotency: self.idempotency.clone(), ..AskOptions::default() };
         let answer = self.dispatcher.ask(&self.cluster, id, command, options).await?;
         let (replayed, receipt) = (answer.replayed, answer.receipt);
+        let created = |creation, replayed, version: u64| match version >= SKIPPED_VERSIONS_MIN {
+            true => Enqueued::CreatedAbove { creation, replayed, receipt, version },
+            false => Enqueued::Created { creation, replayed, receipt },
+        };
         match answer.reply {
             tasks::Reply::Created(creation) => {
                 metrics::counter!("quorate_queue_tasks_total", "event" => "enqueued").increment(u64::from(!replayed));
-                Ok(Enqueued::Created { creation, replayed, receipt })
+                Ok(created(creation, replayed, answer.version))
             }
-            tasks::Reply::CreatedBefore(creation) => Ok(Enqueued::Created { creation, replayed: true, receipt }),
+            tasks::Reply::CreatedBefore(creation) => {
+                Ok(created(creation, true, self.first_version(id, answer.version).await?))
+            }
             tasks::Reply::Other { id } => Ok(Enqueued::Exists { id, replayed }),
             tasks::Reply::Holder(holder) => Ok(Enqueued::Exists { id: holder.id, replayed }),
             _ => Err(Unavailable::Invalid { detail: "the task sent an unexpected reply".into() }.into()),

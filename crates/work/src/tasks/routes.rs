@@ -64,7 +64,7 @@ pub async fn enqueue(
     let idempotency = claim.map(|claim| claim.idempotency);
     let answer = enqueue_one(&api, &queue, &new, idempotency.as_ref()).await?;
     match with_view(&api, &queue, new, idempotency.as_ref(), answer).await? {
-        (Enqueued::Created { replayed, receipt, .. }, view) => {
+        (Enqueued::Created { replayed, receipt, .. } | Enqueued::CreatedAbove { replayed, receipt, .. }, view) => {
             // Without a key, only the cluster itself repeated the request.
             let replayed = replayed && conditions.key.is_some();
             let mut response = reply::written(StatusCode::CREATED, &view, view.version, replayed);
@@ -97,6 +97,9 @@ pub async fn with_view(
     let view = loop {
         let id = match &answer {
             Enqueued::Created { creation, .. } => break TaskView::created(queue, new, *creation),
+            Enqueued::CreatedAbove { creation, version, .. } => {
+                break TaskView { version: *version, ..TaskView::created(queue, new, *creation) };
+            }
             Enqueued::Exists { id, .. } => id,
         };
         let found = api.cluster.entity::<Task>(id.as_str()).state(Consistency::Linearizable).await?;
