@@ -1,5 +1,7 @@
 //! Every key of the configuration is explained where it is declared.
 
+mod shipped;
+
 use std::{fs, path::Path};
 
 /// The files that declare configuration, with the number of structs in each.

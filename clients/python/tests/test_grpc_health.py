@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import queue
 from collections.abc import Iterator
 from pathlib import Path
@@ -75,26 +74,6 @@ def test_a_node_that_drains_is_not_serving_and_open_streams_do_not_delay_its_sto
             assert (stopping.process.returncode, list(known), list(unknown)) == (0, [], [])
         finally:
             requests.put(None)
-
-
-def test_one_watch_more_than_the_limit_is_refused_until_one_ends(tmp_path: Path) -> None:
-    with node(tmp_path) as watched, contextlib.ExitStack() as stack:
-        own_connection = [("grpc.use_local_subchannel_pool", 1)]
-        last, *full = (stack.enter_context(grpc.insecure_channel(watched.address, own_connection)) for _ in range(17))
-        calls = [watch(channel) for channel in full for _ in range(256)]
-        assert {next(call).status for call in calls} == {Health.SERVING}
-
-        def is_accepted() -> bool:
-            try:
-                return next(watch(last)).status == Health.SERVING
-            except grpc.RpcError as error:
-                if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED:
-                    raise
-                return False
-
-        assert not is_accepted()
-        calls[0].cancel()
-        wait_until(is_accepted, "a call is accepted again")
 
 
 @pytest.mark.parametrize("version", VERSIONS)

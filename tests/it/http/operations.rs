@@ -1,7 +1,9 @@
 //! Probes, metrics, administration, documentation.
 
 use super::Shop;
+use axum::{body::Body, http::Request};
 use serde_json::json;
+use tower::ServiceExt;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ready_node_passes_every_probe() {
@@ -127,5 +129,25 @@ async fn the_interactive_page_is_served_from_the_binary() {
     assert!(page.header("content-type").starts_with("text/html") && page.text.contains("swagger-ui"));
     shop.get("/docs/swagger-ui-bundle.js").await_answer().await.is(200);
     assert_eq!(shop.get("/docs/none.js").problem().await.1, "not-found");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_health_watch_more_than_the_limit_is_refused_until_one_ends() {
+    let shop = Shop::start(1).await;
+    let watch = async || {
+        let request = Request::post("/grpc.health.v1.Health/Watch").header("content-type", "application/grpc");
+        let request = request.body(Body::from(vec![0_u8; 5])).expect("a request with an empty message");
+        shop.routers[0].clone().oneshot(request).await.expect("infallible")
+    };
+    let mut open = Vec::new();
+    for _ in 0..4096 {
+        open.push(watch().await);
+    }
+    // Only a call that has ended has a status.
+    assert!(open.iter().all(|call| !call.headers().contains_key("grpc-status")));
+    assert_eq!(watch().await.headers()["grpc-status"], "8", "RESOURCE_EXHAUSTED");
+    open.pop();
+    assert!(!watch().await.headers().contains_key("grpc-status"));
     shop.stop().await;
 }
