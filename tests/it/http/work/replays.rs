@@ -1,12 +1,34 @@
 //! Requests about tasks that are repeated with their idempotency key.
 
 use super::*;
+use axum::{Extension, Router};
+use quorate::http::{Draining, Options};
 use std::time::{Duration, Instant};
+use tokio::{
+    io::AsyncWriteExt,
+    net::{TcpListener, TcpStream},
+};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
 async fn post(shop: &Shop, path: &str, key: &str, body: &Value) -> Answer {
     shop.send("POST", path).key(key).json(body).await_answer().await
+}
+
+/// The extension that the requests of a server have when it is stopping.
+async fn stopped_server() -> Draining {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let mut client = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("it listens");
+    client.write_all(b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await.expect("it reads");
+    let (sender, mut received) = tokio::sync::watch::channel(None);
+    let router = Router::new().fallback(move |Extension(draining): Extension<Draining>| {
+        sender.send_replace(Some(draining));
+        async {}
+    });
+    let found = received.clone();
+    let stop = async move { _ = received.changed().await };
+    quorate::http::serve(listener, router, &Options::default(), stop).await.expect("it serves");
+    found.borrow().clone().expect("the server has had a request")
 }
 
 async fn set_retention(shop: &Shop, retention: &str) {
@@ -47,8 +69,10 @@ async fn leases_that_were_stored_without_their_key_go_to_the_repeated_request() 
 async fn a_keyed_request_that_a_stopping_node_ends_gets_no_task_later() {
     let shop = start(3).await;
     let (path, request) = ("/v1/queues/mail/lease", json!({"wait": "60s", "lease": "1h"}));
-    shop.cluster.on_node(0).begin_draining();
-    assert_eq!(post(&shop, path, "k", &request).await.is(200).body["tasks"], json!([]));
+    let mut waiting = shop.send("POST", path).key("k").json(&request);
+    waiting.request = waiting.request.extension(stopped_server().await);
+    let ended = tokio::time::timeout(super::super::PATIENCE, waiting.await_answer()).await.expect("it ends early");
+    assert_eq!(ended.is(200).body["tasks"], json!([]));
     let task = json!({"queue": "mail", "payload": 1});
     shop.send_to(1, "POST", "/v1/tasks").json(&task).await_answer().await.is(201);
     let again = shop.send_to(1, "POST", path).key("k").json(&request).await_answer().await.is(200);

@@ -170,9 +170,18 @@ async fn large_batches_at_once_wait_for_their_turn_and_are_not_refused_in_part()
         answer.is(201)
     }));
     sent.await;
-    let mut leased = 0;
-    while let tasks @ 1.. = lease(&shop, 0, "thumbs", json!({"max": 1000, "lease": "1h"})).await.len() {
-        leased += tasks;
+    let (mut leased, request, began) = (0, json!({"max": 1000, "lease": "1h"}), Instant::now());
+    loop {
+        // Without a key, the tasks of an answer that is lost with its owner would stay leased.
+        let send = shop.send("POST", "/v1/queues/thumbs/lease").key(&format!("after-{leased}")).json(&request);
+        let answer = send.await_answer().await;
+        if matches!(answer.status.as_u16(), 503 | 504) && began.elapsed() < Duration::from_secs(60) {
+            continue;
+        }
+        match answer.is(200).body["tasks"].as_array().expect("a list").len() {
+            0 => break,
+            tasks => leased += tasks,
+        }
     }
     assert_eq!(leased, 6000, "each once");
     shop.stop().await;
