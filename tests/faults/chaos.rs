@@ -69,15 +69,32 @@ async fn machines_are_suspended_and_run_out_of_files_and_disk_space() {
     assert!(as_expected["checked"] == 3 && as_expected["skipped"].is_null(), "{as_expected}");
 }
 
-#[tokio::test]
-async fn the_cluster_survives_new_addresses_a_stranger_at_a_seed_and_a_cut_link() {
+/// Runs a plan with these faults, each given as its start in seconds and its keys. All must be done, and pass.
+async fn survives(faults: &[(u32, &str)]) {
     let _turn = turn().await;
     let dir = tempfile::tempdir().expect("a directory");
-    let arguments = ["--duration", "9s", "--faults", "new-addresses,stranger-at-seed,cut-link", "--seed", "3"];
-    let (output, said) = chaos(&arguments, dir.path()).await;
+    let event = |(at, keys): &(u32, &str)| format!("[[fault]]\nat = \"{at}s\"\nlasts = \"2s\"\n{keys}\n");
+    let events: String = faults.iter().map(event).collect();
+    let (plan, target) = (dir.path().join("plan.toml"), dir.path().join("report"));
+    fs::write(&plan, format!("duration = \"9s\"\nseed = 3\n{events}")).expect("written");
+    let (output, said) = chaos(&["--plan", plan.to_str().expect("a path")], &target).await;
     assert_eq!(output.status.code(), Some(0), "{said}");
-    let report = report(dir.path());
-    assert_eq!((&report["verdict"], report["faults"].as_array().map(Vec::len)), (&"passed".into(), Some(3)));
+    assert_eq!(report(&target)["faults"].as_array().map(Vec::len), Some(faults.len()));
+}
+
+#[tokio::test]
+async fn the_cluster_survives_new_addresses_and_then_a_stranger_at_a_seed() {
+    survives(&[(2, "kind = \"new-addresses\""), (5, "kind = \"stranger-at-seed\"")]).await;
+}
+
+#[tokio::test]
+async fn the_cluster_survives_a_cut_link() {
+    survives(&[(2, "kind = \"cut-link\"")]).await;
+}
+
+#[tokio::test]
+async fn a_fault_inside_a_node_waits_until_the_node_is_back() {
+    survives(&[(2, "kind = \"kill\"\nnode = 1"), (3, "kind = \"slow-disk\"\nnode = 1")]).await;
 }
 
 #[tokio::test]

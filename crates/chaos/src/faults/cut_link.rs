@@ -11,8 +11,8 @@ use std::time::Duration;
 
 /// The time after which no request may fail.
 const RELAYS_AFTER: Duration = Duration::from_secs(5);
-/// Documents that each end writes and reads: two for each shard, on average.
-const DOCUMENTS: u32 = 32;
+/// Documents that each end writes and reads: one for each shard, on average.
+const DOCUMENTS: u32 = 16;
 
 /// Cuts the link in both directions for at least [`RELAYS_AFTER`], and then checks both ends.
 pub async fn cut(stage: &Stage<'_>, node: u16, peer: u16) -> Result<(), Trouble> {

@@ -25,9 +25,11 @@ pub async fn clock(stage: &Stage<'_>, node: u16, offset_ms: i64) -> Result<(), T
 /// The node must become read-only, and accept writes again when there is space.
 pub async fn nearly_full(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
     let node = stage.cluster.node(node);
+    let turn = node.busy.lock().await;
     let id = switch_on(stage, node, json!({"fault": "nearly-full-disk", "free_bytes": FREE_BYTES})).await?;
     stage.begun();
     let noticed = wait_read_only(node, true, ENDS_WITHIN).await.map_err(Trouble::Unexpected);
+    drop(turn);
     stage.last().await;
     switch_off(stage, node, id).await?;
     noticed?;
@@ -48,7 +50,10 @@ async fn wait_read_only(node: &Node, expected: bool, within: Duration) -> Result
 /// Keeps the fault active for its duration. The node must keep running.
 async fn while_it_lasts(stage: &Stage<'_>, node: u16, fault: Value) -> Result<(), Trouble> {
     let node = stage.cluster.node(node);
+    // Another fault may have stopped the node, and take longer than planned.
+    let turn = node.busy.lock().await;
     let id = switch_on(stage, node, fault).await?;
+    drop(turn);
     stage.begun();
     stage.last().await;
     switch_off(stage, node, id).await
@@ -62,7 +67,7 @@ async fn switch_off(stage: &Stage<'_>, node: &Node, id: u64) -> Result<(), Troub
     let ended = client.send(hyper::Method::DELETE, &path, &[], None).await;
     stage.healed();
     match ended.map(|answer| answer.status) {
-        Ok(200 | 204 | 404) | Err(_) => node.ready_within(stage.recover_within).await.map_err(Trouble::NotHealed),
+        Ok(200 | 204 | 404) | Err(_) => stage.wait_ready(node).await,
         Ok(status) => Err(Trouble::Unexpected(format!("{} answers {status} to the end of its fault", node.name))),
     }
 }

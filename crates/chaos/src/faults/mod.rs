@@ -106,6 +106,12 @@ impl<'a> Stage<'a> {
         tokio::time::sleep(self.lasts).await;
     }
 
+    /// Waits until a node that this fault has not locked is ready. If another fault has locked it, that one waits for it.
+    pub async fn wait_ready(&self, node: &Node) -> Result<(), Trouble> {
+        let Ok(_turn) = node.busy.try_lock() else { return Ok(()) };
+        node.ready_within(self.recover_within).await.map_err(Trouble::NotHealed)
+    }
+
     /// Repeats a check until it holds, for at most the recovery time. Returns its last error.
     pub async fn until<F>(&self, check: impl Fn() -> F) -> Result<(), String>
     where

@@ -18,10 +18,7 @@ pub async fn change(stage: &Stage<'_>, fault: &Fault) -> Result<(), Trouble> {
     stage.network.restore(stage.number).await.map_err(Trouble::NotDone)?;
     stage.healed();
     for node in stage.cluster.nodes() {
-        // If another fault has locked the node, that fault waits for it.
-        if node.busy.try_lock().is_ok() {
-            node.ready_within(stage.recover_within).await.map_err(Trouble::NotHealed)?;
-        }
+        stage.wait_ready(node).await?;
     }
     Ok(())
 }
@@ -34,7 +31,7 @@ pub async fn reset(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
         tokio::time::sleep(RESET_EVERY.min(stage.lasts)).await;
     }
     stage.healed();
-    stage.cluster.node(node).ready_within(stage.recover_within).await.map_err(Trouble::NotHealed)
+    stage.wait_ready(stage.cluster.node(node)).await
 }
 
 /// The condition that a fault sets, and the directions it affects.
