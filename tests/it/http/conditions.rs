@@ -26,7 +26,9 @@ async fn status(shop: &Shop, (method, path): (&str, &str), body: Option<Value>, 
 }
 
 /// Header lines, and the statuses of a write and of a read.
-const CASES: [(&[(&str, &str)], u16, u16); 14] = [
+type Case = (&'static [(&'static str, &'static str)], u16, u16);
+
+const CASES: [Case; 14] = [
     (&[("if-match", "*")], 200, 200),
     (&[("if-match", r#""0", NOW, "9007199254740991""#)], 200, 200),
     (&[("if-match", r#""a,b", W/"1""#), ("if-match", "NOW")], 200, 200),
