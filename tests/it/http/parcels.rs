@@ -155,6 +155,8 @@ async fn money_is_refunded_without_a_return_and_the_rest_of_an_order_is_cancelle
     assert_eq!((refunded.text("status"), refunded.text("payment_status")), ("confirmed", "partially_refunded"));
     let made = &refunded.body["refunds"][0];
     assert_eq!((&made["amount"]["amount"], &made["status"]), (&json!(100), &json!("succeeded")));
+    let euros = post(0, "refunds", &json!({"amount": {"amount": 100, "currency": "EUR"}})).await.is(422);
+    assert_eq!(euros.body["errors"][0]["field"], "amount.currency");
     let too_much = post(2, "refunds", &refund(1_000_000)).await.is(409);
     assert_eq!((too_much.text("reason"), &too_much.body["left"]["amount"]), ("more-than-paid", &json!(6397)));
 

@@ -22,6 +22,9 @@ use crate::{
     stock::{self, Leg, Restock},
 };
 
+/// The start of the rejection of a refund in another currency. Replies are stored, and older nodes know no variant for it.
+pub(super) const OTHER_CURRENCY: &str = "the order is in";
+
 impl Saga<'_> {
     pub(super) fn take_back(
         &mut self,
@@ -76,7 +79,7 @@ impl Saga<'_> {
         let left = self.money(self.draft.state.left_to_refund())?;
         let asked = amount.unwrap_or(left);
         if asked.currency() != left.currency() {
-            return Err(Rejection::Invalid { detail: format!("the order is in {}", left.currency()) });
+            return Err(Rejection::Invalid { detail: format!("{OTHER_CURRENCY} {}", left.currency()) });
         }
         if asked.amount() == 0 || asked.amount() > left.amount() {
             return Err(Rejection::MoreThanPaid { asked, left });

@@ -1,6 +1,6 @@
 //! `/v1/orders`.
 
-use super::{CancelForm, OrderForm, events::Events, stream};
+use super::{CancelForm, OrderForm, events::Events, returns::OTHER_CURRENCY, stream};
 use crate::{
     FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
     app::invalid,
@@ -233,6 +233,9 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         Rejection::IllegalTransition { action, from, allowed } => {
             let allowed: Vec<_> = allowed.iter().map(|status| status.name()).collect();
             Problem::illegal_transition(&format!("{action} the order"), from.name(), &allowed)
+        }
+        Rejection::Invalid { detail } if detail.starts_with(OTHER_CURRENCY) => {
+            Problem::field(Code::ValidationFailed, "amount.currency", detail.as_str())
         }
         Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
         Rejection::NotInOrder { .. } => Problem::field(Code::ValidationFailed, "items", reason.to_string()),
