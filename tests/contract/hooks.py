@@ -6,7 +6,7 @@
   page where a stream is asked for.
 - No description knows an id that exists. The ones of schemathesis.toml do: the first is put there as an
   example, so that each route is asked once for what it is for, however little time there is.
-- The example of a lease token is replaced by the token of the task, so that workers' routes succeed, too.
+- The example of a lease token is replaced by a task and its token, so that workers' routes succeed, too.
 - For JSON Schema 1.0 is an integer. Here whole numbers are read as digits, and 1.0 is refused
   (`extract::tests` has it); so none is sent.
 - Requests go round the nodes of the cluster: any node answers any request.
@@ -144,9 +144,7 @@ def before_call(context, case, kwargs):
     wait = case.body.get("wait") if case.operation.path == LEASE and isinstance(case.body, dict) else None
     if re.fullmatch(r"\d+(ms|s|m|h|d)", str(wait)):
         case.body["wait"] = "10ms"
-    token = LEASE_TOKENS.get(str((case.path_parameters or {}).get("id")))
-    if token and isinstance(case.body, dict) and case.body.get("lease_token") == EXAMPLE_TOKEN:
-        case.body = {**case.body, "lease_token": token}
+    _use_own_lease(case)
     if case.operation.path == TASK and case.headers:
         case.headers = {name: value for name, value in case.headers.items() if name.lower() != "prefer"}
     for name, value in list((case.headers or {}).items()):
@@ -158,6 +156,17 @@ def before_call(context, case, kwargs):
         del case.query["limit"]
     if isinstance(case.body, (dict, list)) and repr(whole := _whole(case.body)) != repr(case.body):
         case.body = whole
+
+
+def _use_own_lease(case):
+    """Schemathesis also tries the tasks of other routes, which ends their leases before those routes succeed."""
+    action = case.operation.path.removeprefix(f"{TASK}/")
+    own = [task for task in LEASE_TOKENS if f"tasks-to-{action}-" in task]
+    task = str((case.path_parameters or {}).get("id"))
+    is_example = isinstance(case.body, dict) and case.body.get("lease_token") in (EXAMPLE_TOKEN, "")
+    if own and is_example and task.startswith("tsk_") and re.fullmatch(r"[\w.-]+", task, re.ASCII):
+        task = case.path_parameters["id"] = task if task in own else own[0]
+        case.body = {**case.body, "lease_token": LEASE_TOKENS[task]}
 
 
 def _whole(value):
