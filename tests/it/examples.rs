@@ -47,6 +47,14 @@ async fn the_counter_counts_on_three_nodes() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
 
+#[test]
+fn the_counter_in_the_manual_is_the_example() {
+    let (_, block) = include_str!("../../docs/library.md").split_once("```rust\n").expect("a block of Rust");
+    let (code, _) = block.split_once("```").expect("its end");
+    let example = include_str!("../../examples/counter.rs");
+    assert_eq!(code, &example[example.find("use quorate").expect("an import")..]);
+}
+
 #[tokio::test]
 async fn mails_are_put_off_sent_once_and_given_up() {
     let run = Command::new(example("send_email").await).kill_on_drop(true).output();

@@ -1,4 +1,4 @@
-//! Runs the `curl` sessions of the documentation against a node, and checks the documented output.
+//! Runs the `curl` sessions of the manual and of tests/sessions against a node, and checks the documented output.
 
 use crate::{
     documented::{self, SHOP, Step},
@@ -6,16 +6,42 @@ use crate::{
     programs::CURL,
 };
 use quorate::{Builder, Cluster};
+use serde_json::Value;
 use std::process::Stdio;
 use tokio::{net::TcpListener, process::Command, sync::oneshot};
 
 const SEPARATOR: &str = "----8<----";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_sessions_about_the_shop_in_the_documentation_are_true() {
-    for part in SHOP {
-        run(Cluster::in_memory(1), &part.steps()).await;
+async fn the_sessions_about_the_shop_are_true() {
+    for session in SHOP {
+        run(Cluster::in_memory(1), &session.steps()).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_route_answers_curl_with_a_described_status() {
+    let description: Value = serde_json::from_str(quorate::shop::openapi::whole()).expect("JSON");
+    let mut steps = Vec::new();
+    for (path, operations) in description["paths"].as_object().expect("paths") {
+        for (method, operation) in operations.as_object().expect("methods") {
+            steps.push(bare_request(&method.to_uppercase(), path, operation));
+        }
+    }
+    assert!(steps.len() >= 70, "{steps:?}");
+    run(Cluster::in_memory(1), &steps).await;
+}
+
+/// A curl without a body, in which each parameter has its name as its value. It prints only what is wrong.
+fn bare_request(method: &str, path: &str, operation: &Value) -> Step {
+    let path = path.replace(['{', '}'], "");
+    let statuses = operation["responses"].as_object().expect("responses").keys();
+    let described: String = statuses.map(|status| format!(" -e {status}")).collect();
+    let script = format!(
+        "curl -s -X {method} http://127.0.0.1:8080{path} -o answer -w '%{{http_code}}\\n' | grep -vx{described}\n\
+         grep -o '\"code\":\"route-not-found\"\\|\"code\":\"method-not-allowed\"' answer"
+    );
+    (script, String::new())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,34 +1,31 @@
-//! Reads the shell sessions of the documentation.
+//! Reads the shell sessions of the manual and of tests/sessions.
 
 use std::path::Path;
 
 /// A shell block, and what it prints.
 pub type Step = (String, String);
 
-/// One session in docs/shop.md.
-pub struct Part {
-    /// The heading at which it begins.
-    from: &'static str,
-    /// The heading at which it ends.
-    to: &'static str,
+/// A Markdown file whose `sh` blocks run in one shell. The `text` block after each is its output.
+pub struct Session {
+    file: &'static str,
     steps_min: usize,
 }
 
-pub const SHOP: [Part; 5] = [
-    Part { from: "### Stock by hand", to: "## Looking after it", steps_min: 5 },
-    Part { from: "### Sending and taking back", to: "## Payment", steps_min: 5 },
-    Part { from: "### Payments of their own", to: "## Stock", steps_min: 3 },
-    Part { from: "## Looking after it", to: "## Every route and its tests", steps_min: 4 },
-    Part { from: "## Webhooks", to: "## What the tests show", steps_min: 3 },
+/// The sessions that need one node with the shop.
+pub const SHOP: [Session; 7] = [
+    Session { file: "docs/shop.md", steps_min: 4 },
+    Session { file: "docs/webhooks.md", steps_min: 1 },
+    Session { file: "tests/sessions/operations.md", steps_min: 7 },
+    Session { file: "tests/sessions/orders.md", steps_min: 8 },
+    Session { file: "tests/sessions/payments.md", steps_min: 4 },
+    Session { file: "tests/sessions/stock.md", steps_min: 6 },
+    Session { file: "tests/sessions/webhooks.md", steps_min: 4 },
 ];
 
-impl Part {
+impl Session {
     pub fn steps(&self) -> Vec<Step> {
-        let (Self { from, to, steps_min }, document) = (self, read("docs/shop.md"));
-        let (_, session) = document.split_once(&format!("\n{from}\n")).expect("the first heading is there");
-        let (session, _) = session.split_once(&format!("\n{to}\n")).expect("the last heading is there");
-        let steps = steps_of(session);
-        assert!(steps.len() >= *steps_min, "{steps:?}");
+        let steps = whole(self.file);
+        assert!(steps.len() >= self.steps_min, "{}: {steps:?}", self.file);
         steps
     }
 }
