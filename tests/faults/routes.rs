@@ -63,11 +63,9 @@ enum Of {
 /// A route, its resource, the request body and the success status.
 type Line = (&'static str, Of, &'static str, u16);
 
-/// One line per route. A test fails if one is missing.
+/// The routes that need a resource or a body to succeed, or that fail here. [`Clients::ask_unlisted`] asks all others.
 const TABLE: &[Line] = &[
     ("POST /v1/orders", Of::Nothing, ORDER, 201),
-    ("GET /v1/orders", Of::Nothing, "", 200),
-    ("GET /v1/orders/export", Of::Nothing, "", 200),
     ("GET /v1/orders/{id}", Of::Confirmed, "", 200),
     ("PATCH /v1/orders/{id}", Of::Confirmed, r#"{"email": "ada@example.com"}"#, 200),
     ("GET /v1/orders/{id}/events", Of::Confirmed, "", 200),
@@ -76,7 +74,6 @@ const TABLE: &[Line] = &[
     ("POST /v1/orders/{id}/returns", Of::Fulfilled, "{}", 200),
     ("POST /v1/orders/{id}/refunds", Of::Confirmed, "{}", 200),
     ("POST /v1/payments", Of::Nothing, PAYMENT, 201),
-    ("GET /v1/payments", Of::Nothing, "", 200),
     ("GET /v1/payments/{id}", Of::Authorized, "", 200),
     ("POST /v1/payments/{id}/capture", Of::Authorized, "{}", 200),
     ("POST /v1/payments/{id}/void", Of::Authorized, "{}", 200),
@@ -84,8 +81,6 @@ const TABLE: &[Line] = &[
     // The event has no signature, and the outcome of the payment is known. `it/http/stripe.rs` covers the success cases.
     ("POST /v1/gateway/stripe", Of::Nothing, "{}", 400),
     ("POST /admin/v1/payments/{id}/settle", Of::Authorized, r#"{"outcome": "failed"}"#, 409),
-    ("GET /v1/inventory", Of::Nothing, "", 200),
-    ("GET /v1/inventory/export", Of::Nothing, "", 200),
     ("POST /v1/inventory/import", Of::Nothing, r#"{"items": [{"sku": "mug", "on_hand": 1000000}]}"#, 200),
     ("PATCH /v1/inventory/{sku}", Of::Nothing, r#"{"backorder_limit": 5}"#, 200),
     ("PUT /v1/inventory/{sku}", Of::Nothing, r#"{"on_hand": 1000000}"#, 200),
@@ -93,54 +88,32 @@ const TABLE: &[Line] = &[
     ("POST /v1/inventory/{sku}/adjustments", Of::Nothing, r#"{"delta": 1, "reason": "found"}"#, 200),
     ("GET /v1/inventory/{sku}/adjustments", Of::Nothing, "", 200),
     ("POST /v1/reservations", Of::Nothing, RESERVATION, 201),
-    ("GET /v1/reservations", Of::Nothing, "", 200),
     ("GET /v1/reservations/{id}", Of::Held, "", 200),
     ("POST /v1/reservations/{id}/commit", Of::Held, "{}", 200),
     ("POST /v1/reservations/{id}/release", Of::Held, "{}", 200),
     ("POST /v1/reservations/{id}/extend", Of::Held, r#"{"ttl": "1h"}"#, 200),
     ("POST /v1/webhook_endpoints", Of::Nothing, ENDPOINT, 201),
-    ("GET /v1/webhook_endpoints", Of::Nothing, "", 200),
     ("GET /v1/webhook_endpoints/{id}", Of::Endpoint, "", 200),
     ("POST /v1/webhook_endpoints/{id}", Of::Endpoint, r#"{"disabled": false}"#, 200),
     ("DELETE /v1/webhook_endpoints/{id}", Of::TakenEndpoint, "", 200),
     ("POST /v1/webhook_endpoints/{id}/rotate-secret", Of::Endpoint, r#"{"grace": "0s"}"#, 200),
     ("POST /v1/webhook_endpoints/{id}/send", Of::Endpoint, "{}", 200),
     ("GET /v1/webhook_endpoints/{id}/deliveries", Of::Endpoint, "", 200),
-    ("GET /livez", Of::Nothing, "", 200),
-    ("GET /healthz", Of::Nothing, "", 200),
-    ("GET /readyz", Of::Nothing, "", 200),
-    ("GET /startupz", Of::Nothing, "", 200),
-    ("GET /metrics", Of::Nothing, "", 200),
-    ("GET /console", Of::Nothing, "", 200),
-    ("GET /", Of::Nothing, "", 307),
-    ("GET /openapi.json", Of::Nothing, "", 200),
-    ("GET /docs", Of::Nothing, "", 308),
-    ("GET /docs/", Of::Nothing, "", 200),
     ("GET /docs/{file}", Of::Nothing, "", 200),
     ("GET /problems/{code}", Of::Nothing, "", 200),
-    ("GET /admin/v1/status", Of::Nothing, "", 200),
-    ("GET /admin/v1/members", Of::Nothing, "", 200),
     // The test needs all nodes, so it names an unknown member. `members.rs` covers the success case.
     ("POST /admin/v1/members/{name}/leave", Of::Nothing, "{}", 404),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
     // The body is not a backup. `backup.rs` covers the success case.
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),
-    ("GET /admin/v1/shards", Of::Nothing, "", 200),
     ("GET /admin/v1/entities/{type}/{id}", Of::Confirmed, "", 200),
     ("POST /admin/v1/entities/{type}/{id}/stop", Of::Confirmed, "{}", 200),
     ("POST /admin/v1/entities/{type}/{id}/resume", Of::Confirmed, "{}", 200),
     ("GET /admin/v1/receipts/{receipt}", Of::Nothing, "", 200),
-    ("GET /admin/v1/state-hashes", Of::Nothing, "", 200),
-    ("GET /admin/v1/violations", Of::Nothing, "", 200),
     // Refused because fault injection is disabled.
     ("GET /admin/v1/faults", Of::Nothing, "", 403),
     ("POST /admin/v1/faults", Of::Nothing, r#"{"fault": "full-disk", "duration_ms": 10000}"#, 403),
     ("DELETE /admin/v1/faults/{id}", Of::Fault, "", 403),
-    ("GET /admin/v1/config", Of::Nothing, "", 200),
-    ("GET /admin/v1/events", Of::Nothing, "", 200),
-    ("GET /admin/v1/sagas", Of::Nothing, "", 200),
-    ("GET /admin/v1/tasks", Of::Nothing, "", 200),
-    ("GET /admin/v1/dead-letters", Of::Nothing, "", 200),
     ("GET /admin/v1/dead-letters/{id}", Of::Letter, "", 200),
     ("POST /admin/v1/dead-letters/{id}/retry", Of::TakenLetter, "{}", 200),
     ("POST /admin/v1/dead-letters/{id}/discard", Of::TakenLetter, "{}", 200),
@@ -151,10 +124,19 @@ const STREAMS: &[Line] =
     &[("GET /v1/orders/{id}/events", Of::Confirmed, "", 200), ("GET /admin/v1/events", Of::Nothing, "", 200)];
 
 #[test]
-fn the_table_has_every_route_of_the_description() {
-    let described = Description::read().routes();
-    let listed: BTreeSet<String> = TABLE.iter().map(|line| line.0.to_owned()).collect();
-    assert_eq!(listed, described, "tests/faults/routes.rs and /openapi.json");
+fn the_table_and_the_unlisted_routes_are_the_routes_of_the_description() {
+    let description = Description::read();
+    let asked: BTreeSet<String> = TABLE.iter().map(|line| line.0.to_owned()).chain(description.unlisted()).collect();
+    assert_eq!(asked, description.routes(), "tests/faults/routes.rs and /openapi.json");
+}
+
+#[test]
+fn an_unlisted_route_must_succeed_if_it_is_a_read_without_input() {
+    let description = Description::read();
+    assert_eq!(description.success_without_input("GET /v1/orders"), Some(200));
+    assert_eq!(description.success_without_input("GET /docs"), Some(308));
+    assert_eq!(description.success_without_input("GET /v1/orders/{id}"), None);
+    assert_eq!(description.success_without_input("POST /v1/orders"), None);
 }
 
 #[tokio::test]
@@ -216,30 +198,50 @@ impl<'a> Clients<'a> {
     async fn ask_all(&self, through: Option<usize>) {
         let ask = |line: &'static Line| self.ask(line, through);
         futures::stream::iter(TABLE).map(ask).buffer_unordered(CLIENTS).collect::<Vec<()>>().await;
+        let ask = |route: String| async move { self.ask_unlisted(&route, through).await };
+        futures::stream::iter(self.description.unlisted())
+            .map(ask)
+            .buffer_unordered(CLIENTS)
+            .collect::<Vec<()>>()
+            .await;
         for line in STREAMS {
-            let path = self.path(line).await;
-            self.insist(line.0, line.3, through, |node| stream_head(node, path.clone())).await;
+            let path = self.path(line.0, line.1).await;
+            self.insist(line.0, Some(line.3), through, |node| stream_head(node, path.clone())).await;
         }
     }
 
     async fn ask(&self, line: &Line, through: Option<usize>) {
-        let path = self.path(line).await;
+        let path = self.path(line.0, line.1).await;
         self.send(line.0, &path, line.2, line.3, through).await;
     }
 
+    /// Asks a route that has no line in [`TABLE`]. If it needs input, any described answer below 500 is enough.
+    async fn ask_unlisted(&self, route: &str, through: Option<usize>) {
+        let resources = [
+            ("/v1/orders/{id}", Of::Confirmed),
+            ("/v1/payments/{id}", Of::Authorized),
+            ("/v1/reservations/{id}", Of::Held),
+        ];
+        let of = resources.iter().find(|(path, _)| route.contains(path)).map_or(Of::Nothing, |(_, of)| *of);
+        let body = if route.starts_with("GET ") || route.starts_with("DELETE ") { "" } else { "{}" };
+        let path = self.path(route, of).await;
+        self.send_expecting(route, &path, body, self.description.success_without_input(route), through).await;
+    }
+
     /// Creates the resource that a route needs, and returns the path.
-    async fn path(&self, (route, of, ..): &Line) -> String {
+    async fn path(&self, route: &str, of: Of) -> String {
         let (_, template) = route.split_once(' ').expect("a method and a path");
-        let id = self.made(*of).await;
+        let id = self.made(of).await;
         let path = template.replace("{id}", &id).replace("{sku}", "mug").replace("{type}", "order");
         let path = path.replace("{code}", "no-quorum").replace("{file}", "swagger-ui.css").replace("{name}", "nobody");
-        path.replace("{receipt}", "0-1-1-00000000")
+        // Any other parameter has its own name as its value.
+        path.replace("{receipt}", "0-1-1-00000000").replace(['{', '}'], "")
     }
 
     async fn made(&self, of: Of) -> String {
         let letter = || self.letters.lock().expect("no panic while held");
         match of {
-            Of::Nothing => String::new(),
+            Of::Nothing => "unknown".to_owned(),
             Of::Letter => letter()[0].clone(),
             Of::TakenLetter => letter().pop().expect("enough letters"),
             Of::Fault => "1".to_owned(),
@@ -322,6 +324,17 @@ impl<'a> Clients<'a> {
 
     /// Sends one request with a unique key, and retries until it succeeds.
     async fn send(&self, route: &str, path: &str, body: &str, success: u16, through: Option<usize>) -> Response {
+        self.send_expecting(route, path, body, Some(success), through).await
+    }
+
+    async fn send_expecting(
+        &self,
+        route: &str,
+        path: &str,
+        body: &str,
+        success: Option<u16>,
+        through: Option<usize>,
+    ) -> Response {
         let key = format!("routes-{}", self.keys.fetch_add(1, Ordering::Relaxed));
         let method: hyper::Method = route.split(' ').next().unwrap_or_default().parse().expect("a method");
         let body = (!body.is_empty()).then(|| body.to_owned());
@@ -338,7 +351,7 @@ impl<'a> Clients<'a> {
     async fn insist<F: Future<Output = Option<Response>>>(
         &self,
         route: &str,
-        success: u16,
+        success: Option<u16>,
         through: Option<usize>,
         once: impl Fn(&'a Node) -> F,
     ) -> Response {
@@ -350,8 +363,9 @@ impl<'a> Clients<'a> {
                 self.answers.fetch_add(1, Ordering::Relaxed);
                 self.description.check(route, &answer);
                 match answer.status {
-                    status if status == success => return answer,
+                    status if Some(status) == success => return answer,
                     429 | 503 | 504 => said = format!("{}: {}", node.name, answer.text()),
+                    ..500 if success.is_none() => return answer,
                     other => panic!("{route} through {} was answered {other}: {}", node.name, answer.text()),
                 }
             }
@@ -410,10 +424,29 @@ impl Description {
         paths.flat_map(of_path).collect()
     }
 
+    /// The routes that have no line in [`TABLE`].
+    fn unlisted(&self) -> Vec<String> {
+        self.routes().into_iter().filter(|route| TABLE.iter().all(|line| line.0 != route)).collect()
+    }
+
+    fn operation(&self, route: &str) -> &Value {
+        let (method, path) = route.split_once(' ').expect("a method and a path");
+        &self.0["paths"][path][method.to_lowercase()]
+    }
+
+    /// The lowest described status of a `GET` that requires no parameter.
+    fn success_without_input(&self, route: &str) -> Option<u16> {
+        let operation = self.operation(route);
+        let mut parameters = operation["parameters"].as_array().into_iter().flatten();
+        if !route.starts_with("GET ") || parameters.any(|parameter| parameter["required"] == true) {
+            return None;
+        }
+        operation["responses"].as_object().expect("responses").keys().filter_map(|status| status.parse().ok()).min()
+    }
+
     /// Panics unless the response matches the route's description.
     fn check(&self, route: &str, answer: &Response) {
-        let (method, path) = route.split_once(' ').expect("a method and a path");
-        let operation = &self.0["paths"][path][method.to_lowercase()];
+        let operation = self.operation(route);
         let said = || format!("{route} was answered {}: {}", answer.status, answer.text());
         let described = operation["responses"].get(answer.status.to_string());
         let mut described = described.unwrap_or_else(|| panic!("the status is not described: {}", said()));
