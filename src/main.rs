@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// Shard rows are small, numerous, and freed by another thread than allocated them: docs/decisions/0042-allocator.md.
+/// Shard rows are small, numerous, and freed by another thread than allocated them. glibc is slow at that.
 /// Debug builds keep the system's allocator, so that they need not compile jemalloc with optimisation.
 #[cfg(all(feature = "jemalloc", not(debug_assertions)))]
 #[global_allocator]

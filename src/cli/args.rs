@@ -609,7 +609,7 @@ the same schedule.
 Faults: kill kill-owner kill-all pause suspend partition partition-one-way partition-partial loss
   delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
   flip-bytes wipe restored-copy clock-jump few-files rolling-restart restart-loop leave
-  new-addresses stranger-at-seed cut-link (docs/chaos.md describes each)")]
+  new-addresses stranger-at-seed cut-link (docs/testing.md describes each)")]
 pub(super) struct Chaos {
     /// Number of nodes, 3 to 9 [default: 3]
     #[arg(long)]

@@ -114,7 +114,7 @@ async fn bodies_that_stall_take_no_more_memory_than_there_is_for_them() {
     assert!(taken < MEMORY * 4, "{taken} bytes more than before");
 }
 
-/// Regression test: a failed log write used to end the writing thread.
+/// The thread that writes the log goes on after a failed write.
 #[tokio::test]
 async fn a_log_on_a_full_disk_does_not_end_the_node() {
     let _turn = shared_turn().await;

@@ -13,7 +13,7 @@
 - A member that leaves takes a node with it, and the cluster is needed as it is: nobody of such a name
   is asked to.
 - Some rules cannot be said in a schema. RULES lists them; a request that breaks one of them, and
-  nothing else, is refused as documented. docs/decisions/0026-contract-from-outside.md has the reasons.
+  nothing else, is refused as documented. README.md has the reasons.
 - The shop drops white space around typed text before it checks it. Its schemas describe the text without it.
 - Nobody has the time to wait for a task: requests that would wait long wait shortly.
 - A cluster may say 503 or 504, as documented and with `retry-after`. `judge.py` bounds how often.

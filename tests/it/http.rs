@@ -1,4 +1,4 @@
-//! The HTTP contract (API.md) over clusters in memory: requests go straight into the router.
+//! The HTTP contract over clusters in memory: requests go straight into the router.
 
 mod backorders;
 mod backup;

@@ -1,4 +1,6 @@
 //! Where the files of a store are. Each is written as a whole or not at all.
+//!
+//! Directories do not use `object_store`, because it does not sync files to disk.
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;

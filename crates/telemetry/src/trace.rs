@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(parsed.to_string(), EXAMPLE);
     }
 
-    /// Nodes of earlier builds send and expect the text.
+    /// The text is the form in messages between nodes.
     #[test]
     fn a_context_is_serialized_as_its_header() {
         let (text, parsed) = (toml::Value::from(EXAMPLE), Traceparent::parse(EXAMPLE).expect("valid"));

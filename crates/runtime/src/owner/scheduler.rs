@@ -6,7 +6,7 @@
 //!
 //! An entity runs on one worker at a time, and gets its commands in the order of their arrival. It is not bound to
 //! a worker. The workers are ractor actors. An entity is only a state and a mailbox, because most entities
-//! get too few commands to be worth a task of their own (decision 0083).
+//! get too few commands to be worth a task of their own.
 
 use super::{
     actor::{Delivery, EntityActor, Ticket},

@@ -402,6 +402,7 @@ fn config(id: GroupId, options: &Options) -> Result<Config, String> {
         max_in_snapshot_log_to_keep: options.entries_kept,
         install_snapshot_timeout: millis(options.snapshot_timeout),
         max_payload_entries: 256,
+        // A replica asks before it raises its term, so a broken link can start an election without harm.
         enable_pre_vote: Some(true),
         // A restarted leader starts over in a new term, so that no entity actor spans a restart.
         enable_leader_restore: Some(false),

@@ -27,6 +27,7 @@ impl Engine {
         if self.own.generation != self.foca.identity().generation {
             self.publish(now);
         }
+        // foca does not notify when a member becomes suspect.
         self.refresh_view();
     }
 

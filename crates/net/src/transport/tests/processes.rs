@@ -146,7 +146,7 @@ async fn a_stopped_process_is_noticed_and_linked_again_when_it_continues() {
     me.transport.close(PATIENCE).await;
 }
 
-/// Prints the figures in docs/decisions/0002-node-links.md. Fails only if something is broken.
+/// Prints the rates with `--nocapture`. Fails only if something is broken.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_processes_answer_each_other_at_speed() {
     if served_as_child().await {
