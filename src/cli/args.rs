@@ -44,11 +44,11 @@ pub(super) enum Command {
     Shards(Operator),
     /// Show one entity (its owner, version and state), stop it, or resume it
     Entity(Entity),
-    /// List the tasks that have not ended: scheduled, queued, running, retrying
+    /// List the entities' jobs that have not ended (not the tasks of queues)
     Tasks(List),
     /// List the orders, payments and reservations in progress, and what each waits for
     Sagas(Sagas),
-    /// List, show, retry or discard dead letters: tasks and messages that were given up
+    /// List, show, retry or discard dead letters: jobs, tasks and messages that were given up
     DeadLetters(DeadLetters),
     /// Write a consistent backup of the whole cluster to a file
     Backup(Backup),
@@ -287,7 +287,7 @@ pub(super) struct DeadLetters {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DeadLettersCommand {
-    /// List the tasks and messages that were given up
+    /// List the jobs, tasks and messages that were given up
     List(List),
     /// Show one of them, with its payload
     Show(Letters),

@@ -1,4 +1,4 @@
-//! Commands for sagas in progress, tasks and dead letters.
+//! Commands for sagas in progress, jobs and dead letters.
 
 use super::{
     Failure,

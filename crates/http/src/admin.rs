@@ -169,7 +169,7 @@ pub async fn entity(
 /// Stop an entity: it accepts no commands until it is resumed.
 ///
 /// Use it for an entity that overloads the others, or whose commands must wait. The entity can still be
-/// read, and its commands are refused with 409 `stopped`. Messages from other entities, timers and tasks
+/// read, and its commands are refused with 409 `stopped`. Messages from other entities, timers and jobs
 /// wait, and become dead letters after `shard.refusals_for`. The entity stays stopped when its shard gets
 /// another owner.
 #[utoipa::path(

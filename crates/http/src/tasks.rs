@@ -1,4 +1,4 @@
-//! Routes for operators: waiting tasks and dead letters.
+//! Routes for operators: waiting jobs and dead letters.
 
 use super::{
     Api,
@@ -36,7 +36,7 @@ pub fn routes() -> Router<Api> {
         .route("/admin/v1/dead-letters/{id}/discard", post(discard))
 }
 
-/// A task that has not ended.
+/// A job that has not ended.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Task)]
 pub struct TaskView {
@@ -46,7 +46,7 @@ pub struct TaskView {
     handler: String,
     /// Chosen by the entity.
     tag: String,
-    /// The entity that requested the task.
+    /// The entity that requested the job.
     entity: EntityKey,
     #[schema(inline)]
     state: TaskState,
@@ -56,7 +56,7 @@ pub struct TaskView {
     /// The earliest time of the next attempt; `null`: at once.
     #[schema(format = DateTime)]
     next_attempt_at: Option<String>,
-    /// The time at which the task is given up.
+    /// The time at which the job is given up.
     #[schema(format = DateTime)]
     deadline_at: Option<String>,
     #[schema(value_type = Option<String>, format = DateTime)]
@@ -82,7 +82,7 @@ impl From<TaskStatus> for TaskView {
     }
 }
 
-/// A task that was given up, or a tell: a message to another entity.
+/// A job that was given up, or a tell: a message to another entity.
 #[derive(Serialize, ToSchema)]
 #[schema(as = DeadLetter)]
 pub struct DeadLetterView {
@@ -90,14 +90,14 @@ pub struct DeadLetterView {
     id: String,
     #[schema(inline)]
     kind: DeadLetterKind,
-    /// The entity that requested the task or sent the tell.
+    /// The entity that requested the job or sent the tell.
     entity: EntityKey,
-    /// For a task.
+    /// For a job.
     #[schema(example = "send-email")]
     handler: Option<String>,
-    /// For a task.
+    /// For a job.
     tag: Option<String>,
-    /// For a task.
+    /// For a job.
     attempts: Option<u32>,
     /// For a tell: the entity that did not accept it.
     to: Option<EntityKey>,
@@ -106,7 +106,7 @@ pub struct DeadLetterView {
     error: String,
     #[schema(value_type = Option<String>, format = DateTime)]
     given_up_at: String,
-    /// The payload of the task, or the command of the tell. Only in the response for a single dead letter.
+    /// The payload of the job, or the command of the tell. Only in the response for a single dead letter.
     #[serde(skip_serializing_if = "Option::is_none")]
     payload_hex: Option<String>,
 }
@@ -141,13 +141,13 @@ impl From<DeadLetterStatus> for DeadLetterView {
     }
 }
 
-/// List the tasks that have not ended: scheduled, queued, running or retrying.
+/// List the jobs that have not ended: scheduled, queued, running or retrying.
 ///
 /// Sorted by id, from the owners of all shards.
 #[utoipa::path(
     get, operation_id = "list_tasks", path = "/admin/v1/tasks", tag = "administration", params(PageParams),
     responses(
-        (status = 200, description = "A page of tasks", body = List<TaskView>),
+        (status = 200, description = "A page of jobs", body = List<TaskView>),
         (status = 429, response = ProblemResponse),
     )
 )]
@@ -156,7 +156,7 @@ pub async fn tasks(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskVie
     Ok(page(api.cluster.tasks(after, limit).await?))
 }
 
-/// List the dead letters: tasks and messages to entities that were given up.
+/// List the dead letters: jobs and messages to entities that were given up.
 ///
 /// Sorted by id, from the owners of all shards.
 #[utoipa::path(
@@ -195,7 +195,7 @@ pub async fn dead_letter(
 
 /// Retry a dead letter.
 ///
-/// It leaves the list, and gets all its attempts and its full time again. The handler of a task gets the
+/// It leaves the list, and gets all its attempts and its full time again. The handler of a job gets the
 /// same idempotency key as before. If it fails again, there is a new dead letter.
 #[utoipa::path(
     post, operation_id = "retry_dead_letter", path = "/admin/v1/dead-letters/{id}/retry", tag = "administration",

@@ -142,10 +142,10 @@ pub(super) fn describe() {
         Unit::Seconds,
         "Age of the oldest command to another entity that waits for delivery, by shard"
     );
-    describe_counter!(TASKS, "Task attempts, by handler and outcome");
-    describe_gauge!(TASK_QUEUE_DEPTH, "Tasks that wait for their time, their turn or their next attempt, by handler");
-    describe_gauge!(TASKS_RUNNING, "Task attempts that run, by handler");
-    describe_counter!(TASK_RETRIES, "Failed task attempts that are followed by another, by handler");
+    describe_counter!(TASKS, "Job attempts, by handler and outcome");
+    describe_gauge!(TASK_QUEUE_DEPTH, "Jobs that wait for their time, their turn or their next attempt, by handler");
+    describe_gauge!(TASKS_RUNNING, "Job attempts that run, by handler");
+    describe_counter!(TASK_RETRIES, "Failed job attempts that are followed by another, by handler");
     describe_counter!(QUEUE_TASKS, "Tasks for workers outside the cluster, by event");
     describe_counter!(TELLS_REFUSED, "Tells that their receivers could not take, by reason; each is tried again");
     describe_counter!(DEAD_LETTERS_TOTAL, "Effects given up, by kind and handler");

@@ -123,7 +123,7 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
     }
     output::note(&format!(
         "changes after {} are not in the backup: compare the card gateway's records with the payments since then \
-         (docs/operations.md, \"After a restore\")",
+         (docs/backup.md, \"After a restore\")",
         summary.taken_at()
     ));
     Ok(())

@@ -12,14 +12,14 @@ const COUNT_MS = 15_000;
  */
 const concerns = [
   { name: "Cluster", none: "All nodes are up, and all shards take writes.", load: clusterCases },
-  { name: "Failing tasks", none: "No task fails.", load: taskCases },
+  { name: "Failing jobs", none: "No job fails.", load: taskCases },
   { name: "Dead letters", none: "Nothing was given up.", load: letterCases },
 ];
 const OWN = concerns.length;
 let openCases = 0;
 
 /**
- * An app adds its own cases before those of the node. `claims(work)` is true for the tasks and dead letters that are
+ * An app adds its own cases before those of the node. `claims(work)` is true for the jobs and dead letters that are
  * among its cases, so that they are not shown twice.
  */
 function addConcern(concern) {
@@ -86,14 +86,14 @@ async function clusterCases() {
 const isUp = (member) => member.is_self || (member.gossip === "alive" && member.linked);
 const openLink = (...path) => h("a", { href: link(path) }, "Open");
 
-/** One case for all tasks of a handler: they usually fail for the same reason. */
+/** One case for all jobs of a handler: they usually fail for the same reason. */
 async function taskCases() {
   const tasks = await call("GET /admin/v1/tasks", { query: { limit: LIST_MAX } });
   const failing = tasks.data.filter((task) => task.attempts > 0 && isUnclaimed(task));
   return [...new Set(failing.map((task) => task.handler))].map((handler) => {
     const all = failing.filter((task) => task.handler === handler);
     const { last_error: why } = all[0];
-    return { key: handler, what: [handler, h("small", {}, count(all.length, "task"))], why, since: oldest(all.map((task) => task.queued_at)), actions: openLink("tasks") };
+    return { key: handler, what: [handler, h("small", {}, count(all.length, "job"))], why, since: oldest(all.map((task) => task.queued_at)), actions: openLink("tasks") };
   });
 }
 

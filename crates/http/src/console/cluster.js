@@ -1,4 +1,4 @@
-// For operators: traffic, where the shards are, and the tasks that wait.
+// For operators: traffic, where the shards are, and the jobs that wait.
 
 /* global addPage, attempt, badge, call, card, charts, count, duration, empty, facts, h, isUp, LIST_MAX, parse */
 /* global problem, readClusterEvents, showChart, table, time, words */
@@ -97,12 +97,12 @@ function sentence(type, data) {
   return `Fault ${data.change}: ${words(data.kind).toLowerCase()}`;
 }
 
-// ---- tasks
+// ---- jobs
 
 const QUEUE_COLUMNS = ["quorate_task_queue_depth", "quorate_tasks_running", "quorate_tasks_total", "quorate_task_retries_total"];
 
 addPage({
-  path: "tasks", group: "Operations", name: "Tasks",
+  path: "tasks", group: "Operations", name: "Jobs",
   icon: "M2.4 4.4l1.2 1.2L6 3.2M2.4 11.2l1.2 1.2L6 10M8.6 4.6h5M8.6 11.4h5",
   load: async () => {
     const [tasks, metrics] = await Promise.all([attempt(call("GET /admin/v1/tasks", { query: { limit: LIST_MAX } })), call("GET /metrics")]);
@@ -110,16 +110,16 @@ addPage({
   },
   show: ({ tasks, queues }) => [
     card("Not finished, in the whole cluster", tasks.error ? problem(tasks.error) : tasks.value.data.length === 0
-      ? empty("No task is waiting or running.")
-      : table("Tasks that are not finished", tasks.value.data, (task) => task.id, [
+      ? empty("No job is waiting or running.")
+      : table("Jobs that are not finished", tasks.value.data, (task) => task.id, [
         ["Handler", (task) => [task.handler, h("small", {}, task.id)], "short"],
         ["Entity", (task) => [words(task.entity.entity_type), h("small", { class: "line" }, task.entity.id)], "wide"],
         ["State", (task) => badge(task.attempts > 0 ? `Failed ${task.attempts} of ${task.attempts_max}` : words(task.state), task.attempts > 0 ? "warn" : ""), "short"],
         ["Last error", (task) => task.last_error ?? "–", "wide"],
         ["Next attempt", (task) => time(task.next_attempt_at, true), "number labelled"],
       ]), tasks.value?.has_more && h("p", { class: "quiet" }, `These are the first ${LIST_MAX}.`)),
-    card("Queues of this node", queues.length === 0 ? empty("This node has not run a task yet.")
-      : table("Queues", queues, ([handler]) => handler, [
+    card("Handlers of this node", queues.length === 0 ? empty("This node has not run a job yet.")
+      : table("Handlers", queues, ([handler]) => handler, [
         ["Handler", ([handler]) => handler],
         ...["Waiting", "Running", "Attempts", "Retries"].map((name, at) => [name, ([, row]) => row[at].toLocaleString(), "number labelled"]),
       ])),

@@ -97,7 +97,7 @@ pub struct SagaView {
     /// The time of its last step.
     #[schema(format = DateTime)]
     pub since: String,
-    /// For a payment: the number of tasks that got no answer from the gateway, each with all its retries.
+    /// For a payment: the number of jobs that got no answer from the gateway, each with all its retries.
     pub attempts: Option<u32>,
     /// Why it needs attention, is being unwound, or has an unknown outcome.
     pub reason: Option<String>,
