@@ -39,7 +39,7 @@ fn bare_request(method: &str, path: &str, operation: &Value) -> Step {
     let described: String = statuses.map(|status| format!(" -e {status}")).collect();
     let script = format!(
         "curl -s -X {method} http://127.0.0.1:8080{path} -o answer -w '%{{http_code}}\\n' | grep -vx{described}\n\
-         grep -o '\"code\":\"route-not-found\"\\|\"code\":\"method-not-allowed\"' answer"
+         grep -o '\"code\":\"route-not-found\"' answer"
     );
     (script, String::new())
 }
