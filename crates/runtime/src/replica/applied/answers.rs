@@ -1,0 +1,52 @@
+//! The answers that are stored under idempotency keys. Each has a row by its key, and one by its expiry time.
+
+use super::{AppliedState, decode, encode};
+use crate::replica::{
+    applied_entries::LogPlace,
+    entry::{Kept, KeyedAnswer},
+    keys,
+};
+use quorate_entity::EntityKey;
+use quorate_storage::Error;
+
+impl AppliedState {
+    pub fn keep_answer(&mut self, entity: &EntityKey, answer: KeyedAnswer) -> Result<(), Error> {
+        self.keep(entity, Kept { answer, rejected: false })
+    }
+
+    pub(super) fn keep(&mut self, entity: &EntityKey, kept: Kept) -> Result<(), Error> {
+        let KeyedAnswer { idempotency_key, expires_at_ms, .. } = &kept.answer;
+        let expiry = keys::answer_expiry(*expires_at_ms, entity, idempotency_key);
+        self.overlay.replicated().put(keys::answer(entity, idempotency_key), encode(&kept)?);
+        self.overlay.replicated().put(expiry, encode(&self.current_entry)?);
+        Ok(())
+    }
+
+    pub fn answer(&self, entity: &EntityKey, idempotency_key: &str) -> Result<Option<Kept>, Error> {
+        let kept = self.overlay.get(&keys::answer(entity, idempotency_key))?;
+        kept.map(|bytes| decode(&bytes)).transpose()
+    }
+
+    /// The log entry of the change that this answer belongs to; `None` if it was restored from a backup.
+    pub fn place_of(&self, entity: &EntityKey, answer: &KeyedAnswer) -> Result<Option<LogPlace>, Error> {
+        let expiry = keys::answer_expiry(answer.expires_at_ms, entity, &answer.idempotency_key);
+        let place = self.overlay.get(&expiry)?.filter(|bytes| !bytes.is_empty());
+        place.map(|bytes| decode(&bytes)).transpose()
+    }
+
+    /// True if an answer expired before `now_ms`.
+    pub fn has_expired_answers(&self, now_ms: u64) -> Result<bool, Error> {
+        Ok(!self.overlay.scan(b"x", &[b"x".as_slice(), &now_ms.to_be_bytes()].concat(), 1)?.is_empty())
+    }
+
+    pub(super) fn forget_answers(&mut self, before_ms: u64, limit: usize) -> Result<(), Error> {
+        let end = [b"x".as_slice(), &before_ms.to_be_bytes()].concat();
+        for (key, _) in self.overlay.scan(b"x", &end, limit)? {
+            if let Some((_, answer)) = keys::parse_answer_expiry(&key) {
+                self.overlay.replicated().delete(answer);
+            }
+            self.overlay.replicated().delete(key);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,266 @@
+//! The applied entities: their events, their cached states, and their rows in checkpoints.
+
+use super::{AppliedState, decode, encode};
+use crate::replica::{
+    entry::{self, Change},
+    keys, lists,
+    registry::State,
+};
+use bytes::Bytes;
+use quorate_entity::{EntityKey, Row, Versioned};
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// An entity's applied state. `state` is `None` if its type is not registered, or if this build cannot read its
+/// history.
+pub struct Entity {
+    pub version: u64,
+    pub(super) forgotten: u64,
+    pub at_ms: u64,
+    pub state: Option<State>,
+    /// The list rows that were written last, if the entity has changed since. Such an entity is dirty and stays cached.
+    pub(in crate::replica) outdated_rows: Option<Vec<Row>>,
+    dirty: bool,
+    used: bool,
+}
+
+impl Entity {
+    /// Includes the entity in the next checkpoint.
+    pub fn touch(&mut self) {
+        self.dirty = true;
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct EntityRecord {
+    version: u64,
+    /// The first events, up to this number, are deleted.
+    forgotten: u64,
+    at_ms: u64,
+    state: Option<Versioned>,
+}
+
+impl EntityRecord {
+    /// True for a record as backups contain it: readable and without a state.
+    pub fn is_valid(record: &[u8]) -> bool {
+        let is_valid =
+            |record: Self| record.state.is_none() && record.version < 1 << 62 && record.forgotten <= record.version;
+        decode::<Self>(record).is_ok_and(is_valid)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct EventRecord<E = Versioned> {
+    pub(super) at_ms: u64,
+    pub(super) event: E,
+}
+
+impl EventRecord {
+    pub fn is_readable(record: &[u8]) -> bool {
+        decode::<Self>(record).is_ok()
+    }
+}
+
+impl AppliedState {
+    /// The applied entity. Version 0 and an empty state if it has no events.
+    pub fn entity(&mut self, key: &EntityKey) -> Result<&mut Entity, Error> {
+        if !self.entities.contains_key(key) {
+            let loaded = self.load_entity(key)?;
+            self.entities.insert(key.clone(), loaded);
+        }
+        match self.entities.get_mut(key) {
+            Some(entity) => {
+                entity.used = true;
+                Ok(entity)
+            }
+            None => Err(Error::Poisoned { detail: format!("entity {key} vanished from the cache") }),
+        }
+    }
+
+    /// Passes the applied entity to `show`. Does not add it to the cache.
+    pub fn with_entity<R>(&self, key: &EntityKey, show: impl FnOnce(&Entity) -> Result<R, Error>) -> Result<R, Error> {
+        match self.entities.get(key) {
+            Some(entity) => show(entity),
+            None => show(&self.load_entity(key)?),
+        }
+    }
+
+    fn load_entity(&self, key: &EntityKey) -> Result<Entity, Error> {
+        let record: Option<EntityRecord> =
+            self.overlay.get(&keys::entity(key))?.map(|bytes| decode(&bytes)).transpose()?;
+        let (version, forgotten, at_ms, stored) =
+            record.map_or((0, 0, 0, None), |r| (r.version, r.forgotten, r.at_ms, r.state));
+        let state = match (self.registry.entity_type(&key.entity_type), stored) {
+            (None, _) => None,
+            (Some(entity_type), _) if version == 0 => Some(entity_type.empty()),
+            (Some(entity_type), Some(stored)) => match entity_type.load(&stored) {
+                Ok(Some(state)) => Some(state),
+                Ok(None) => self.refold(key, version)?,
+                Err(error) => {
+                    tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
+                    self.refold(key, version)?
+                }
+            },
+            (_, None) => self.refold(key, version)?,
+        };
+        Ok(Entity { version, forgotten, at_ms, state, outdated_rows: None, dirty: false, used: true })
+    }
+
+    /// Folds the whole history again, after a change of the state's encoding.
+    fn refold(&self, key: &EntityKey, version: u64) -> Result<Option<State>, Error> {
+        const STEP: usize = 256;
+        let Some(entity_type) = self.registry.entity_type(&key.entity_type) else { return Ok(None) };
+        let (mut state, mut after) = (entity_type.empty(), 0);
+        while after < version {
+            let events = self.history(key, after, STEP)?;
+            let Some(last) = events.last().map(|e| e.sequence) else { return Ok(None) };
+            for stored in &events {
+                let folded = catch_unwind(AssertUnwindSafe(|| entity_type.evolve(&mut state, &stored.event)));
+                if !matches!(folded, Ok(Ok(()))) {
+                    tracing::error!(entity = %key, sequence = stored.sequence, "an event cannot be folded");
+                    return Ok(None);
+                }
+            }
+            after = last;
+        }
+        Ok(Some(state))
+    }
+
+    /// The entity's version, the time of its last change, and a copy of its state.
+    pub fn copy_of(&mut self, key: &EntityKey) -> Result<(u64, u64, Option<State>), Error> {
+        let entity_type = self.registry.entity_type(&key.entity_type).cloned();
+        let entity = self.entity(key)?;
+        let state = match (&entity_type, &entity.state) {
+            (Some(entity_type), Some(state)) => Some(entity_type.copy(state)),
+            _ => None,
+        };
+        Ok((entity.version, entity.at_ms, state))
+    }
+
+    /// Passes an entity's state to `look`, without adding it to the cache. Returns the version and the result. `None`
+    /// if the entity has no events or no readable state.
+    pub fn with_state<R>(&self, key: &EntityKey, look: impl FnOnce(&State) -> R) -> Result<Option<(u64, R)>, Error> {
+        self.with_entity(key, |entity| {
+            Ok(entity.state.as_ref().filter(|_| entity.version > 0).map(|state| (entity.version, look(state))))
+        })
+    }
+
+    /// The applied state in encoded form. `None` if the entity has no events, or if its state cannot be encoded; the
+    /// caller then folds the history.
+    pub fn encoded_state(&mut self, key: &EntityKey) -> Result<(u64, Option<Versioned>), Error> {
+        let entity_type = self.registry.entity_type(&key.entity_type).cloned();
+        let entity = self.entity(key)?;
+        let state = match (&entity_type, &entity.state) {
+            (Some(entity_type), Some(state)) if entity.version > 0 => entity_type.save(state).ok(),
+            _ => None,
+        };
+        Ok((entity.version, state))
+    }
+
+    /// Appends the events to the history and folds them into the state.
+    pub(super) fn fold(&mut self, change: &Change) -> Result<u64, Error> {
+        let entity_type = self.registry.entity_type(&change.key.entity_type).cloned();
+        let floor = self.restores.version_floor();
+        let start = entry::start_version(change.base_version, floor, &change.events, &change.effects);
+        let mut version = start;
+        for event in &change.events {
+            version += 1;
+            let record = EventRecord { at_ms: change.at_ms, event };
+            self.overlay.replicated().put_new(keys::history(&change.key, version), encode(&record)?);
+        }
+        let Some(entity) = self.entities.get_mut(&change.key) else { return Ok(version) };
+        if let (Some(entity_type), Some(state), None) = (&entity_type, &entity.state, &entity.outdated_rows)
+            && !change.events.is_empty()
+        {
+            entity.outdated_rows = Some(lists::of(entity_type, &change.key, entity.version, state));
+            self.with_outdated_rows.push(change.key.clone());
+        }
+        for event in &change.events {
+            let folded = match (&entity_type, &mut entity.state) {
+                (Some(entity_type), Some(state)) => catch_unwind(AssertUnwindSafe(|| entity_type.evolve(state, event))),
+                _ => break,
+            };
+            if !matches!(folded, Ok(Ok(()))) {
+                tracing::error!(entity = %change.key, version, "an event cannot be folded; the entity is closed");
+                entity.state = None;
+            }
+        }
+        entity.version = version;
+        if change.base_version == 0 {
+            entity.forgotten = start;
+        }
+        // An entity without events needs no row.
+        if version > 0 {
+            entity.at_ms = entity.at_ms.max(change.at_ms);
+            entity.dirty = true;
+        }
+        if entity.state.is_none() && !change.events.is_empty() {
+            self.rows_are_lost(&change.key.entity_type);
+        }
+        Ok(version)
+    }
+
+    /// Deletes an entity. The next command finds it without events.
+    pub(super) fn erase(&mut self, key: &EntityKey) -> Result<(), Error> {
+        self.forget_history(key, u64::MAX)?;
+        let entity_type = self.registry.entity_type(&key.entity_type).cloned();
+        let entity = self.entities.remove(key);
+        match (entity_type, entity) {
+            (Some(entity_type), Some(Entity { version, state: Some(state), outdated_rows, .. })) => {
+                let rows = outdated_rows.unwrap_or_else(|| lists::of(&entity_type, key, version, &state));
+                self.move_rows(key, &rows, &[]);
+            }
+            _ => self.rows_are_lost(&key.entity_type),
+        }
+        self.overlay.local().delete(keys::entity(key));
+        Ok(())
+    }
+
+    /// Writes changed entities into the overlay. A state that cannot be encoded is left out; it is folded from its
+    /// history when the entity is next loaded.
+    pub(super) fn write_entities(&mut self) -> Result<(), Error> {
+        let mut unstored = Vec::new();
+        for (key, entity) in self.entities.iter_mut().filter(|(_, e)| e.dirty) {
+            let entity_type = self.registry.entity_type(&key.entity_type);
+            let state = match (entity_type, &entity.state) {
+                (Some(entity_type), Some(state)) => {
+                    entity_type.save(state).map_err(|error| unstored.push((key.clone(), error))).ok()
+                }
+                _ => None,
+            };
+            let Entity { version, forgotten, at_ms, .. } = *entity;
+            let record = EntityRecord { version, forgotten, at_ms, state };
+            self.overlay.local().put(keys::entity(key), encode(&record)?);
+            entity.dirty = false;
+        }
+        // One log line per checkpoint, not one per entity.
+        if let Some((entity, error)) = unstored.iter().min_by_key(|(entity, _)| entity) {
+            let states = unstored.len();
+            tracing::error!(%entity, %error, states, "a state cannot be stored; its history is folded when it is needed");
+        }
+        Ok(())
+    }
+
+    /// Drops clean entities that were not used since the last call, if there are more than `max`.
+    pub fn shrink_cache(&mut self, max: usize) {
+        if self.entities.len() > max {
+            self.entities.retain(|_, e| e.dirty || std::mem::take(&mut e.used));
+        }
+        if self.entities.len() > max {
+            self.entities.retain(|_, e| e.dirty);
+        }
+    }
+}
+
+/// An entity's record without its state, which follows from the history, and the number of its events. That number
+/// includes the versions that were skipped after a restore.
+pub fn without_state(record: &[u8]) -> Result<(Bytes, u64), Error> {
+    let record = EntityRecord { state: None, ..decode(record)? };
+    Ok((encode(&record)?.into(), record.version.saturating_sub(record.forgotten)))
+}
+
+/// The time of an entity's last change, in its record.
+pub fn changed_at_ms(record: &[u8]) -> Result<u64, Error> {
+    Ok(decode::<EntityRecord>(record)?.at_ms)
+}

@@ -1,0 +1,158 @@
+//! The effects that wait for delivery, and the record of the effects that other shards have delivered here.
+
+use super::{AppliedState, decode, encode};
+use crate::{replica::keys, request::CausalChain};
+use bytes::Bytes;
+use quorate_entity::{EntityKey, GroupId, Task, Versioned};
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// An effect that waits for delivery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outgoing {
+    pub from: EntityKey,
+    pub delivery: Delivery,
+    pub chain: CausalChain,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Delivery {
+    Tell { to: EntityKey, command: Versioned },
+    Task(QueuedTask),
+}
+
+/// A task and its progress.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueuedTask {
+    pub task: Task,
+    /// The number under which the task was first requested, if it was a dead letter since and has a new one. The
+    /// handler's idempotency key contains the first number, so the key never changes.
+    pub first_number: Option<u64>,
+    pub queued_at_ms: u64,
+    pub deadline_ms: Option<u64>,
+    /// Number of failed attempts.
+    pub attempts: u32,
+    /// Earliest time of the next attempt.
+    pub next_at_ms: u64,
+    pub last_error: Option<String>,
+}
+
+impl QueuedTask {
+    pub(super) fn new(task: Task, queued_at_ms: u64) -> Self {
+        let (attempts, next_at_ms) = (0, 0);
+        Self { task, first_number: None, queued_at_ms, deadline_ms: None, attempts, next_at_ms, last_error: None }
+    }
+}
+
+/// Effects received from one source shard.
+#[derive(Default)]
+pub(super) struct ReceivedEffects {
+    /// All effects with lower numbers have been received.
+    below: u64,
+    numbers: BTreeSet<u64>,
+}
+
+impl AppliedState {
+    pub(super) fn load_outbox(&mut self) -> Result<(), Error> {
+        for (key, value) in self.overlay.scan(b"o", b"p", usize::MAX / 2)? {
+            if let Some(number) = keys::parse_number(&key) {
+                self.insert_outgoing(number, decode(&value)?);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn load_received(&mut self) -> Result<(), Error> {
+        for (key, value) in self.overlay.scan(b"r", b"s", usize::MAX / 2)? {
+            match keys::parse_received(&key) {
+                Some((source, 0)) => self.received.entry(source).or_default().below = decode(&value)?,
+                Some((source, number)) => {
+                    self.received.entry(source).or_default().numbers.insert(number);
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The causal chain for the effects of a command whose own chain is `chain`.
+    pub fn next_link(&self, chain: CausalChain) -> CausalChain {
+        chain.next(self.overlay.group(), self.meta.next_effect)
+    }
+
+    pub fn add_outgoing(&mut self, from: &EntityKey, delivery: Delivery, chain: CausalChain) -> Result<(), Error> {
+        self.meta.next_effect += 1;
+        self.insert_outgoing(self.meta.next_effect, Outgoing { from: from.clone(), delivery, chain });
+        Ok(())
+    }
+
+    /// Writes the outbox rows of new effects.
+    pub(super) fn write_effects(&mut self) -> Result<(), Error> {
+        for (number, outgoing) in self.outbox.range(self.written_effects + 1..) {
+            self.overlay.replicated().put_new(keys::outbox(*number), encode(outgoing)?);
+        }
+        self.written_effects = self.written_effects.max(self.meta.next_effect);
+        Ok(())
+    }
+
+    fn insert_outgoing(&mut self, number: u64, outgoing: Outgoing) {
+        *self.by_root.entry(outgoing.chain.root).or_default() += 1;
+        self.outbox.insert(number, outgoing);
+    }
+
+    pub fn drop_outgoing(&mut self, number: u64) {
+        let Some(outgoing) = self.outbox.remove(&number) else { return };
+        if number <= self.written_effects {
+            self.overlay.replicated().delete(keys::outbox(number));
+        }
+        let root = outgoing.chain.root;
+        if let Some(waiting) = self.by_root.get_mut(&root) {
+            *waiting -= 1;
+            if *waiting == 0 {
+                self.by_root.remove(&root);
+            }
+        }
+    }
+
+    /// Number of effects in the outbox with this root.
+    pub fn waiting_of(&self, root: u32) -> usize {
+        self.by_root.get(&root).copied().unwrap_or_default()
+    }
+
+    pub(super) fn note_failure(&mut self, number: u64, failures: u32, at_ms: u64, error: String) -> Result<(), Error> {
+        if let Some(outgoing) = self.outbox.get_mut(&number) {
+            if let Delivery::Task(task) = &mut outgoing.delivery {
+                (task.attempts, task.next_at_ms, task.last_error) = (failures, at_ms, Some(error));
+            }
+            if number <= self.written_effects {
+                self.overlay.replicated().put(keys::outbox(number), encode(outgoing)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// True if an effect has taken effect here or was given up. An effect of this shard itself waits in the outbox until
+    /// then.
+    pub fn has_received(&self, source: GroupId, number: u64) -> bool {
+        if source == self.overlay.group() {
+            return number <= self.meta.next_effect && !self.outbox.contains_key(&number);
+        }
+        self.received.get(&source).is_some_and(|r| number < r.below || r.numbers.contains(&number))
+    }
+
+    pub(super) fn receive(&mut self, source: GroupId, number: u64, done_below: u64) -> Result<(), Error> {
+        let received = self.received.entry(source).or_default();
+        received.numbers.insert(number);
+        self.overlay.replicated().put_new(keys::received(source, number), Bytes::new());
+        if done_below > received.below {
+            received.below = done_below;
+            let kept = received.numbers.split_off(&done_below);
+            for old in std::mem::replace(&mut received.numbers, kept) {
+                self.overlay.replicated().delete(keys::received(source, old));
+            }
+            self.overlay.replicated().put(keys::received(source, 0), encode(&done_below)?);
+        }
+        Ok(())
+    }
+}
