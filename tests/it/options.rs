@@ -8,7 +8,7 @@ use std::{fs, path::Path};
 const DECLARED: &[(&str, usize)] = &[
     ("crates/runtime/src/config/sections.rs", 2),
     ("crates/shop/src/gateway/options.rs", 1),
-    ("crates/http/src/lib.rs", 1),
+    ("crates/http/src/options/mod.rs", 1),
     ("crates/net/src/membership/options.rs", 1),
     ("crates/runtime/src/replication/options.rs", 1),
     ("crates/runtime/src/replica/options.rs", 1),

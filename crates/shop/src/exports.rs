@@ -8,15 +8,19 @@ use crate::{
 };
 use axum::{extract::State, http::Uri, response::Response};
 use quorate_http::{
-    Api,
+    Api, Routes,
     extract::Params,
     problem::Problem,
-    reply,
+    reply, routes,
     table::{Columns, Format, export},
 };
 
 /// Entries that an export reads at a time.
 const STEP: usize = 100;
+
+pub fn routes() -> Routes {
+    routes![orders, inventory]
+}
 
 /// Export orders as a table, newest first: CSV with the most important columns, or whole orders as JSON Lines.
 #[utoipa::path(

@@ -17,7 +17,7 @@
 //! | [`gateway`] | the card gateway interface, the built-in sandbox, and a gateway over HTTP |
 //! | [`webhooks`] | endpoints outside the cluster that receive events |
 //! | [`in_progress`] | orders, payments and reservations that wait for their next step |
-//! | [`mod@app`] | registers all this with a cluster, and defines the routes |
+//! | [`mod@app`] | registers all this with a cluster, and collects the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.
 //!
@@ -44,7 +44,9 @@ pub mod money;
 pub mod openapi;
 pub mod order;
 pub mod payment;
+mod problem;
 pub mod reservation;
+mod routes;
 pub mod stock;
 pub mod tail;
 pub mod webhooks;

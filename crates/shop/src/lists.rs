@@ -13,12 +13,13 @@ use axum::{Json, extract::State, http::Uri};
 use futures::future::try_join_all;
 use quorate_entity::{EntityKey, newest_first};
 use quorate_http::{
-    Api,
+    Api, Routes,
     extract::{Params, invalid},
     lists::{Asked, Entry, Part, no_place, page, place_by, time},
     problem::Problem,
     reply::List,
     resource::Shown,
+    routes,
 };
 use quorate_runtime::cluster::{Consistency, Listing, Place};
 use std::ops::RangeInclusive;
@@ -27,6 +28,10 @@ use std::ops::RangeInclusive;
 const FILTER_STEP: usize = 100;
 const EMAIL_CHARS_MAX: usize = 254;
 const NUMBER_CHARS_MAX: usize = 32;
+
+pub fn routes() -> Routes {
+    routes![orders, payments, reservations, inventory]
+}
 
 /// List orders, newest first.
 ///

@@ -1,6 +1,6 @@
 //! Administration without access tokens: only for requests from the node's own machine.
 
-use crate::problem::{Code, Problem};
+use crate::api::problem::{Code, Problem};
 use axum::{
     extract::{ConnectInfo, Request, rejection::ExtensionRejection},
     http::{HeaderMap, header::FORWARDED},

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - [`access`] is the table of the access that each route requires. The probes and the console's page require none.
-//! - [`check`] runs inside the envelope and before everything else. Nothing of a request is read before
+//! - [`check`] runs inside the middleware for request ids, and before everything else. Nothing of a request is read before
 //!   the caller is known, and all paths get the same answer, except for axum's `allow` header.
 //!
 //! Invariants: requests are compared with digests, in constant time; a token is never shown; tokens that
@@ -15,13 +15,15 @@
 
 pub mod access;
 pub(crate) mod local;
-mod options;
 mod tokens;
 
-pub use options::{TokenOptions, problems, read_list};
+pub use crate::options::{
+    Role,
+    tokens::{TokenOptions, problems, read_list},
+};
 pub use tokens::Tokens;
 
-use super::problem::{Code, Problem};
+use crate::api::problem::{Code, Problem};
 use access::Access;
 use axum::{
     extract::{Request, State},
@@ -31,48 +33,10 @@ use axum::{
 };
 use quorate_net::files::Reloaded;
 use quorate_telemetry::names;
-use serde::Serialize;
 use serde_json::json;
-use std::{fmt, path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc};
 use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
-
-/// The rights of a token. Each role includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Role {
-    /// Read the metrics.
-    Metrics,
-    /// Read everything.
-    Read,
-    /// Use the shop, including changes.
-    Write,
-    /// Everything, including administration.
-    Admin,
-}
-
-impl Role {
-    pub const ALL: [Self; 4] = [Self::Metrics, Self::Read, Self::Write, Self::Admin];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Metrics => "metrics",
-            Self::Read => "read",
-            Self::Write => "write",
-            Self::Admin => "admin",
-        }
-    }
-
-    pub fn parse(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|role| role.name() == name)
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
 
 /// Decides which requests are accepted. Cheap to clone.
 #[derive(Clone)]

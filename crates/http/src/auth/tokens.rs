@@ -8,9 +8,9 @@
 //! The key is random and never leaves the process. So even a client that chooses what it sends cannot
 //! know which values are compared.
 
-use super::{
+use crate::options::{
     Role,
-    options::{Digest, LEN_MAX, TokenOptions, problems, same, sha256},
+    tokens::{Digest, LEN_MAX, TokenOptions, problems, same, sha256},
 };
 use quorate_runtime::config::Invalid;
 use ring::hmac;

@@ -5,20 +5,23 @@
 //! client, with the person's token if one is needed. The document itself needs no token, because it must be loaded
 //! before it can ask for one.
 //!
-//! An app adds scripts ([`super::App::console`]), which call `addPage`, `addChart` and `addConcern`. They can use all
+//! An app adds scripts ([`crate::App::console`]), which call `addPage`, `addChart` and `addConcern`. They can use all
 //! functions of the scripts here. Each has a scope of its own, so their names do not collide:
 //!
 //! ```text
 //! dom ─ api ─ app ─ charts ─ attention ─ { … } ─ { … } ─ cluster ─ start()
 //! ```
 
-use super::{Api, extract::Params, problem::Problem};
+use crate::{
+    api::{Api, extract::Params, problem::Problem},
+    routes,
+    routes::Routes,
+};
 use axum::{
     Router,
     extract::State,
     http::{Uri, header},
     response::{IntoResponse, Redirect, Response},
-    routing::get,
 };
 
 const PAGE: &str = include_str!("page.html");
@@ -34,7 +37,7 @@ const FRAME: [&str; 5] = [
 const OPERATORS: &str = include_str!("cluster.js");
 
 /// The document, except for its nonce.
-pub struct Document(String);
+pub struct Document(pub(crate) String);
 
 impl Document {
     /// The document with the pages that these scripts add.
@@ -43,26 +46,20 @@ impl Document {
         let script = format!("\"use strict\";\n{}{app}{OPERATORS}start();\n", FRAME.concat());
         Self(PAGE.replace("{{style}}", STYLE).replace("{{script}}", &script))
     }
-
-    /// Only the style and the script with this `nonce` are allowed.
-    fn respond(&self, nonce: &str) -> Response {
-        let policy = format!(
-            "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; \
-             base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-        );
-        let headers = [
-            (header::CONTENT_TYPE, "text/html; charset=utf-8".to_owned()),
-            (header::CONTENT_SECURITY_POLICY, policy),
-            (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
-            (header::REFERRER_POLICY, "no-referrer".to_owned()),
-            (header::CACHE_CONTROL, "no-store".to_owned()),
-        ];
-        (headers, self.0.replace("{{nonce}}", nonce)).into_response()
-    }
 }
 
+/// The route `/console`.
 pub fn routes() -> Router<Api> {
-    Router::new().route("/console", get(console))
+    page().into_router()
+}
+
+pub(crate) fn page() -> Routes {
+    routes![console]
+}
+
+/// The route `/`. It is in no route group, because an app has a page of its own there.
+pub(crate) fn redirect() -> Routes {
+    routes![home]
 }
 
 /// Open the console.
@@ -72,7 +69,7 @@ pub fn routes() -> Router<Api> {
 )]
 pub async fn console(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     Params::none(&uri)?;
-    Ok(api.console.respond(&format!("{:032x}", rand::random::<u128>())))
+    Ok(respond(&api.texts.console, &format!("{:032x}", rand::random::<u128>())))
 }
 
 /// Redirect to the console.
@@ -83,6 +80,22 @@ pub async fn console(State(api): State<Api>, uri: Uri) -> Result<Response, Probl
 pub async fn home(uri: Uri) -> Result<Redirect, Problem> {
     Params::none(&uri)?;
     Ok(Redirect::temporary("console"))
+}
+
+/// Only the style and the script with this `nonce` are allowed.
+fn respond(document: &str, nonce: &str) -> Response {
+    let policy = format!(
+        "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+    );
+    let headers = [
+        (header::CONTENT_TYPE, "text/html; charset=utf-8".to_owned()),
+        (header::CONTENT_SECURITY_POLICY, policy),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
+        (header::REFERRER_POLICY, "no-referrer".to_owned()),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    (headers, document.replace("{{nonce}}", nonce)).into_response()
 }
 
 #[cfg(test)]
@@ -99,7 +112,7 @@ mod tests {
 
     #[tokio::test]
     async fn nothing_runs_but_the_pages_own_script_and_nobody_is_asked_but_the_node() {
-        let response = Document::new(&[]).respond("0123");
+        let response = respond(&Document::new(&[]).0, "0123");
         let policy = response.headers()[header::CONTENT_SECURITY_POLICY].to_str().expect("text").to_owned();
         let allowed: BTreeSet<&str> = policy.split("; ").collect();
         let expected = [

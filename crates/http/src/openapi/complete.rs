@@ -11,11 +11,11 @@
 //! automatically.
 
 use crate::{
+    api::problem::{Code, FieldError, MEDIA_TYPE, Problem},
     auth::{
         Role,
         access::{self, Access},
     },
-    problem::{Code, FieldError, MEDIA_TYPE, Problem},
 };
 use axum::http::Method;
 use serde_json::{Map, Value, json};
@@ -337,7 +337,7 @@ fn example(code: Code) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::headers;
+    use crate::api::headers;
     use axum::http::HeaderMap;
     use proptest::{prelude::*, string::string_regex};
     use quorate_entity::EntityKey;
@@ -443,7 +443,7 @@ mod tests {
 
     #[test]
     fn keys_and_tags_are_described_as_they_are_read() {
-        use crate::headers::{expected_version, idempotency_key};
+        use crate::api::headers::{expected_version, idempotency_key};
         use axum::http::{HeaderMap, HeaderName, HeaderValue};
         let one = |name: &'static str, value: &str| {
             let value = HeaderValue::from_bytes(value.as_bytes()).expect("a header value");

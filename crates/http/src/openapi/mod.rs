@@ -1,30 +1,30 @@
 //! The API's description (`/openapi.json`) and the page on which people can try the API (`/docs`).
 //!
 //! Both work offline: the page's scripts are part of this binary. Schemas are derived from the types that
-//! are sent. `complete` adds what all routes have in common.
+//! are sent, and collected from [`Routes`]. `complete` adds what all routes have in common.
 
 mod complete;
-mod exact;
 mod flatten;
-mod schemas;
+mod problems;
 
+pub use crate::api::schemas::*;
 pub use complete::WEBHOOKS;
-pub use exact::either_way;
-pub use schemas::*;
 
-use super::{
-    Api, admin, backup, console, events as events_route, evidence as evidence_routes,
-    extract::Params,
-    fallback, faults, ops,
-    problem::{FieldError, Problem},
-    tasks,
+use crate::{
+    admin::{self, events},
+    api::{
+        Api,
+        extract::Params,
+        problem::{FieldError, Problem},
+    },
+    console, routes,
+    routes::Routes,
 };
 use axum::{
     Router,
     extract::{Path, State},
     http::{Uri, header},
     response::{IntoResponse, Redirect, Response},
-    routing::get,
 };
 use std::sync::{Arc, LazyLock};
 use utoipa::OpenApi;
@@ -42,33 +42,29 @@ use utoipa::OpenApi;
         (name = "administration", description = "State and administration of the cluster"),
         (name = "documentation", description = "This description, and problem codes"),
     ),
-    paths(
-        ops::livez, ops::healthz, ops::readyz, ops::startupz, ops::metrics_text,
-        console::home, console::console,
-        admin::status, admin::members, admin::leave, admin::shards, admin::entity, admin::stop,
-        admin::resume, admin::config,
-        backup::backup, backup::restore,
-        events_route::events,
-        tasks::tasks, tasks::dead_letters, tasks::dead_letter, tasks::retry, tasks::discard,
-        evidence_routes::receipt, evidence_routes::state_hashes, evidence_routes::violations,
-        faults::list, faults::inject, faults::end,
-        fallback::explain, openapi_json, docs, docs_page, docs_file,
-    ),
-    components(schemas(ProblemResponse, FieldError, events_route::SnapshotView, events_route::Missed)),
+    components(schemas(ProblemResponse, FieldError, events::SnapshotView, events::Missed)),
 )]
 struct Description;
 
+/// The routes `/openapi.json` and `/docs`.
 pub fn routes() -> Router<Api> {
-    Router::new()
-        .route("/openapi.json", get(openapi_json))
-        .route("/docs", get(docs))
-        .route("/docs/", get(docs_page))
-        .route("/docs/{*file}", get(docs_file))
+    pages().into_router()
+}
+
+/// The routes of [`crate::RouteGroup::Docs`].
+pub(crate) fn documentation() -> Routes {
+    pages().and(problems::routes())
+}
+
+fn pages() -> Routes {
+    routes![openapi_json, docs, docs_page, docs_file]
 }
 
 /// The description as JSON: that of the app, if there is one, with the routes of the node.
 pub fn document(app: Option<utoipa::openapi::OpenApi>) -> String {
-    let node = Description::openapi();
+    let operations =
+        admin::probes::routes().and(admin::probes::metrics()).and(console::redirect()).and(console::page());
+    let node = operations.and(admin::routes()).and(documentation()).describe(Description::openapi());
     let whole = match app {
         Some(app) => app.merge_from(node),
         None => node,
@@ -83,7 +79,7 @@ pub fn document(app: Option<utoipa::openapi::OpenApi>) -> String {
 )]
 pub async fn openapi_json(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     Params::none(&uri)?;
-    Ok(([(header::CONTENT_TYPE, "application/json")], api.description.to_string()).into_response())
+    Ok(([(header::CONTENT_TYPE, "application/json")], api.texts.description.to_string()).into_response())
 }
 
 /// Redirect to the interactive page.

@@ -21,11 +21,12 @@ use crate::{
 use axum::{Json, extract::State, http::Uri};
 use quorate_entity::{Entity, EntityKey};
 use quorate_http::{
-    Api,
+    Api, Routes,
     extract::Params,
     lists::{Asked, Part, no_place, place_by},
     problem::Problem,
     reply::List,
+    routes,
 };
 use quorate_runtime::cluster::{Listing, Place};
 
@@ -39,6 +40,10 @@ const OPEN: [Status; 7] = [
     Status::Compensating,
     Status::NeedsAttention,
 ];
+
+pub fn routes() -> Routes {
+    routes![sagas]
+}
 
 /// List the orders, payments and reservations that are in progress, newest first.
 ///

@@ -9,10 +9,7 @@ pub(crate) use exact::{SagaStatus, delta, metadata, metadata_changes};
 pub use quorate_http::openapi::*;
 pub use schemas::*;
 
-use crate::{
-    exports, gateway::stripe, in_progress::routes as in_progress_routes, lists, order, payment, reservation, stock,
-    webhooks as webhook_endpoints,
-};
+use crate::{gateway, webhooks as webhook_endpoints};
 use std::sync::LazyLock;
 use utoipa::{OpenApi, openapi::extensions::Extensions};
 
@@ -31,25 +28,16 @@ use utoipa::{OpenApi, openapi::extensions::Extensions};
         (name = "reservations", description = "Units held for a time, without an order"),
         (name = "webhooks", description = "Notifications to other systems"),
     ),
-    paths(
-        order::routes::place, order::routes::read, order::routes::update, order::routes::cancel, order::routes::refund,
-        order::routes::events, lists::orders, exports::orders, lists::payments, lists::reservations,
-        lists::inventory, exports::inventory,
-        order::parcel_routes::fulfill, order::parcel_routes::take_back,
-        payment::routes::create, payment::routes::read, payment::routes::capture, payment::routes::void,
-        payment::routes::refund, payment::routes::settle, stripe::routes::receive,
-        stock::routes::put, stock::routes::update, stock::import::import, stock::routes::read, stock::routes::adjust, stock::routes::adjustments,
-        reservation::routes::make, reservation::routes::read, reservation::routes::commit,
-        reservation::routes::release, reservation::routes::extend,
-        webhook_endpoints::routes::create, webhook_endpoints::routes::list, webhook_endpoints::routes::read,
-        webhook_endpoints::routes::update, webhook_endpoints::routes::delete, webhook_endpoints::routes::rotate_secret,
-        webhook_endpoints::routes::send, webhook_endpoints::routes::deliveries,
-        in_progress_routes::sagas,
-    ),
 )]
 struct Description;
 
+/// The description of the shop's routes.
 pub fn description() -> utoipa::openapi::OpenApi {
+    crate::routes::all(&gateway::Options::default()).describe(front())
+}
+
+/// The description without the routes: the title, the tags and the webhooks.
+pub(crate) fn front() -> utoipa::openapi::OpenApi {
     let mut description = Description::openapi();
     let webhooks = Extensions::from_iter([(WEBHOOKS, webhook_endpoints::events::description())]);
     description.extensions.get_or_insert_default().merge(webhooks);

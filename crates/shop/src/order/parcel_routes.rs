@@ -10,7 +10,11 @@ use crate::{
     openapi::{ProblemResponse, SettleHeaders},
 };
 use axum::{extract::Path, response::Response};
-use quorate_http::{change::OptionalChange, problem::Problem};
+use quorate_http::{Routes, change::OptionalChange, problem::Problem, routes};
+
+pub fn routes() -> Routes {
+    routes![fulfill, take_back]
+}
 
 /// Record a shipment: some of the ordered items, or everything that is left.
 ///

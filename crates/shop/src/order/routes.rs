@@ -3,7 +3,6 @@
 use super::{CancelForm, OrderForm, events::Events, returns::OTHER_CURRENCY, stream};
 use crate::{
     FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
-    app::invalid,
     dry_run::{self, DryRun},
     format, history,
     openapi::{
@@ -11,6 +10,7 @@ use crate::{
         WriteHeaders,
     },
     order::{Command, Rejection, Reply},
+    problem::invalid,
     stock::change::allow_skus,
 };
 use axum::{
@@ -20,18 +20,22 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use quorate_http::{
-    Api, Draining,
+    Api, Draining, Routes,
     change::{Change, Form, OptionalChange},
     extract::{Params, entity_id},
     identity,
     problem::{Code, Problem},
     reply::{self, List},
     resource::{self, Get, add_location},
-    sse,
+    routes, sse,
 };
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
+
+pub fn routes() -> Routes {
+    routes![place, cancel, refund, update, read, events]
+}
 
 /// Place an order.
 ///

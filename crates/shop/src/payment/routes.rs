@@ -4,26 +4,36 @@
 //! read: everything else is done by the order.
 
 use crate::{
-    FieldError, Payment, PaymentView,
-    app::{AuthorizationValidity, invalid},
-    format,
+    FieldError, Payment, PaymentView, format,
     openapi::{ConsistencyParam, CreateHeaders, ProblemResponse, SettleHeaders},
     payment::{
         Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment,
         request::{CreatePaymentBody, SettlePayment},
     },
+    problem::invalid,
 };
 use axum::{Extension, extract::Path, http::StatusCode, response::Response};
 use quorate_http::{
+    Routes,
     change::{Change, Form, OptionalChange},
     extract::entity_id,
     identity,
     problem::{Code, Problem},
     resource::{self, Get, add_location},
+    routes,
 };
 use serde_json::json;
+use std::time::Duration;
 
 const ROUTE: &str = "/v1/payments";
+
+/// Time after its creation in which a standalone payment can be captured.
+#[derive(Clone, Copy)]
+pub struct AuthorizationValidity(pub Duration);
+
+pub fn routes() -> Routes {
+    routes![create, read, capture, void, refund, settle]
+}
 
 /// Create a payment: its amount is held on the card, and captured at once if `capture` is true.
 ///

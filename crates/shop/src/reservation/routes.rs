@@ -5,9 +5,9 @@
 
 use crate::{
     FieldError, Reservation, ReservationView,
-    app::invalid,
     openapi::{ConsistencyParam, ProblemResponse, WriteHeaders},
     order::Refusal,
+    problem::invalid,
     reservation::{self, Command, ExtendReservation, MakeReservation, Refused, Rejection, Reply, Status},
     stock::{self, Owner},
 };
@@ -18,13 +18,14 @@ use axum::{
 };
 use quorate_entity::Entity;
 use quorate_http::{
-    Api,
+    Api, Routes,
     change::{Change, Form, OptionalChange},
     extract::{Nothing, entity_id},
     identity,
     problem::{Code, Problem},
     reply,
     resource::{Get, OWNER_PAUSE, add_location, no_answer},
+    routes,
 };
 use quorate_runtime::cluster::{Answer, Consistency, EntityRef, Snapshot};
 use serde_json::json;
@@ -33,6 +34,10 @@ use tokio::time::Instant;
 const ROUTE: &str = "/v1/reservations";
 /// Events read to find the one that held or rejected a reservation. It is always one of the first.
 const FIRST_EVENTS: usize = 8;
+
+pub fn routes() -> Routes {
+    routes![make, read, commit, release, extend]
+}
 
 /// Reserve units of several SKUs for a limited time: all of them, or none.
 ///

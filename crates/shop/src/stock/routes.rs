@@ -3,10 +3,10 @@
 use super::requests::{PutStockBody, UpdateStockBody};
 use crate::{
     AdjustStock, Stock, StockView,
-    app::invalid,
     fields::Checks,
     history,
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
+    problem::invalid,
     stock::{
         Event, Rejection, SetStock, Setting,
         change::{self, Changed},
@@ -19,18 +19,23 @@ use axum::{
     response::Response,
 };
 use quorate_http::{
-    Api,
+    Api, Routes,
     change::{Change, Form},
     extract::{Params, invalid as invalid_parameter},
     problem::{Code, Problem},
     reply::{self, List},
     resource::Get,
+    routes,
 };
 use quorate_runtime::cluster::{AskError, Consistency, Recorded};
 use serde::Serialize;
 
 /// Events read at a time while searching for changes by people.
 const WINDOW: u64 = 100;
+
+pub fn routes() -> Routes {
+    routes![put, update, adjust, adjustments, read]
+}
 
 /// Set the units of a SKU: those on hand, or the count of its shelf. Creates the SKU if it is new.
 ///

@@ -5,8 +5,8 @@
 
 use crate::{
     Order, Payment, Reservation,
-    app::invalid,
     openapi::{ConsistencyParam, DeliveryFilters, ProblemResponse, WriteHeaders},
+    problem::invalid,
     webhooks::{
         ALL, CreateEndpoint, DeletedEndpoint, DeliveryView, Endpoint, EndpointView, Endpoints, RotateSecret,
         SendEvents, UpdateEndpoint, copy,
@@ -16,15 +16,13 @@ use crate::{
     },
 };
 use axum::{
-    Router,
     extract::{Path, State},
     http::{HeaderMap, HeaderValue, StatusCode, Uri},
     response::{IntoResponse, Response},
-    routing::{get, post},
 };
 use quorate_entity::{Condition, Entity, newest_first};
 use quorate_http::{
-    Api,
+    Api, Routes,
     conditions::Conditions,
     extract::{Json, Nothing, OptionalJson, Params, entity_id},
     headers::APPLIED_INDEX,
@@ -33,6 +31,7 @@ use quorate_http::{
     problem::{Code, Problem},
     reply::{self, List, Read},
     resource::add_location,
+    routes,
 };
 use quorate_runtime::cluster::{Answer, AskError, AskOptions, Consistency, Listing, Receipt, Unavailable};
 use serde_json::json;
@@ -43,13 +42,8 @@ const LIMIT_DEFAULT: u64 = 20;
 /// Maximum number of times that a condition is checked, if endpoints are changed in between.
 const CONDITION_ATTEMPTS_MAX: usize = 32;
 
-pub fn routes() -> Router<Api> {
-    Router::new()
-        .route(ROUTE, post(create).get(list))
-        .route("/v1/webhook_endpoints/{id}", get(read).post(update).delete(delete))
-        .route("/v1/webhook_endpoints/{id}/rotate-secret", post(rotate_secret))
-        .route("/v1/webhook_endpoints/{id}/send", post(send))
-        .route("/v1/webhook_endpoints/{id}/deliveries", get(deliveries))
+pub fn routes() -> Routes {
+    routes![create, update, rotate_secret, send, deliveries, delete, read, list]
 }
 
 /// Register an endpoint, which receives events from now on.

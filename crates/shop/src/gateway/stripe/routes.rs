@@ -10,18 +10,18 @@ use crate::{
     payment::{BY_AUTHORIZATION, Command, History, ID_BYTES_MAX, Notice},
 };
 use axum::{
-    Extension, Json, Router,
+    Extension, Json,
     extract::{FromRef, Request, State},
     response::{IntoResponse, Response},
-    routing::post,
 };
 use quorate_entity::EntityKey;
 use quorate_http::{
-    Api,
+    Api, Routes,
     body::Limits,
     extract::{Params, parse},
     problem::{Code, Problem},
     reply::with_receipt,
+    routes,
 };
 use quorate_runtime::{
     cluster::{AskOptions, Cluster, Consistency, Listing, Unavailable},
@@ -45,9 +45,8 @@ pub struct Received {
     payment_id: Option<String>,
 }
 
-pub fn routes(options: &Options) -> Router<Api> {
-    let secret = Extension(WebhookSecret(options.webhook_secret.clone()));
-    Router::new().route("/v1/gateway/stripe", post(receive).layer(secret))
+pub fn routes(options: &Options) -> Routes {
+    routes![receive].extension(WebhookSecret(options.webhook_secret.clone()))
 }
 
 /// Receive a webhook of Stripe.

@@ -29,11 +29,11 @@ use futures::{StreamExt, stream};
 use plan::{Plan, Row};
 use quorate_entity::Condition;
 use quorate_http::{
-    Api,
+    Api, Routes,
     conditions::Conditions,
     extract::Params,
     problem::{Code, Problem},
-    reply,
+    reply, routes,
     table::{Syntax, Upload},
 };
 use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Unavailable};
@@ -45,6 +45,10 @@ const SKUS_IN_PROGRESS: usize = 64;
 const SHORT_ROWS_MAX: usize = 1000;
 const RETRIES_MAX: u32 = 8;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+pub fn routes() -> Routes {
+    routes![import]
+}
 
 /// Set the units of many SKUs.
 ///

@@ -1,0 +1,235 @@
+//! Takes and restores backups of a cluster. Both are streams of bytes.
+
+use crate::{
+    api::{
+        Api,
+        body::discard,
+        conditions::Conditions,
+        extract::{Nothing, OptionalJson, Params},
+        problem::{Code, Problem},
+        schemas::{self, KeyHeader, ProblemResponse},
+        time::rfc3339,
+    },
+    options::Options,
+    routes,
+    routes::Routes,
+};
+use axum::{
+    Json,
+    body::{Body, BodyDataStream, Bytes},
+    extract::{Request, State},
+    http::{HeaderMap, Uri, header},
+    response::{IntoResponse, Response},
+};
+use futures::{Stream, StreamExt, stream};
+use quorate_runtime::cluster::backup::{BackupId, RestoreError, RestoredBackup, SECTION_BYTES_MAX};
+use serde::Serialize;
+use std::time::Duration;
+use utoipa::ToSchema;
+
+const MEDIA_TYPE: &str = "application/octet-stream";
+
+pub fn routes() -> Routes {
+    routes![backup, restore]
+}
+
+/// Take a backup of the whole cluster.
+///
+/// The backup is the state of the cluster at one moment during this request. Writes wait while that
+/// moment is fixed, normally for some milliseconds. Then the file is sent while writes continue. The file
+/// is complete only with the trailer at its end: `quorate backup` checks the trailer and every byte
+/// before it. The file contains all secrets that entities hold. An `Idempotency-Key` is accepted but has
+/// no effect: a backup changes nothing, and the same key takes a new one.
+#[utoipa::path(
+    post, operation_id = "take_backup", path = "/admin/v1/backup", tag = "administration",
+    params(KeyHeader),
+    request_body(content = Option<Nothing>, example = json!({})),
+    responses(
+        (status = 200, description = "The backup", content_type = "application/octet-stream", body = schemas::Binary),
+        (status = 429, response = ProblemResponse),
+    )
+)]
+pub async fn backup(
+    State(api): State<Api>,
+    uri: Uri,
+    conditions: Conditions,
+    OptionalJson(_nothing): OptionalJson<Nothing>,
+) -> Result<Response, Problem> {
+    Params::none(&uri)?;
+    conditions.refuse_version("a backup has no version")?;
+    let backup = api.cluster.backup().await?;
+    let name = format!("attachment; filename=\"{}.quorate-backup\"", backup.header().backup);
+    let headers = [(header::CONTENT_TYPE, MEDIA_TYPE.to_owned()), (header::CONTENT_DISPOSITION, name)];
+    Ok((headers, Body::from_stream(backup.into_stream())).into_response())
+}
+
+/// Restore a backup.
+///
+/// The cluster must not have accepted any writes. Its number of shards may differ from that of the cluster
+/// that was backed up. Responds once all data is restored and available. Until then, all other requests are refused
+/// with 503 `restoring`. If the request is interrupted, send the same backup again, to any node: it
+/// continues where it stopped. A different backup replaces the first one. An `Idempotency-Key` is
+/// accepted but not needed.
+#[utoipa::path(
+    post, operation_id = "restore_backup", path = "/admin/v1/restore", tag = "administration",
+    params(KeyHeader),
+    request_body(content = schemas::Binary, content_type = "application/octet-stream"),
+    responses(
+        (status = 200, description = "It is restored", body = RestoredView),
+        (status = 408, response = ProblemResponse),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn restore(
+    State(api): State<Api>,
+    uri: Uri,
+    conditions: Conditions,
+    request: Request,
+) -> Result<Json<RestoredView>, Problem> {
+    Params::none(&uri)?;
+    conditions.refuse_version("a backup has no version")?;
+    is_binary(request.headers())?;
+    let mut body = Incoming::of(request.into_body(), &api.options);
+    // Memory for the current section. The whole file is never in memory.
+    let _memory = match api.body_memory.take(SECTION_BYTES_MAX) {
+        Ok(memory) => memory,
+        Err(full) => {
+            discard(body.body);
+            return Err(full);
+        }
+    };
+    match api.cluster.restore(body.parts().boxed()).await {
+        Ok(restored) => Ok(Json(restored.into())),
+        Err(error) => {
+            let problem = if body.is_silent { body.too_slow() } else { error.into() };
+            discard(body.body);
+            Err(problem)
+        }
+    }
+}
+
+fn is_binary(headers: &HeaderMap) -> Result<(), Problem> {
+    if headers.contains_key(header::CONTENT_ENCODING) {
+        return Err(Problem::new(Code::UnsupportedMediaType, "a backup is sent without a content-encoding"));
+    }
+    let given = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    match given.eq_ignore_ascii_case(MEDIA_TYPE) {
+        true => Ok(()),
+        false => {
+            let detail = format!("the content-type is `{given}`; a backup is sent as {MEDIA_TYPE}");
+            Err(Problem::new(Code::UnsupportedMediaType, detail))
+        }
+    }
+}
+
+/// A body of any length that must arrive without long pauses.
+struct Incoming {
+    body: BodyDataStream,
+    silence_max: Duration,
+    is_silent: bool,
+}
+
+impl Incoming {
+    fn of(body: Body, options: &Options) -> Self {
+        Self { body: body.into_data_stream(), silence_max: options.body_read_timeout, is_silent: false }
+    }
+
+    fn parts(&mut self) -> impl Stream<Item = Result<Bytes, String>> {
+        stream::unfold(self, |incoming| async move {
+            let part = match tokio::time::timeout(incoming.silence_max, incoming.body.next()).await {
+                Ok(part) => part?.map_err(|_| "the body ended before it was complete".to_owned()),
+                Err(_) => {
+                    incoming.is_silent = true;
+                    Err("nothing more came".to_owned())
+                }
+            };
+            Some((part, incoming))
+        })
+    }
+
+    fn too_slow(&self) -> Problem {
+        let seconds = self.silence_max.as_secs_f32();
+        Problem::new(Code::RequestTimeout, format!("nothing of the body arrived for {seconds} s"))
+    }
+}
+
+/// A restored backup.
+#[derive(Serialize, ToSchema)]
+#[schema(as = RestoredBackup)]
+pub struct RestoredView {
+    #[schema(value_type = String, example = "6f1f2f0e5d4e4b8f9a540f5f6f1d2c3b", pattern = "^[0-9a-f]{32}$")]
+    backup: BackupId,
+    /// The cluster that was backed up.
+    #[schema(example = "0c5c1bd0a0a84d1e8b1d0e6c1f7a2b3c", pattern = "^[0-9a-f]{32}$")]
+    cluster: String,
+    #[schema(example = "2026-11-26T10:00:00.000Z")]
+    taken_at: String,
+    shards: u16,
+    /// Number of keys with their values, in all shards.
+    pairs: u64,
+    /// Length of the file, in bytes.
+    bytes: u64,
+    /// True if the backup had been restored before, and this request did nothing.
+    was_before: bool,
+}
+
+impl From<RestoredBackup> for RestoredView {
+    fn from(restored: RestoredBackup) -> Self {
+        let RestoredBackup { backup, cluster, taken_at_ms, shards, pairs, bytes, was_before } = restored;
+        Self { backup, cluster: cluster.to_string(), taken_at: rfc3339(taken_at_ms), shards, pairs, bytes, was_before }
+    }
+}
+
+impl From<RestoreError> for Problem {
+    fn from(error: RestoreError) -> Self {
+        let detail = error.to_string();
+        match error {
+            RestoreError::Damaged(_) => Self::new(Code::DamagedBackup, detail),
+            RestoreError::Unreadable(_) => Self::new(Code::BadRequest, detail),
+            RestoreError::Incompatible(_) => Self::new(Code::IncompatibleBackup, detail),
+            RestoreError::NotEmpty { .. } => Self::new(Code::NotEmpty, detail),
+            RestoreError::Superseded { .. } => Self::new(Code::Conflict, detail),
+            RestoreError::Unavailable(unavailable) => unavailable.into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restored_backup_is_shown_with_its_id_and_time() {
+        let restored = RestoredBackup {
+            backup: BackupId(1),
+            cluster: serde_json::from_value(format!("{:032x}", 2).into()).expect("an id"),
+            taken_at_ms: 1_700_000_000_000,
+            shards: 4,
+            pairs: 5,
+            bytes: 6,
+            was_before: false,
+        };
+        let view = serde_json::to_value(RestoredView::from(restored)).expect("JSON");
+        assert_eq!(view["backup"], format!("{:032x}", 1));
+        assert_eq!(view["taken_at"], "2023-11-14T22:13:20.000Z");
+    }
+
+    #[tokio::test]
+    async fn a_body_that_falls_silent_is_not_waited_for() {
+        let (tx, rx) = tokio::sync::mpsc::channel(1);
+        let body = Body::from_stream(stream::unfold(rx, |mut rx: tokio::sync::mpsc::Receiver<Bytes>| async move {
+            rx.recv().await.map(|part| (Ok::<_, std::io::Error>(part), rx))
+        }));
+        let options = Options { body_read_timeout: Duration::from_millis(50), ..Options::default() };
+        let mut incoming = Incoming::of(body, &options);
+        tx.send(Bytes::from_static(b"a")).await.expect("there is room");
+        {
+            let mut parts = incoming.parts().boxed();
+            assert_eq!(parts.next().await, Some(Ok(Bytes::from_static(b"a"))));
+            assert!(matches!(parts.next().await, Some(Err(_))));
+        }
+        assert!(incoming.is_silent);
+        assert_eq!(incoming.too_slow().code, Code::RequestTimeout);
+        drop(tx);
+    }
+}

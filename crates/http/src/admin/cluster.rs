@@ -1,0 +1,231 @@
+//! Routes for operators: the state of this node and its cluster.
+
+use crate::{
+    api::{
+        Api,
+        change::{Change, OptionalChange},
+        extract::{Nothing, Params, entity_id},
+        problem::{Code, Problem},
+        reply::{self, List, consistency},
+        schemas::{self, KeyHeader, ProblemResponse},
+    },
+    routes,
+    routes::Routes,
+};
+use axum::{
+    Json,
+    extract::{Path, State},
+    http::{StatusCode, Uri},
+    response::{IntoResponse, Response},
+};
+use quorate_entity::EntityKey;
+use quorate_runtime::cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus};
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
+
+pub fn routes() -> Routes {
+    routes![status, members, leave, shards, entity, stop, resume, config]
+}
+
+/// A node's own summary, as `quorate status` shows it.
+#[derive(Serialize, ToSchema)]
+#[schema(as = NodeStatus)]
+pub struct StatusWithLinks {
+    #[serde(flatten)]
+    #[schema(inline)]
+    node: NodeStatus,
+    /// The cut links of this node, and of the members that it is linked with.
+    cut_links: Vec<CutLink>,
+}
+
+/// Read the status of this node.
+#[utoipa::path(
+    get, operation_id = "read_status", path = "/admin/v1/status", tag = "administration",
+    responses((status = 200, description = "This node", body = StatusWithLinks))
+)]
+pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithLinks>, Problem> {
+    Params::none(&uri)?;
+    Ok(Json(StatusWithLinks { node: api.cluster.status(), cut_links: api.cluster.cut_links() }))
+}
+
+/// List the members of the cluster, as this node sees them.
+#[utoipa::path(
+    get, operation_id = "list_members", path = "/admin/v1/members", tag = "administration",
+    responses((status = 200, description = "The members", body = List<MemberStatus>))
+)]
+pub async fn members(State(api): State<Api>, uri: Uri) -> Result<Json<List<MemberStatus>>, Problem> {
+    list(&uri, api.cluster.members())
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct LeavingMember {
+    #[schema(example = "berlin-4")]
+    name: String,
+    leaving: bool,
+}
+
+/// Remove a member from the cluster permanently.
+///
+/// Its replicas are first moved to other nodes, as far as there are any. Then the member is removed from
+/// the roster and, if it runs, stops by itself. It can be down. Responds once the removal is decided:
+/// `GET /admin/v1/members` lists the member as `leaving` until it has left. Repeating the request in the
+/// meantime changes nothing.
+#[utoipa::path(
+    post, operation_id = "remove_member", path = "/admin/v1/members/{name}/leave", tag = "administration",
+    params(("name" = String, Path, description = "As in `node.name`", example = "berlin-4"), KeyHeader),
+    request_body(content = Option<Nothing>, example = json!({})),
+    responses(
+        (status = 202, description = "The member is leaving", body = LeavingMember),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn leave(
+    Path(name): Path<String>,
+    OptionalChange(change): OptionalChange<Nothing>,
+) -> Result<Response, Problem> {
+    change.conditions.refuse_version("a member has no version")?;
+    let removal = change.api.cluster.remove(&name, change.ask_options().idempotency).await?;
+    let mut response = (StatusCode::ACCEPTED, Json(LeavingMember { name, leaving: true })).into_response();
+    if removal.replayed {
+        reply::mark_replayed(&mut response);
+    }
+    Ok(response)
+}
+
+impl From<RemoveError> for Problem {
+    fn from(error: RemoveError) -> Self {
+        match error {
+            RemoveError::NotFound(name) => Self::not_found("member", &name.chars().take(64).collect::<String>()),
+            RemoveError::LastMember(_) => Self::new(Code::Conflict, error.to_string()),
+            RemoveError::IdempotencyKeyReused => Self::key_reused(),
+            RemoveError::Unavailable(unavailable) => unavailable.into(),
+        }
+    }
+}
+
+/// List the shards, as this node sees them.
+#[utoipa::path(
+    get, operation_id = "list_shards", path = "/admin/v1/shards", tag = "administration",
+    responses((status = 200, description = "The shards", body = List<ShardStatus>))
+)]
+pub async fn shards(State(api): State<Api>, uri: Uri) -> Result<Json<List<ShardStatus>>, Problem> {
+    list(&uri, api.cluster.shards())
+}
+
+fn list<T>(uri: &Uri, data: Vec<T>) -> Result<Json<List<T>>, Problem> {
+    Params::none(uri)?;
+    Ok(Json(List { data, has_more: false }))
+}
+
+#[derive(Serialize, ToSchema)]
+struct StoppedEntity {
+    key: EntityKey,
+    stopped: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Entity)]
+pub struct Inspected {
+    #[serde(flatten)]
+    status: EntityStatus,
+    state: Value,
+}
+
+/// Read an entity of any registered type, with its state as JSON.
+#[utoipa::path(
+    get, operation_id = "read_entity", path = "/admin/v1/entities/{type}/{id}", tag = "administration",
+    params(
+        ("type" = String, Path, description = "Entity type", example = "order"),
+        ("id" = String, Path, description = "Entity id"),
+        schemas::ConsistencyParam,
+    ),
+    responses(
+        (status = 200, description = "The entity", body = Inspected),
+        (status = 429, response = ProblemResponse),
+    )
+)]
+pub async fn entity(
+    State(api): State<Api>,
+    Path((entity_type, id)): Path<(String, String)>,
+    uri: Uri,
+) -> Result<Json<Inspected>, Problem> {
+    let mut params = Params::of(&uri)?;
+    let consistency = consistency(&mut params)?;
+    params.finish()?;
+    let id = entity_id(&entity_type, id)?;
+    let (status, state) = api.cluster.inspect(&entity_type, &id, consistency).await?;
+    if status.version == 0 {
+        return Err(Problem::not_found(&entity_type, &id));
+    }
+    Ok(Json(Inspected { status, state }))
+}
+
+/// Stop an entity: it accepts no commands until it is resumed.
+///
+/// Use it for an entity that overloads the others, or whose commands must wait. The entity can still be
+/// read, and its commands are refused with 409 `stopped`. Messages from other entities, timers and jobs
+/// wait, and become dead letters after `shard.refusals_for`. The entity stays stopped when its shard gets
+/// another owner.
+#[utoipa::path(
+    post, operation_id = "stop_entity", path = "/admin/v1/entities/{type}/{id}/stop", tag = "administration",
+    params(
+        ("type" = String, Path, description = "Entity type", example = "order"),
+        ("id" = String, Path, description = "Entity id"),
+        KeyHeader,
+    ),
+    request_body(content = Option<Nothing>, example = json!({})),
+    responses((status = 200, description = "It is stopped", body = StoppedEntity))
+)]
+pub async fn stop(
+    Path(key): Path<(String, String)>,
+    OptionalChange(change): OptionalChange<Nothing>,
+) -> Result<Response, Problem> {
+    set_stopped(key, true, change).await
+}
+
+/// Resume a stopped entity.
+#[utoipa::path(
+    post, operation_id = "resume_entity", path = "/admin/v1/entities/{type}/{id}/resume", tag = "administration",
+    params(
+        ("type" = String, Path, description = "Entity type", example = "order"),
+        ("id" = String, Path, description = "Entity id"),
+        KeyHeader,
+    ),
+    request_body(content = Option<Nothing>, example = json!({})),
+    responses((status = 200, description = "It takes commands", body = StoppedEntity))
+)]
+pub async fn resume(
+    Path(key): Path<(String, String)>,
+    OptionalChange(change): OptionalChange<Nothing>,
+) -> Result<Response, Problem> {
+    set_stopped(key, false, change).await
+}
+
+async fn set_stopped(
+    (entity_type, id): (String, String),
+    stopped: bool,
+    change: Change<Nothing>,
+) -> Result<Response, Problem> {
+    change.conditions.refuse_version("an entity is stopped and resumed at any version")?;
+    let id = entity_id(&entity_type, id)?;
+    let idempotency = change.ask_options().idempotency;
+    let changed = change.api.cluster.set_stopped((&entity_type, &id), stopped, idempotency).await;
+    let resolved = changed.map_err(|error| Problem::of_ask(error, |never| match never {}))?;
+    let key = EntityKey { entity_type: entity_type.into(), id: id.into() };
+    let mut response = Json(StoppedEntity { key, stopped }).into_response();
+    if resolved.replayed {
+        reply::mark_replayed(&mut response);
+    }
+    Ok(response)
+}
+
+/// Read the configuration in effect on this node, by `section.key`. Secrets are never shown.
+#[utoipa::path(
+    get, operation_id = "read_config", path = "/admin/v1/config", tag = "administration",
+    responses((status = 200, description = "The configuration", body = Object))
+)]
+pub async fn config(State(api): State<Api>, uri: Uri) -> Result<Json<Value>, Problem> {
+    Params::none(&uri)?;
+    Ok(Json(api.texts.config.clone()))
+}

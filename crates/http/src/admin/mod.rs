@@ -1,0 +1,24 @@
+//! The routes for operators: `/admin/v1/…`, the probes and the metrics.
+
+mod audit;
+mod backup;
+mod cluster;
+pub mod events;
+mod faults;
+mod jobs;
+pub mod probes;
+mod readiness;
+
+pub use readiness::Readiness;
+
+use crate::routes::Routes;
+
+/// The routes below `/admin/v1/`.
+pub fn routes() -> Routes {
+    cluster::routes()
+        .and(backup::routes())
+        .and(events::routes())
+        .and(jobs::routes())
+        .and(audit::routes())
+        .and(faults::routes())
+}

@@ -1,0 +1,193 @@
+//! Receives a file to import, within limits of its own: a file is larger and takes longer than other bodies.
+
+use super::Decoded;
+use crate::api::{
+    Api,
+    body::{self, Limits, Memory},
+    problem::{Code, Problem},
+};
+use crate::options::Options;
+use axum::{
+    body::Bytes,
+    extract::{FromRequest, Request},
+    http::header,
+};
+use serde_json::json;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// An import counts with the size of its file, up to this. From here on, its number of rows bounds its memory.
+const LARGE_BYTES: u32 = 1 << 20;
+/// Two large imports run at a time, with room for small ones. Further ones wait.
+const IN_PROGRESS_BYTES_MAX: usize = 5 * LARGE_BYTES as usize / 2;
+
+/// Content types that browsers, curl and libraries send for a file that they know little about.
+const TEXT_TYPES: [&str; 12] = [
+    "text/csv",
+    "text/x-csv",
+    "text/comma-separated-values",
+    "text/tab-separated-values",
+    "text/tsv",
+    "text/plain",
+    "application/csv",
+    "application/x-csv",
+    "application/vnd.ms-excel",
+    "application/octet-stream",
+    "application/x-www-form-urlencoded",
+    "",
+];
+
+/// The limits that the imports of a node share.
+#[derive(Debug, Clone)]
+pub struct Imports {
+    limits: Limits,
+    in_progress: Arc<Semaphore>,
+}
+
+/// The syntax of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Syntax {
+    /// Cells with a separator between them.
+    Delimited,
+    /// One JSON value.
+    Json,
+    JsonLines,
+}
+
+/// A file to import. The import is in progress until this is dropped.
+#[derive(Debug)]
+pub struct Upload {
+    bytes: Bytes,
+    syntax: Syntax,
+    charset: Option<String>,
+    _in_progress: OwnedSemaphorePermit,
+}
+
+impl Imports {
+    pub fn of(options: &Options) -> Self {
+        let bytes_max = options.import_bytes_max.as_u64();
+        let limits = Limits {
+            body_bytes_max: usize::try_from(bytes_max).unwrap_or(usize::MAX),
+            body_read_timeout: options.import_read_timeout,
+            memory: Memory::new(bytes_max.saturating_mul(2)),
+        };
+        Self { limits, in_progress: Arc::new(Semaphore::new(IN_PROGRESS_BYTES_MAX)) }
+    }
+
+    async fn receive(&self, request: Request) -> Result<Upload, Problem> {
+        let content_type = request.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        let (syntax, charset) = match media_type(content_type.unwrap_or_default()) {
+            Ok(found) => found,
+            Err(refusal) => {
+                body::discard(request.into_body());
+                return Err(refusal);
+            }
+        };
+        let bytes = self.limits.read_request(request).await.map_err(explain)?;
+        let weight = u32::try_from(bytes.len()).unwrap_or(u32::MAX).min(LARGE_BYTES);
+        let permit = self.in_progress.clone().acquire_many_owned(weight).await;
+        Ok(Upload { bytes, syntax, charset, _in_progress: permit.expect("the semaphore is never closed") })
+    }
+}
+
+impl FromRequest<Api> for Upload {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, api: &Api) -> Result<Self, Problem> {
+        api.imports.receive(request).await
+    }
+}
+
+impl Upload {
+    /// The text of the file, and its syntax. A large file takes a while: call it on a thread that may block.
+    ///
+    /// # Errors
+    /// Those of [`Decoded::of`].
+    pub fn decode(&self) -> Result<(Decoded<'_>, Syntax), Problem> {
+        let decoded = Decoded::of(&self.bytes, self.charset.as_deref())?;
+        let object = decoded.text.trim_start().strip_prefix('{').map(str::trim_start);
+        let syntax = match (self.syntax, object) {
+            (Syntax::Delimited, Some(members)) if members.starts_with("\"items\"") => Syntax::Json,
+            (Syntax::Delimited, Some(members)) if members.starts_with('"') => Syntax::JsonLines,
+            (declared, _) => declared,
+        };
+        Ok((decoded, syntax))
+    }
+
+    /// JSON that stands for the file in the fingerprint of an idempotency key: a small JSON body itself, so that its
+    /// white space does not matter, or else the hash of the file.
+    pub fn identity(&self) -> Bytes {
+        let is_small_json = self.bytes.len() <= LARGE_BYTES as usize
+            && self.syntax == Syntax::Json
+            && self.bytes.trim_ascii_start().starts_with(b"{");
+        match is_small_json {
+            true => self.bytes.clone(),
+            false => json!(blake3::hash(&self.bytes).to_hex().as_str()).to_string().into(),
+        }
+    }
+}
+
+/// The syntax and the charset in a content type.
+fn media_type(content_type: &str) -> Result<(Syntax, Option<String>), Problem> {
+    let lower = content_type.to_ascii_lowercase();
+    let mut parts = lower.split(';').map(str::trim);
+    let refuse = |detail: &str| Err(Problem::new(Code::UnsupportedMediaType, detail));
+    let syntax = match parts.next().unwrap_or_default() {
+        "application/json" => Syntax::Json,
+        "application/jsonl" | "application/x-ndjson" | "application/x-jsonlines" => Syntax::JsonLines,
+        text if TEXT_TYPES.contains(&text) => Syntax::Delimited,
+        "multipart/form-data" => return refuse("the body is a form; send the file itself, with `curl --data-binary`"),
+        other if other.contains("spreadsheet") => {
+            return refuse("the file is an Excel workbook (.xlsx) or an .ods file; save the sheet as CSV");
+        }
+        _ => return refuse("send text/csv, application/jsonl or application/json as the content-type"),
+    };
+    Ok((syntax, parts.find_map(|part| Some(part.strip_prefix("charset=")?.trim_matches('"').to_owned()))))
+}
+
+/// Names the limit of imports instead of that of other bodies.
+fn explain(mut problem: Problem) -> Problem {
+    match problem.code {
+        Code::PayloadTooLarge => problem.detail.push_str(" (`http.import_bytes_max`); split the file"),
+        Code::BodyMemoryFull => {
+            problem.detail =
+                "other imports use the memory that `http.import_bytes_max` allows; nothing happened".into();
+        }
+        _ => {}
+    }
+    problem
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytesize::ByteSize;
+    use futures::FutureExt;
+
+    fn file(bytes: usize) -> Request {
+        Request::new(vec![b'x'; bytes].into())
+    }
+
+    #[tokio::test]
+    async fn a_third_large_import_waits_for_one_of_two() {
+        let imports = Imports::of(&Options::default());
+        let first = imports.receive(file(2 << 20)).await.expect("room");
+        let _second = imports.receive(file(2 << 20)).await.expect("room");
+        imports.receive(file(1000)).await.expect("room for a small one");
+        let mut third = Box::pin(imports.receive(file(2 << 20)));
+        assert!(third.as_mut().now_or_never().is_none());
+        drop(first);
+        third.await.expect("its turn");
+    }
+
+    #[tokio::test]
+    async fn files_beyond_the_limits_of_imports_are_refused() {
+        let imports = Imports::of(&Options { import_bytes_max: ByteSize::b(1000), ..Options::default() });
+        let refusal = async |bytes| imports.receive(file(bytes)).await.expect_err("refused");
+        let _largest = imports.receive(file(1000)).await.expect("as large as allowed");
+        for (bytes, code) in [(1001, Code::PayloadTooLarge), (600, Code::BodyMemoryFull)] {
+            let problem = refusal(bytes).await;
+            assert!(problem.code == code && problem.detail.contains("import_bytes_max"), "{problem:?}");
+        }
+    }
+}

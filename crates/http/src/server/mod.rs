@@ -1,0 +1,10 @@
+//! Accepts connections of HTTP/1 and HTTP/2, with or without TLS, and limits them.
+
+mod connection;
+mod connection_limit;
+mod files;
+mod listener;
+mod refuse;
+mod tls;
+
+pub use listener::serve;
