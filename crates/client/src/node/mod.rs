@@ -106,6 +106,8 @@ fn bad_url(url: &str, reason: &str) -> Error {
 }
 
 /// The origin of a URL, without its path. `http://` if there is no scheme.
+///
+/// Only the authority goes to a parser: `Uri` refuses `host:8080/path`, and `url` takes its host for a scheme.
 fn origin(url: &str) -> Result<Origin, Error> {
     let bad = |reason: &str| bad_url(url, reason);
     let (is_https, rest) = match url.split_once("://") {

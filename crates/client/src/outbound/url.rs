@@ -1,4 +1,7 @@
 //! URLs that this build can send requests to.
+//!
+//! The crate `http` parses them. The crate `url` would change the path that a receiver has registered (`/a/../b`), and
+//! refuse a host that ends in a number (`hooks.2`).
 
 use super::trust::server_name;
 use std::fmt;
@@ -124,6 +127,7 @@ mod tests {
             ("https://pay.example", "pay.example:443", "pay.example", "/"),
             ("https://pay.example:80/", "pay.example:80", "pay.example:80", "/"),
             ("http://127.0.0.1:8443/in?a=1&b", "127.0.0.1:8443", "127.0.0.1:8443", "/in?a=1&b"),
+            ("http://hooks.2/a/../b", "hooks.2:80", "hooks.2", "/a/../b"),
             ("HTTPS://[::1]:9", "[::1]:9", "[::1]:9", "/"),
         ] {
             let parsed = HttpUrl::parse(url).expect("a URL");

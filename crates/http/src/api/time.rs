@@ -2,7 +2,6 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-const DAY_MS: u64 = 86_400_000;
 /// 9999-12-31T23:59:59.999Z: RFC 3339 has four digits for the year.
 const LAST_MS: u64 = 253_402_300_799_999;
 
@@ -14,89 +13,28 @@ pub fn rfc3339(ms: u64) -> String {
 /// Parses an RFC 3339 time (`2026-11-23T21:20:24.0071Z`, `2026-11-23T22:20:24+01:00`) and rounds it up to
 /// whole milliseconds. Times before 1970 are 0.
 pub fn parse_rfc3339(text: &str) -> Option<u64> {
-    let (date, rest) = text.split_at_checked(10)?;
-    let (time, zone) = rest.strip_prefix(['T', 't'])?.split_at_checked(8)?;
-    let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
-    let [hour, minute, second] = numbers(time, ':', [2, 2, 2])?;
-    let (fraction_ms, zone) = fraction_ms(zone)?;
-    let offset_min = offset_min(zone)?;
-    // A leap second counts as the one after it.
-    if hour > 23 || minute > 59 || second > 60 {
+    // chrono also accepts a space instead of the `T`, and a minus sign outside ASCII.
+    if !text.bytes().all(|byte| byte.is_ascii_graphic()) {
         return None;
     }
-    let days = days_from_civil(year, month, day)?;
-    let minutes = days * 1440 + hour * 60 + minute - offset_min;
-    Some(u64::try_from((minutes * 60 + second) * 1000 + fraction_ms).unwrap_or(0))
+    let time = chrono::DateTime::parse_from_rfc3339(text).ok()?;
+    // The fraction of a leap second is above one, so it counts as the second after it.
+    let fraction_ms = time.timestamp_subsec_nanos().div_ceil(1_000_000);
+    Some(u64::try_from(time.timestamp() * 1000 + i64::from(fraction_ms)).unwrap_or(0))
 }
 
-/// Three numbers with exactly these numbers of digits.
-fn numbers(text: &str, between: char, digits: [usize; 3]) -> Option<[i64; 3]> {
-    let mut parts = text.split(between);
-    let mut numbers = [0; 3];
-    for (number, digits) in numbers.iter_mut().zip(digits) {
-        let part = parts.next().filter(|part| part.len() == digits && part.bytes().all(|b| b.is_ascii_digit()))?;
-        *number = part.parse().ok()?;
-    }
-    parts.next().is_none().then_some(numbers)
-}
-
-/// A fraction of a second, rounded up to milliseconds, and the text after it.
-fn fraction_ms(text: &str) -> Option<(i64, &str)> {
-    let Some(fraction) = text.strip_prefix('.') else { return Some((0, text)) };
-    let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
-    let (fraction, rest) = fraction.split_at(digits);
-    let digit = |at: usize| fraction.as_bytes().get(at).map_or(0, |digit| i64::from(digit - b'0'));
-    let more = fraction.bytes().skip(3).any(|digit| digit != b'0');
-    (digits > 0).then_some((digit(0) * 100 + digit(1) * 10 + digit(2) + i64::from(more), rest))
-}
-
-fn offset_min(zone: &str) -> Option<i64> {
-    if matches!(zone, "Z" | "z") {
-        return Some(0);
-    }
-    let sign = if zone.starts_with('-') { -1 } else { 1 };
-    let [_, hours, minutes] = numbers(&format!("0:{}", zone.strip_prefix(['+', '-'])?), ':', [1, 2, 2])?;
-    (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
-}
-
-/// Days since 1970-01-01 of a date; `None` if there is no such date. By Howard Hinnant
-/// (<https://howardhinnant.github.io/date_algorithms.html>).
-fn days_from_civil(year: i64, month: i64, day: i64) -> Option<i64> {
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let in_month = match month {
-        2 => 28 + i64::from(leap),
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1..=in_month).contains(&day) {
-        return None;
-    }
-    let year = year - i64::from(month <= 2);
-    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    Some(era * 146_097 + day_of_era - 719_468)
-}
-
-/// `"500ms"`, `"90s"`, `"15m"`, `"24h"` or `"1d"` in milliseconds: one whole number and one unit.
+/// A duration in milliseconds: numbers with units, such as `"500ms"`, `"15m"` or `"1h 30m"`.
+///
+/// Every duration in a request has this grammar, which is also that of the configuration.
 pub fn duration_ms(text: &str) -> Option<u64> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let unit_ms = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => DAY_MS,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit_ms)
+    humantime::parse_duration(text).ok()?.as_millis().try_into().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const DAY_MS: u64 = 86_400_000;
 
     #[test]
     fn known_instants_are_written_as_rfc_3339() {
@@ -130,6 +68,11 @@ mod tests {
             ("2001-09-08T23:46:40.5-02:00", 1_000_000_000_500),
             ("2001-09-09T01:46:40.1234Z", 1_000_000_000_124),
             ("2001-09-09T01:46:40.123000Z", 1_000_000_000_123),
+            ("2001-09-09T01:46:40.123000000000Z", 1_000_000_000_123),
+            ("2001-09-09T01:46:40-00:00", 1_000_000_000_000),
+            ("2001-09-10T01:45:40+23:59", 1_000_000_000_000),
+            ("2001-09-09T01:46:60.5Z", 1_000_000_020_500),
+            ("9999-12-31T23:59:59.999-23:59", LAST_MS + DAY_MS - 60_000),
             ("2016-12-31T23:59:60Z", 1_483_228_800_000),
             ("1969-12-31T23:59:59Z", 0),
             ("0000-02-29T00:00:00Z", 0),
@@ -166,31 +109,32 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_one_number_and_one_unit() {
+    fn durations_are_numbers_with_units() {
         let known = [("0s", 0), ("500ms", 500), ("90s", 90_000), ("15m", 900_000), ("24h", DAY_MS), ("1d", DAY_MS)];
-        for (text, ms) in known {
+        let longer = [
+            ("1h 30m", 5_400_000),
+            ("1h30m", 5_400_000),
+            ("1.5h", 5_400_000),
+            ("1 m", 60_000),
+            ("007s", 7000),
+            ("2days", 2 * DAY_MS),
+            ("1M", 2_630_016_000),
+        ];
+        for (text, ms) in known.into_iter().chain(longer) {
             assert_eq!(duration_ms(text), Some(ms), "{text}");
         }
-        for bad in [
-            "",
-            "15",
-            "m",
-            "-1m",
-            "+1m",
-            "1.5h",
-            "1h30m",
-            "1 m",
-            "1M",
-            "99999999999999999999s",
-            "18446744073709551615m",
-        ] {
+        for bad in ["", "15", "m", "-1m", "+1m", "1h 30", "soon", "99999999999999999999s", "18446744073709551615m"] {
             assert_eq!(duration_ms(bad), None, "{bad}");
         }
     }
 
     #[test]
     fn every_day_follows_the_one_before() {
-        let date = |day| <(_, _, _)>::from(numbers(&rfc3339(day * DAY_MS)[..10], '-', [4, 2, 2]).expect("a date"));
+        let date = |day: u64| {
+            let text = rfc3339(day * DAY_MS);
+            let number = |from: usize, to: usize| text[from..to].parse::<i64>().expect("a number");
+            (number(0, 4), number(5, 7), number(8, 10))
+        };
         let mut before = date(0);
         for day in 1..200_000 {
             let (year, month, dom) = date(day);

@@ -30,7 +30,8 @@ impl Payer {
     }
 }
 
-/// Apps have schemes of their own, so any scheme is accepted.
+/// Apps have schemes of their own, so any scheme is accepted. Their links need not have a valid host and port,
+/// such as `myshop://paid:now` or `myshop:///paid`. The crate `url` refuses the first, and `http` the second.
 fn is_absolute_url(url: &str) -> bool {
     let is_scheme = |scheme: &str| {
         scheme.starts_with(|c: char| c.is_ascii_alphabetic())
@@ -38,4 +39,19 @@ fn is_absolute_url(url: &str) -> bool {
     };
     let has_parts = url.split_once("://").is_some_and(|(scheme, rest)| is_scheme(scheme) && !rest.is_empty());
     has_parts && !url.contains(char::is_whitespace)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_of_apps_are_absolute_urls() {
+        for url in ["https://shop.example/paid?a=1#b", "myshop://paid:now", "myshop:///paid"] {
+            assert!(is_absolute_url(url), "{url}");
+        }
+        for url in ["/paid", "https://", "1app://paid", "https://shop.example/a b"] {
+            assert!(!is_absolute_url(url), "{url}");
+        }
+    }
 }

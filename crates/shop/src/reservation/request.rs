@@ -23,8 +23,8 @@ pub struct MakeReservation {
     /// Lines with the same SKU are merged.
     #[schema(min_items = 1, max_items = 100)]
     pub items: Vec<ReserveItem>,
-    /// Time for which the units are held: a whole number and `ms`, `s`, `m`, `h` or `d`, from `1s` to `24h`.
-    #[schema(example = "15m", pattern = "^[0-9]+(ms|s|m|h|d)$")]
+    /// Time for which the units are held: a duration such as `15m` or `1h 30m`, from `1s` to `24h`.
+    #[schema(example = "15m", pattern = "^[0-9]+(ms|s|m|h|d)( ?[0-9]+(ms|s|m|h|d))*$")]
     pub ttl: String,
 }
 
@@ -43,8 +43,8 @@ pub struct ReserveItem {
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"ttl": "15m"}))]
 pub struct ExtendReservation {
-    /// The new time, counted from now: a whole number and `ms`, `s`, `m`, `h` or `d`, from `1s` to `24h`.
-    #[schema(example = "15m", pattern = "^[0-9]+(ms|s|m|h|d)$")]
+    /// The new time, counted from now: a duration such as `15m` or `1h 30m`, from `1s` to `24h`.
+    #[schema(example = "15m", pattern = "^[0-9]+(ms|s|m|h|d)( ?[0-9]+(ms|s|m|h|d))*$")]
     pub ttl: String,
 }
 
@@ -107,4 +107,15 @@ fn check_ttl(checks: &mut Checks, ttl: &str) -> u64 {
         checks.wrong("ttl", format!("must be a duration from \"1s\" to \"24h\", such as \"15m\", is {shown:?}"));
         TTL_MIN_MS
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ttl_can_have_several_units() {
+        let extend = ExtendReservation { ttl: "1h 30m".into() }.validate();
+        assert!(matches!(extend, Ok(Command::Extend { ttl_ms: 5_400_000 })), "{extend:?}");
+    }
 }

@@ -100,8 +100,8 @@ fn reservation_requests_are_checked() {
     assert_eq!(wrong(every), ["items[0].sku", "items[0].quantity", "items[1].quantity", "ttl"]);
     assert_eq!(wrong(make(r#"{"items": [], "ttl": "1s"}"#)), ["items"]);
     let extend = |ttl: &str| ExtendReservation { ttl: ttl.into() }.validate();
-    for bad in ["", "0s", "999ms", "25h", "2d", "15 m", "forever"] {
+    for bad in ["", "0s", "999ms", "25h", "2d", "24h 1s", "forever"] {
         assert_eq!(wrong(extend(bad)), ["ttl"], "{bad:?}");
     }
-    assert!(extend("1s").is_ok() && extend("24h").is_ok() && extend("1d").is_ok());
+    assert!(extend("1s").is_ok() && extend("24h").is_ok() && extend("1d").is_ok() && extend("15 m").is_ok());
 }

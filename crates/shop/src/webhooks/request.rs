@@ -202,10 +202,11 @@ mod tests {
         let many = vec!["*"; PATTERNS_MAX + 1];
         assert_eq!(created(json!({"url": ok, "enabled_events": many})), Err(vec!["enabled_events".to_owned()]));
         assert!(created(json!({"url": format!("{ok}{}", "x".repeat(URL_BYTES_MAX))})).is_err());
-        for grace in ["1", "8d", "-1s", "", "1h30m"] {
+        for grace in ["1", "8d", "-1s", "", "7d 1s"] {
             assert!(RotateSecret { grace: Some(grace.into()) }.validate().is_err(), "{grace}");
         }
         assert_eq!(RotateSecret { grace: Some("0s".into()) }.validate(), Ok(0));
+        assert_eq!(RotateSecret { grace: Some("1h30m".into()) }.validate(), Ok(5_400_000));
     }
 
     #[test]
