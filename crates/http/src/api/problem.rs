@@ -295,6 +295,11 @@ impl Problem {
                     format!("a backup is being restored into shard {shard}; nothing happened"),
                 )
                 .retry_after(5),
+                U::OwnerTooOld { .. } => Self::new(
+                    Code::Upgrading,
+                    "the node that owns the resource runs a build that is too old; nothing happened",
+                )
+                .retry_after(5),
                 U::InvalidDecision { .. } => {
                     Self::new(Code::EntityFailed, "nothing happened; the entity's decision cannot be committed")
                 }
@@ -384,6 +389,8 @@ mod tests {
         let key = || "k".to_owned();
         let defect = Unavailable::InvalidDecision { key: key(), detail: "x".into() };
         assert_eq!(status_of(defect), (500, "entity-failed", None));
+        let old = Unavailable::OwnerTooOld { key: key(), detail: "x".into() };
+        assert_eq!(status_of(old), (503, "upgrading", Some(5)));
         let large = Unavailable::DecisionTooLarge { key: key(), bytes: 2, limit: 1 };
         assert_eq!(status_of(large), (413, "decision-too-large", None));
         assert_eq!(status_of(Unavailable::Restoring { shard }), (503, "restoring", Some(5)));

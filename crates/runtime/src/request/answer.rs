@@ -72,6 +72,10 @@ pub enum Unavailable {
     /// Fewer than a majority of the shard's replicas have free disk space; nothing happened.
     #[error("the disks of shard {shard} are full")]
     DiskFull { shard: ShardId },
+    /// The owner runs a build that does not know the entity's type, the command, or one of the entity's events. Nothing
+    /// happened. Try again: it succeeds when the owner is upgraded.
+    #[error("the owner of entity {key} runs a build that is too old: {detail}")]
+    OwnerTooOld { key: String, detail: String },
 }
 
 impl Unavailable {
