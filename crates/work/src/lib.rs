@@ -2,27 +2,35 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`tasks`] | units of work, and the routes of the programs that create them and of the workers |
+//! | [`mod@app`] | registers this app with a cluster |
+//! | `api` | all routes |
+//! | `jobs` | turns the jobs of entities and schedules into tasks |
+//! | `dispatcher` | gives the tasks of a shard to workers |
 //! | [`queues`] | the settings of queues |
 //! | [`schedules`] | tasks at certain times |
+//! | [`tasks`] | units of work |
 //! | [`documents`] | JSON under a name |
-//! | `dispatcher` | gives the tasks of a shard to workers |
-//! | [`mod@app`] | registers all this with a cluster, and defines the routes |
 //!
-//! Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md describes the routes.
+//! A module imports only those below it. Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md
+//! describes the routes.
 
+mod api;
 pub mod app;
-mod dead_letters;
 mod dispatcher;
 pub mod documents;
-mod effects;
-mod expiry;
+mod jobs;
 pub mod json;
-mod keys;
-pub mod openapi;
 pub mod queues;
-pub mod schedules;
+#[path = "schedules/mod.rs"]
+mod schedule_entity;
 mod span;
 pub mod tasks;
 
+/// Tasks that are enqueued at certain times: the entity, and the handler of its jobs.
+pub mod schedules {
+    // The handler needs the dispatcher, so it cannot be in the entity's folder.
+    pub use crate::{jobs::occurrences::run, schedule_entity::*};
+}
+
+pub use api::openapi;
 pub use app::{app, register};

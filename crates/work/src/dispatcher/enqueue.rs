@@ -2,12 +2,11 @@
 
 use super::{ASK_PAUSE, Dispatcher, KEPT_ANSWERS_PROTOCOL, Refused, Reply, Request, outlives_keys};
 use crate::{
-    json::JsonText,
     queues::Queue,
-    tasks::{self, Holder, Policy, Spec, Task},
+    tasks::{self, Holder, NewTask, Policy, Spec, Task},
 };
 use futures::future::join_all;
-use quorate_entity::{Retry, SKIPPED_VERSIONS_MIN};
+use quorate_entity::SKIPPED_VERSIONS_MIN;
 use quorate_runtime::cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -21,21 +20,6 @@ pub struct Enqueue {
     pub queue: String,
     pub tasks: Vec<NewTask>,
     pub idempotency: Option<Idempotency>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NewTask {
-    /// Fresh for each request, and the same when the request is sent again.
-    pub id: String,
-    pub payload: JsonText,
-    /// No attempt starts before this time; 0: at once.
-    pub run_at_ms: u64,
-    pub deadline_ms: Option<u64>,
-    pub priority: u8,
-    pub unique_key: Option<String>,
-    /// A field of 0 takes the queue's value.
-    pub retry: Retry,
-    pub requested_by: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -25,7 +25,7 @@ mod unique;
 mod window;
 
 pub use complete::{Complete, DoneTask, complete};
-pub use enqueue::{Enqueue, Enqueued, NewTask, enqueue};
+pub use enqueue::{Enqueue, Enqueued, enqueue};
 pub use lease::{LeaseRequest, Leased, LeasedTask};
 pub use unique::{Retried, retry};
 

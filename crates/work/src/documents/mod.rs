@@ -3,7 +3,6 @@
 //! An event holds the whole document, so only the latest one is kept. A deleted document leaves nothing behind; if it is
 //! created again, its versions are higher than all before.
 
-pub(crate) mod routes;
 #[cfg(test)]
 mod tests;
 

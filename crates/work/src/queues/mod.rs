@@ -1,6 +1,6 @@
 //! The settings of a queue. A queue exists without them, with the defaults.
 
-pub(crate) mod routes;
+pub use crate::tasks::retry::RetrySettings;
 
 use crate::{json, span::Span, tasks::Policy};
 use quorate_entity::{Codec, Context, Decision, Entity, Retry};
@@ -32,20 +32,6 @@ pub struct Settings {
     pub retention: Option<Span>,
 }
 
-/// How often a task is tried. Absent or `null`: the queue's value, or else 10 attempts, 100 ms to 30 s apart.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct RetrySettings {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1, maximum = 1_000_000)]
-    pub attempts_max: Option<u32>,
-    /// Pause before the second attempt. It doubles with each further one, ±50 %.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub backoff_min: Option<Span>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub backoff_max: Option<Span>,
-}
-
 /// Without another duration, a lease lasts this long.
 pub const LEASE_DEFAULT: Span = Span::of_s(60);
 const RETENTION_DEFAULT: Span = Span::of_s(24 * 3600);
@@ -60,18 +46,6 @@ impl Settings {
         let retry = own.or(self.retry.rules()).or(Retry::BUILT_IN);
         let retention_ms = self.retention.unwrap_or(RETENTION_DEFAULT).ms;
         Policy { retry, retention_ms }
-    }
-}
-
-impl RetrySettings {
-    pub fn rules(&self) -> Retry {
-        let ms = |span: Option<Span>| span.map_or(0, |span| span.ms);
-        Retry {
-            attempts_max: self.attempts_max.unwrap_or(0),
-            backoff_min_ms: ms(self.backoff_min),
-            backoff_max_ms: ms(self.backoff_max),
-            attempt_timeout_ms: 0,
-        }
     }
 }
 

@@ -10,15 +10,14 @@
 //! between.
 
 mod catch_up;
-mod enqueue;
+mod occurrence;
 pub(crate) mod request;
-pub(crate) mod routes;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timing;
 pub(crate) mod view;
 
-pub use enqueue::{HANDLER, Occurrence, run};
+pub use occurrence::{HANDLER, Occurrence};
 pub use timing::Timing;
 
 use crate::{json, tasks::request::EnqueueTask};

@@ -11,23 +11,23 @@
 //! [`Command::Lease`] and, when their time has come, [`Command::Wake`]. Workers send the other commands. An ended task
 //! keeps its result for the queue's retention, and is then deleted.
 
-pub(crate) mod batch_routes;
+pub(crate) mod dead_letter;
 pub(crate) mod id;
-pub(crate) mod lists;
+mod new_task;
 mod overdue;
 pub(crate) mod request;
-pub(crate) mod routes;
+pub(crate) mod retry;
 pub(crate) mod state;
 #[cfg(test)]
 mod tests;
 pub(crate) mod token;
 pub(crate) mod view;
-pub(crate) mod worker_routes;
 
+pub(crate) use new_task::NewTask;
 pub use state::{End, Lease, Phase, Policy, Spec, State, Status};
 pub use view::TaskView;
 
-use crate::{dead_letters, json::JsonText};
+use crate::json::JsonText;
 use overdue::Present;
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 use serde::{Deserialize, Serialize};
@@ -351,7 +351,7 @@ impl Step<'_> {
 
     /// `None` if an entity requested the task: that request becomes a dead letter itself.
     fn dead_letter(&self, error: String) -> Option<Effect> {
-        let letter = || dead_letters::effect(self.context.id, self.spec, self.state.attempts, error);
+        let letter = || dead_letter::effect(self.context.id, self.spec, self.state.attempts, error);
         self.spec.requested_by.is_none().then(letter)
     }
 }

@@ -1,10 +1,8 @@
 //! The bodies of requests about tasks, and how they are checked.
 
-use super::{id, state::PRIORITY_MAX};
+use super::{NewTask, id, retry::RetrySettings, state::PRIORITY_MAX};
 use crate::{
-    dispatcher::NewTask,
     json::{self, JsonText},
-    queues::RetrySettings,
     span::Span,
 };
 use quorate_http::{
@@ -23,7 +21,7 @@ const NAME_BYTES_MAX: usize = 255;
 /// Longer errors are cut.
 const ERROR_BYTES_MAX: usize = 8 << 10;
 /// The longest delay, lease and other time span.
-const SPAN_MAX: Span = Span::of_s(366 * 24 * 3600);
+pub(super) const SPAN_MAX: Span = Span::of_s(366 * 24 * 3600);
 
 /// A new task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -117,27 +115,6 @@ impl EnqueueTask {
 fn deadline(text: &str, now_ms: u64) -> Option<u64> {
     let span = humantime::parse_duration(text).ok().and_then(|span| u64::try_from(span.as_millis()).ok());
     span.map(|span| now_ms.saturating_add(span)).or_else(|| parse_rfc3339(text))
-}
-
-impl RetrySettings {
-    pub fn errors(&self, at: &str) -> Vec<FieldError> {
-        let mut errors = Vec::new();
-        let mut wrong = |field: &str, detail: String| errors.push(FieldError { field: format!("{at}{field}"), detail });
-        if self.attempts_max.is_some_and(|attempts| !(1..=1_000_000).contains(&attempts)) {
-            wrong("attempts_max", "must be from 1 to 1000000".into());
-        }
-        for (field, span) in [("backoff_min", self.backoff_min), ("backoff_max", self.backoff_max)] {
-            if span.is_some_and(|span| span.ms == 0 || span > SPAN_MAX) {
-                wrong(field, format!("must be from 1ms to {SPAN_MAX}"));
-            }
-        }
-        if let (Some(min), Some(max)) = (self.backoff_min, self.backoff_max)
-            && min > max
-        {
-            wrong("backoff_max", format!("must be at least `backoff_min`, which is {min}"));
-        }
-        errors
-    }
 }
 
 /// Refuses JSON that is too large for a task.

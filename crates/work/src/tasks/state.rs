@@ -48,7 +48,7 @@ pub struct Spec {
     pub run_at_ms: u64,
     pub deadline_ms: Option<u64>,
     pub policy: Policy,
-    /// The entity whose effect it is: see `crate::effects`.
+    /// The entity whose effect it is: see `crate::jobs::effects`.
     pub requested_by: Option<String>,
     pub created_at_ms: u64,
 }

@@ -1,7 +1,7 @@
 //! A task as the API shows it.
 
-use super::{Creation, Phase, State, Status, Task};
-use crate::{dispatcher::NewTask, json::JsonText};
+use super::{Creation, NewTask, Phase, State, Status, Task};
+use crate::json::JsonText;
 use quorate_http::{resource::Shown, time::rfc3339};
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -1,12 +1,12 @@
 //! `GET /v1/tasks`.
 
 use super::{
-    Status, Task, TaskView, id,
-    state::{ALL, QUEUE, STATUS},
-};
-use crate::{
     expiry,
     openapi::{ConsistencyParam, PageParams, TaskFilters},
+};
+use crate::tasks::{
+    self, Status, Task, TaskView, id,
+    state::{ALL, QUEUE, STATUS},
 };
 use axum::{Json, extract::State, http::Uri};
 use quorate_entity::Place;
@@ -47,7 +47,7 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
         (None, Some(status)) => Listing::of(STATUS, status.name()),
         (None, None) => Listing::of(ALL, ""),
     };
-    let view = |id: &str, state: &super::State, version| {
+    let view = |id: &str, state: &tasks::State, version| {
         let view = TaskView::at(id, state, version, api.cluster.now_ms())?;
         status.is_none_or(|status| status == view.status).then_some(view)
     };

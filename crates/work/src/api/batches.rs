@@ -1,15 +1,17 @@
 //! Several tasks in one request: `POST /v1/tasks/batch` and `POST /v1/queues/{queue}/complete`.
 
 use super::{
-    Rejection, Status, TaskView, id,
-    request::{BATCH_MAX, CompleteTasks, CompletedTask, EnqueueTasks, check_size, parse_token},
-    routes::{new_id, rejected, with_view},
-};
-use crate::{
-    dispatcher::{self, Complete, DoneTask, Enqueue, NewTask},
-    json::JsonText,
     keys,
     openapi::KeyHeader,
+    tasks::{new_id, rejected, with_view},
+};
+use crate::{
+    dispatcher::{self, Complete, DoneTask, Enqueue},
+    json::JsonText,
+    tasks::{
+        NewTask, Rejection, Status, TaskView, id,
+        request::{BATCH_MAX, CompleteTasks, CompletedTask, EnqueueTasks, check_size, parse_token},
+    },
 };
 use axum::{
     Json as JsonBody,

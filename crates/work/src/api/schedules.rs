@@ -1,9 +1,11 @@
 //! `/v1/schedules`.
 
-use super::{ALL, Command, Rejection, Reply, Schedule, request::PutSchedule, view::ScheduleView};
-use crate::{
+use super::{
     expiry,
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
+};
+use crate::{
+    schedules::{self, ALL, Command, Rejection, Reply, Schedule, request::PutSchedule, view::ScheduleView},
     tasks::{Task, id},
 };
 use axum::{
@@ -113,7 +115,8 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<Schedule
         // The list is sorted by name, so any name marks a position, even without a schedule.
         after => after.clone().map(|id| Place { order: 0, id }),
     };
-    let view = |name: &str, state: &super::State, version| ScheduleView::at(name, state, version, api.cluster.now_ms());
+    let view =
+        |name: &str, state: &schedules::State, version| ScheduleView::at(name, state, version, api.cluster.now_ms());
     expiry::page::<Schedule, _>(&api, &asked, Listing::of(ALL, "").after(after), view).await
 }
 

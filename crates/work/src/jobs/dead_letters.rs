@@ -1,28 +1,16 @@
-//! The dead letters of clients' tasks, and an operator's retry of one.
-//!
-//! A letter outlives its task. So it contains the queue, the payload and the unique key, from which the task is created
-//! again.
+//! An operator's retry of the dead letter of a task.
 
+use super::effects::{TIMEOUT, again, new_task};
 use crate::{
-    dispatcher::{self, Enqueue, Enqueued, NewTask, Retried},
-    effects::{TIMEOUT, again, new_task},
+    dispatcher::{self, Enqueue, Enqueued, Retried},
     json::JsonText,
-    tasks::Spec,
+    tasks::{
+        NewTask,
+        dead_letter::{KEY_SEPARATOR, QUEUE_PREFIX},
+    },
 };
-use quorate_entity::{Effect, Task as EffectTask, TimedTask};
+use quorate_entity::TimedTask;
 use quorate_runtime::cluster::{Cluster, TaskContext, TaskError};
-
-/// The prefix of the handler name. No handler in Rust has such a name, so none gets the payload of a client.
-const QUEUE_PREFIX: &str = "queue:";
-/// Separates the id of the task from its unique key in the tag. Operators see a tag only up to this character.
-const KEY_SEPARATOR: char = '\0';
-
-/// The effect that leaves the dead letter of a task.
-pub fn effect(id: &str, spec: &Spec, attempts: u32, error: String) -> Effect {
-    let tag = spec.unique_key.as_ref().map_or_else(|| id.to_owned(), |key| format!("{id}{KEY_SEPARATOR}{key}"));
-    let task = EffectTask::new(format!("{QUEUE_PREFIX}{}", spec.queue), tag, spec.payload.as_str().as_bytes().to_vec());
-    Effect::dead_letter(task, attempts, error)
-}
 
 /// Runs the task of a dead letter again. If another task has its unique key, the error makes it a dead letter again.
 pub async fn retry(cluster: &Cluster, context: &TaskContext, letter: TimedTask) -> Result<(), TaskError> {

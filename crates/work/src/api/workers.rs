@@ -1,18 +1,21 @@
 //! The routes of workers: lease, complete, fail, extend, release.
 
 use super::{
-    Command, Task, TaskView,
-    id::checked,
-    request::{
-        CompleteTask, ExtendTask, FailTask, LeaseTasks, ReleaseTask, check_size, lease_error, parse_token, token_text,
-    },
-    routes::change,
+    openapi::{KeyHeader, ProblemResponse, WriteHeaders},
+    tasks::change,
 };
 use crate::{
     dispatcher::{Dispatcher, LeaseRequest, Leased, LeasedTask, Reply, Request},
     json::JsonText,
-    openapi::{KeyHeader, ProblemResponse, WriteHeaders},
     queues::LEASE_DEFAULT,
+    tasks::{
+        Command, Task, TaskView,
+        id::checked,
+        request::{
+            CompleteTask, ExtendTask, FailTask, LeaseTasks, ReleaseTask, check_size, lease_error, parse_token,
+            token_text,
+        },
+    },
 };
 use axum::{
     Extension, Json as JsonBody,

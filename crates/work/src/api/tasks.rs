@@ -1,11 +1,13 @@
 //! `/v1/tasks`: for programs that have work done.
 
-use super::{Command, Rejection, Reply, Task, TaskView, id, request::EnqueueTask};
-use crate::{
-    dispatcher::{self, Enqueue, Enqueued, NewTask, Refused},
+use super::{
     expiry,
     keys::{self, Claim},
     openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WaitHeader, WriteHeaders},
+};
+use crate::{
+    dispatcher::{self, Enqueue, Enqueued, Refused},
+    tasks::{self, Command, NewTask, Rejection, Reply, Task, TaskView, id, request::EnqueueTask},
 };
 use axum::{
     extract::{Path, State},
@@ -154,7 +156,7 @@ pub async fn read(Path(id): Path<String>, headers: HeaderMap, get: Get) -> Resul
 }
 
 /// Follows a task until it has ended, at most for `wait`. Returns its last known state.
-async fn until_ended(api: &Api, id: &str, mut found: Snapshot<super::State>, wait: Duration) -> Snapshot<super::State> {
+async fn until_ended(api: &Api, id: &str, mut found: Snapshot<tasks::State>, wait: Duration) -> Snapshot<tasks::State> {
     let (task, deadline) = (api.cluster.entity::<Task>(id), Instant::now() + wait);
     while !found.state.status().has_ended() && Instant::now() < deadline {
         match task.changed(found.version, deadline - Instant::now()).await {

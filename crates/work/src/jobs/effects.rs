@@ -8,11 +8,11 @@
 //! The id of the queue's task follows from the effect, so the next owner of the entity waits for the same task. Payload
 //! and result are MessagePack for the entity and JSON for the worker.
 
+use super::dead_letters;
 use crate::{
-    dead_letters,
-    dispatcher::{Enqueue, NewTask, enqueue},
+    dispatcher::{Enqueue, enqueue},
     json::JsonText,
-    tasks::{End, Phase, State, Task, id, request::JSON_BYTES_MAX},
+    tasks::{End, NewTask, Phase, State, Task, id, request::JSON_BYTES_MAX},
 };
 use quorate_entity::{Entity, TimedTask, codec};
 use quorate_runtime::cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError};
@@ -27,7 +27,7 @@ pub fn again(why: impl ToString) -> TaskError {
     TaskError::Retry(why.to_string())
 }
 
-/// Has the task of an entity done, and waits for its end.
+/// Sends an entity's job to a queue, and waits for its result.
 pub async fn run(node: NodeHandle, context: TaskContext, timed: TimedTask) -> Result<Vec<u8>, TaskError> {
     let cluster = node.cluster().ok_or_else(|| again("this node is stopping"))?;
     if context.entity_type == Task::TYPE {

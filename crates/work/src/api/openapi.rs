@@ -2,7 +2,7 @@
 
 pub use quorate_http::openapi::*;
 
-use crate::{documents, queues, schedules, tasks};
+use super::{batches, documents, queues, schedules, task_lists, tasks, workers};
 use utoipa::{IntoParams, OpenApi};
 
 #[derive(OpenApi)]
@@ -20,15 +20,15 @@ use utoipa::{IntoParams, OpenApi};
         (name = "documents", description = "JSON under a name"),
     ),
     paths(
-        tasks::routes::enqueue, tasks::routes::read, tasks::routes::cancel, tasks::lists::list,
-        tasks::batch_routes::enqueue, tasks::batch_routes::complete,
-        tasks::worker_routes::lease, tasks::worker_routes::complete, tasks::worker_routes::fail,
-        tasks::worker_routes::extend, tasks::worker_routes::release,
-        queues::routes::put, queues::routes::read,
-        schedules::routes::put, schedules::routes::read, schedules::routes::list, schedules::routes::delete,
-        schedules::routes::pause, schedules::routes::resume, schedules::routes::trigger,
-        documents::routes::put, documents::routes::read, documents::routes::patch, documents::routes::delete,
-        documents::routes::list,
+        tasks::enqueue, tasks::read, tasks::cancel, task_lists::list,
+        batches::enqueue, batches::complete,
+        workers::lease, workers::complete, workers::fail,
+        workers::extend, workers::release,
+        queues::put, queues::read,
+        schedules::put, schedules::read, schedules::list, schedules::delete,
+        schedules::pause, schedules::resume, schedules::trigger,
+        documents::put, documents::read, documents::patch, documents::delete,
+        documents::list,
     ),
 )]
 struct Description;
@@ -64,5 +64,5 @@ pub struct TaskFilters {
     queue: Option<String>,
     /// Only tasks that currently have this status.
     #[param(inline)]
-    status: Option<tasks::Status>,
+    status: Option<crate::tasks::Status>,
 }

@@ -1,9 +1,9 @@
 //! `/v1/documents`. The body of a document's route is the document itself.
 
-use super::{COLLECTION, Command, DOCUMENT_BYTES_MAX, Document, Rejection, Reply, State as Stored};
+use super::openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders};
 use crate::{
+    documents::{COLLECTION, Command, DOCUMENT_BYTES_MAX, Document, Rejection, Reply, State as Stored},
     json::JsonText,
-    openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders},
     span::Span,
     tasks::id::checked,
 };

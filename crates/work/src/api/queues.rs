@@ -1,8 +1,8 @@
 //! `/v1/queues/{queue}`.
 
-use super::{Command, Queue, Reply, RetrySettings, Settings};
+use super::openapi::{ConsistencyParam, ProblemResponse, WriteHeaders};
 use crate::{
-    openapi::{ConsistencyParam, ProblemResponse, WriteHeaders},
+    queues::{Command, Queue, Reply, RetrySettings, Settings},
     span::Span,
     tasks::{id::checked, request::lease_error},
 };
