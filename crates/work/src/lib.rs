@@ -18,12 +18,12 @@ mod api;
 pub mod app;
 mod dispatcher;
 pub mod documents;
+mod duration;
 mod jobs;
 pub mod json;
 pub mod queues;
 #[path = "schedules/mod.rs"]
 mod schedule_entity;
-mod span;
 pub mod tasks;
 
 /// Tasks that are enqueued at certain times: the entity, and the handler of its jobs.

@@ -3,8 +3,8 @@
 use super::openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders};
 use crate::{
     documents::{COLLECTION, Command, DOCUMENT_BYTES_MAX, Document, Rejection, Reply, State as Stored},
+    duration::HumanDuration,
     json::JsonText,
-    span::Span,
     tasks::id::checked,
 };
 use axum::{
@@ -29,7 +29,7 @@ use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
 
 /// The longest `ttl`.
-const TTL_MAX: Span = Span::of_s(10 * 366 * 24 * 3600);
+const TTL_MAX: HumanDuration = HumanDuration::of_s(10 * 366 * 24 * 3600);
 
 /// A document in a list.
 #[derive(Debug, Serialize, ToSchema)]
@@ -131,7 +131,8 @@ fn too_large(bytes: usize) -> Problem {
 
 fn ttl(params: &mut Params) -> Result<Option<u64>, Problem> {
     let Some(text) = params.take("ttl")? else { return Ok(None) };
-    let read: Result<Span, serde::de::value::Error> = serde::Deserialize::deserialize(text.into_deserializer());
+    let read: Result<HumanDuration, serde::de::value::Error> =
+        serde::Deserialize::deserialize(text.into_deserializer());
     match read {
         Ok(ttl) if ttl.ms > 0 && ttl <= TTL_MAX => Ok(Some(ttl.ms)),
         Ok(_) => Err(invalid("ttl", format!("must be from 1ms to {TTL_MAX}"))),

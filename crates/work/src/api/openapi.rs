@@ -52,7 +52,7 @@ pub struct WaitHeader {
 pub struct TtlParam {
     /// Delete the document after this time. Without it, the document stays.
     #[param(inline, example = "24h")]
-    ttl: Option<crate::span::Span>,
+    ttl: Option<crate::duration::HumanDuration>,
 }
 
 #[derive(IntoParams)]

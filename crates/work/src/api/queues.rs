@@ -2,8 +2,8 @@
 
 use super::openapi::{ConsistencyParam, ProblemResponse, WriteHeaders};
 use crate::{
+    duration::HumanDuration,
     queues::{Command, Queue, Reply, RetrySettings, Settings},
-    span::Span,
     tasks::{id::checked, request::lease_error},
 };
 use axum::{extract::Path, http::StatusCode, response::Response};
@@ -24,9 +24,9 @@ pub struct QueueView {
     pub paused: bool,
     pub concurrency: Option<u32>,
     pub rate_per_second: Option<f64>,
-    pub lease: Option<Span>,
+    pub lease: Option<HumanDuration>,
     pub retry: RetrySettings,
-    pub retention: Option<Span>,
+    pub retention: Option<HumanDuration>,
     pub version: u64,
 }
 

@@ -2,7 +2,7 @@
 
 pub use crate::tasks::retry::RetrySettings;
 
-use crate::{json, span::Span, tasks::Policy};
+use crate::{duration::HumanDuration, json, tasks::Policy};
 use quorate_entity::{Codec, Context, Decision, Entity, Retry};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -23,18 +23,18 @@ pub struct Settings {
     #[schema(minimum = 0.001, maximum = 1_000_000)]
     pub rate_per_second: Option<f64>,
     /// Duration of a lease for workers that do not ask for one; `null`: 60 s.
-    pub lease: Option<Span>,
+    pub lease: Option<HumanDuration>,
     /// For tasks without rules of their own. It applies to tasks that are enqueued from now on.
     #[serde(deserialize_with = "json::object")]
     pub retry: RetrySettings,
     /// Time for which an ended task and its result are kept; `null`: 24 h. It applies to tasks that are enqueued from now
     /// on.
-    pub retention: Option<Span>,
+    pub retention: Option<HumanDuration>,
 }
 
 /// Without another duration, a lease lasts this long.
-pub const LEASE_DEFAULT: Span = Span::of_s(60);
-const RETENTION_DEFAULT: Span = Span::of_s(24 * 3600);
+pub const LEASE_DEFAULT: HumanDuration = HumanDuration::of_s(60);
+const RETENTION_DEFAULT: HumanDuration = HumanDuration::of_s(24 * 3600);
 
 impl Settings {
     pub fn lease_ms(&self) -> u64 {

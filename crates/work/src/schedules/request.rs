@@ -4,7 +4,7 @@ use super::{
     Missed, Plan, Timing,
     timing::{self, Wrong},
 };
-use crate::{span::Span, tasks::request::EnqueueTask};
+use crate::{duration::HumanDuration, tasks::request::EnqueueTask};
 use quorate_http::{
     problem::{FieldError, Problem},
     time::parse_rfc3339,
@@ -12,8 +12,8 @@ use quorate_http::{
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-const INTERVAL_MIN: Span = Span::of_s(1);
-const INTERVAL_MAX: Span = Span::of_s(366 * 24 * 3600);
+const INTERVAL_MIN: HumanDuration = HumanDuration::of_s(1);
+const INTERVAL_MAX: HumanDuration = HumanDuration::of_s(366 * 24 * 3600);
 
 /// A schedule: one of `cron`, `every` and `at`, and the task.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -26,7 +26,7 @@ pub struct PutSchedule {
     pub cron: Option<String>,
     /// An interval of at least a second.
     #[serde(default)]
-    pub every: Option<Span>,
+    pub every: Option<HumanDuration>,
     /// A time: the task is enqueued once.
     #[serde(default)]
     #[schema(format = DateTime)]

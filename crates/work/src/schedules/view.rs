@@ -1,7 +1,7 @@
 //! A schedule as the API shows it.
 
 use super::{Missed, Schedule, State, Timing};
-use crate::{span::Span, tasks::request::EnqueueTask};
+use crate::{duration::HumanDuration, tasks::request::EnqueueTask};
 use quorate_http::{resource::Shown, time::rfc3339};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -19,7 +19,7 @@ pub struct ScheduleView {
     pub timezone: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub every: Option<Span>,
+    pub every: Option<HumanDuration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
     pub at: Option<String>,
@@ -66,7 +66,7 @@ impl ScheduleView {
         let (mut cron, mut timezone, mut every, mut at) = (None, None, None, None);
         match plan.timing {
             Timing::Cron { expression, timezone: zone } => (cron, timezone) = (Some(expression), Some(zone)),
-            Timing::Every { interval_ms, .. } => every = Some(Span { ms: interval_ms }),
+            Timing::Every { interval_ms, .. } => every = Some(HumanDuration { ms: interval_ms }),
             Timing::At { at_ms } => at = Some(rfc3339(at_ms)),
         }
         Some(Self {

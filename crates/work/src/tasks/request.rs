@@ -2,8 +2,8 @@
 
 use super::{NewTask, id, retry::RetrySettings, state::PRIORITY_MAX};
 use crate::{
+    duration::HumanDuration,
     json::{self, JsonText},
-    span::Span,
 };
 use quorate_http::{
     problem::{Code, FieldError, Problem},
@@ -20,8 +20,8 @@ pub const BATCH_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 255;
 /// Longer errors are cut.
 const ERROR_BYTES_MAX: usize = 8 << 10;
-/// The longest delay, lease and other time span.
-pub(super) const SPAN_MAX: Span = Span::of_s(366 * 24 * 3600);
+/// The longest delay, lease and other duration.
+pub(super) const DURATION_MAX: HumanDuration = HumanDuration::of_s(366 * 24 * 3600);
 
 /// A new task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -36,7 +36,7 @@ pub struct EnqueueTask {
     pub payload: JsonText,
     /// Time until the first attempt may start. Not together with `run_at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub delay: Option<Span>,
+    pub delay: Option<HumanDuration>,
     /// Earliest start of the first attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
@@ -71,11 +71,11 @@ impl EnqueueTask {
                 wrong("run_at", "cannot be combined with `delay`".into());
                 0
             }
-            (Some(delay), None) if delay > SPAN_MAX => {
-                wrong("delay", format!("must be at most {SPAN_MAX}"));
+            (Some(delay), None) if delay > DURATION_MAX => {
+                wrong("delay", format!("must be at most {DURATION_MAX}"));
                 0
             }
-            (Some(Span { ms: 0 }), None) | (None, None) => 0,
+            (Some(HumanDuration { ms: 0 }), None) | (None, None) => 0,
             (Some(delay), None) => now_ms.saturating_add(delay.ms),
             (None, Some(time)) => parse_rfc3339(time).unwrap_or_else(|| {
                 wrong("run_at", "is no RFC 3339 time; send one like 2026-11-23T21:20:24Z".into());
@@ -113,8 +113,8 @@ impl EnqueueTask {
 
 /// A time, or a duration from now.
 fn deadline(text: &str, now_ms: u64) -> Option<u64> {
-    let span = humantime::parse_duration(text).ok().and_then(|span| u64::try_from(span.as_millis()).ok());
-    span.map(|span| now_ms.saturating_add(span)).or_else(|| parse_rfc3339(text))
+    let duration = humantime::parse_duration(text).ok().and_then(|duration| u64::try_from(duration.as_millis()).ok());
+    duration.map(|duration| now_ms.saturating_add(duration)).or_else(|| parse_rfc3339(text))
 }
 
 /// Refuses JSON that is too large for a task.
@@ -149,9 +149,9 @@ pub struct LeaseTasks {
     #[schema(minimum = 1, maximum = 1000)]
     pub max: Option<u32>,
     /// Time to wait for a first task; none if absent.
-    pub wait: Option<Span>,
+    pub wait: Option<HumanDuration>,
     /// Duration of the leases; that of the queue if absent.
-    pub lease: Option<Span>,
+    pub lease: Option<HumanDuration>,
 }
 
 impl LeaseTasks {
@@ -170,9 +170,9 @@ impl LeaseTasks {
 }
 
 /// The longest lease.
-const LEASE_MAX: Span = Span::of_s(24 * 3600);
+const LEASE_MAX: HumanDuration = HumanDuration::of_s(24 * 3600);
 
-pub fn lease_error(field: &str, lease: Option<Span>) -> Option<FieldError> {
+pub fn lease_error(field: &str, lease: Option<HumanDuration>) -> Option<FieldError> {
     let is_wrong = lease.is_some_and(|lease| lease.ms == 0 || lease > LEASE_MAX);
     is_wrong.then(|| FieldError { field: field.into(), detail: format!("must be from 1ms to {LEASE_MAX}") })
 }
@@ -223,7 +223,7 @@ pub struct FailTask {
     pub retry: bool,
     /// Pause before the next attempt, instead of the one that follows from the retry rules.
     #[serde(default)]
-    pub delay: Option<Span>,
+    pub delay: Option<HumanDuration>,
 }
 
 fn yes() -> bool {
@@ -245,7 +245,7 @@ pub struct ExtendTask {
     pub lease_token: String,
     /// The lease then ends this long from now; 60 s if absent.
     #[serde(default)]
-    pub lease: Option<Span>,
+    pub lease: Option<HumanDuration>,
 }
 
 /// A worker returns a task that it has not started.

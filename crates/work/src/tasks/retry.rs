@@ -1,7 +1,7 @@
 //! [`RetrySettings`]: the retry rules of a task or a queue, as clients write them.
 
-use super::request::SPAN_MAX;
-use crate::span::Span;
+use super::request::DURATION_MAX;
+use crate::duration::HumanDuration;
 use quorate_entity::Retry;
 use quorate_http::problem::FieldError;
 use serde::{Deserialize, Serialize};
@@ -16,14 +16,14 @@ pub struct RetrySettings {
     pub attempts_max: Option<u32>,
     /// Pause before the second attempt. It doubles with each further one, ±50 %.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub backoff_min: Option<Span>,
+    pub backoff_min: Option<HumanDuration>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub backoff_max: Option<Span>,
+    pub backoff_max: Option<HumanDuration>,
 }
 
 impl RetrySettings {
     pub fn rules(&self) -> Retry {
-        let ms = |span: Option<Span>| span.map_or(0, |span| span.ms);
+        let ms = |duration: Option<HumanDuration>| duration.map_or(0, |duration| duration.ms);
         Retry {
             attempts_max: self.attempts_max.unwrap_or(0),
             backoff_min_ms: ms(self.backoff_min),
@@ -38,9 +38,9 @@ impl RetrySettings {
         if self.attempts_max.is_some_and(|attempts| !(1..=1_000_000).contains(&attempts)) {
             wrong("attempts_max", "must be from 1 to 1000000".into());
         }
-        for (field, span) in [("backoff_min", self.backoff_min), ("backoff_max", self.backoff_max)] {
-            if span.is_some_and(|span| span.ms == 0 || span > SPAN_MAX) {
-                wrong(field, format!("must be from 1ms to {SPAN_MAX}"));
+        for (field, duration) in [("backoff_min", self.backoff_min), ("backoff_max", self.backoff_max)] {
+            if duration.is_some_and(|duration| duration.ms == 0 || duration > DURATION_MAX) {
+                wrong(field, format!("must be from 1ms to {DURATION_MAX}"));
             }
         }
         if let (Some(min), Some(max)) = (self.backoff_min, self.backoff_max)

@@ -1,7 +1,7 @@
-//! [`Span`]: durations in requests, written as in the configuration.
+//! [`HumanDuration`]: durations in requests, written as in the configuration.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use std::{fmt, time::Duration};
+use std::{borrow::Cow, fmt, time::Duration};
 use utoipa::{
     PartialSchema, ToSchema,
     openapi::{
@@ -12,11 +12,11 @@ use utoipa::{
 
 /// A duration in milliseconds. In JSON a text such as `"30s"` or `"1h 30m"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Span {
+pub struct HumanDuration {
     pub ms: u64,
 }
 
-impl Span {
+impl HumanDuration {
     pub const fn of_s(seconds: u64) -> Self {
         Self { ms: seconds * 1000 }
     }
@@ -26,19 +26,19 @@ impl Span {
     }
 }
 
-impl fmt::Display for Span {
+impl fmt::Display for HumanDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         humantime::format_duration(self.duration()).fmt(f)
     }
 }
 
-impl Serialize for Span {
+impl Serialize for HumanDuration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl<'de> Deserialize<'de> for Span {
+impl<'de> Deserialize<'de> for HumanDuration {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_str(Text)
     }
@@ -47,23 +47,23 @@ impl<'de> Deserialize<'de> for Span {
 struct Text;
 
 impl de::Visitor<'_> for Text {
-    type Value = Span;
+    type Value = HumanDuration;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a duration such as \"30s\" or \"15m\"")
     }
 
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<Span, E> {
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<HumanDuration, E> {
         let shown: String = text.chars().take(32).collect();
         let duration = humantime::parse_duration(text);
         let duration =
             duration.map_err(|_| E::custom(format!("`{shown}` is not a duration such as \"30s\" or \"15m\"")))?;
         let ms = u64::try_from(duration.as_millis());
-        ms.map(|ms| Span { ms }).map_err(|_| E::custom(format!("`{shown}` is too long")))
+        ms.map(|ms| HumanDuration { ms }).map_err(|_| E::custom(format!("`{shown}` is too long")))
     }
 }
 
-impl PartialSchema for Span {
+impl PartialSchema for HumanDuration {
     fn schema() -> RefOr<Schema> {
         let description = "A duration: numbers with the units `ms`, `s`, `m`, `h`, `d`.";
         let text = ObjectBuilder::new().schema_type(Type::String).description(Some(description));
@@ -71,7 +71,12 @@ impl PartialSchema for Span {
     }
 }
 
-impl ToSchema for Span {}
+impl ToSchema for HumanDuration {
+    /// Generated clients have a type of this name.
+    fn name() -> Cow<'static, str> {
+        "Span".into()
+    }
+}
 
 #[cfg(test)]
 mod tests {
@@ -82,15 +87,15 @@ mod tests {
         for (text, ms) in
             [("\"500ms\"", 500), ("\"30s\"", 30_000), ("\"1h 30m\"", 5_400_000), ("\"2days\"", 172_800_000)]
         {
-            let span: Span = serde_json::from_str(text).expect("a duration");
-            assert_eq!(span.ms, ms, "{text}");
+            let duration: HumanDuration = serde_json::from_str(text).expect("a duration");
+            assert_eq!(duration.ms, ms, "{text}");
             assert_eq!(
-                serde_json::from_str::<Span>(&serde_json::to_string(&span).expect("JSON")).expect("again"),
-                span
+                serde_json::from_str::<HumanDuration>(&serde_json::to_string(&duration).expect("JSON")).expect("again"),
+                duration
             );
         }
         for bad in ["\"\"", "\"30\"", "30", "\"soon\"", "\"-1s\"", "null"] {
-            assert!(serde_json::from_str::<Span>(bad).is_err(), "{bad}");
+            assert!(serde_json::from_str::<HumanDuration>(bad).is_err(), "{bad}");
         }
     }
 }
