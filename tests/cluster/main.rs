@@ -8,6 +8,7 @@ mod chaos;
 mod cli;
 mod dev;
 mod duplicates;
+mod engines;
 mod events;
 mod exposition;
 mod garbage;

@@ -1,7 +1,8 @@
-//! The store on disk: the journal in segment files, the state in files of sorted runs.
+//! The store on disk: the journal in segment files, the state in files of sorted runs or in sled.
 
 use super::{
-    Done, EntryRecord, Error, GroupState, Options, StateRead, Storage, Write,
+    Done, EntryRecord, Error, GroupState, Options, StateEngine, StateRead, Storage, Write,
+    any_state::AnyState,
     faults::Faults,
     format,
     journal::{
@@ -13,7 +14,7 @@ use super::{
     pipeline::Pipeline,
     recover::{self, DirLock, Recovered},
     space::DiskSpace,
-    state::{Nothing, StateEngine, StateStore},
+    state::Nothing,
 };
 use bytes::{Bytes, BytesMut};
 use quorate_entity::GroupId;
@@ -38,7 +39,7 @@ pub struct SledStorage {
     state_pipeline: Pipeline<Nothing>,
     journal_pipeline: Pipeline<Index>,
     table: RecordTable,
-    state: StateStore,
+    state: AnyState,
     segments_kept: usize,
     kept_for: Duration,
     space: DiskSpace,
@@ -61,12 +62,10 @@ impl SledStorage {
     /// Like [`SledStorage::open`]. `faults` can hold back the syncs or make them fail.
     pub fn open_with_faults(dir: &Path, options: &Options, faults: Faults) -> Result<Self, Error> {
         let recovered = recover::open(dir, options, faults.clone())?;
-        let Recovered { journal, index, table, db, state, space, files, lock, poison, format } = recovered;
+        let Recovered { journal, index, table, state, space, lock, poison, format } = recovered;
         let journal_pipeline = Pipeline::start("storage-journal", index, options, poison.clone(), journal)?;
         let journal = journal_pipeline.shared();
-        let (theirs, their_faults) = (space.clone(), faults.clone());
-        let engine = StateEngine::start(db, state.clone(), files, theirs, their_faults, journal, poison.clone())?;
-        let state_pipeline = Pipeline::start("storage-state", Nothing, options, poison, engine)?;
+        let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, poison)?;
         let kept = options.journal_kept.as_u64().min(space.size_bytes() / JOURNAL_SHARE);
         let segments_kept = kept.div_ceil(options.segment_bytes.as_u64().max(1)) as usize;
         let kept_for = options.journal_kept_for;
@@ -83,6 +82,11 @@ impl SledStorage {
             format: format.into(),
             _lock: lock,
         })
+    }
+
+    /// The engine with which the directory was created, whatever [`Options::state_engine`] says.
+    pub fn state_engine(&self) -> StateEngine {
+        self.state.engine()
     }
 
     /// The places of the journal's records, for tests that damage them.
@@ -130,7 +134,7 @@ impl Storage for SledStorage {
     }
 
     fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
-        Arc::new(self.state.pin(group))
+        self.state.pin(group)
     }
 
     fn format(&self) -> Option<u16> {
@@ -152,7 +156,7 @@ impl StateRead for SledStorage {
     }
 
     fn scan(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
-        self.state.scan(start..end, limit)
+        self.state.scan(start, end, limit)
     }
 }
 

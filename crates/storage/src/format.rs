@@ -55,7 +55,7 @@ pub(super) fn mark(dir: &Path, format: u16) -> io::Result<()> {
 
 /// Moves the lock file into a directory of the same name. Builds of format 2 read no mark. They cannot open a directory
 /// as their lock file, so they stop before they change anything. The lock stays held: it belongs to the open file.
-fn lock_out_format_2(dir: &Path) -> io::Result<()> {
+pub(super) fn lock_out_format_2(dir: &Path) -> io::Result<()> {
     let (lock, new) = (dir.join(LOCK_FILE), dir.join("lock.new"));
     if lock.is_dir() {
         return Ok(());

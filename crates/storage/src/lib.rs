@@ -7,6 +7,8 @@
 //! submit(state) ─▶ state writer: a file with a sorted run ─▶ fsync ─▶ its name into sled ─▶ fdatasync ─▶ `done`
 //! ```
 //!
+//! With [`StateEngine::Sled`], the state writer puts the pairs themselves into sled.
+//!
 //! Journal writes of one caller become durable in the order of submission, and so do state writes. To order one after
 //! the other, wait for `done`.
 //!
@@ -21,7 +23,9 @@
 //! | `pipeline` | the bounded queue and the writer thread that all stores use |
 //! | `admission` | checks writes before they are queued: sizes, consecutive indexes, no gaps |
 //! | `journal` | the journal: its files, its writer, and the place of each entry |
-//! | `state` | the state store: files of sorted runs, and readers that outlive merges |
+//! | `state` | the state engine `runs`: files of sorted runs, and readers that outlive merges |
+//! | `sled_state` | the state engine `sled`: pairs in sled, with atomic writes and pins |
+//! | `state_engine`, `any_state` | choose the engine of a directory, and open it |
 //! | `space` | free disk space: stops writes in time, and keeps a reserve |
 //! | `disk`, `recover` | the store on disk, read, opened and checked |
 //! | `format` | the format of the data directory |
@@ -34,6 +38,7 @@
 
 mod access;
 mod admission;
+mod any_state;
 #[cfg(any(test, fuzzing))]
 #[cfg_attr(not(test), allow(dead_code, reason = "the fuzz target needs only a part"))]
 mod conformance;
@@ -49,8 +54,10 @@ mod options;
 mod pipeline;
 mod recover;
 mod set_aside;
+mod sled_state;
 mod space;
 mod state;
+mod state_engine;
 #[cfg(test)]
 mod tests;
 
@@ -65,6 +72,7 @@ pub use memory::{MemoryStorage, Steps};
 pub use options::Options;
 pub use set_aside::set_aside;
 pub use space::{DiskSpace, DiskUsage};
+pub use state_engine::StateEngine;
 
 use bytes::Bytes;
 use quorate_entity::GroupId;
@@ -167,6 +175,9 @@ pub trait Storage: StateRead {
     ///
     /// A pin delays nobody, but it uses disk space. Data that it reads and that was merged away since (at most the
     /// group's present size) is deleted when the pin is dropped. Drop the pin before the directory is opened again.
+    ///
+    /// With [`StateEngine::Sled`], a pin keeps the replaced values in memory instead. Beyond 128 MiB, its reads return
+    /// [`Error::Refused`].
     fn pin(&self, group: GroupId) -> Arc<dyn StateRead>;
 
     /// The format with which the store is marked. `None` for a store without files.

@@ -1,3 +1,4 @@
+use super::StateEngine;
 use bytesize::ByteSize;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -6,6 +7,8 @@ use std::time::Duration;
 #[derive(Debug, Clone, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
+    /// The engine of the state store of a new directory. An existing directory keeps its engine.
+    pub state_engine: StateEngine,
     /// Memory for cached blocks of state, with their indexes and filters.
     pub cache_bytes_max: ByteSize,
     /// Size of the journal's segments, allocated in advance.
@@ -33,6 +36,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Self {
+            state_engine: StateEngine::default(),
             cache_bytes_max: ByteSize::mib(64),
             segment_bytes: ByteSize::mib(8),
             journal_kept: ByteSize::mib(128),

@@ -6,13 +6,15 @@
 //! - Read the journal. Every record must be present, intact and chained to the one before. The journal must reach the
 //!   note in the head file, and no group may have a gap.
 //! - Read the lists of the state store. They must be intact, the file of every run must have its full length, and the
-//!   store must have reached the epoch that the journal has noted. Runs are checked when they are read.
+//!   store must have reached the epoch that the journal has noted. Runs are checked when they are read. With the engine
+//!   `sled`, all pairs are checked instead of the lists.
 //!
 //! sled can panic on a damaged file. So all of this runs on its own thread, and a panic there is reported as
 //! corruption.
 
 use super::{
     Error, Options, access,
+    any_state::OpenedState,
     faults::Faults,
     format,
     journal::{
@@ -28,7 +30,7 @@ use super::{
     },
     pipeline::{Poison, panic_text},
     space::DiskSpace,
-    state::StateStore,
+    state_engine,
 };
 use std::{
     fs::{self, File, TryLockError},
@@ -48,11 +50,6 @@ pub(super) const SLED_DIR: &str = "sled";
 pub(super) const SLED_FILE: &str = "db";
 /// The lock file. From format 3 on, a directory with the lock file under the same name.
 pub(super) const LOCK_FILE: &str = "lock";
-/// sled holds only the lists of runs, some kilobytes.
-const SLED_SEGMENT_BYTES: usize = 512 << 10;
-const SLED_CACHE_BYTES: u64 = 8 << 20;
-/// Disk space that sled may take when it is opened: it fills up its last segment and writes a snapshot.
-pub(super) const SLED_OPEN_BYTES: u64 = SLED_SEGMENT_BYTES as u64 + (1 << 20);
 /// Maximum wait until sled releases a database that this process has closed.
 const RELEASE_WAIT: Duration = Duration::from_secs(5);
 
@@ -61,11 +58,8 @@ pub(super) struct Recovered {
     pub journal: Engine,
     pub index: Index,
     pub table: RecordTable,
-    pub db: sled::Db,
-    pub state: StateStore,
+    pub state: OpenedState,
     pub space: DiskSpace,
-    /// sled's database file, opened twice.
-    pub files: [File; 2],
     /// Keeps other processes out while it is open.
     pub lock: DirLock,
     pub poison: Poison,
@@ -100,18 +94,17 @@ fn recover(dir: &Path, options: &Options, faults: Faults) -> Result<Recovered, E
     let (segments, found) = SegmentDir::open(journal_dir.clone(), options.segment_bytes.as_u64())
         .map_err(|e| unusable(&journal_dir, &e))?;
     let poison = Poison::default();
-    let (db, state) = open_state(dir, options, poison.clone())?;
-    let open_file = || File::open(sled_dir.join(SLED_FILE)).map_err(|e| unusable(&sled_dir, &e));
-    let files = [open_file()?, open_file()?];
+    let engine = state_engine::choose(dir, options.state_engine, !found.is_empty()).map_err(|e| unusable(dir, &e))?;
+    let state = OpenedState::open(dir, engine, options, &space, poison.clone())?;
     settle_files(dir, &head).map_err(|e| unusable(dir, &e))?;
     let (journal, index, table) = replay(segments, &found, (head, noted), space.clone(), faults)?;
     check_epoch(&state, &journal.meta)?;
-    state.delete_unnamed().map_err(|e| unusable(&dir.join(RUNS_DIR), &e))?;
+    state.delete_leftovers()?;
     // A node must start on a full disk, and the directory has this format without the mark, too.
     if let Err(error) = format::mark(dir, format) {
         tracing::warn!(%error, format, "the data directory cannot be marked with its format");
     }
-    Ok(Recovered { journal, index, table, db, state, space, files, lock, poison, format })
+    Ok(Recovered { journal, index, table, state, space, lock, poison, format })
 }
 
 /// Opens the head file. Creates it only if nothing else of a store exists; otherwise data was lost.
@@ -150,7 +143,7 @@ pub(super) fn replay(
 }
 
 /// Checks that the state store is not behind the epoch that the journal has noted. It may be ahead.
-fn check_epoch(state: &StateStore, meta: &Meta) -> Result<(), Error> {
+fn check_epoch(state: &OpenedState, meta: &Meta) -> Result<(), Error> {
     let (found, noted) = (state.epoch(), meta.state_epoch);
     if found < noted {
         return Err(corrupt("the state store", format!("it is at epoch {found}; epoch {noted} was durable")));
@@ -183,22 +176,10 @@ pub(super) fn lock(dir: &Path) -> Result<DirLock, Error> {
     }
 }
 
-fn open_state(dir: &Path, options: &Options, poison: Poison) -> Result<(sled::Db, StateStore), Error> {
-    let (runs_dir, dir) = (dir.join(RUNS_DIR), &dir.join(SLED_DIR));
-    let config = sled::Config::new()
-        .path(dir)
-        .segment_size(SLED_SEGMENT_BYTES)
-        .cache_capacity(SLED_CACHE_BYTES)
-        .flush_every_ms(None);
-    let db = open_sled(dir, &config)?;
-    let tree = db.open_tree("state").map_err(|e| sled_error(dir, e))?;
-    let state = StateStore::open(tree, &runs_dir, options.cache_bytes_max.as_u64(), poison)?;
-    Ok((db, state))
-}
-
 /// Opens sled, and waits for its lock if necessary. sled releases the lock only when its last deferred destructor has
 /// run, shortly after this process has dropped a store. Our own lock rules out other users that hold it for long.
 pub(super) fn open_sled(dir: &Path, config: &sled::Config) -> Result<sled::Db, Error> {
+    delete_unfinished_snapshots(dir).map_err(|e| unusable(dir, &e))?;
     let deadline = Instant::now() + RELEASE_WAIT;
     loop {
         match config.open() {
@@ -211,6 +192,18 @@ pub(super) fn open_sled(dir: &Path, config: &sled::Config) -> Result<sled::Db, E
             other => return other.map_err(|e| sled_error(dir, e)),
         }
     }
+}
+
+/// sled writes a snapshot when it is opened. If a crash or a full disk interrupts that, sled later takes the torn file for
+/// its newest snapshot and reports corruption, although the previous one is still there.
+fn delete_unfinished_snapshots(dir: &Path) -> io::Result<()> {
+    for file in fs::read_dir(dir)? {
+        let path = file?.path();
+        if path.extension().is_some_and(|extension| extension == "generating") {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes all created files and their names durable, and restricts them to their owner, because sled follows the umask.
@@ -249,7 +242,7 @@ fn index(live_entries: &LiveEntries, meta: &Meta) -> Index {
     index
 }
 
-fn sled_error(dir: &Path, error: sled::Error) -> Error {
+pub(super) fn sled_error(dir: &Path, error: sled::Error) -> Error {
     let place = format!("the database in {}", dir.display());
     match error {
         sled::Error::Io(e) if !matches!(e.kind(), ErrorKind::UnexpectedEof | ErrorKind::InvalidData) => {

@@ -11,7 +11,7 @@
 //! is still space for those that it cannot refuse: votes, and entries in progress. For the same reason, a node that has
 //! ended can start again.
 
-use super::{Options, access, faults::Faults, recover::SLED_OPEN_BYTES};
+use super::{Options, access, any_state::SLED_OPEN_BYTES, faults::Faults};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::{
     fs::{self, File, OpenOptions},

@@ -27,7 +27,7 @@ pub(super) fn grown_by(bytes: u64) -> u64 {
 }
 
 /// Everything the state store's writer thread owns.
-pub(crate) struct StateEngine {
+pub(crate) struct RunsEngine {
     db: sled::Db,
     store: StateStore,
     /// sled's database file, for the sync that sled omits.
@@ -50,7 +50,7 @@ impl View for Nothing {
     fn admit(&mut self, _: u64, _: &Job) {}
 }
 
-impl StateEngine {
+impl RunsEngine {
     /// `files` are two handles of sled's database file, one for each thread that syncs it.
     pub fn start(
         db: sled::Db,
@@ -69,7 +69,7 @@ impl StateEngine {
     }
 }
 
-impl Backend for StateEngine {
+impl Backend for RunsEngine {
     type View = Nothing;
 
     fn commit(&mut self, jobs: &[(u64, Job)], _: &Shared<Nothing>) -> Result<(), Error> {

@@ -1,5 +1,5 @@
-//! The state store: sorted runs of pairs, one file each, newest last, merged in the background. sled holds the lists of
-//! runs.
+//! The state engine `runs`: sorted runs of pairs, one file each, newest last, merged in the background. sled holds the
+//! lists of runs.
 //!
 //! ```text
 //! apply(changes) ─▶ a new run per partition: its file, then the lists and the root in one batch of sled's
@@ -33,7 +33,7 @@ mod scrub;
 mod tests;
 mod writer;
 
-pub(super) use engine::{Nothing, StateEngine};
+pub(super) use engine::{Nothing, RunsEngine};
 
 use super::{Error, StateChange, journal::engine::failed, pipeline::Poison, recover::unusable};
 use bytes::Bytes;

@@ -16,10 +16,14 @@ use std::{
 };
 
 const DIR: &str = "QUORATE_TEST_STORAGE_DIR";
+/// Set if the child creates its store with the engine `sled`.
+const ON_SLED: &str = "QUORATE_TEST_STORAGE_ON_SLED";
 const GROUPS: u16 = 4;
 const KEEP: u64 = 40;
 const KILLS: u32 = 20;
 const CUTS: u32 = 10;
+/// Sizes of the further values of every state write. They make sled fill and reuse its segments.
+const VALUE_BYTES: [usize; 3] = [100, 3000, 40_000];
 
 /// Per group, one past the last index that was acknowledged.
 type Acked = BTreeMap<u16, u64>;
@@ -28,8 +32,9 @@ type Acked = BTreeMap<u16, u64>;
 #[test]
 fn the_child_writes_until_it_is_killed() {
     let Some(dir) = env::var_os(DIR) else { return };
+    let state_engine = if env::var_os(ON_SLED).is_some() { StateEngine::Sled } else { StateEngine::Runs };
     // Segments of a few records, so that the child often ends between two of them.
-    let options = Options { segment_bytes: bytesize::ByteSize::kib(32), ..Options::default() };
+    let options = Options { state_engine, segment_bytes: bytesize::ByteSize::kib(32), ..Options::default() };
     let store = Arc::new(SledStorage::open(Path::new(&dir), &options).unwrap());
     let (tx, rx) = mpsc::channel();
     let threads: Vec<_> = (0..GROUPS)
@@ -50,11 +55,10 @@ fn write_forever(store: &dyn Storage, group: GroupId, acked: &mpsc::Sender<Strin
         let range = next..next + count;
         next += count;
         let vote = Bytes::from(next.to_string());
-        let state = (vec![group.0 as u8], Some(vote.clone()));
         let answers = [
             submit(store, append(group, range, 1)),
             submit(store, Write::Vote { group, vote }),
-            submit(store, Write::State(vec![state])),
+            submit(store, Write::State(state_at(group, next).map(|(key, value)| (key, Some(value))).collect())),
         ];
         answers.into_iter().for_each(|answer| answer.recv().unwrap().unwrap());
         acked.send(format!("acked {} {}\n", group.0, next)).unwrap();
@@ -64,19 +68,44 @@ fn write_forever(store: &dyn Storage, group: GroupId, acked: &mpsc::Sender<Strin
     }
 }
 
+/// The pairs of one state write. The first value is `next`.
+fn state_at(group: GroupId, next: u64) -> impl Iterator<Item = (Vec<u8>, Bytes)> {
+    let first = group.0 as u8;
+    let further = move |(n, bytes): (u8, usize)| (vec![first, 0, n], Bytes::from(next.to_le_bytes().repeat(bytes / 8)));
+    [(vec![first], Bytes::from(next.to_string()))].into_iter().chain((0..).zip(VALUE_BYTES).map(further))
+}
+
 #[test]
 fn acknowledged_writes_survive_sigkill() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut acked = Acked::new();
-    for round in 0..KILLS {
-        acked.extend(run_child(dir.path(), 20 + 37 * round % 90, &End::Kill));
-        let lost = losses(dir.path(), &acked);
-        assert_eq!(lost, [""; 0], "round {round}");
-    }
+    survive_sigkill(StateEngine::Runs);
+}
+
+#[test]
+fn acknowledged_writes_survive_sigkill_on_sled() {
+    survive_sigkill(StateEngine::Sled);
 }
 
 #[test]
 fn acknowledged_writes_survive_a_power_cut() {
+    survive_a_power_cut(StateEngine::Runs);
+}
+
+#[test]
+fn acknowledged_writes_survive_a_power_cut_on_sled() {
+    survive_a_power_cut(StateEngine::Sled);
+}
+
+fn survive_sigkill(engine: StateEngine) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut acked = Acked::new();
+    for round in 0..KILLS {
+        acked.extend(run_child(dir.path(), engine, 20 + 37 * round % 90, &End::Kill));
+        let lost = losses(dir.path(), engine, &acked);
+        assert_eq!(lost, [""; 0], "round {round}");
+    }
+}
+
+fn survive_a_power_cut(engine: StateEngine) {
     let dir = tempfile::tempdir().unwrap();
     let cut = PowerCut::build(dir.path());
     for percent in [50, 100] {
@@ -85,10 +114,11 @@ fn acknowledged_writes_survive_a_power_cut() {
         for round in 0..CUTS {
             acked.extend(run_child(
                 &store,
+                engine,
                 5 + 37 * round % 60,
                 &End::PowerCut { cut: &cut, percent, lying_disk: false },
             ));
-            let lost = losses(&store, &acked);
+            let lost = losses(&store, engine, &acked);
             assert_eq!(lost, [""; 0], "round {round}, {percent} % of the unsynced writes undone");
         }
     }
@@ -99,15 +129,18 @@ fn acknowledged_writes_survive_a_power_cut() {
 fn a_power_cut_on_a_disk_that_lies_is_noticed_by_this_test() {
     let dir = tempfile::tempdir().unwrap();
     let cut = PowerCut::build(dir.path());
-    let store = dir.path().join("store");
-    drop(open(&store).unwrap());
-    let acked = run_child(&store, 30, &End::PowerCut { cut: &cut, percent: 100, lying_disk: true });
-    assert_ne!(losses(&store, &acked), [""; 0]);
+    for engine in ENGINES {
+        let store = dir.path().join(engine.to_string());
+        drop(open_with(&store, engine).unwrap());
+        let acked = run_child(&store, engine, 30, &End::PowerCut { cut: &cut, percent: 100, lying_disk: true });
+        assert_ne!(losses(&store, engine, &acked), [""; 0], "{engine}");
+    }
 }
 
 /// The acknowledged writes that are missing, or the reason why the store does not open.
-fn losses(dir: &Path, acked: &Acked) -> Vec<String> {
+fn losses(dir: &Path, engine: StateEngine, acked: &Acked) -> Vec<String> {
     match open(dir) {
+        Ok(store) if store.state_engine() != engine => vec![format!("the engine is not {engine}")],
         Ok(store) => acked.iter().filter_map(|(group, next)| check(&store, GroupId(*group), *next).err()).collect(),
         Err(error) => vec![error.to_string()],
     }
@@ -123,6 +156,11 @@ fn check(store: &SledStorage, group: GroupId, acked: u64) -> Result<(), String> 
             "group {}: {acked} was acknowledged; entries {:?}, vote {vote}, value {value}",
             group.0, state.entries
         ));
+    }
+    for (key, expected) in state_at(group, value) {
+        if store.get(&key).map_err(|error| error.to_string())? != Some(expected) {
+            return Err(format!("key {key:?} is not from the write of {value}"));
+        }
     }
     let expected: Vec<_> = state.entries.clone().map(|index| entry(index, 1)).collect();
     assert_eq!(store.entries(group, 0..u64::MAX).map_err(|error| error.to_string())?, expected);
@@ -159,10 +197,13 @@ impl PowerCut {
 }
 
 /// Ends the child after `acks` acknowledgements. Returns the last one of every group.
-fn run_child(dir: &Path, acks: u32, end: &End<'_>) -> Acked {
+fn run_child(dir: &Path, engine: StateEngine, acks: u32, end: &End<'_>) -> Acked {
     let name = format!("{}::the_child_writes_until_it_is_killed", module_path!().split_once("::").unwrap().1);
     let mut command = Command::new(env::current_exe().unwrap());
     command.args([name.as_str(), "--exact", "--nocapture"]).env(DIR, dir).stdout(Stdio::null()).stderr(Stdio::piped());
+    if engine == StateEngine::Sled {
+        command.env(ON_SLED, "1");
+    }
     if let End::PowerCut { cut, percent, lying_disk } = end {
         drop(std::fs::remove_file(&cut.flag));
         command

@@ -398,6 +398,26 @@ fn flipped_bytes_of_any_file_never_lose_anything_in_silence() {
     assert!(of("sled/") > 5, "{} flips in sled were noticed, the rest did no harm: {noticed:#?}", of("sled/"));
 }
 
+/// sled drops the rest of its log after a damaged message, and the redo file can repeat only the last write.
+#[test]
+fn flipped_bytes_never_lose_pairs_in_sled_in_silence() {
+    let root = tempfile::tempdir().unwrap();
+    let original = root.path().join("original");
+    drop(open_with(&original, StateEngine::Sled).unwrap());
+    let store = filled(&original);
+    write(&store, Write::State(vec![(b"last".to_vec(), Some(Bytes::from_static(b"write")))])).unwrap();
+    drop(store);
+    let mut random = StdRng::seed_from_u64(0x5EED);
+    let written = written_bytes(&original.join("sled/db"));
+    let is_noticed = |round: &u32| {
+        let dir = root.path().join(round.to_string());
+        copy(&original, &dir);
+        flip(&dir.join("sled/db"), written[random.random_range(0..written.len())], random.random_range(0..8));
+        reopen(&dir).is_some()
+    };
+    assert!((0..10).filter(is_noticed).count() > 3, "the other flips did no harm");
+}
+
 /// Files inside the store's directory, and the number of flips for each.
 fn files(dir: &Path) -> Vec<(String, u32)> {
     let mut found = Vec::new();

@@ -1,0 +1,148 @@
+//! The state store of a directory, whichever [`StateEngine`] it has.
+
+use super::{
+    Error, Options, StateEngine, StateRead,
+    faults::Faults,
+    journal::index::Index,
+    pipeline::{Pipeline, Poison, Shared},
+    recover::{RUNS_DIR, SLED_DIR, SLED_FILE, open_sled, sled_error, unusable},
+    sled_state::{self, SledEngine, SledState},
+    space::DiskSpace,
+    state::{Nothing, RunsEngine, StateStore},
+};
+use bytes::Bytes;
+use quorate_entity::GroupId;
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// Beside runs, sled holds only their lists, some kilobytes.
+const LISTS_SEGMENT_BYTES: usize = 512 << 10;
+const LISTS_CACHE_BYTES: u64 = 8 << 20;
+/// Disk space that sled may take when it is opened: it fills up its last segment and writes a snapshot.
+pub(super) const SLED_OPEN_BYTES: u64 = LISTS_SEGMENT_BYTES as u64 + (1 << 20);
+
+/// A state store that is open and checked, but has no writer thread yet.
+pub(super) enum OpenedState {
+    Runs {
+        db: sled::Db,
+        store: StateStore,
+        /// sled's database file, opened twice.
+        files: [File; 2],
+        runs_dir: PathBuf,
+    },
+    Sled(sled_state::Writer),
+}
+
+/// Reads a state store.
+pub(super) enum AnyState {
+    Runs(StateStore),
+    Sled(SledState),
+}
+
+impl OpenedState {
+    /// Opens or creates the state store of the data directory `dir`.
+    pub fn open(
+        dir: &Path,
+        engine: StateEngine,
+        options: &Options,
+        space: &DiskSpace,
+        poison: Poison,
+    ) -> Result<Self, Error> {
+        let (sled_dir, runs_dir) = (dir.join(SLED_DIR), dir.join(RUNS_DIR));
+        let cache_bytes_max = options.cache_bytes_max.as_u64();
+        if engine == StateEngine::Sled {
+            return sled_state::Writer::open(&sled_dir, cache_bytes_max, space.clone(), poison).map(Self::Sled);
+        }
+        let config = sled::Config::new()
+            .path(&sled_dir)
+            .segment_size(LISTS_SEGMENT_BYTES)
+            .cache_capacity(LISTS_CACHE_BYTES)
+            .flush_every_ms(None);
+        let db = open_sled(&sled_dir, &config)?;
+        let tree = db.open_tree("state").map_err(|e| sled_error(&sled_dir, e))?;
+        let store = StateStore::open(tree, &runs_dir, cache_bytes_max, poison)?;
+        let open_file = || File::open(sled_dir.join(SLED_FILE)).map_err(|e| unusable(&sled_dir, &e));
+        Ok(Self::Runs { db, store, files: [open_file()?, open_file()?], runs_dir })
+    }
+
+    /// Number of the last write.
+    pub fn epoch(&self) -> u64 {
+        match self {
+            Self::Runs { store, .. } => store.epoch(),
+            Self::Sled(writer) => writer.epoch(),
+        }
+    }
+
+    /// Deletes the files that the store does not need. Call this only if its state is known to be the newest.
+    pub fn delete_leftovers(&self) -> Result<(), Error> {
+        match self {
+            Self::Runs { store, runs_dir, .. } => store.delete_unnamed().map_err(|e| unusable(runs_dir, &e)),
+            Self::Sled(_) => Ok(()),
+        }
+    }
+
+    /// Starts the writer thread. It notes every durable write in the `journal`.
+    pub fn start(
+        self,
+        options: &Options,
+        space: DiskSpace,
+        faults: Faults,
+        journal: Arc<Shared<Index>>,
+        poison: Poison,
+    ) -> Result<(AnyState, Pipeline<Nothing>), Error> {
+        const THREAD: &str = "storage-state";
+        match self {
+            Self::Runs { db, store, files, .. } => {
+                let engine = RunsEngine::start(db, store.clone(), files, space, faults, journal, poison.clone())?;
+                Ok((AnyState::Runs(store), Pipeline::start(THREAD, Nothing, options, poison, engine)?))
+            }
+            Self::Sled(writer) => {
+                let state = AnyState::Sled(writer.state().clone());
+                let engine = SledEngine { writer, faults, journal };
+                Ok((state, Pipeline::start(THREAD, Nothing, options, poison, engine)?))
+            }
+        }
+    }
+}
+
+impl AnyState {
+    pub fn engine(&self) -> StateEngine {
+        match self {
+            Self::Runs(_) => StateEngine::Runs,
+            Self::Sled(_) => StateEngine::Sled,
+        }
+    }
+
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        match self {
+            Self::Runs(store) => store.get(key),
+            Self::Sled(state) => state.get(key),
+        }
+    }
+
+    pub fn scan(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
+        match self {
+            Self::Runs(store) => store.scan(start..end, limit),
+            Self::Sled(state) => state.scan(start..end, limit),
+        }
+    }
+
+    pub fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
+        match self {
+            Self::Runs(store) => Arc::new(store.pin(group)),
+            Self::Sled(state) => state.pin(group),
+        }
+    }
+
+    /// sled's tree, for tests that damage it.
+    #[cfg(test)]
+    pub fn tree(&self) -> &sled::Tree {
+        match self {
+            Self::Runs(store) => store.tree(),
+            Self::Sled(state) => state.tree(),
+        }
+    }
+}

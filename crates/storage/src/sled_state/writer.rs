@@ -1,0 +1,151 @@
+//! Opens the store, and writes to it.
+//!
+//! sled takes data for stable after `sync_file_range`, which is not an fsync. It notes that point in the header of its
+//! next segment, and once that segment is written, it overwrites the pages that the stable data has replaced. So the
+//! writer syncs the file whenever that point moves, also in the middle of a write.
+
+use super::{
+    Layer, SledState,
+    cells::{self, Cells, Root},
+    redo::{Record, RedoFile},
+};
+use crate::{
+    Error, StateChange,
+    faults::Faults,
+    journal::{engine::failed, index::Index},
+    pipeline::{Backend, Job, Poison, Shared},
+    recover::{SLED_FILE, open_sled, sled_error, unusable},
+    space::DiskSpace,
+    state::Nothing,
+};
+use std::{fs::File, path::Path, sync::Arc};
+
+/// A quarter of it holds sled's largest page: an index of 256 of the longest keys.
+const SEGMENT_BYTES: usize = 4 << 20;
+/// Disk space that sled may take before the writer looks again: the present segment and the next one.
+const GROWTH_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
+/// sled panics if its cache is tiny.
+const CACHE_BYTES_MIN: u64 = 64 << 10;
+
+/// Everything the state store's writer thread owns.
+pub(crate) struct SledEngine {
+    pub writer: Writer,
+    pub faults: Faults,
+    /// The journal, which notes that a state write is durable.
+    pub journal: Arc<Shared<Index>>,
+}
+
+/// The only writer of a store. After an error it must not be used again.
+pub(crate) struct Writer {
+    db: sled::Db,
+    state: SledState,
+    root: Root,
+    redo: RedoFile,
+    /// sled's database file, for the sync that sled omits.
+    file: File,
+    /// The position in sled's log up to which the file is synced.
+    synced: i64,
+    space: DiskSpace,
+}
+
+impl Backend for SledEngine {
+    type View = Nothing;
+
+    fn commit(&mut self, jobs: &[(u64, Job)], _: &Shared<Nothing>) -> Result<(), Error> {
+        self.faults.before_write()?;
+        let writes =
+            jobs.iter().filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes) } else { None });
+        let record = self.writer.begin(writes.flatten())?;
+        self.faults.before_state_sync()?;
+        self.writer.complete(&record)?;
+        // Queued before anyone can ask the journal to remove the entries that this state was made from.
+        self.journal.note(Job::StateReached(self.writer.epoch()));
+        Ok(())
+    }
+}
+
+impl Writer {
+    /// Opens or creates the store in sled's directory `dir`. Completes an interrupted write, and checks all pairs.
+    pub fn open(dir: &Path, cache_bytes_max: u64, space: DiskSpace, poison: Poison) -> Result<Self, Error> {
+        let config = sled::Config::new()
+            .path(dir)
+            .segment_size(SEGMENT_BYTES)
+            .cache_capacity(cache_bytes_max.max(CACHE_BYTES_MIN))
+            .flush_every_ms(None);
+        let db = open_sled(dir, &config)?;
+        let cells = Cells { tree: db.open_tree("pairs").map_err(|e| sled_error(dir, e))?, poison };
+        let file = File::open(dir.join(SLED_FILE)).map_err(|e| unusable(dir, &e))?;
+        let (redo, last) = RedoFile::open(dir).map_err(|e| unusable(dir, &e))?;
+        let (root, state) = (cells.root()?, SledState::new(cells.clone()));
+        let mut writer = Self { db, state, root, redo, file, synced: i64::MIN, space };
+        if let Some(interrupted) = last.filter(|last| last.epoch() > root.epoch) {
+            writer.complete(&interrupted)?;
+            writer.root = cells.root()?;
+        }
+        cells.check(writer.root)?;
+        Ok(writer)
+    }
+
+    pub fn state(&self) -> &SledState {
+        &self.state
+    }
+
+    /// Number of the last write.
+    pub fn epoch(&self) -> u64 {
+        self.root.epoch
+    }
+
+    /// Shows changes to readers, and makes them durable in the redo file. Of two changes to a key, the later counts.
+    pub(super) fn begin<'a>(&mut self, changes: impl IntoIterator<Item = &'a StateChange>) -> Result<Record, Error> {
+        let mut layer = Layer::new();
+        layer.extend(changes.into_iter().cloned());
+        let layer = Arc::new(layer);
+        let pins = self.state.begin_write(layer.clone());
+        self.root.epoch += 1;
+        let mut record = Record::new(self.root.epoch);
+        for (key, new) in layer.iter() {
+            let old = self.state.0.cells.get(key)?;
+            pins.iter().for_each(|pin| pin.save(key, old.as_ref()));
+            self.root.replace(key, old.as_deref(), new.as_deref());
+            for (cell, value) in cells::changes(key, old.as_deref(), new.as_deref()) {
+                record.push(&cell, value.as_deref());
+            }
+        }
+        // Last, because sled recovers a prefix of its log: if it has the root, it has the whole write.
+        record.push(cells::ROOT, Some(&self.root.encode()));
+        self.space.make_room(record.bytes() + GROWTH_BYTES);
+        self.redo.write(&mut record).map_err(|e| failed("a write of the redo file", e))?;
+        Ok(record)
+    }
+
+    /// Makes the changes of the redo file durable in sled.
+    pub(super) fn complete(&mut self, record: &Record) -> Result<(), Error> {
+        record.changes().try_for_each(|(cell, value)| self.set(cell, value))?;
+        self.db.flush().map_err(|e| failed("the flush", e))?;
+        self.sync_written()?;
+        self.state.end_write();
+        Ok(())
+    }
+
+    pub(super) fn set(&mut self, cell: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
+        self.sync_written()?;
+        let tree = &self.state.0.cells.tree;
+        let changed = match value {
+            Some(value) => tree.insert(cell, value),
+            None => tree.remove(cell),
+        };
+        changed.map(drop).map_err(|e| failed("a write of state", e))
+    }
+
+    /// Syncs the file if sled has written to it since the last sync.
+    fn sync_written(&mut self) -> Result<(), Error> {
+        // These fields are public but undocumented. sled's version is pinned.
+        let written = self.db.context.pagecache.log.stable_offset();
+        if written != self.synced {
+            self.file.sync_data().map_err(|e| failed("fdatasync", e))?;
+            self.synced = written;
+            self.space.make_room(GROWTH_BYTES);
+        }
+        Ok(())
+    }
+}

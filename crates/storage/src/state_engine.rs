@@ -1,0 +1,119 @@
+//! The choice of the engine that keeps a directory's state. It is made once, when the directory is created.
+//!
+//! An empty file in sled's directory marks the engine `sled`. So the mark is copied, moved and lost together with the
+//! state. A directory without it has the engine `runs`.
+
+use super::{access, format, recover::SLED_DIR};
+use serde::{Deserialize, Serialize};
+use std::{
+    fmt,
+    fs::{self, File},
+    io,
+    os::unix::fs::OpenOptionsExt as _,
+    path::Path,
+};
+
+const SLED_MARK: &str = "engine-sled";
+
+/// The engine of the state store. Nodes with different engines form one cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum StateEngine {
+    /// Files of sorted runs, which are merged in the background. This is the faster engine.
+    #[default]
+    Runs,
+    /// Every event and every state is a pair in sled.
+    Sled,
+}
+
+impl fmt::Display for StateEngine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Runs => "runs",
+            Self::Sled => "sled",
+        })
+    }
+}
+
+/// Returns the engine of `dir`, which this process has locked. A new store gets the `wanted` one.
+pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::Result<StateEngine> {
+    let sled_dir = dir.join(SLED_DIR);
+    let mark = sled_dir.join(SLED_MARK);
+    let is_marked = mark.try_exists()?;
+    let is_new = !has_journal && fs::read_dir(&sled_dir)?.next().is_none();
+    let engine = match (is_new, is_marked) {
+        (true, _) => wanted,
+        (false, true) => StateEngine::Sled,
+        (false, false) => StateEngine::Runs,
+    };
+    if engine == StateEngine::Sled {
+        // Builds of format 2 know only runs. The format stays, because it tells what the cluster has stored.
+        format::lock_out_format_2(dir)?;
+        if !is_marked {
+            File::options().write(true).create_new(true).mode(access::FILE_MODE).open(mark)?;
+            File::open(sled_dir)?.sync_all()?;
+        }
+    }
+    if engine != wanted {
+        tracing::warn!(
+            "`storage.state_engine` is \"{wanted}\", but {} was created with \"{engine}\" and keeps that engine: set \
+             \"{engine}\", or start this node on an empty directory with --replace to change the engine",
+            dir.display()
+        );
+    }
+    Ok(engine)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Error, Options, SledStorage, StateRead as _, Storage as _, Write, conformance::write, copy_store,
+        recover::LOCK_FILE, set_aside,
+    };
+    use StateEngine::{Runs, Sled};
+
+    fn open(dir: &Path, state_engine: StateEngine) -> Result<SledStorage, Error> {
+        SledStorage::open(dir, &Options { state_engine, ..Options::default() })
+    }
+
+    fn create(dir: &Path, engine: StateEngine) {
+        write(&open(dir, engine).unwrap(), Write::State(vec![(b"key".to_vec(), Some("value".into()))])).unwrap();
+    }
+
+    #[test]
+    fn directory_and_its_copy_keep_their_engine_until_the_store_is_set_aside() {
+        for (engine, other) in [(Runs, Sled), (Sled, Runs)] {
+            let root = tempfile::tempdir().unwrap();
+            let (dir, copy) = (root.path().join("data"), root.path().join("copy"));
+            create(&dir, engine);
+            copy_store(&dir, &copy).unwrap();
+            for dir in [&dir, &copy] {
+                let store = open(dir, other).unwrap();
+                assert_eq!((store.state_engine(), store.get(b"key").unwrap()), (engine, Some("value".into())));
+            }
+            set_aside(&dir).unwrap();
+            let store = open(&dir, other).unwrap();
+            assert_eq!((store.state_engine(), store.get(b"key").unwrap()), (other, None));
+        }
+    }
+
+    #[test]
+    fn builds_of_format_2_cannot_open_the_lock_file_of_a_sled_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = open(dir.path(), Sled).unwrap();
+        assert_eq!(store.format(), Some(2));
+        assert!(matches!(open(dir.path(), Sled), Err(Error::InUse { .. })));
+        let refused = File::options().write(true).open(dir.path().join(LOCK_FILE)).unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::IsADirectory);
+    }
+
+    #[test]
+    fn sled_directory_without_its_mark_is_corrupt_and_not_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        create(dir.path(), Sled);
+        fs::remove_file(dir.path().join(SLED_DIR).join(SLED_MARK)).unwrap();
+        assert!(matches!(open(dir.path(), Sled), Err(Error::Corrupt { .. })));
+    }
+}
