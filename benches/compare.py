@@ -14,9 +14,9 @@ from pathlib import Path
 from local import Nodes
 
 
-def orders_per_second(binary: Path, load: Path, clients: int, seconds: int) -> float:
+def orders_per_second(binary: Path, load: Path, clients: int, seconds: int, settings: tuple[str, ...] = ()) -> float:
     """Starts three new nodes of `binary`, and loads them with the `bench` command of `load`."""
-    nodes = Nodes(binary, ["http.drain_delay=0s"])
+    nodes = Nodes(binary, ["http.drain_delay=0s", *settings])
     try:
         with nodes:
             nodes.start_all()
