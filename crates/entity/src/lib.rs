@@ -15,6 +15,7 @@
 pub mod codec;
 mod condition;
 mod decision;
+mod draft;
 mod effect;
 mod ids;
 mod key;
@@ -26,6 +27,7 @@ pub mod wire;
 pub use codec::{Codec, Versioned};
 pub use condition::{Condition, Versions};
 pub use decision::{Context, Decision, SKIPPED_VERSIONS_MIN};
+pub use draft::Draft;
 pub use effect::Effect;
 pub use ids::{ClusterId, GroupId, InstanceId, NodeId, ShardId, bits128};
 pub use key::{EntityKey, InvalidId};

@@ -9,12 +9,11 @@ use super::{
     Reply, ReturnTerms, State, Status, StockTrack, Update, payment_id,
 };
 use crate::{
-    draft::Draft,
     fields::Checks,
     payment::{self, Payment},
     stock::{self, Answer, Owner},
 };
-use quorate_entity::{Context, Decision, Effect};
+use quorate_entity::{Context, Decision, Draft, Effect};
 use std::sync::Arc;
 
 pub(super) fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Order> {

@@ -61,14 +61,13 @@ pub use status::{Action, Status};
 pub use view::{PaymentView, RefundView};
 
 use super::{
-    draft::Draft,
     gateway::{
         messages as gateway,
         messages::{GatewayRequest, GatewayResponse, NextAction, Operation},
     },
     order::{self, Order, Reversal},
 };
-use quorate_entity::{Codec, Context, Decision, Effect, Entity, Retry, Row, TaskOutcome};
+use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Retry, Row, TaskOutcome};
 use std::collections::BTreeMap;
 
 /// Number of successive unanswered queries after which the order is notified, each time.

@@ -25,10 +25,9 @@ pub use state::{Refused, State, Status, StockTrack};
 pub use view::ReservationView;
 
 use super::{
-    draft::Draft,
     stock::{self, Answer, Owner},
 };
-use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
+use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Row};
 
 /// Maximum length of a reservation id, in bytes. It bounds what a stock stores per reservation.
 pub const ID_BYTES_MAX: usize = 64;
