@@ -24,9 +24,7 @@ pub use request::{ExtendReservation, MakeReservation, NewReservation, ReserveIte
 pub use state::{Refused, State, Status, StockTrack};
 pub use view::ReservationView;
 
-use super::{
-    stock::{self, Answer, Owner},
-};
+use super::stock::{self, Answer, Owner};
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Row};
 
 /// Maximum length of a reservation id, in bytes. It bounds what a stock stores per reservation.

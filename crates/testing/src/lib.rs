@@ -1,0 +1,29 @@
+//! Tests of entities without a cluster.
+//!
+//! A [`World`] runs entities with their tells, timers and tasks in one thread and in virtual time. A seed chooses the
+//! order, and [`explore`] repeats a test with many seeds. [`assert_events_readable`] keeps stored events readable.
+//!
+//! ```text
+//! World::ask ─▶ decide, twice ─▶ events ─▶ state, and a copy that is read from storage
+//!                   ▲              │
+//!                   │              ▼
+//!                   └── the seed ◀── tells · timers · tasks ──▶ dead letters
+//! ```
+//!
+//! A world never waits, and reads neither a clock nor a file. Its checks fail with a panic, like assertions.
+
+mod compare;
+mod entities;
+mod explore;
+mod fixture;
+mod message;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod text;
+mod world;
+
+pub use explore::explore;
+pub use fixture::assert_events_readable;
+pub use message::{DeadLetter, Message};
+pub use world::{TaskFaults, World};
