@@ -193,8 +193,8 @@ async fn every_shape_of_value_survives_a_checkpoint_and_a_restart() {
     cluster.shutdown().await;
 }
 
-/// Its state cannot be encoded, or is larger than any that is stored.
-struct Unstorable;
+/// Its state cannot be encoded, or, after version 1, is larger than any that is stored.
+struct Unstorable<const STATE: u16 = 2>;
 
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 struct Awkward {
@@ -218,8 +218,9 @@ enum Grow {
     Large,
 }
 
-impl Entity for Unstorable {
+impl<const STATE: u16> Entity for Unstorable<STATE> {
     const TYPE: &'static str = "unstorable";
+    const STATE_VERSION: u16 = STATE;
     type State = Awkward;
     type Command = Grow;
     type Event = Grow;
@@ -233,7 +234,7 @@ impl Entity for Unstorable {
     fn evolve(state: &mut Awkward, event: &Grow) {
         match event {
             Grow::Broken => state.broken = true,
-            Grow::Large => state.large = "7".repeat(LARGE),
+            Grow::Large => state.large = "7".repeat(if STATE == 1 { 1 } else { LARGE }),
         }
     }
 }
@@ -243,6 +244,11 @@ async fn a_state_that_cannot_be_stored_ends_no_replica_and_is_folded_again() {
     let dir = tempfile::tempdir().expect("a directory");
     let register = |builder: Builder| builder.entity::<Unstorable>().entity::<Keeper<Plain>>();
     let states = [("broken", Grow::Broken), ("large", Grow::Large)];
+    let cluster = start(dir.path(), Builder::entity::<Unstorable<1>>).await;
+    ask(&cluster.entity::<Unstorable<1>>("large"), || Grow::Large).await.expect("it is small in this build");
+    cluster.shutdown().await;
+    drop(cluster);
+
     let cluster = start(dir.path(), register).await;
     for (id, grow) in states {
         ask(&cluster.entity::<Unstorable>(id), || grow).await.expect("an event like any other");

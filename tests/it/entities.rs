@@ -1,6 +1,8 @@
 //! The programming model on three in-process nodes.
 
+mod dead_ends;
 mod large_events;
+mod nodes;
 
 use quorate::{
     Cluster, Context, Decision, Effect, Entity,

@@ -5,6 +5,8 @@
 //! an uncommitted result: the proposer sends a reply, also a rejection, only after everything that it was decided on is
 //! committed.
 
+mod next_state;
+
 use super::{
     local_tells,
     proposer::{Answer, Encoded, ITEM_BYTES_MAX, PendingReply, Sender},
@@ -18,6 +20,7 @@ use crate::{
     replication::Capacity,
     request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
 };
+use next_state::StateSize;
 use parking_lot::Mutex;
 use quorate_entity::{Condition, Context, Effect, EntityKey, ShardId, codec};
 use quorate_telemetry::{Traceparent, panic_message};
@@ -98,18 +101,12 @@ pub struct EntityActor {
     /// The shard's version floor; 0 unless it was restored.
     version_floor: u64,
     at_ms: u64,
-    /// Size of the changes since the state was last measured, in bytes.
-    unmeasured: usize,
-    /// True if the state is larger than [`codec::STATE_BYTES_MAX`]. The entity then accepts no further events.
-    too_large: bool,
+    size: StateSize,
     /// True if the initial state violates its invariants.
     broken: bool,
     /// True once the log reports that commands of this entity are held back.
     held_back: bool,
 }
-
-/// The state is measured after changes of this size, in bytes.
-const MEASURE_EVERY: usize = 256 << 10;
 
 /// The next step for a command.
 enum Step {
@@ -184,8 +181,7 @@ impl EntityActor {
             version,
             version_floor: session.machine.look(|state| state.restores.version_floor()),
             at_ms,
-            unmeasured: if version == 0 { 0 } else { MEASURE_EVERY },
-            too_large: false,
+            size: StateSize::default(),
             broken,
             held_back: false,
         }))
@@ -226,10 +222,6 @@ impl EntityActor {
         if let Some(actual) = request.if_version.and_then(|expected| self.mismatch(expected, now_ms)) {
             tracing::debug!(entity = %self.key, expected = request.if_version, actual, "version mismatch");
             return Ok(Step::AfterPending(CommandReply::VersionMismatch { actual }));
-        }
-        if self.is_too_large() {
-            let detail = format!("the state of {} is larger than {} bytes", self.key, codec::STATE_BYTES_MAX);
-            return Err(Unavailable::Invalid { detail });
         }
         let context = Context { id: &self.key.id, version: self.next_base(), now_ms, random: rand::random() };
         match self.entity_type.decide(&self.state, &request.command, &context)? {
@@ -323,15 +315,15 @@ impl EntityActor {
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
         let item = Item::Change(change);
         let encoded = self.encode(&item)?;
-        self.entity_type.evolve_decided(&mut self.state, read_back).expect("state and events have the actor's type");
+        let Item::Change(change) = item else { unreachable!("the item was made from a change") };
+        self.evolve(&change, &read_back, encoded.item.len())?;
         (self.version, self.at_ms) = (version, at_ms);
         if is_erased {
-            (self.version, self.state) = (0, self.entity_type.empty());
+            self.version = 0;
             // An entity that is created again must not get the versions of the one before: see `Effect::versions_from`.
             self.at_ms = at_ms + 1;
         }
-        let effects = if let Item::Change(change) = item { change.effects } else { Vec::new() };
-        Ok(Step::Propose { item: encoded, effects, pending_reply: PendingReply::Done(reply), marks })
+        Ok(Step::Propose { item: encoded, effects: change.effects, pending_reply: PendingReply::Done(reply), marks })
     }
 
     /// Answers a rejection. With an idempotency key, the rejection is stored like any other answer: a repeated command
@@ -358,30 +350,15 @@ impl EntityActor {
         }
     }
 
-    fn encode(&mut self, item: &Item) -> Result<Encoded, Unavailable> {
+    fn encode(&self, item: &Item) -> Result<Encoded, Unavailable> {
         let (effect_numbers, is_empty) = (item.effect_numbers(), item.is_empty());
         let bytes = match entry::encode(item) {
-            Ok(item) if item.len() <= ITEM_BYTES_MAX => {
-                self.unmeasured += item.len();
-                return Ok(Encoded { item, effect_numbers, is_empty });
-            }
+            Ok(item) if item.len() <= ITEM_BYTES_MAX => return Ok(Encoded { item, effect_numbers, is_empty }),
             Ok(item) => item.len(),
             Err(codec::Error::TooLarge { bytes, .. }) => bytes,
             Err(error) => return Err(Unavailable::Invalid { detail: error.to_string() }),
         };
         Err(Unavailable::DecisionTooLarge { key: self.key.to_string(), bytes, limit: ITEM_BYTES_MAX })
-    }
-
-    /// Measures the state after enough changes. A state that cannot be encoded has no size, because it is never stored.
-    fn is_too_large(&mut self) -> bool {
-        if self.unmeasured >= MEASURE_EVERY {
-            self.unmeasured = 0;
-            self.too_large = match self.entity_type.save(&self.state) {
-                Ok(saved) => saved.bytes.len() > codec::STATE_BYTES_MAX,
-                Err(error) => matches!(error, codec::Error::TooLarge { .. }),
-            };
-        }
-        self.too_large
     }
 
     fn mark(&self, request: &CommandRequest, sent: usize) -> Marks {

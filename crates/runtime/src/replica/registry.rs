@@ -3,6 +3,8 @@
 //! READ-BACK: an entity's decision is encoded and decoded again before it is proposed. An event that no node can read
 //! would make its entity unusable forever.
 
+mod same_state;
+
 use super::{
     backup::{Convert, TypeVersions},
     tap::{Tap, Tapped},
@@ -61,7 +63,9 @@ pub trait EntityType: Send + Sync + 'static {
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error>;
     fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>) -> Result<Decided, Unavailable>;
     /// Applies the events that [`EntityType::decide`] returned.
-    fn evolve_decided(&self, state: &mut State, events: Events) -> Result<(), codec::Error>;
+    fn evolve_decided(&self, state: &mut State, events: &Events) -> Result<(), codec::Error>;
+    /// True if these events from [`EntityType::decide`] lead to the state without any earlier ones.
+    fn follows_from(&self, state: &State, events: &Events) -> bool;
     /// Checks that entities of this type can read a command.
     fn check_command(&self, command: &Versioned) -> Result<(), codec::Error>;
     fn task_finished(&self, outcome: TaskOutcome) -> Result<Option<Versioned>, codec::Error>;
@@ -178,11 +182,19 @@ impl<E: Entity> EntityType for Typed<E> {
         }
     }
 
-    fn evolve_decided(&self, state: &mut State, events: Events) -> Result<(), codec::Error> {
+    fn evolve_decided(&self, state: &mut State, events: &Events) -> Result<(), codec::Error> {
         let state = self.state_mut(state)?;
-        let events = events.downcast::<Vec<E::Event>>().map_err(|_| foreign_state())?;
+        let events = events.downcast_ref::<Vec<E::Event>>().ok_or_else(foreign_state)?;
         events.iter().for_each(|event| E::evolve(state, event));
         Ok(())
+    }
+
+    fn follows_from(&self, state: &State, events: &Events) -> bool {
+        let mut rebuilt = self.empty();
+        match (self.evolve_decided(&mut rebuilt, events), self.state(&rebuilt), self.state(state)) {
+            (Ok(()), Ok(rebuilt), Ok(state)) => same_state::is_same::<E>(rebuilt, state),
+            _ => false,
+        }
     }
 
     fn check_command(&self, command: &Versioned) -> Result<(), codec::Error> {
@@ -297,6 +309,7 @@ pub struct Registry {
     queues: HashMap<String, TaskQueue>,
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
+    app_version: Option<String>,
 }
 
 /// Two Rust types have the same entity type name.
@@ -325,6 +338,16 @@ impl Registry {
         if let Some((_, first)) = before.filter(|(before, _)| *before != id) {
             self.ambiguous.get_or_insert(AmbiguousType { name: E::TYPE, first, second });
         }
+    }
+
+    /// Sets the version of the app. An empty one counts as none.
+    pub fn set_app_version(&mut self, version: String) {
+        self.app_version = Some(version).filter(|version| !version.is_empty());
+    }
+
+    /// The version of the app, if it gives one.
+    pub fn app_version(&self) -> Option<&str> {
+        self.app_version.as_deref()
     }
 
     /// An error if two types have the same name.

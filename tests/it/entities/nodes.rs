@@ -1,0 +1,66 @@
+//! Nodes in this process that can be restarted with another build of the app. They have one shard.
+
+use quorate::{Builder, Cluster, Config, cluster::Environment};
+use quorate_net::transport::memory::Network;
+use quorate_storage::MemoryStorage;
+use std::{sync::Arc, time::Duration};
+
+pub const PATIENCE: Duration = Duration::from_secs(60);
+/// Long enough for a busy test machine.
+pub const ELECTION_MAX: Duration = Duration::from_millis(2000);
+
+pub struct Nodes {
+    network: Network,
+    disks: Vec<Arc<MemoryStorage>>,
+    running: Vec<Option<Cluster>>,
+}
+
+impl Nodes {
+    pub async fn start(count: usize, app: impl Fn(Builder) -> Builder) -> Self {
+        crate::logs();
+        let disks = (0..count).map(|_| Arc::new(MemoryStorage::new())).collect();
+        let mut nodes = Self { network: Network::new(), disks, running: vec![None; count] };
+        for node in 0..count {
+            nodes.start_node(node, &app).await;
+        }
+        nodes.ready().await;
+        nodes
+    }
+
+    pub fn node(&self, node: usize) -> &Cluster {
+        self.running[node].as_ref().expect("the node runs")
+    }
+
+    pub async fn start_node(&mut self, node: usize, app: impl FnOnce(Builder) -> Builder) {
+        let address = |node: usize| format!("node-{}", node + 1);
+        let mut config = Config::for_node(address(node), "");
+        (config.node.listen, config.node.http) = (address(node), String::new());
+        config.node.seeds = (0..self.running.len()).map(address).collect();
+        config.cluster.shards = 1;
+        config.shard.checkpoint_interval = Duration::from_millis(100);
+        (config.replication.election_min, config.replication.election_max) = (ELECTION_MAX * 3 / 4, ELECTION_MAX);
+        let environment = Environment { storage: self.disks[node].clone(), network: self.network.clone(), gossip: None };
+        self.running[node] = Some(app(Cluster::simulated(config, environment)).start().await.expect("it starts"));
+    }
+
+    pub async fn stop_node(&mut self, node: usize) {
+        self.running[node].take().expect("the node runs").shutdown().await;
+        self.disks[node] = Arc::new(self.disks[node].crash());
+    }
+
+    pub async fn restart(&mut self, node: usize, app: impl FnOnce(Builder) -> Builder) {
+        self.stop_node(node).await;
+        self.start_node(node, app).await;
+        self.ready().await;
+    }
+
+    pub async fn ready(&self) {
+        for node in self.running.iter().flatten() {
+            node.ready(PATIENCE).await.expect("it is ready");
+        }
+    }
+
+    pub async fn shutdown(self) {
+        futures::future::join_all(self.running.iter().flatten().map(|node| node.shutdown())).await;
+    }
+}
