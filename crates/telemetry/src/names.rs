@@ -15,6 +15,8 @@ pub const COMMANDS: &str = "quorate_commands_total";
 pub const COMMAND_SECONDS: &str = "quorate_command_seconds";
 /// Counter: one command has led to too many effects.
 pub const COMMANDS_HELD_BACK: &str = "quorate_commands_held_back_total";
+/// Counter {kind, type}: `decide`, `job`, `rebuild`, and the type of the entity.
+pub const SLOW_CALLS: &str = "quorate_slow_calls_total";
 /// Counter.
 pub const PROPOSALS: &str = "quorate_proposals_total";
 /// Histogram.
@@ -118,6 +120,7 @@ pub(super) fn describe() {
     describe_counter!(COMMANDS, "Commands handled for entities, by type and outcome");
     describe_histogram!(COMMAND_SECONDS, Unit::Seconds, "Time from command to reply, replication included");
     describe_counter!(COMMANDS_HELD_BACK, "Commands delayed because their cause has led to too many effects");
+    describe_counter!(SLOW_CALLS, "Calls of an app's code that ran for more than 250 ms, by kind and entity type");
     describe_counter!(PROPOSALS, "Raft entries proposed by this node");
     describe_histogram!(
         COMMIT_SECONDS,
