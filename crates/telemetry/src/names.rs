@@ -51,6 +51,10 @@ pub const TASKS_RUNNING: &str = "quorate_tasks_running";
 pub const TASK_RETRIES: &str = "quorate_task_retries_total";
 /// Counter {event}: `enqueued`, `leased`, `completed`, `failed` (an attempt).
 pub const QUEUE_TASKS: &str = "quorate_queue_tasks_total";
+/// Gauge {queue, status}: `scheduled`, `queued`, `running`, `failed`. Only the owner of the queue's shard reports it.
+pub const QUEUE_TASKS_BY_STATUS: &str = "quorate_queue_tasks";
+/// Gauge {queue}: the longest time for which a task has waited for a worker.
+pub const QUEUE_OLDEST_SECONDS: &str = "quorate_queue_oldest_seconds";
 /// Counter {reason}: `unknown_type`, `entity_failed`, `invalid`, `frozen`, `invalid_decision`, `decision_too_large`.
 pub const TELLS_REFUSED: &str = "quorate_tells_refused_total";
 /// Counter {kind, handler}: `task` with its handler, or `tell`.
@@ -150,6 +154,8 @@ pub(super) fn describe() {
     describe_gauge!(TASKS_RUNNING, "Job attempts that run, by handler");
     describe_counter!(TASK_RETRIES, "Failed job attempts that are followed by another, by handler");
     describe_counter!(QUEUE_TASKS, "Tasks for workers outside the cluster, by event");
+    describe_gauge!(QUEUE_TASKS_BY_STATUS, "Tasks of a queue, by status");
+    describe_gauge!(QUEUE_OLDEST_SECONDS, "Longest time for which a task of a queue has waited for a worker");
     describe_counter!(TELLS_REFUSED, "Tells that their receivers could not take, by reason; each is tried again");
     describe_counter!(DEAD_LETTERS_TOTAL, "Effects given up, by kind and handler");
     describe_gauge!(DEAD_LETTERS, "Dead letters kept, by shard");

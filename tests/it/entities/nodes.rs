@@ -39,7 +39,8 @@ impl Nodes {
         config.cluster.shards = 1;
         config.shard.checkpoint_interval = Duration::from_millis(100);
         (config.replication.election_min, config.replication.election_max) = (ELECTION_MAX * 3 / 4, ELECTION_MAX);
-        let environment = Environment { storage: self.disks[node].clone(), network: self.network.clone(), gossip: None };
+        let environment =
+            Environment { storage: self.disks[node].clone(), network: self.network.clone(), gossip: None };
         self.running[node] = Some(app(Cluster::simulated(config, environment)).start().await.expect("it starts"));
     }
 

@@ -41,7 +41,11 @@ impl StateSize {
 
     fn record(&mut self, measured_bytes: usize, added_bytes: usize) {
         let growth = measured_bytes.saturating_sub(self.measured_bytes) / (self.changed_bytes + added_bytes).max(1);
-        *self = Self { measured_bytes, changed_bytes: 0, growth: (growth * GROWTH_MIN).max(self.growth / 2).max(GROWTH_MIN) };
+        *self = Self {
+            measured_bytes,
+            changed_bytes: 0,
+            growth: (growth * GROWTH_MIN).max(self.growth / 2).max(GROWTH_MIN),
+        };
     }
 }
 
