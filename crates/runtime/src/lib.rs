@@ -13,7 +13,8 @@
 //! | [`config`] | the options of a node |
 //! | `owner` | the work of a shard's owner: entity actors, proposals, outbox, timers, tasks |
 //! | `routing` | finds the owner of an entity, and sends requests there |
-//! | [`cluster`] | the handle that users hold; start and stop of a node |
+//! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
+//! | [`cluster`] | what an app calls: builder, handle, entity references, lists, backup |
 //!
 //! Imports go up this list, never down.
 
@@ -21,6 +22,7 @@ mod catalog;
 mod clock;
 pub mod cluster;
 pub mod config;
+mod node;
 mod owner;
 pub mod replica;
 pub mod replication;

@@ -2,15 +2,13 @@
 
 use super::{
     extension::{Extend, Extended, Extension},
-    faults::FaultSwitch,
     handle::Cluster,
-    node::{Engines, Node, OpenEmpty},
 };
 use crate::{
-    Config,
     catalog::Catalog,
     clock::Clock,
-    config,
+    config::{self, Config},
+    node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
     replica::{Registry, TaskContext, TaskError, TaskQueue, registry::typed_handler},
 };
 use quorate_entity::{Entity, NodeId};
@@ -211,7 +209,7 @@ impl Builder {
             let extended = Extended::of(registry.clone(), &extensions);
             extended.registry.check().map_err(|ambiguous| StartError::Config(ambiguous.to_string()))?;
             let app = (extended.registry.clone(), extended.owner_services.clone());
-            let node = Node::start(config, app, engines).await?;
+            let node = Node::start(config, app, engines).await.map_err(StartError::Failed)?;
             extended.begin(&node);
             Ok::<_, StartError>(node)
         };
@@ -271,7 +269,7 @@ async fn ready(cluster: Cluster) -> Result<Cluster, StartError> {
     Ok(cluster)
 }
 
-pub(super) fn in_memory_configs(count: usize) -> Vec<Config> {
+pub(crate) fn in_memory_configs(count: usize) -> Vec<Config> {
     let address = |i: usize| format!("node-{}", i + 1);
     let seeds: Vec<String> = (0..count).map(address).collect();
     let config = |i: usize| {
@@ -286,11 +284,11 @@ pub(super) fn in_memory_configs(count: usize) -> Vec<Config> {
     (0..count).map(config).collect()
 }
 
-pub(super) fn in_memory_links(
+pub(crate) fn in_memory_links(
     network: &transport::memory::Network,
     config: &Config,
     impairments: Impairments,
-) -> super::node::OpenLinks {
+) -> OpenLinks {
     let (network, name, address) = (network.clone(), config.node.name.clone(), config.node.listen.clone());
     Box::new(move |handler| Box::pin(async move { Ok(network.join_impaired(name, address, handler, impairments)) }))
 }
@@ -335,7 +333,7 @@ fn networked(config: &Config, fault_points: FaultPoints) -> Result<Engines, Star
     let boot_id: u64 = rand::random();
     let identity = transport::Identity { name: config.node.name.clone(), boot_id, secret: secret.clone(), tls };
     let (options, impairments) = (config.transport.clone(), network.clone());
-    let links: super::node::OpenLinks = Box::new(move |handler| {
+    let links: OpenLinks = Box::new(move |handler| {
         Box::pin(async move {
             let tcp = tokio::net::TcpListener::from_std(tcp).map_err(|e| e.to_string())?;
             let started = transport::start(&options, identity, tcp, handler, impairments).await;
@@ -343,7 +341,7 @@ fn networked(config: &Config, fault_points: FaultPoints) -> Result<Engines, Star
         })
     });
     let (options, node, seeds) = (config.membership.clone(), config.node.clone(), config.node.seeds.clone());
-    let gossip: super::node::OpenGossip = Box::new(move |id: NodeId, cluster| {
+    let gossip: OpenGossip = Box::new(move |id: NodeId, cluster| {
         let me = local_record(&node, id, boot_id);
         let started = membership::start(&options, me, cluster, &secret, udp, seeds, network);
         started.map_err(|e| e.to_string())
@@ -355,7 +353,7 @@ fn in_memory_gossip(
     network: membership::memory::Network,
     config: &Config,
     boot_id: u64,
-) -> Result<super::node::OpenGossip, StartError> {
+) -> Result<OpenGossip, StartError> {
     let secret = secret(config)?;
     let (options, node) = (config.membership.clone(), config.node.clone());
     Ok(Box::new(move |id: NodeId, cluster| {

@@ -1,10 +1,8 @@
 //! [`EntityRef`]: the address of one entity.
 
-use super::{
-    node::Node,
-    types::{Answer, AskError, AskOptions, Recorded, Snapshot},
-};
+use super::types::{Answer, AskError, AskOptions, Recorded, Snapshot};
 use crate::{
+    node::Node,
     request::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX,
         Idempotency, Query, QueryReply, QueryRequest, StoredEvent, StoredState, Unavailable,

@@ -1,7 +1,8 @@
 //! [`Extension`]: parts that run on every node in addition to its entities, with a handle of that node.
 
-use super::{handle::Cluster, node::Node};
+use super::handle::Cluster;
 use crate::{
+    node::Node,
     owner::{
         Services,
         services::{OwnedShard, OwnerService},

@@ -3,12 +3,17 @@
 use super::{
     builder::{Builder, Environment},
     entity_ref::EntityRef,
-    faults::{FaultError, FaultSwitch},
-    node::Node,
-    types::{CutLink, EntityStatus, MemberStatus, NodeStatus, Phase, ShardStatus},
+    types::EntityStatus,
 };
 use crate::{
-    Config,
+    config::Config,
+    node::{
+        Node,
+        audit::{Finding, ShardHash},
+        events::Feed,
+        faults::{FaultError, FaultSwitch},
+        types::{CutLink, MemberStatus, NodeStatus, Phase, ShardStatus},
+    },
     request::{Consistency, Query, QueryReply, QueryRequest, StoredState, Unavailable},
 };
 use quorate_entity::{Entity, EntityKey, NodeId, ShardId};
@@ -52,7 +57,7 @@ impl Cluster {
         Builder::simulated(config, environment)
     }
 
-    pub(super) fn of(nodes: Vec<Arc<Node>>) -> Self {
+    pub(crate) fn of(nodes: Vec<Arc<Node>>) -> Self {
         Self { nodes: Arc::new(nodes), index: 0 }
     }
 
@@ -68,7 +73,7 @@ impl Cluster {
         self.nodes.len()
     }
 
-    pub(super) fn node(&self) -> &Arc<Node> {
+    pub(crate) fn node(&self) -> &Arc<Node> {
         &self.nodes[self.index]
     }
 
@@ -126,6 +131,21 @@ impl Cluster {
     /// Every shard, as seen from this node.
     pub fn shards(&self) -> Vec<ShardStatus> {
         self.node().shards()
+    }
+
+    /// The events of the cluster, as this node sees them.
+    pub fn feed(&self) -> &Feed {
+        self.node().feed()
+    }
+
+    /// Broken invariants that this node has found and that still exist.
+    pub fn findings(&self) -> Vec<Finding> {
+        self.node().findings()
+    }
+
+    /// The running hashes of this node's replicas, by shard.
+    pub fn state_hashes(&self) -> Vec<ShardHash> {
+        self.node().state_hashes()
     }
 
     /// Reads any entity by type and id, with its state as JSON. The state is `null` for an entity without events.

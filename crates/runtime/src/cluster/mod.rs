@@ -1,38 +1,34 @@
 //! The public interface of the runtime: [`Cluster`], its builder, and references to entities.
 //!
-//! `node` connects the parts of one node, and stops them in order.
+//! This module holds only what an app calls. The daemon behind the handle is in `node`.
 
-mod audit;
 pub mod backup;
-mod builder;
-mod clocks;
-mod common_protocol;
-mod disk;
-mod down_members;
+pub(crate) mod builder;
 mod entity_ref;
-mod events;
-mod every_second;
 mod extension;
-mod faults;
 mod handle;
-mod health;
 mod inspection;
-mod leadership;
 mod leaving;
 mod lists;
-mod node;
 mod owner_requests;
-mod peer_requests;
 mod receipt;
-mod replicas;
-mod restart;
-mod status;
 #[cfg(test)]
 mod tests;
 mod types;
 
 pub use crate::{
     clock::{Clock, ClockHand},
+    node::{
+        audit::{Finding, ShardHash, Violation},
+        events::{
+            ClusterEvent, EVENTS_KEPT, EventId, Fault, FaultChange, Feed, InvalidEventId, LeaderChange, MemberChange,
+            MemberSeen, News, STANDING_MAX, ShardSeen, Snapshot as ClusterSnapshot,
+        },
+        faults::{
+            FAULT_DURATION_MAX, FAULTS_MAX, FaultDirection, FaultError, FaultKind, FaultPath, FaultStatus, FaultSwitch,
+        },
+        types::{CutLink, MemberStatus, NodeStatus, Phase, ShardProblem, ShardStatus},
+    },
     owner::{
         gauges::ShardGauge,
         inspection::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
@@ -48,17 +44,9 @@ pub use crate::{
         task_queue::TaskQueue,
     },
 };
-pub use audit::{Finding, ShardHash, Violation};
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::EntityRef;
-pub use events::{
-    ClusterEvent, EVENTS_KEPT, EventId, Fault, FaultChange, Feed, InvalidEventId, LeaderChange, MemberChange,
-    MemberSeen, News, STANDING_MAX, ShardSeen, Snapshot as ClusterSnapshot,
-};
 pub use extension::{Extension, NodeHandle};
-pub use faults::{
-    FAULT_DURATION_MAX, FAULTS_MAX, FaultDirection, FaultError, FaultKind, FaultPath, FaultStatus, FaultSwitch,
-};
 pub use handle::Cluster;
 pub use inspection::{Page, ResolveError, Resolved};
 pub use leaving::{Removal, RemoveError};

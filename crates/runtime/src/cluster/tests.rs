@@ -4,11 +4,11 @@
 use super::{
     Answer, AskError, AskOptions, Clock, Cluster,
     builder::{in_memory_configs, in_memory_links},
-    node::{Engines, Node},
 };
 use crate::{
-    Config,
     catalog::Catalog,
+    config::Config,
+    node::{Engines, Node},
     owner::Services,
     replica::Registry,
     request::{

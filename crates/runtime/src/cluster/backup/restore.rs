@@ -13,7 +13,8 @@
 
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
 use crate::{
-    cluster::{common_protocol::format_of, handle::Cluster},
+    cluster::handle::Cluster,
+    node::common_protocol::format_of,
     owner::{Answer, Ask, ShardRequest},
     replica::{
         Registry,

@@ -23,7 +23,7 @@ mod watch;
 pub use feed::{EVENTS_KEPT, Feed, STANDING_MAX};
 pub(super) use watch::{follow_leader, follow_members};
 
-use super::{audit::Finding, faults::FaultStatus, handle::Cluster, types::MemberStatus};
+use super::{audit::Finding, faults::FaultStatus, types::MemberStatus};
 use quorate_entity::{NodeId, ShardId};
 use serde::Serialize;
 use std::{fmt, str::FromStr};
@@ -153,11 +153,4 @@ pub struct Snapshot {
     pub members: Vec<MemberSeen>,
     pub shards: Vec<ShardSeen>,
     pub faults: Vec<Fault>,
-}
-
-impl Cluster {
-    /// The events of the cluster, as this node sees them.
-    pub fn feed(&self) -> &Feed {
-        self.node().feed()
-    }
 }

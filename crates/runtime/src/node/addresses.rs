@@ -97,14 +97,14 @@ impl Node {
     }
 
     /// The latest known address of each member.
-    pub(in crate::cluster) fn member_addresses(&self) -> Vec<String> {
+    pub(super) fn member_addresses(&self) -> Vec<String> {
         let members = self.known_members();
         let addresses = self.addresses.lock();
         members.iter().map(|member| addresses.of(member).to_owned()).collect()
     }
 
     /// Records the address in the hello of a member, unless there is a link with that member.
-    pub(in crate::cluster) fn note_address(&self, hello: &Hello) {
+    pub(super) fn note_address(&self, hello: &Hello) {
         if self.member.get().is_none_or(|me| hello.cluster != Some(me.peers.cluster)) {
             return;
         }

@@ -1,4 +1,4 @@
-//! Compares the system clocks of the members, and sets this node's [`ClusterClock`](crate::clock::ClusterClock) to
+//! Compares the system clocks of the members, and sets this node's [`ClusterClock`] to
 //! the time that the majority of them shows.
 //!
 //! ```text
@@ -12,14 +12,15 @@
 
 use super::{
     every_second::{every_second, next_check},
-    node::{InCluster, Node},
+    parts::InCluster,
 };
 use crate::{
-    clock::{Clock, difference_ms},
+    clock::{Clock, ClusterClock, difference_ms},
     replication::Service,
 };
 use bytes::Bytes;
 use futures::future::join_all;
+use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::transport::{Class, is_up};
 use quorate_telemetry::names;
@@ -98,15 +99,14 @@ fn median(offsets_ms: impl Iterator<Item = i64>) -> Option<i64> {
     sorted.get(sorted.len() / 2).copied()
 }
 
-/// Runs until the node stops.
-pub(super) async fn synchronize(node: Arc<Node>) {
-    let Some(member) = node.membership_of_cluster() else { return };
-    let (clock, started) = (&node.clock, Instant::now());
+/// Runs until the node stops. Stores each comparison in `last`.
+pub(super) async fn synchronize(member: InCluster, clock: ClusterClock, last: Arc<RwLock<Comparison>>) {
+    let started = Instant::now();
     let (mut single, mut report) = (SingleNodeClock::default(), Report::default());
-    let (mut tick, mut links) = (every_second(), node.transport.links());
+    let (mut tick, mut links) = (every_second(), member.watch_links());
     while next_check(&mut tick, &mut links).await {
-        let comparison = compare(&node, &member).await;
-        let offset_ms = match node.known_members().len() {
+        let comparison = compare(clock.machine(), &member).await;
+        let offset_ms = match member.view.members().len() {
             0 | 1 => single.offset_for(clock.machine().system_offset_ms(), clock.offset_ms(), Instant::now()),
             _ => comparison.offset_for(member.node),
         };
@@ -119,12 +119,12 @@ pub(super) async fn synchronize(node: Arc<Node>) {
             clock.set_compared();
         }
         report.update(&comparison, member.node);
-        *node.clocks.write() = comparison;
+        *last.write() = comparison;
     }
 }
 
-async fn compare(node: &Node, member: &InCluster) -> Comparison {
-    let (clock, links) = (node.clock.machine(), node.links());
+async fn compare(clock: &Clock, member: &InCluster) -> Comparison {
+    let links = member.links();
     let peers = links.keys().filter(|peer| is_up(&links, **peer));
     let answers = join_all(peers.map(|peer| read(clock, member, *peer))).await;
     let own = (member.node, clock.system_offset_ms());
@@ -144,8 +144,8 @@ async fn read(clock: &Clock, member: &InCluster, peer: NodeId) -> Option<(NodeId
 }
 
 /// Answers a peer's request for this node's system clock.
-pub(super) fn answer(node: &Node) -> Bytes {
-    Bytes::copy_from_slice(&node.clock.machine().system_ms().to_be_bytes())
+pub(super) fn system_time(clock: &ClusterClock) -> Bytes {
+    Bytes::copy_from_slice(&clock.machine().system_ms().to_be_bytes())
 }
 
 /// For a cluster of one node: the time since which its system clock differs from the time in use.

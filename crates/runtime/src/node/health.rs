@@ -5,10 +5,11 @@
 
 use super::{
     every_second::{every_second, next_check},
-    node::Node,
+    parts::InCluster,
+    status,
     types::{ShardProblem, ShardStatus},
 };
-use crate::owner::ShardHost;
+use crate::{catalog::Member, owner::ShardHost};
 use parking_lot::Mutex;
 use quorate_entity::ShardId;
 use quorate_net::transport::is_up;
@@ -25,8 +26,8 @@ pub(super) enum Problem {
 }
 
 /// The start time of each present problem.
-#[derive(Default)]
-pub(super) struct Health(Mutex<HashMap<(ShardId, Problem), Instant>>);
+#[derive(Clone, Default)]
+pub(super) struct Health(Arc<Mutex<HashMap<(ShardId, Problem), Instant>>>);
 
 impl Health {
     /// Records if a shard has a problem now. Returns how long it has had it, in milliseconds.
@@ -49,27 +50,29 @@ pub(super) fn having(shards: &[ShardStatus], for_ms: impl Fn(&ShardStatus) -> Op
 
 /// Checks the shards every second and whenever a link changes, until the node stops. So the metrics are current, and
 /// the start of a problem does not depend on requests.
-pub(super) async fn watch(node: Arc<Node>) {
-    let (mut tick, mut links) = (every_second(), node.transport.links());
+pub(super) async fn watch(me: InCluster, health: Health) {
+    let (mut tick, mut links) = (every_second(), me.watch_links());
     while next_check(&mut tick, &mut links).await {
-        let status = node.status();
-        metrics::gauge!(names::SHARDS_WITHOUT_QUORUM).set(status.shards_without_quorum.len() as f64);
-        metrics::gauge!(names::SHARDS_UNDER_REPLICATED).set(status.shards_under_replicated.len() as f64);
-        metrics::gauge!(names::SHARDS_OWNED).set(status.shards_owned as f64);
-        let links_down = node.members().iter().filter(|member| !member.linked).count();
+        let shards = status::shards(&me, &health);
+        let count = |has: &dyn Fn(&ShardStatus) -> bool| shards.iter().filter(|shard| has(shard)).count() as f64;
+        metrics::gauge!(names::SHARDS_WITHOUT_QUORUM).set(count(&|shard| shard.without_quorum_ms.is_some()));
+        metrics::gauge!(names::SHARDS_UNDER_REPLICATED).set(count(&|shard| shard.under_replicated_ms.is_some()));
+        metrics::gauge!(names::SHARDS_OWNED).set(count(&|shard| shard.owner == Some(me.node)));
+        let is_down = |member: &Member| member.node != me.node && !me.peers.transport.is_linked(member.node);
+        let links_down = me.view.members().into_iter().filter(is_down).count();
         metrics::gauge!(names::LINKS_DOWN).set(links_down as f64);
-        metrics::gauge!(names::REPLICATION_LAG).set(replication_lag(&node) as f64);
+        metrics::gauge!(names::REPLICATION_LAG).set(replication_lag(&me) as f64);
     }
 }
 
 /// The highest number of log entries that a linked replica of this node's shards lacks. New replicas do not count until
 /// they vote.
-fn replication_lag(node: &Node) -> u64 {
-    let links = node.links();
+fn replication_lag(me: &InCluster) -> u64 {
+    let links = me.links();
     let lag = |host: &Arc<ShardHost>| {
         let (lag, voters) = (host.lag(), host.group().voters());
         let followers = lag.matched.iter().filter(|(peer, _)| voters.contains(peer) && is_up(&links, **peer));
         followers.map(|(_, matched)| lag.last_log_index.saturating_sub(*matched)).max()
     };
-    node.hosts().iter().filter_map(lag).max().unwrap_or(0)
+    me.router.hosts().iter().filter_map(lag).max().unwrap_or(0)
 }

@@ -4,33 +4,49 @@
 //! start: storage ─▶ links (introductions) ─▶ [bootstrap or rejoin] ─▶ groups ─▶ gossip ─▶ ready
 //! stop:  draining ─▶ hand leadership over ─▶ leave gossip ─▶ groups ─▶ links ─▶ storage
 //! ```
+//!
+//! The methods of [`Node`] change its phase and its membership. Every other background loop gets only the parts that it
+//! needs: see `parts`.
 
 mod addresses;
+pub mod audit;
+mod clocks;
+pub mod common_protocol;
+mod disk;
+mod down_members;
+pub mod events;
+mod every_second;
+pub mod faults;
+mod health;
+mod leadership;
+mod parts;
+mod peer_requests;
+mod replicas;
+mod restart;
 mod roster;
+mod status;
+pub mod types;
 
-use self::addresses::Addresses;
-use super::{
-    audit::{self, Differences},
-    builder::StartError,
-    clocks::{self, Comparison},
-    common_protocol, disk, down_members,
-    events::{self, Fault, Feed},
+use self::{
+    addresses::Addresses,
+    audit::Differences,
+    clocks::Comparison,
+    events::{Fault, Feed},
     faults::FaultSwitch,
-    health::{self, Health},
-    leadership,
+    health::Health,
+    parts::{InCluster, KnownView, Spawner},
     peer_requests::PeerRequestHandler,
-    replicas,
-    restart::{self, UsedDirectory},
+    restart::UsedDirectory,
     types::Phase,
 };
 use crate::{
-    Config,
     catalog::{
         Callers, Catalog, Identity, Rejection, Start, View,
         bootstrap::{Bootstrap, Hello, LISTEN_BEFORE_FOUNDING, Opinions},
         load_instance,
     },
     clock::{Clock, ClusterClock},
+    config::Config,
     owner::{Services, ShardHost, task_queues::Queues},
     replica::Registry,
     replication::{Group, PeerClient},
@@ -80,31 +96,23 @@ pub(super) struct Engines {
     pub boot_id: u64,
 }
 
-/// A node that belongs to a cluster.
-#[derive(Clone)]
-pub(super) struct InCluster {
-    pub node: NodeId,
-    pub peers: PeerClient,
-    pub router: Router,
-}
-
 pub struct Node {
     config: Config,
-    pub(super) registry: Arc<Registry>,
+    registry: Arc<Registry>,
     pub(super) clock: ClusterClock,
     /// The last comparison of the members' clocks.
-    pub(super) clocks: RwLock<Comparison>,
-    pub(super) health: Health,
-    pub(super) queues: Queues,
+    clocks: Arc<RwLock<Comparison>>,
+    health: Health,
+    queues: Queues,
     /// The services and tasks that apps run at the owner of each shard.
-    pub(super) services: Services,
-    pub(super) storage: Arc<dyn Storage>,
-    pub(super) transport: Arc<dyn Transport>,
+    services: Services,
+    storage: Arc<dyn Storage>,
+    transport: Arc<dyn Transport>,
     instance: InstanceId,
     /// The cluster that the data directory belonged to at the start.
     stored_cluster: Option<ClusterId>,
     /// The members that have called this node before it has joined.
-    pub(super) callers: Arc<Callers>,
+    callers: Arc<Callers>,
     addresses: Mutex<Addresses>,
     started: Instant,
     /// This start, as it is sent to the catalog to be counted.
@@ -115,18 +123,18 @@ pub struct Node {
     failure: watch::Sender<Option<String>>,
     left: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
-    member: OnceLock<InCluster>,
-    view: RwLock<Option<View>>,
+    member: Arc<OnceLock<InCluster>>,
+    view: KnownView,
     /// The newest view from another node, until it is processed.
     view_from_peer: Mutex<Option<View>>,
-    pub(super) groups: RwLock<HashMap<GroupId, Arc<Group>>>,
+    groups: RwLock<HashMap<GroupId, Arc<Group>>>,
     gossip: Mutex<Option<Arc<Membership>>>,
     differences: Differences,
-    feed: Feed,
+    feed: Arc<Feed>,
     faults: Option<FaultSwitch>,
     stop: CancellationToken,
     /// The tasks that run until `stop` is cancelled.
-    pub(super) tasks: TaskTracker,
+    tasks: TaskTracker,
 }
 
 impl Node {
@@ -134,30 +142,29 @@ impl Node {
         config: Config,
         (registry, services): (Arc<Registry>, Services),
         engines: Engines,
-    ) -> Result<Arc<Self>, StartError> {
+    ) -> Result<Arc<Self>, String> {
         let Engines { storage, empty, links, gossip, clock, faults, boot_id } = engines;
-        let failed = |e: String| StartError::Failed(e);
-        let identity = Identity::load(&*storage).map_err(|e| failed(e.to_string()))?;
+        let identity = Identity::load(&*storage).map_err(|e| e.to_string())?;
         check_name(&config, identity.as_ref())?;
         let handler = Arc::new(PeerRequestHandler::default());
-        let transport = links(handler.clone()).await.map_err(failed)?;
+        let transport = links(handler.clone()).await?;
         let (storage, used) = match identity {
             Some(identity) => match restart::begin(&config, &transport, (storage, empty), identity, boot_id).await {
                 Ok(begun) => begun,
                 Err(why) => {
                     transport.close(Duration::ZERO).await;
-                    return Err(failed(why));
+                    return Err(why);
                 }
             },
             None => (storage, None),
         };
-        let instance = load_instance(&storage).await.map_err(|e| failed(e.to_string()))?;
+        let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
         let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
         let node = Arc::new(Self {
             config,
             registry,
             clock: ClusterClock::new(clock),
-            clocks: RwLock::default(),
+            clocks: Arc::default(),
             health: Health::default(),
             queues,
             services,
@@ -174,13 +181,13 @@ impl Node {
             failure: watch::Sender::new(None),
             left: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
-            member: OnceLock::new(),
-            view: RwLock::default(),
+            member: Arc::default(),
+            view: KnownView::default(),
             view_from_peer: Mutex::default(),
             groups: RwLock::default(),
             gossip: Mutex::default(),
             differences: Differences::default(),
-            feed: Feed::new(boot_id),
+            feed: Arc::new(Feed::new(boot_id)),
             faults,
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -189,20 +196,18 @@ impl Node {
         if let Some(faults) = &node.faults {
             faults.attach(&node);
         }
-        node.spawn(disk::watch(node.clone()));
+        node.spawn(disk::watch(node.storage.clone(), node.member.clone()));
         node.spawn(node.clone().join_and_serve(used, gossip));
         Ok(node)
     }
 
     /// Runs a task until the node stops.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let stop = self.stop.clone();
-        self.tasks.spawn(async move {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = task => {}
-            }
-        });
+        self.spawner().spawn(task);
+    }
+
+    fn spawner(&self) -> Spawner {
+        Spawner { stop: self.stop.clone(), tasks: self.tasks.clone() }
     }
 
     /// Joins the cluster, then serves.
@@ -231,7 +236,7 @@ impl Node {
         }
     }
 
-    pub(super) fn fail(&self, why: String) {
+    fn fail(&self, why: String) {
         tracing::error!(node = self.config.node.name, why, "this node cannot go on");
         if self.failure.send_if_modified(|first| first.is_none() && first.replace(why.clone()).is_none()) {
             self.feed.fault_began(Fault::NodeFailed(why));
@@ -289,8 +294,9 @@ impl Node {
         let peers = PeerClient { transport: self.transport.clone(), cluster };
         let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE);
         router.set_routes(Routes::from(&identity.view));
-        *self.view.write() = Some(identity.view.clone());
-        let in_cluster = InCluster { node: me, peers, router };
+        self.view.set(identity.view.clone());
+        let (view, command_timeout) = (self.view.clone(), self.config.shard.command_timeout);
+        let in_cluster = InCluster { node: me, peers, router, view, command_timeout };
         if self.member.set(in_cluster.clone()).is_err() {
             return Err("this node entered a cluster twice".into());
         }
@@ -309,28 +315,33 @@ impl Node {
         if let Some(open) = gossip {
             *self.gossip.lock() = Some(Arc::new(open(me, cluster)?));
         }
-        let gossip = self.gossip.lock().as_ref().map(|gossip| gossip.view());
-        self.spawn(events::follow_members(self.clone(), self.transport.links(), gossip));
-        let links = self.transport.links();
-        self.spawn(clocks::synchronize(self.clone()));
-        self.spawn(health::watch(self.clone()));
-        self.spawn(common_protocol::remember(self.clone()));
-        self.spawn(leadership::react_to_broken_links(self.clone(), links));
-        self.spawn(leadership::balance(self.clone()));
-        self.spawn(leadership::learn_owners(self.clone()));
-        self.spawn(replicas::keep_in_place(self.clone()));
-        self.spawn(down_members::watch(self.clone()));
-        self.spawn(self.clone().follow_catalog(identity.clone()));
-        self.spawn(self.clone().check_regularly());
-        self.spawn(self.clone().announce(self.hello().member(me)));
-        self.spawn(audit::run(self.clone()));
-        self.spawn(self.clone().become_ready());
+        self.start_loops(&in_cluster, &identity);
         tracing::info!(node = %me, %cluster, name = self.config.node.name, "member of the cluster");
         Ok(())
     }
 
+    /// Starts the background work of a member.
+    fn start_loops(self: &Arc<Self>, member: &InCluster, identity: &Identity) {
+        let (members, config) = (self.member_statuses(), &self.config);
+        self.spawn(events::follow_members(self.feed.clone(), members.clone()));
+        self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone()));
+        self.spawn(health::watch(member.clone(), self.health.clone()));
+        self.spawn(common_protocol::remember(members.clone(), self.storage.clone()));
+        self.spawn(leadership::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
+        self.spawn(leadership::balance(member.clone(), self.clocks.clone()));
+        self.spawn(leadership::learn_owners(member.clone()));
+        self.spawn(replicas::follow_placements(member.clone()));
+        self.spawn(down_members::watch(member.clone(), members, config.cluster.replace_after));
+        self.spawn(self.clone().follow_catalog(identity.clone()));
+        self.spawn(self.clone().check_regularly());
+        self.spawn(self.clone().announce(self.hello().member(member.node)));
+        let (differences, feed) = (self.differences.clone(), self.feed.clone());
+        self.spawn(audit::run(member.clone(), differences, feed, config.shard.audit_interval));
+        self.spawn(self.clone().become_ready());
+    }
+
     /// Watches a replica. If it stops permanently, the node fails, too, because all replicas share one journal.
-    pub(super) async fn follow_group(self: Arc<Self>, group: Arc<Group>) {
+    async fn follow_group(self: Arc<Self>, group: Arc<Group>) {
         let why = group.stopped().await;
         if self.is_open(&group) && !self.stop.is_cancelled() {
             self.fail(format!("the replica of group {} stopped: {why}", group.id().0));
@@ -338,7 +349,7 @@ impl Node {
     }
 
     /// True unless the replica was closed on purpose.
-    pub(super) fn is_open(&self, group: &Arc<Group>) -> bool {
+    fn is_open(&self, group: &Arc<Group>) -> bool {
         self.group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, group))
     }
 
@@ -409,32 +420,28 @@ impl Node {
         &self.feed
     }
 
-    pub(super) fn differences(&self) -> &Differences {
-        &self.differences
-    }
-
     pub fn phase(&self) -> watch::Receiver<Phase> {
         self.phase.subscribe()
     }
 
     /// Random number of this process.
-    pub(super) fn boot_id(&self) -> u64 {
+    fn boot_id(&self) -> u64 {
         self.feed.boot()
     }
 
-    pub(super) fn this_start(&self) -> Start {
+    fn this_start(&self) -> Start {
         *self.start.lock()
     }
 
-    pub(super) fn set_start(&self, start: Start) {
+    fn set_start(&self, start: Start) {
         *self.start.lock() = start;
     }
 
-    pub(super) fn is_counted(&self) -> bool {
+    fn is_counted(&self) -> bool {
         self.is_counted.load(Ordering::Acquire)
     }
 
-    pub(super) fn set_counted(&self) {
+    fn set_counted(&self) {
         self.is_counted.store(true, Ordering::Release);
     }
 
@@ -498,7 +505,7 @@ impl Node {
 }
 
 /// The introduction of this node.
-pub(super) fn hello(config: &Config, instance: InstanceId, cluster: Option<ClusterId>) -> Hello {
+fn hello(config: &Config, instance: InstanceId, cluster: Option<ClusterId>) -> Hello {
     let node = &config.node;
     let seeds: BTreeSet<String> = match node.seeds.is_empty() {
         true => [node.advertised().to_owned()].into(),
@@ -512,15 +519,15 @@ fn not_a_member(name: &str) -> String {
     Rejection::NotAMember { name: name.to_owned() }.to_string()
 }
 
-fn check_name(config: &Config, identity: Option<&Identity>) -> Result<(), StartError> {
+fn check_name(config: &Config, identity: Option<&Identity>) -> Result<(), String> {
     match identity {
-        Some(identity) if identity.name != config.node.name => Err(StartError::Failed(format!(
+        Some(identity) if identity.name != config.node.name => Err(format!(
             "the data directory {} belongs to node {}; start it with `node.name` = \"{}\", or give this node a \
              directory of its own",
             config.node.data_dir.display(),
             identity.name,
             identity.name
-        ))),
+        )),
         _ => Ok(()),
     }
 }

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     clock::now_ms,
-    cluster::{
+    node::{
         audit::{Finding, Violation},
         faults::FaultStatus,
     },

@@ -1,10 +1,10 @@
 //! Fault injection, for tests of a cluster's fault tolerance.
 //!
-//! Only a node that was started with it ([`Builder::allow_faults`](super::Builder::allow_faults), `quorate node
+//! Only a node that was started with it ([`Builder::allow_faults`](crate::Builder::allow_faults), `quorate node
 //! --allow-faults`) accepts faults. Each fault ends by itself after a bounded time, and with the process. Its
 //! beginning and its end are logged.
 
-use super::{events, node::Node};
+use super::{Node, events};
 use crate::{clock::ClockHand, request::Idempotency};
 use parking_lot::Mutex;
 use quorate_net::impairment::{Condition, Direction, Impairment, Impairments};
@@ -20,8 +20,8 @@ use std::{
 pub const FAULTS_MAX: usize = 16;
 /// Maximum duration of a fault.
 pub const FAULT_DURATION_MAX: Duration = Duration::from_secs(600);
-/// Maximum number of answers kept for repeated requests. The oldest is dropped first.
-const ANSWERS_MAX: usize = 64;
+/// Maximum number of idempotency keys kept for repeated requests. The oldest is dropped first.
+const KEYS_MAX: usize = 64;
 
 /// The kind of a fault.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -170,13 +170,13 @@ struct Inner {
 struct State {
     last: u64,
     in_force: Vec<FaultStatus>,
-    answers: VecDeque<(Idempotency, FaultStatus)>,
+    by_key: VecDeque<(Idempotency, FaultStatus)>,
 }
 
 impl FaultSwitch {
     /// `disk` and `network` are shared with the store, the links and the gossip of the same node. `clock` moves that
     /// node's clock.
-    pub(super) fn new(disk: storage::Faults, clock: ClockHand, network: Impairments) -> Self {
+    pub(crate) fn new(disk: storage::Faults, clock: ClockHand, network: Impairments) -> Self {
         Self(Arc::new(Inner { disk, clock, network, node: OnceLock::new(), state: Mutex::default() }))
     }
 
@@ -201,7 +201,7 @@ impl FaultSwitch {
         let status = {
             let mut state = self.0.state.lock();
             if let Some(asked) = &idempotency
-                && let Some((known, answer)) = state.answers.iter().find(|(known, _)| known.key == asked.key)
+                && let Some((known, answer)) = state.by_key.iter().find(|(known, _)| known.key == asked.key)
             {
                 let same = known.fingerprint == asked.fingerprint;
                 return if same { Ok((answer.clone(), true)) } else { Err(FaultError::IdempotencyKeyReused) };
@@ -215,11 +215,11 @@ impl FaultSwitch {
             let status = FaultStatus { id: state.last, kind: kind.clone(), duration_ms };
             state.in_force.push(status.clone());
             if let Some(asked) = idempotency {
-                state.answers.truncate(ANSWERS_MAX - 1);
-                state.answers.push_front((asked, status.clone()));
+                state.by_key.truncate(KEYS_MAX - 1);
+                state.by_key.push_front((asked, status.clone()));
             }
             self.0.take_effect(&state);
-            self.0.tell(|feed| feed.fault_began(events::Fault::Injected(status.clone())));
+            self.0.report(|feed| feed.fault_began(events::Fault::Injected(status.clone())));
             status
         };
         if status.kind == FaultKind::FailedFsync {
@@ -247,7 +247,7 @@ impl FaultSwitch {
         if !state.in_force.iter().any(|fault| fault.kind == FaultKind::FailedFsync) {
             self.0.disk.forgive();
         }
-        self.0.tell(|feed| feed.fault_ended(&ended));
+        self.0.report(|feed| feed.fault_ended(&ended));
         tracing::warn!(fault = ?ended.kind, id, "an injected fault ends");
         Ok(ended)
     }
@@ -260,7 +260,7 @@ impl FaultSwitch {
 
 impl Inner {
     /// Reports to the feed. Called under the lock, so that the end of a fault is never reported before its beginning.
-    fn tell(&self, news: impl FnOnce(&events::Feed)) {
+    fn report(&self, news: impl FnOnce(&events::Feed)) {
         if let Some(node) = self.node.get().and_then(Weak::upgrade) {
             news(node.feed());
         }
@@ -371,10 +371,10 @@ mod tests {
         assert_eq!(switch.inject(SLOW, LONG, key("a", 1)), Ok((first, true)));
         assert_eq!(switch.inject(SLOW, LONG, key("a", 2)), Err(FaultError::IdempotencyKeyReused));
         assert_eq!(switch.list().len(), 1);
-        for number in 0..2 * ANSWERS_MAX {
+        for number in 0..2 * KEYS_MAX {
             let (fault, _) = switch.inject(SLOW, LONG, key(&number.to_string(), 1)).expect("on");
             switch.end(fault.id).expect("off");
         }
-        assert_eq!(switch.0.state.lock().answers.len(), ANSWERS_MAX);
+        assert_eq!(switch.0.state.lock().by_key.len(), KEYS_MAX);
     }
 }

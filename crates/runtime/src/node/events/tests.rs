@@ -1,7 +1,7 @@
 //! Tests of the feed alone: its events, its state, and its limits.
 
 use super::*;
-use crate::cluster::{FaultKind, audit::Violation};
+use crate::node::{audit::Violation, faults::FaultKind};
 use proptest::{collection::vec, prelude::*};
 use std::collections::BTreeMap;
 

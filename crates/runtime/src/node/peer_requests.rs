@@ -1,6 +1,6 @@
 //! Handles the requests of other nodes.
 
-use super::{clocks, node::Node};
+use super::{Node, clocks};
 use crate::{
     catalog::{
         Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
@@ -50,7 +50,7 @@ impl Handler for PeerRequestHandler {
                 Service::Shard => Box::pin(member.router.handle_ask(from, body)).await,
                 Service::List => Box::pin(member.router.handle_list(body)).await,
                 Service::Owners => member.router.handle_owners(),
-                Service::Time => Ok(clocks::answer(&node)),
+                Service::Time => Ok(clocks::system_time(&node.clock)),
             }
         })
     }
@@ -212,9 +212,8 @@ mod tests {
         cluster::{
             Cluster,
             builder::{in_memory_configs, in_memory_links},
-            node::Engines,
-            peer_requests::*,
         },
+        node::{Engines, peer_requests::*},
         owner::Services,
         replica::Registry,
     };

@@ -4,53 +4,58 @@
 //! the last common version on disk and assumes that one for such a member.
 
 use super::{
+    Node,
     every_second::{every_second, next_check},
-    node::Node,
+    status::MemberStatuses,
 };
 use quorate_net::transport::PROTOCOLS;
-use quorate_storage::Write;
+use quorate_storage::{Storage, Write};
 use std::sync::Arc;
 
 /// The key in the state store, beside those of the node's identity.
 const KEY: &[u8] = b"identity:common-protocol";
 
 impl Node {
-    pub(super) fn common_protocol(&self) -> u16 {
-        let versions: Vec<_> = self.members().into_iter().map(|member| member.protocol).collect();
-        lowest(&versions, || self.stored_protocol())
+    pub fn common_protocol(&self) -> u16 {
+        common_protocol(&self.member_statuses(), &*self.storage)
     }
 
     /// The format of the data that the cluster may have stored.
-    pub(super) fn format(&self) -> u16 {
+    pub fn format(&self) -> u16 {
         format_of(self.common_protocol()).max(self.storage.format().unwrap_or_default())
-    }
-
-    fn stored_protocol(&self) -> u16 {
-        let stored = self.storage.get(KEY).ok().flatten().and_then(|bytes| <[u8; 2]>::try_from(&bytes[..]).ok());
-        stored.map_or(*PROTOCOLS.start(), u16::from_be_bytes)
     }
 }
 
+fn common_protocol(members: &MemberStatuses, storage: &dyn Storage) -> u16 {
+    let versions: Vec<_> = members.all().into_iter().map(|member| member.protocol).collect();
+    lowest(&versions, || stored_protocol(storage))
+}
+
+fn stored_protocol(storage: &dyn Storage) -> u16 {
+    let stored = storage.get(KEY).ok().flatten().and_then(|bytes| <[u8; 2]>::try_from(&bytes[..]).ok());
+    stored.map_or(*PROTOCOLS.start(), u16::from_be_bytes)
+}
+
 /// The newest format of stored data that a build with this protocol reads.
-pub(super) fn format_of(protocol: u16) -> u16 {
+pub fn format_of(protocol: u16) -> u16 {
     if protocol >= 3 { 3 } else { 2 }
 }
 
 /// Stores the common version whenever it changes, and marks the data directory with its format.
-pub(super) async fn remember(node: Arc<Node>) {
-    let (mut tick, mut links) = (every_second(), node.transport.links());
-    let mut stored = node.stored_protocol();
+pub(super) async fn remember(members: MemberStatuses, storage: Arc<dyn Storage>) {
+    let (mut tick, mut links) = (every_second(), members.transport.links());
+    let mut stored = stored_protocol(&*storage);
     while next_check(&mut tick, &mut links).await {
-        let common = node.common_protocol();
-        if node.storage.format().is_some_and(|marked| marked < format_of(common)) {
-            let storage = node.storage.clone();
+        let common = common_protocol(&members, &*storage);
+        if storage.format().is_some_and(|marked| marked < format_of(common)) {
+            let storage = storage.clone();
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || storage.raise_format(format_of(common))).await {
                 tracing::debug!(%error, "the data directory cannot be marked with its format");
             }
         }
         if common != stored {
             let value = common.to_be_bytes().to_vec().into();
-            match node.storage.write(Write::State(vec![(KEY.to_vec(), Some(value))])).await {
+            match storage.write(Write::State(vec![(KEY.to_vec(), Some(value))])).await {
                 Ok(()) => stored = common,
                 Err(error) => tracing::debug!(%error, "the common protocol version cannot be stored"),
             }

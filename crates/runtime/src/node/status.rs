@@ -1,14 +1,21 @@
 //! The status that a node reports.
 
 use super::{
-    health::{self, Problem},
-    node::Node,
+    Node,
+    clocks::Comparison,
+    health::{self, Health, Problem},
+    parts::{InCluster, KnownView},
     types::{CutLink, MemberStatus, NodeStatus, Phase, ShardStatus},
 };
 use crate::{catalog::Placement, owner::ShardHost};
+use parking_lot::RwLock;
 use quorate_entity::{GroupId, NodeId, ShardId};
-use quorate_net::transport::{self, PROTOCOLS, is_up};
+use quorate_net::{
+    membership,
+    transport::{self, LinkView, PROTOCOLS, Transport, is_up},
+};
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The version of this software.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -45,11 +52,61 @@ impl Node {
     }
 
     pub fn members(&self) -> Vec<MemberStatus> {
-        let me = self.membership_of_cluster().map(|m| m.node);
-        let (links, gossip, view) = (self.links(), self.gossip(), self.view());
+        self.member_statuses().all()
+    }
+
+    pub(super) fn member_statuses(&self) -> MemberStatuses {
+        MemberStatuses {
+            me: self.member.get().map(|member| member.node),
+            transport: self.transport.clone(),
+            gossip: self.gossip.lock().as_ref().map(|gossip| gossip.view()),
+            view: self.view.clone(),
+            clocks: self.clocks.clone(),
+        }
+    }
+
+    pub fn reaches(&self, member: NodeId) -> bool {
+        self.membership_of_cluster().is_some_and(|me| me.node == member) || is_up(&self.links(), member)
+    }
+
+    pub fn cut_links(&self) -> Vec<CutLink> {
+        let members = self.known_members();
+        let name = |node| members.iter().find(|member| member.node == node).map(|member| member.name.clone());
+        let named = |transport::CutLink { between: [one, other], via }| {
+            Some(CutLink { between: [name(one)?, name(other)?], via: name(via)? })
+        };
+        self.transport.cut_links().into_iter().filter_map(named).collect()
+    }
+
+    pub fn shards(&self) -> Vec<ShardStatus> {
+        self.member.get().map(|member| shards(member, &self.health)).unwrap_or_default()
+    }
+}
+
+/// The sources of the members' status.
+#[derive(Clone)]
+pub(super) struct MemberStatuses {
+    me: Option<NodeId>,
+    pub transport: Arc<dyn Transport>,
+    pub gossip: Option<watch::Receiver<membership::View>>,
+    view: KnownView,
+    clocks: Arc<RwLock<Comparison>>,
+}
+
+impl MemberStatuses {
+    pub fn links(&self) -> LinkView {
+        self.transport.links().borrow().clone()
+    }
+
+    pub fn gossip(&self) -> membership::View {
+        self.gossip.as_ref().map(|view| view.borrow().clone()).unwrap_or_default()
+    }
+
+    pub fn all(&self) -> Vec<MemberStatus> {
+        let (links, gossip, view) = (self.links(), self.gossip(), self.view.get());
         let clocks = self.clocks.read().clone();
         let status = |member: crate::catalog::Member| {
-            let is_self = Some(member.node) == me;
+            let is_self = Some(member.node) == self.me;
             let gossip_record = gossip.get(&member.node);
             let seen = gossip_record.map_or("down", |m| m.state.as_str());
             let linked = is_self || self.transport.is_linked(member.node);
@@ -84,43 +141,29 @@ impl Node {
         };
         view.members.iter().cloned().map(status).collect()
     }
+}
 
-    pub fn reaches(&self, member: NodeId) -> bool {
-        self.membership_of_cluster().is_some_and(|me| me.node == member) || is_up(&self.links(), member)
-    }
-
-    pub fn cut_links(&self) -> Vec<CutLink> {
-        let members = self.known_members();
-        let name = |node| members.iter().find(|member| member.node == node).map(|member| member.name.clone());
-        let named = |transport::CutLink { between: [one, other], via }| {
-            Some(CutLink { between: [name(one)?, name(other)?], via: name(via)? })
-        };
-        self.transport.cut_links().into_iter().filter_map(named).collect()
-    }
-
-    pub fn shards(&self) -> Vec<ShardStatus> {
-        let Some(member) = self.membership_of_cluster() else { return Vec::new() };
-        let (routes, view, links) = (member.router.routes(), self.view(), self.links());
-        let mut placements: Vec<&Placement> =
-            routes.placements.values().filter(|p| p.group != GroupId::CATALOG).collect();
-        placements.sort_unstable_by_key(|p| p.group);
-        // In a cluster smaller than the replication factor, every node has a replica.
-        let staying = view.members.len().saturating_sub(view.leaving.len());
-        let replicas_wanted = usize::from(view.replication_factor).min(staying);
-        let status = |placement: &Placement| {
-            let group = placement.group;
-            let mut status = shard_status(placement, member.router.owner(group), member.router.host(group));
-            let voters = if status.voters.is_empty() { &status.replicas } else { &status.voters };
-            let up = voters.iter().filter(|voter| **voter == member.node || is_up(&links, **voter)).count();
-            let has_quorum = up * 2 > voters.len() && (status.voters.is_empty() || status.owner.is_some());
-            let note = |problem, stands| self.health.note(status.shard, problem, stands);
-            let without_quorum_ms = note(Problem::WithoutQuorum, !has_quorum);
-            let under_replicated_ms = note(Problem::UnderReplicated, up < replicas_wanted);
-            (status.without_quorum_ms, status.under_replicated_ms) = (without_quorum_ms, under_replicated_ms);
-            status
-        };
-        placements.into_iter().map(status).collect()
-    }
+/// The status of every shard. Records in `health` when a problem begins or ends.
+pub(super) fn shards(member: &InCluster, health: &Health) -> Vec<ShardStatus> {
+    let (routes, view, links) = (member.router.routes(), member.view.get(), member.links());
+    let mut placements: Vec<&Placement> = routes.placements.values().filter(|p| p.group != GroupId::CATALOG).collect();
+    placements.sort_unstable_by_key(|p| p.group);
+    // In a cluster smaller than the replication factor, every node has a replica.
+    let staying = view.members.len().saturating_sub(view.leaving.len());
+    let replicas_wanted = usize::from(view.replication_factor).min(staying);
+    let status = |placement: &Placement| {
+        let group = placement.group;
+        let mut status = shard_status(placement, member.router.owner(group), member.router.host(group));
+        let voters = if status.voters.is_empty() { &status.replicas } else { &status.voters };
+        let up = voters.iter().filter(|voter| **voter == member.node || is_up(&links, **voter)).count();
+        let has_quorum = up * 2 > voters.len() && (status.voters.is_empty() || status.owner.is_some());
+        let note = |problem, stands| health.note(status.shard, problem, stands);
+        let without_quorum_ms = note(Problem::WithoutQuorum, !has_quorum);
+        let under_replicated_ms = note(Problem::UnderReplicated, up < replicas_wanted);
+        (status.without_quorum_ms, status.under_replicated_ms) = (without_quorum_ms, under_replicated_ms);
+        status
+    };
+    placements.into_iter().map(status).collect()
 }
 
 fn shard_status(placement: &Placement, owner: Option<NodeId>, host: Option<Arc<ShardHost>>) -> ShardStatus {

@@ -1,10 +1,13 @@
 //! Watches the disk: reports low space early, and hands shards over while the node is read-only.
 
-use super::{every_second::every_second, leadership, node::Node};
+use super::{every_second::every_second, leadership, parts::InCluster};
 use bytesize::ByteSize;
-use quorate_storage::DiskUsage;
+use quorate_storage::{DiskUsage, Storage};
 use quorate_telemetry::names::{DISK_FREE_BYTES, DISK_FREE_RATIO, DISK_READ_ONLY};
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{Arc, OnceLock},
+};
 
 /// A warning is logged if the free part of the disk is below this ratio.
 const LOW_RATIO: f64 = 0.1;
@@ -27,12 +30,13 @@ impl Level {
     }
 }
 
-pub(super) async fn watch(node: Arc<Node>) {
+/// Runs from the start of the node. `member` is set once the node has joined.
+pub(super) async fn watch(storage: Arc<dyn Storage>, member: Arc<OnceLock<InCluster>>) {
     let mut tick = every_second();
-    let mut told = Level::Enough;
+    let mut logged = Level::Enough;
     loop {
         tick.tick().await;
-        let usage = match check(&node).await {
+        let usage = match check(&storage).await {
             Ok(usage) => usage,
             Err(error) => {
                 tracing::error!(%error, "the free disk space cannot be read");
@@ -40,23 +44,23 @@ pub(super) async fn watch(node: Arc<Node>) {
             }
         };
         let level = Level::of(&usage);
-        if level != told {
-            tell(level, &usage);
-            told = level;
+        if level != logged {
+            log_level(level, &usage);
+            logged = level;
         }
         metrics::gauge!(DISK_READ_ONLY).set(f64::from(u8::from(usage.is_read_only)));
-        if node.storage.space().is_on_disk() {
+        if storage.space().is_on_disk() {
             metrics::gauge!(DISK_FREE_BYTES).set(usage.free_bytes as f64);
             metrics::gauge!(DISK_FREE_RATIO).set(usage.free_ratio());
         }
-        if usage.is_read_only {
-            leadership::move_to_free_disks(&node).await;
+        if let Some(member) = member.get().filter(|_| usage.is_read_only) {
+            leadership::move_to_free_disks(member).await;
         }
     }
 }
 
-async fn check(node: &Arc<Node>) -> io::Result<DiskUsage> {
-    let space = node.storage.space().clone();
+async fn check(storage: &Arc<dyn Storage>) -> io::Result<DiskUsage> {
+    let space = storage.space().clone();
     if !space.is_on_disk() {
         return space.check();
     }
@@ -64,7 +68,7 @@ async fn check(node: &Arc<Node>) -> io::Result<DiskUsage> {
     tokio::task::spawn_blocking(move || space.check()).await?
 }
 
-fn tell(level: Level, usage: &DiskUsage) {
+fn log_level(level: Level, usage: &DiskUsage) {
     let free = ByteSize::b(usage.free_bytes);
     let percent = (usage.free_ratio() * 100.0).round();
     match level {

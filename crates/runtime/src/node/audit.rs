@@ -9,7 +9,7 @@
 //! A difference between replicas belongs to no single entity, so nothing is frozen for it. The auditor never changes
 //! stored data.
 
-use super::{handle::Cluster, node::Node};
+use super::{Node, events::Feed, parts::InCluster};
 use crate::{
     clock::now_ms,
     owner::ShardHost,
@@ -51,8 +51,10 @@ pub struct ShardHash {
 }
 
 /// Differences that still exist, by shard and peer: the first entry after which each was seen, and the time.
-#[derive(Default)]
-pub(super) struct Differences(Mutex<BTreeMap<(ShardId, NodeId), (u64, u64)>>);
+#[derive(Clone, Default)]
+pub(super) struct Differences(Arc<Mutex<ByReplica>>);
+
+type ByReplica = BTreeMap<(ShardId, NodeId), (u64, u64)>;
 
 impl Differences {
     /// Records the result of a comparison with a peer.
@@ -73,18 +75,16 @@ impl Differences {
 }
 
 /// Removes the differences of replicas that no longer exist, on this node or on the peer.
-fn forget_the_gone(node: &Node) {
-    let Some(member) = node.membership_of_cluster() else { return };
+fn remove_stale(member: &InCluster, differences: &Differences) {
     let is_there = |shard: &ShardId, peer: &NodeId| {
         let placement = member.router.placement(GroupId(shard.0));
         member.router.host(GroupId(shard.0)).is_some() && placement.is_some_and(|placement| placement.is_on(*peer))
     };
-    node.differences().0.lock().retain(|(shard, peer), _| is_there(shard, peer));
+    differences.0.lock().retain(|(shard, peer), _| is_there(shard, peer));
 }
 
 /// Runs until the node stops.
-pub(super) async fn run(node: Arc<Node>) {
-    let period = node.config().shard.audit_interval;
+pub(super) async fn run(member: InCluster, differences: Differences, feed: Arc<Feed>, period: Duration) {
     if period.is_zero() {
         return;
     }
@@ -92,7 +92,7 @@ pub(super) async fn run(node: Arc<Node>) {
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for turn in 0.. {
         tick.tick().await;
-        let hosts = shards(&node);
+        let hosts = shards(member.router.hosts());
         for host in &hosts {
             if let Err(error) = host.machine().audit_changed(CHANGED_STEP) {
                 tracing::error!(shard = %shard_of(host), %error, "cannot audit changed entities");
@@ -105,30 +105,29 @@ pub(super) async fn run(node: Arc<Node>) {
             if let Err(error) = host.machine().audit_stored(STORED_STEP) {
                 tracing::error!(shard = %shard_of(host), %error, "cannot audit stored entities");
             }
-            compare(&node, host).await;
+            compare(&member, &differences, host).await;
         }
-        forget_the_gone(&node);
-        if node.violations() > 0 || node.feed().has_violations() {
-            node.feed().note_violations(node.findings());
+        remove_stale(&member, &differences);
+        let hosts = shards(member.router.hosts());
+        if violations(&hosts, &differences) > 0 || feed.has_violations() {
+            feed.note_violations(findings(&hosts, &differences));
         }
     }
 }
 
-async fn compare(node: &Node, host: &ShardHost) {
-    let Some(member) = node.membership_of_cluster() else { return };
+async fn compare(member: &InCluster, differences: &Differences, host: &ShardHost) {
     let Some(placement) = member.router.placement(host.group().id()) else { return };
     for peer in placement.replicas.into_iter().filter(|peer| *peer != member.node) {
         let theirs = member.router.state_hash_at(peer, host.group().id(), PEER_TIMEOUT).await;
         // A peer that does not answer is asked again in the next turn.
         if let Some(theirs) = theirs {
-            node.differences().note(shard_of(host), peer, host.machine().state_hash().compare(&theirs));
+            differences.note(shard_of(host), peer, host.machine().state_hash().compare(&theirs));
         }
     }
 }
 
-/// This node's replicas of shards, sorted by shard.
-fn shards(node: &Node) -> Vec<Arc<ShardHost>> {
-    let mut hosts = node.hosts();
+/// The replicas without that of the catalog, sorted by shard.
+fn shards(mut hosts: Vec<Arc<ShardHost>>) -> Vec<Arc<ShardHost>> {
     hosts.retain(|host| host.group().id() != GroupId::CATALOG);
     hosts.sort_unstable_by_key(|host| host.group().id());
     hosts
@@ -140,42 +139,42 @@ fn shard_of(host: &ShardHost) -> ShardId {
 
 impl Node {
     pub fn findings(&self) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for host in shards(self) {
-            let shard = shard_of(&host);
-            findings.extend(host.machine().frozen().into_iter().map(|broken| finding(shard, broken)));
-        }
-        let differences = self.differences().0.lock();
-        findings.extend(differences.iter().map(|((shard, peer), (index, found_at_ms))| Finding {
-            shard: *shard,
-            violation: Violation::StateHash { peer: *peer, index: *index },
-            found_at_ms: *found_at_ms,
-        }));
-        findings
+        findings(&shards(self.hosts()), &self.differences)
     }
 
     pub fn violations(&self) -> usize {
-        let frozen: usize = shards(self).iter().map(|host| host.machine().frozen_count()).sum();
-        frozen + self.differences().0.lock().len()
+        violations(&shards(self.hosts()), &self.differences)
     }
+
+    pub fn state_hashes(&self) -> Vec<ShardHash> {
+        let hash = |host: &Arc<ShardHost>| ShardHash { shard: shard_of(host), hash: host.machine().state_hash() };
+        shards(self.hosts()).iter().map(hash).collect()
+    }
+}
+
+fn findings(hosts: &[Arc<ShardHost>], differences: &Differences) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for host in hosts {
+        let shard = shard_of(host);
+        findings.extend(host.machine().frozen().into_iter().map(|broken| finding(shard, broken)));
+    }
+    let differences = differences.0.lock();
+    findings.extend(differences.iter().map(|((shard, peer), (index, found_at_ms))| Finding {
+        shard: *shard,
+        violation: Violation::StateHash { peer: *peer, index: *index },
+        found_at_ms: *found_at_ms,
+    }));
+    findings
+}
+
+fn violations(hosts: &[Arc<ShardHost>], differences: &Differences) -> usize {
+    let frozen: usize = hosts.iter().map(|host| host.machine().frozen_count()).sum();
+    frozen + differences.0.lock().len()
 }
 
 fn finding(shard: ShardId, broken: Broken) -> Finding {
     let Broken { entity, version, detail, found_at_ms } = broken;
     Finding { shard, violation: Violation::Conservation { entity, version, detail }, found_at_ms }
-}
-
-impl Cluster {
-    /// Broken invariants that this node has found and that still exist.
-    pub fn findings(&self) -> Vec<Finding> {
-        self.node().findings()
-    }
-
-    /// The running hashes of this node's replicas, by shard.
-    pub fn state_hashes(&self) -> Vec<ShardHash> {
-        let hash = |host: &Arc<ShardHost>| ShardHash { shard: shard_of(host), hash: host.machine().state_hash() };
-        shards(self.node()).iter().map(hash).collect()
-    }
 }
 
 #[cfg(test)]

@@ -1,13 +1,12 @@
 //! Follows the catalog: who belongs to the cluster, and whether this node still does.
 
-use super::{Node, not_a_member};
+use super::{Node, not_a_member, restart, types::Phase};
 use crate::{
-    catalog::{CATALOG_ID, Catalog, Command, Founding, Identity, Member, Rejection, View, strangers},
-    cluster::{peer_requests::decode_view, restart, types::Phase},
-    request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
+    catalog::{Command, Founding, Identity, Member, Rejection, View, strangers},
+    request::{CommandReply, Consistency},
     routing::Routes,
 };
-use quorate_entity::{Entity, EntityKey, GroupId, encode_command};
+use quorate_entity::GroupId;
 use quorate_storage as storage;
 use std::{sync::Arc, time::Duration};
 
@@ -19,15 +18,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 impl Node {
     /// The latest known state of the catalog.
     pub fn view(&self) -> View {
-        self.view.read().clone().unwrap_or_else(View::empty)
+        self.view.get()
     }
 
     pub fn known_members(&self) -> Vec<Member> {
-        self.view.read().as_ref().map(|view| view.members.clone()).unwrap_or_default()
+        self.view.members()
     }
 
     /// Records a view of the catalog from another node.
-    pub(in crate::cluster) fn note_view(&self, view: View) {
+    pub(super) fn note_view(&self, view: View) {
         let mut heard = self.view_from_peer.lock();
         if heard.as_ref().is_none_or(|known| known.version < view.version) {
             *heard = Some(view);
@@ -91,7 +90,7 @@ impl Node {
         if let Some(member) = self.member.get() {
             member.router.set_routes(Routes::from(&view));
         }
-        *self.view.write() = Some(view);
+        self.view.set(view);
         self.feed.roster_changed();
     }
 
@@ -126,11 +125,7 @@ impl Node {
     }
 
     pub async fn ask_catalog(&self, command: &Command) -> Result<CommandReply, String> {
-        let member = self.member.get().ok_or("not a member yet")?;
-        let key = catalog_key().ok_or("no catalog key")?;
-        let command = encode_command::<Catalog>(command).map_err(|e| e.to_string())?;
-        let request = CommandRequest::new(key, command, Cause::Client, CausalChain::default());
-        Ok(member.router.command(request, self.config.shard.command_timeout).await)
+        self.member.get().ok_or("not a member yet")?.ask_catalog(command).await
     }
 
     /// The catalog, read from its owner.
@@ -139,17 +134,12 @@ impl Node {
     }
 
     async fn read_catalog_from(&self, consistency: Consistency) -> Option<View> {
-        let member = self.member.get()?;
-        let request = QueryRequest { key: catalog_key()?, query: Query::State, consistency };
-        match member.router.query(request, self.config.shard.command_timeout).await {
-            Ok(QueryReply::State(stored)) => decode_view(&stored.state?.bytes, stored.version),
-            _ => None,
-        }
+        self.member.get()?.read_catalog(consistency).await
     }
 
     /// Handles the removal of this node from the cluster. If it was a member until now, the removal was intended: it
     /// has left.
-    pub(in crate::cluster) async fn handle_removal(&self, why: String) {
+    pub(super) async fn handle_removal(&self, why: String) {
         let is_leaving = self.member.get().is_some_and(|me| self.view().leaving.contains(&me.node));
         if !is_leaving && *self.phase.borrow() != Phase::Ready {
             return self.fail(why);
@@ -166,8 +156,4 @@ impl Node {
         identity.view.members.retain(|member| member.node != identity.node);
         identity.save(&self.storage).await
     }
-}
-
-fn catalog_key() -> Option<EntityKey> {
-    EntityKey::new(Catalog::TYPE, CATALOG_ID).ok()
 }

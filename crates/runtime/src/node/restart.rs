@@ -11,17 +11,14 @@
 //! Without links a replica neither sends nor receives anything: it can neither vote nor lead, unless it is the only
 //! one.
 
-use super::{
-    node::{InCluster, Node, OpenEmpty, hello},
-    peer_requests,
-};
+use super::{Node, OpenEmpty, hello, parts::InCluster, peer_requests};
 use crate::{
-    Config,
     catalog::{
         Identity, LastStart, LogEnd, Member, Start, View,
         bootstrap::{self, Opinions, Restart, Welcome},
         strangers,
     },
+    config::Config,
     replica::applied::checkpointed_index,
     replication::log_end,
 };

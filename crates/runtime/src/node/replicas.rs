@@ -7,15 +7,13 @@
 //!   catalog: nothing moving ─▶ c closes its replica
 //! ```
 
-use super::{
-    events,
-    node::{InCluster, Node},
-};
+use super::{Node, events, parts::InCluster};
 use crate::{
     catalog::{Command, Placement, View},
     owner::{Parts, ShardHost},
     replica::ShardMachine,
     replication::{Group, Machine, tidy_closed},
+    request::Consistency,
 };
 use quorate_entity::{GroupId, ShardId};
 use quorate_net::transport::{LinkView, is_up};
@@ -72,7 +70,7 @@ impl Node {
             self.spawn(initialize(group.clone(), founding.clone(), self.transport.links()));
         }
         if id != GroupId::CATALOG {
-            self.spawn(events::follow_leader(self.clone(), group.clone()));
+            self.spawn(events::follow_leader(self.feed.clone(), member.clone(), group.clone()));
         }
         self.spawn(self.clone().follow_group(group));
         Ok(())
@@ -126,22 +124,21 @@ async fn initialize(group: Arc<Group>, founding: Placement, mut links: watch::Re
 
 /// Moves the groups that this node leads to the replicas that the catalog names, one group after the other. A new
 /// replica is filled first. Then it becomes a voter in place of the old one.
-pub(super) async fn keep_in_place(node: Arc<Node>) {
-    let Some(member) = node.membership_of_cluster() else { return };
+pub(super) async fn follow_placements(member: InCluster) {
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let view = node.view();
+        let view = member.view.get();
         for host in member.router.hosts().into_iter().filter(|host| host.is_serving()) {
-            if !is_in_place(host.group(), &view) {
-                step(&node, &host).await;
+            if !is_placed(host.group(), &view) {
+                step(&member, &host).await;
             }
         }
     }
 }
 
-fn is_in_place(group: &Group, view: &View) -> bool {
+fn is_placed(group: &Group, view: &View) -> bool {
     let is_settled = |wanted: &Placement| wanted.is_on(group.me()) && group.is_settled_on(&wanted.replicas);
     view.placement(group.id()).is_none_or(is_settled) && !view.moving.contains_key(&group.id())
 }
@@ -149,25 +146,25 @@ fn is_in_place(group: &Group, view: &View) -> bool {
 /// Takes one step for one group. It reads the catalog first instead of using this node's last view: voters that
 /// another leader has reported as settled must not be changed back to an older placement. The step is taken only in
 /// the term in which the catalog was read.
-async fn step(node: &Node, host: &ShardHost) {
+async fn step(member: &InCluster, host: &ShardHost) {
     let group = host.group();
     let (id, term) = (group.id().0, host.leadership().term);
-    let Some(view) = node.read_catalog().await else { return };
+    let Some(view) = member.read_catalog(Consistency::Linearizable).await else { return };
     let Some(wanted) = view.placement(group.id()) else { return };
     // A leader does not remove itself. It stays until another replica can take over, and that one continues.
     let mut replicas = wanted.replicas.clone();
     if !wanted.is_on(group.me()) {
         replicas.push(group.me());
     }
-    let links = node.links();
+    let links = member.links();
     let is_there = |replica| replica == group.me() || is_up(&links, replica);
     match tokio::time::timeout(STEP_TIMEOUT, group.change_replicas(&replicas, term, is_there)).await {
         Ok(Ok(None)) if !group.is_settled_on(&replicas) => {}
-        Ok(Ok(None)) if !wanted.is_on(group.me()) => hand_over(node, host, wanted).await,
+        Ok(Ok(None)) if !wanted.is_on(group.me()) => hand_over(member, host, wanted).await,
         Ok(Ok(None)) if view.moving.contains_key(&group.id()) => {
             // Only a node that still leads knows that no other node has changed the voters since.
             if group.read_barrier().await.is_ok() && host.leadership().term == term {
-                report(node, wanted).await;
+                report(member, wanted).await;
             }
         }
         Ok(Ok(None)) => {}
@@ -177,17 +174,17 @@ async fn step(node: &Node, host: &ShardHost) {
     }
 }
 
-async fn report(node: &Node, settled: &Placement) {
+async fn report(member: &InCluster, settled: &Placement) {
     let (group, epoch) = (settled.group, settled.epoch);
-    if let Err(error) = node.ask_catalog(&Command::Settled { group, epoch }).await {
+    if let Err(error) = member.ask_catalog(&Command::Settled { group, epoch }).await {
         tracing::warn!(group = group.0, error, "the catalog cannot be told that the group has settled");
     }
 }
 
 /// Hands the group to its preferred owner, or to a random replica: one that does not take over must not be asked
 /// first forever.
-async fn hand_over(node: &Node, host: &ShardHost, wanted: &Placement) {
-    let links = node.links();
+async fn hand_over(member: &InCluster, host: &ShardHost, wanted: &Placement) {
+    let links = member.links();
     let mut others = wanted.replicas.clone();
     others.shuffle(&mut rand::rng());
     let preferred = rand::random::<bool>().then_some(wanted.preferred);

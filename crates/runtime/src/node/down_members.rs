@@ -4,24 +4,18 @@
 //! decides. Gossip reports a member as down after seconds, which costs nothing. This module moves data, so it waits
 //! much longer.
 
-use super::{
-    every_second::every_second,
-    node::{InCluster, Node},
-    types::MemberStatus,
-};
+use super::{every_second::every_second, parts::InCluster, status::MemberStatuses, types::MemberStatus};
 use crate::catalog::{Command, View};
 use quorate_entity::{GroupId, NodeId};
 use quorate_net::transport::{LinkView, is_up};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
 /// After a pause this long, a node does not know which members came back meanwhile, so it starts to measure again.
 const STALL_MAX: Duration = Duration::from_secs(10);
 
 /// Watches for members that are down. When the time is up, lets the catalog move their replicas.
-pub(super) async fn watch(node: Arc<Node>) {
-    let Some(me) = node.membership_of_cluster() else { return };
-    let after = node.config().cluster.replace_after;
+pub(super) async fn watch(me: InCluster, members: MemberStatuses, after: Duration) {
     if after.is_zero() {
         return;
     }
@@ -33,23 +27,24 @@ pub(super) async fn watch(node: Arc<Node>) {
             down_since.clear();
         }
         former = now;
-        let (view, links) = (node.view(), node.links());
-        note_down(&mut down_since, &down(&node), view.members.len(), now);
+        let (view, links) = (me.view.get(), me.links());
+        note_down(&mut down_since, &down(&members), view.members.len(), now);
         let leads = me.router.host(GroupId::CATALOG).is_some_and(|host| host.is_serving());
         for (member, since) in down_since.iter().filter(|_| leads) {
             let is_due = now.duration_since(*since) >= after;
             let is_known = view.away.contains(member) || view.leaving.contains(member);
             if is_due && !is_known && shards_have_owners(&me, &view, &links, *member) {
-                give_away(&node, &view, *member).await;
+                mark_away(&me, &view, *member).await;
             }
         }
     }
 }
 
 /// Members that no request reaches, and without recent gossip. So gossip can delay a move, but never cause one.
-fn down(node: &Node) -> Vec<NodeId> {
-    let is_down = |member: &MemberStatus| !node.reaches(member.node) && member.gossip == "down";
-    node.members().into_iter().filter(is_down).map(|member| member.node).collect()
+fn down(members: &MemberStatuses) -> Vec<NodeId> {
+    let links = members.links();
+    let is_down = |member: &MemberStatus| !is_up(&links, member.node) && member.gossip == "down";
+    members.all().into_iter().filter(is_down).map(|member| member.node).collect()
 }
 
 /// Measures how long each member has been down. If half of the members or more are down, this node may be the one
@@ -71,9 +66,9 @@ fn shards_have_owners(me: &InCluster, view: &View, links: &LinkView, member: Nod
     held.all(|placement| me.router.owner(placement.group).is_some_and(is_there))
 }
 
-async fn give_away(node: &Node, view: &View, member: NodeId) {
+async fn mark_away(me: &InCluster, view: &View, member: NodeId) {
     let name = view.members.iter().find(|known| known.node == member).map(|known| &known.name);
-    match node.ask_catalog(&Command::Away { node: member, incarnation: view.incarnation(member) }).await {
+    match me.ask_catalog(&Command::Away { node: member, incarnation: view.incarnation(member) }).await {
         Ok(_) => tracing::warn!(node = %member, name, "down for `cluster.replace_after`: others take its replicas"),
         Err(error) => tracing::warn!(node = %member, name, error, "its replicas cannot be given to others yet"),
     }

@@ -1,7 +1,12 @@
 //! Moves the leadership of shards to their preferred owners, and away from a node that stops or whose clock is wrong.
 
-use super::{every_second::every_second, node::Node};
+use super::{
+    clocks::Comparison,
+    every_second::every_second,
+    parts::{InCluster, Spawner},
+};
 use crate::{catalog::Placement, owner::ShardHost, replication::Capacity, routing::Router};
+use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, is_up};
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -17,14 +22,13 @@ const DRAIN_TICK: Duration = Duration::from_millis(20);
 
 /// Hands shards to their preferred owners, once those are up and almost caught up. A node with a wrong clock gets no
 /// shards, and hands its own to any replica that can take them. Until then it keeps serving them.
-pub(super) async fn balance(node: Arc<Node>) {
-    let Some(member) = node.membership_of_cluster() else { return };
+pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>) {
     let mut linked_since: HashMap<NodeId, Instant> = HashMap::new();
     let mut tick = every_second();
     for turn in 0_usize.. {
         tick.tick().await;
-        note_links(&mut linked_since, &node.links());
-        let clocks = node.clocks.read().clone();
+        note_links(&mut linked_since, &member.links());
+        let clocks = clocks.read().clone();
         let can_own = |peer: &NodeId| {
             let is_settled = linked_since.get(peer).is_some_and(|since| since.elapsed() >= SETTLED_AFTER);
             is_settled && clocks.is_right(*peer)
@@ -51,9 +55,8 @@ pub(super) async fn balance(node: Arc<Node>) {
 }
 
 /// Hands over the shards that accept no writes because this node's disk is full, if other replicas have space.
-pub(super) async fn move_to_free_disks(node: &Node) {
-    let Some(member) = node.membership_of_cluster() else { return };
-    let links = node.links();
+pub(super) async fn move_to_free_disks(member: &InCluster) {
+    let links = member.links();
     for host in member.router.hosts() {
         let group = host.group();
         if !host.leadership().is_me || group.capacity() != Capacity::Elsewhere {
@@ -69,8 +72,7 @@ pub(super) async fn move_to_free_disks(node: &Node) {
 
 /// Learns the owners of shards without a local replica. Requests learn them, too, but operators may ask for them
 /// before there are any requests. Each tick asks one other node in turn.
-pub(super) async fn learn_owners(node: Arc<Node>) {
-    let Some(member) = node.membership_of_cluster() else { return };
+pub(super) async fn learn_owners(member: InCluster) {
     let mut tick = every_second();
     let mut last = NodeId::default();
     loop {
@@ -78,7 +80,7 @@ pub(super) async fn learn_owners(node: Arc<Node>) {
         if member.router.has_all() {
             continue;
         }
-        let links = node.links();
+        let links = member.links();
         let mut up: Vec<NodeId> = links.iter().filter(|(_, link)| link.up).map(|(peer, _)| *peer).collect();
         up.sort_unstable();
         if let Some(next) = up.iter().find(|peer| **peer > last).or(up.first()) {
@@ -102,15 +104,14 @@ const ELECT_TICKS: u32 = 40;
 
 /// Starts an election in every group whose leader's link just broke, as soon as the lease has expired, instead of
 /// after a random timeout. The pre-vote keeps this from disturbing a leader that other replicas still hear.
-pub(super) async fn react_to_broken_links(node: Arc<Node>, mut links: watch::Receiver<LinkView>) {
-    let Some(member) = node.membership_of_cluster() else { return };
+pub(super) async fn react_to_broken_links(member: InCluster, mut links: watch::Receiver<LinkView>, spawner: Spawner) {
     let mut before = links.borrow_and_update().clone();
     while links.changed().await.is_ok() {
         let now = links.borrow_and_update().clone();
         let broke = |id: &NodeId| is_up(&before, *id) && !is_up(&now, *id);
         for host in member.router.hosts() {
             if let Some(lost) = host.leadership().leader.filter(broke) {
-                node.spawn(replace_leader(member.router.clone(), host, lost));
+                spawner.spawn(replace_leader(member.router.clone(), host, lost));
             }
         }
         before = now;

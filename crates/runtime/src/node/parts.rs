@@ -1,0 +1,93 @@
+//! The parts of a node that its background loops share. Each is cheap to clone, and none keeps the node alive.
+
+use super::peer_requests::decode_view;
+use crate::{
+    catalog::{CATALOG_ID, Catalog, Command, Member, View},
+    replication::PeerClient,
+    request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
+    routing::Router,
+};
+use parking_lot::RwLock;
+use quorate_entity::{Entity, EntityKey, NodeId, encode_command};
+use quorate_net::transport::LinkView;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::watch;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+/// A node's access to the cluster that it belongs to: links, routes and the catalog.
+#[derive(Clone)]
+pub struct InCluster {
+    pub node: NodeId,
+    pub peers: PeerClient,
+    pub router: Router,
+    pub view: KnownView,
+    /// Time limit for requests to the catalog.
+    pub command_timeout: Duration,
+}
+
+/// The latest state of the catalog that this node knows.
+#[derive(Clone, Default)]
+pub struct KnownView(Arc<RwLock<Option<View>>>);
+
+/// Spawns tasks that run until the node stops.
+#[derive(Clone)]
+pub struct Spawner {
+    pub stop: CancellationToken,
+    pub tasks: TaskTracker,
+}
+
+impl InCluster {
+    pub fn links(&self) -> LinkView {
+        self.watch_links().borrow().clone()
+    }
+
+    pub fn watch_links(&self) -> watch::Receiver<LinkView> {
+        self.peers.transport.links()
+    }
+
+    pub async fn ask_catalog(&self, command: &Command) -> Result<CommandReply, String> {
+        let key = catalog_key().ok_or("no catalog key")?;
+        let command = encode_command::<Catalog>(command).map_err(|e| e.to_string())?;
+        let request = CommandRequest::new(key, command, Cause::Client, CausalChain::default());
+        Ok(self.router.command(request, self.command_timeout).await)
+    }
+
+    pub async fn read_catalog(&self, consistency: Consistency) -> Option<View> {
+        let request = QueryRequest { key: catalog_key()?, query: Query::State, consistency };
+        match self.router.query(request, self.command_timeout).await {
+            Ok(QueryReply::State(stored)) => decode_view(&stored.state?.bytes, stored.version),
+            _ => None,
+        }
+    }
+}
+
+impl KnownView {
+    /// The view. It is empty until the node has joined.
+    pub fn get(&self) -> View {
+        self.0.read().clone().unwrap_or_else(View::empty)
+    }
+
+    pub fn members(&self) -> Vec<Member> {
+        self.0.read().as_ref().map(|view| view.members.clone()).unwrap_or_default()
+    }
+
+    pub fn set(&self, view: View) {
+        *self.0.write() = Some(view);
+    }
+}
+
+impl Spawner {
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let stop = self.stop.clone();
+        self.tasks.spawn(async move {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                () = task => {}
+            }
+        });
+    }
+}
+
+fn catalog_key() -> Option<EntityKey> {
+    EntityKey::new(Catalog::TYPE, CATALOG_ID).ok()
+}
