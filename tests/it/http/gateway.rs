@@ -364,12 +364,15 @@ fn request() -> GatewayRequest {
     }
 }
 
+/// For a client's first request. It also loads the system's authorities, which can take longer than `REQUEST_TIMEOUT`.
+fn with_default_timeouts(gateway: &Gateway) -> Options {
+    let Options { connect_timeout, request_timeout, .. } = Options::default();
+    Options { connect_timeout, request_timeout, ..options(gateway) }
+}
+
 /// Makes a single authorization attempt.
 async fn attempt(gateway: &Gateway, trust: Trust) -> Result<GatewayResponse, Error> {
-    // The first connection also loads the system's authorities, which can take longer than `REQUEST_TIMEOUT`.
-    let Options { connect_timeout, request_timeout, .. } = Options::default();
-    let options = Options { connect_timeout, request_timeout, ..options(gateway) };
-    HttpGateway::new(&options, trust).expect("valid options").attempt(&request(), 1).await
+    HttpGateway::new(&with_default_timeouts(gateway), trust).expect("valid options").attempt(&request(), 1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -418,9 +421,9 @@ async fn a_gateway_whose_certificate_is_not_good_is_sent_nothing() {
     // A server that accepts the connection and never responds.
     let mute = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("https://localhost:{}", mute.local_addr().expect("an address").port());
-    let silent = Options { base_url: Some(url), connect_timeout: REQUEST_TIMEOUT / 3, ..options(&sound) };
+    let silent = Options { base_url: Some(url), connect_timeout: REQUEST_TIMEOUT, ..with_default_timeouts(&sound) };
     let error = HttpGateway::new(&silent, trust()).expect("valid options").attempt(&request(), 1).await;
-    let late = format!("the gateway: cannot be reached: not within {:?}", REQUEST_TIMEOUT / 3);
+    let late = format!("the gateway: cannot be reached: not within {REQUEST_TIMEOUT:?}");
     assert_eq!(error, Err(Error::Unanswered(late)));
     for gateway in [&elsewhere, &foreign, &plain] {
         assert!(gateway.seen().is_empty(), "not even the key of an operation");
