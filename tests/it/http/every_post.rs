@@ -346,26 +346,24 @@ async fn version(shop: &Shop, path: &str) -> u64 {
 async fn concurrent_duplicates_of_every_post_have_one_effect_and_one_answer() {
     let (shop, _) = tasks::start().await;
     let posts = posts(&shop).await;
-    let send_both = |post: &String| {
-        let (shop, post) = (&shop, post.clone());
-        async move {
-            let once = ready(shop, &post, &tag(&post, "once")).await;
-            let (key_of_once, key_of_many) = (tag(&post, "send-once"), tag(&post, "send-many"));
-            let answer = shop.send("POST", &once.path).key(&key_of_once).json(&once.body).await_answer().await;
-            let twin = resource(&once.path, &answer);
-            let many = ready(shop, &post, &tag(&post, "many")).await;
-            let send =
-                |n: usize| shop.send_to(n % 3, "POST", &many.path).key(&key_of_many).json(&many.body).await_answer();
-            let answers = join_all((0..24).map(send)).await;
-            assert!(answers[0].status.is_success(), "{post}: {}", answers[0].text);
-            let different: BTreeSet<_> = answers.iter().map(promised).collect();
-            assert_eq!(different.len(), 1, "{post}: {different:?}");
-            let replays = answers.iter().filter(|answer| answer.header("idempotent-replayed") == "true").count();
-            assert_eq!(replays, 23, "{post}");
-            (post, twin, resource(&many.path, &answers[0]))
-        }
+    let prepare = async |post: &String| {
+        (ready(&shop, post, &tag(post, "once")).await, ready(&shop, post, &tag(post, "many")).await)
     };
-    let sent = join_all(posts.iter().map(send_both)).await;
+    let prepared = join_all(posts.iter().map(prepare)).await;
+    let mut sent = Vec::new();
+    // One route at a time: the duplicates of all routes together are more than a slow machine answers by their deadline.
+    for (post, (once, many)) in posts.iter().zip(prepared) {
+        let (key_of_once, key_of_many) = (tag(post, "send-once"), tag(post, "send-many"));
+        let answer = shop.send("POST", &once.path).key(&key_of_once).json(&once.body).await_answer().await;
+        let send = |n: usize| shop.send_to(n % 3, "POST", &many.path).key(&key_of_many).json(&many.body).await_answer();
+        let answers = join_all((0..24).map(send)).await;
+        assert!(answers[0].status.is_success(), "{post}: {}", answers[0].text);
+        let different: BTreeSet<_> = answers.iter().map(promised).collect();
+        assert_eq!(different.len(), 1, "{post}: {different:?}");
+        let replays = answers.iter().filter(|answer| answer.header("idempotent-replayed") == "true").count();
+        assert_eq!(replays, 23, "{post}");
+        sent.push((post, resource(&once.path, &answer), resource(&many.path, &answers[0])));
+    }
     quiet(&shop).await;
     for (post, once, many) in sent {
         if let (Some(once), Some(many)) = (once, many) {
