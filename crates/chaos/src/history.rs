@@ -12,6 +12,9 @@ use std::{
     io::{self, BufRead, Write},
 };
 
+/// Stands for the code of an error response that is not a problem document with its own status.
+pub(crate) const NOT_A_PROBLEM: &str = "without a problem document";
+
 /// Everything that was recorded.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct History {
@@ -144,6 +147,51 @@ impl History {
         }
         all
     }
+
+    /// The last attempt of each operation with a key, if that attempt was not decided.
+    #[must_use]
+    pub fn undecided(&self) -> Vec<&Operation> {
+        let last = self.by_key().into_values().filter_map(|mut attempts| attempts.pop());
+        last.filter(|attempt| !attempt.is_decided()).collect()
+    }
+
+    /// The first acknowledged attempt of each order, by key.
+    #[must_use]
+    pub fn acknowledged_orders(&self) -> Vec<&Operation> {
+        let is_acknowledged = |attempt: &&Operation| attempt.is_order() && attempt.acknowledged().is_some();
+        self.by_key().into_values().filter_map(|attempts| attempts.into_iter().find(is_acknowledged)).collect()
+    }
+}
+
+impl Request {
+    #[must_use]
+    pub fn get(path: impl Into<String>) -> Self {
+        Self { method: Method::Get, path: path.into(), key: None, if_match: None, body: Json::default() }
+    }
+
+    #[must_use]
+    pub fn put(path: impl Into<String>, body: &Value) -> Self {
+        Self { method: Method::Put, body: body.into(), ..Self::get(path) }
+    }
+
+    #[must_use]
+    pub fn post(path: impl Into<String>, key: impl Into<String>, body: &Value) -> Self {
+        Self { method: Method::Post, key: Some(key.into()), body: body.into(), ..Self::get(path) }
+    }
+
+    /// The HTTP headers for the key and the condition.
+    #[must_use]
+    pub fn headers(&self) -> Vec<(&'static str, String)> {
+        let key = self.key.clone().map(|key| ("idempotency-key", key));
+        let condition = self.if_match.map(|version| ("if-match", format!("\"{version}\"")));
+        key.into_iter().chain(condition).collect()
+    }
+
+    /// The HTTP body. A `GET` has none.
+    #[must_use]
+    pub fn body_text(&self) -> Option<String> {
+        (self.method != Method::Get).then(|| self.body.0.to_string())
+    }
 }
 
 impl Operation {
@@ -161,6 +209,17 @@ impl Operation {
             Outcome::Answered { status, body, .. } if (200..300).contains(status) => Some(body),
             _ => None,
         }
+    }
+
+    #[must_use]
+    pub fn is_decided(&self) -> bool {
+        matches!(self.outcome, Outcome::Answered { .. })
+    }
+
+    /// True if the request places an order.
+    #[must_use]
+    pub fn is_order(&self) -> bool {
+        self.request.method == Method::Post && self.request.path == "/v1/orders"
     }
 
     #[must_use]
@@ -228,7 +287,7 @@ impl<'de> Deserialize<'de> for Json {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::testing::{answered, unknown};
+    use crate::check::testing::{answered, history, posted, posted_in_vain, unknown};
     use serde_json::json;
 
     #[test]
@@ -267,5 +326,16 @@ mod tests {
         let history = History { operations, samples: Vec::new() };
         let attempts: Vec<usize> = history.by_key().values().map(Vec::len).collect();
         assert_eq!(attempts, [2, 1]);
+    }
+
+    #[test]
+    fn orders_are_acknowledged_by_any_attempt_and_decided_by_the_last() {
+        let lost = |id, key| posted_in_vain(id, "/v1/orders", key, json!({}));
+        let placed = |id, key| posted(id, "/v1/orders", key, json!({}), 201, json!({}));
+        let history =
+            history(vec![lost(0, "a"), placed(1, "a"), placed(2, "a"), placed(3, "b"), lost(4, "b"), lost(5, "c")]);
+        let ids = |operations: Vec<&Operation>| operations.iter().map(|operation| operation.id).collect::<Vec<_>>();
+        assert_eq!(ids(history.acknowledged_orders()), [1, 3]);
+        assert_eq!(ids(history.undecided()), [4, 5]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     observe::Observed,
-    targets::{Targets, ids, payment_of},
+    targets::{Targets, ids, is_abandoned, payment_of},
 };
 use crate::{
     history::{History, Operation},
@@ -21,11 +21,12 @@ pub fn judge(history: &History, seen: &Observed, ledger: Option<&Ledger>) -> Ver
     let mut verdict = Verdict::new(INVARIANT);
     let targets = Targets::of(history);
     let mut intents = ledger.by_payment();
-    let orders = targets.orders.iter().map(|(path, attempts)| (payment_of(path), attempts));
-    for (path, attempts) in orders.chain(targets.payments.iter().map(|(path, attempts)| (path.clone(), attempts))) {
+    let orders = targets.orders.iter().map(|(path, attempts)| (payment_of(path), seen.found(path), attempts));
+    let payments = targets.payments.iter().map(|(path, attempts)| (path.clone(), None, attempts));
+    for (path, order, attempts) in orders.chain(payments) {
         let id = path.trim_start_matches("/v1/payments/");
         let charged = intents.remove(id).unwrap_or_default();
-        check(&mut verdict, seen.found(&path), &path, &charged, attempts);
+        check(&mut verdict, order, seen.found(&path), &path, &charged, attempts);
     }
     for (payment, charged) in intents {
         verdict.expect(
@@ -40,7 +41,14 @@ pub fn judge(history: &History, seen: &Observed, ledger: Option<&Ledger>) -> Ver
     verdict
 }
 
-fn check(verdict: &mut Verdict, payment: Option<&Value>, path: &str, charged: &[&Intent], attempts: &[&Operation]) {
+fn check(
+    verdict: &mut Verdict,
+    order: Option<&Value>,
+    payment: Option<&Value>,
+    path: &str,
+    charged: &[&Intent],
+    attempts: &[&Operation],
+) {
     verdict.expect(
         charged.len() <= 1,
         || format!("{path} was authorized {} times: {charged:?}", charged.len()),
@@ -55,6 +63,7 @@ fn check(verdict: &mut Verdict, payment: Option<&Value>, path: &str, charged: &[
         || ids(attempts),
     );
     let ended = payment.is_some_and(|payment| payment["status"] == "voided" || payment["status"] == "declined");
+    let ended = ended || order.is_some_and(is_abandoned);
     let held = charged.iter().any(|intent| intent.captured.is_none() && !intent.canceled);
     verdict.expect(
         !(ended && held),
@@ -104,6 +113,16 @@ mod tests {
         assert_eq!(judged("captured", 600, 0, &[]).violations.len(), 1);
         assert_eq!(judged("captured", 600, 0, &[intent(Some(600), 600, false)]).violations.len(), 1);
         assert_eq!(judged("voided", 0, 0, &[intent(None, 0, false)]).violations.len(), 1);
+    }
+
+    #[test]
+    fn money_held_for_an_abandoned_order_is_noticed() {
+        let history = history(vec![posted(0, "/v1/orders", "k", json!({}), 201, json!({}))]);
+        let path = format!("/v1/orders/{}", derived_id("ord_", "/v1/orders", "k"));
+        let seen =
+            Observed { entities: [(path, everywhere(json!({"status": "cancelled"})))].into(), ..Observed::default() };
+        let ledger = Ledger { intents: [("pi_0".to_owned(), intent(None, 0, false))].into(), ..Ledger::default() };
+        assert!(judge(&history, &seen, Some(&ledger)).violations[0].detail.contains("still holds"));
     }
 
     #[test]

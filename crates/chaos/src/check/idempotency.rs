@@ -14,7 +14,7 @@ pub fn judge(history: &History) -> Verdict {
     let mut verdict = Verdict::new(INVARIANT);
     for ((_, path, key), mut attempts) in history.by_key() {
         attempts.sort_by_key(|attempt| attempt.returned_us);
-        let kept: Vec<(&Operation, u16, Value)> = attempts.into_iter().filter_map(kept).collect();
+        let kept: Vec<(&Operation, u16, Value)> = attempts.iter().copied().filter_map(kept).collect();
         for pair in kept.windows(2) {
             let [(first, status, said), (again, status_again, said_again)] = pair else { continue };
             verdict.expect(
@@ -24,9 +24,10 @@ pub fn judge(history: &History) -> Verdict {
             );
         }
         let first_done = kept.iter().find(|(attempt, ..)| attempt.acknowledged().is_some());
-        for (again, ..) in kept.iter().filter(|(again, ..)| is_unmarked(first_done.map(|done| done.0), again)) {
+        let decided = attempts.iter().filter(|attempt| attempt.is_decided());
+        for again in decided.filter(|again| is_not_replay(first_done.map(|done| done.0), again)) {
             let detail =
-                || format!("{path} with key {key} was answered again without the header `idempotent-replayed`");
+                || format!("{path} with key {key} was repeated, and the answer is not a replay: {:?}", again.outcome);
             verdict.expect(false, detail, || vec![again.id]);
         }
     }
@@ -51,10 +52,10 @@ fn kept(attempt: &Operation) -> Option<(&Operation, u16, Value)> {
     ((200..300).contains(status) || refusal_is_kept).then_some((attempt, *status, body))
 }
 
-/// True if the request was sent after another one under its key had been answered, and its answer is not marked as
-/// replayed.
-fn is_unmarked(first: Option<&Operation>, again: &Operation) -> bool {
-    let replayed = matches!(again.outcome, Outcome::Answered { replayed: true, .. });
+/// True if the request was sent after another one under its key had been acknowledged, and its answer is a refusal or
+/// lacks the header `idempotent-replayed`.
+fn is_not_replay(first: Option<&Operation>, again: &Operation) -> bool {
+    let replayed = matches!(again.outcome, Outcome::Answered { status: 200..300, replayed: true, .. });
     first.is_some_and(|first| first.id != again.id && first.returned_us < again.invoked_us && !replayed)
 }
 
@@ -93,6 +94,12 @@ mod tests {
         }
         let verdict = judge(&history(vec![placed(0, 1), again]));
         assert_eq!(verdict.violations[0].operations, [1], "{verdict:?}");
+    }
+
+    #[test]
+    fn a_refusal_after_the_effect_is_noticed() {
+        let refused = posted(1, "/v1/orders", "k", json!({}), 409, json!({"code": "conflict"}));
+        assert_eq!(judge(&history(vec![placed(0, 1), refused])).violations[0].operations, [1]);
     }
 
     #[test]

@@ -8,10 +8,12 @@
 //! The `judge` functions are pure functions of the history and of the later reads. Each is tested with correct and
 //! with faulty histories. A check is skipped, with the reason, if a node does not offer the data for it. Data that
 //! cannot be read is a violation, since every node must be readable by then.
+//!
+//! `quorate chaos`, the simulation and the tests with real processes all use these checks.
 
 mod acknowledged;
 mod charges;
-mod idempotency;
+pub mod idempotency;
 pub mod linearizable;
 mod memory;
 mod money;
@@ -19,6 +21,7 @@ pub mod observe;
 mod owners;
 mod receipts;
 mod replicas;
+pub mod responses;
 mod sagas;
 mod stock;
 mod targets;
@@ -63,6 +66,7 @@ pub fn judge(history: &History, seen: &Observed, ledger: Option<&Ledger>) -> Vec
         charges::judge(history, seen, ledger),
         sagas::judge(history, seen),
         idempotency::judge(history),
+        responses::judge(history),
         replicas::judge(seen),
         owners::judge(history),
         memory::judge(history),

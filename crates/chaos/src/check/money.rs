@@ -3,7 +3,7 @@
 
 use super::{
     observe::Observed,
-    targets::{Targets, ids, payment_of},
+    targets::{Targets, ids, is_sold, payment_of},
 };
 use crate::{
     history::{History, Operation},
@@ -38,6 +38,15 @@ fn check_order(verdict: &mut Verdict, order: &Value, payment: Option<&Value>, at
     let asked = attempts.first().map(|attempt| attempt.request.body.value()).unwrap_or_default();
     let price: i64 = lines(&asked["items"]).map(|line| number(&line["quantity"]) * number(&line["unit_price"])).sum();
     verdict.expect(total == price, || format!("the total of {order} is not {price}"), || ids(attempts));
+    let as_requested = order["items"] == asked["items"];
+    verdict.expect(as_requested, || format!("the items of {order} are not {}", asked["items"]), || ids(attempts));
+    // A rejected order never has a payment.
+    let named = order["payment_id"].as_str().filter(|_| order["status"] != "rejected");
+    verdict.expect(
+        named == payment.and_then(|payment| payment["id"].as_str()),
+        || format!("the payment of {order} is {payment:?}"),
+        || ids(attempts),
+    );
     let owed = owed(order);
     let Some(payment) = payment else {
         verdict.expect(owed == 0, || format!("{order} was never paid"), || ids(attempts));
@@ -46,7 +55,7 @@ fn check_order(verdict: &mut Verdict, order: &Value, payment: Option<&Value>, at
     check_ledger(verdict, payment, &ids(attempts));
     let kept = units(&payment["captured"]) - units(&payment["refunded"]);
     verdict.expect(
-        kept == owed && (payment["amount"].is_null() || units(&payment["amount"]) == total),
+        kept == owed && (payment["amount"].is_null() || payment["amount"] == order["total"]),
         || format!("{kept} was captured and not refunded, but {owed} is due: {payment} for {order}"),
         || ids(attempts),
     );
@@ -54,8 +63,7 @@ fn check_order(verdict: &mut Verdict, order: &Value, payment: Option<&Value>, at
 
 /// The amount that the shop may keep for an order, according to the order itself.
 fn owed(order: &Value) -> i64 {
-    let keeps = ["confirmed", "partially_fulfilled", "fulfilled", "partially_returned", "returned"];
-    if !order["status"].as_str().is_some_and(|status| keeps.contains(&status)) {
+    if !is_sold(order) {
         return 0;
     }
     let refunded = lines(&order["returns"]).filter(|back| back["refund_status"] == "succeeded");
@@ -129,17 +137,22 @@ mod tests {
         json!({"amount": amount, "currency": "USD"})
     }
 
+    fn items() -> Value {
+        json!([{"quantity": 2, "unit_price": 250}, {"quantity": 1, "unit_price": 100}])
+    }
+
     fn order(status: &str) -> Value {
-        json!({"status": status, "total": money(600), "returns": []})
+        let payment_id = (status != "rejected").then_some("pay_1");
+        json!({"status": status, "items": items(), "total": money(600), "payment_id": payment_id, "returns": []})
     }
 
     fn payment(captured: i64, refunded: i64) -> Value {
-        json!({"order_id": "ord_1", "amount": money(600), "captured": money(captured), "refunded": money(refunded), "refunds": []})
+        json!({"id": "pay_1", "order_id": "ord_1", "amount": money(600), "captured": money(captured), "refunded": money(refunded), "refunds": []})
     }
 
     fn judged(order: Value, payment: Option<Value>) -> Verdict {
         let path = format!("/v1/orders/{}", derived_id("ord_", "/v1/orders", "k"));
-        let asked = json!({"items": [{"quantity": 2, "unit_price": 250}, {"quantity": 1, "unit_price": 100}]});
+        let asked = json!({"items": items()});
         let history = history(vec![posted(0, "/v1/orders", "k", asked, 201, json!({}))]);
         let payment = payment.map_or_else(nowhere, everywhere);
         let entities = [(payment_of(&path), payment), (path, everywhere(order))];
@@ -182,6 +195,26 @@ mod tests {
         for (order, payment) in bad {
             let verdict = judged(order, payment);
             assert!(!verdict.violations.is_empty(), "{verdict:?}");
+        }
+    }
+
+    #[test]
+    fn an_order_with_other_items_or_another_payment_is_noticed() {
+        let changed = |field: &str, value: Value| {
+            let mut order = order("confirmed");
+            order[field] = value;
+            (order, Some(payment(600, 0)))
+        };
+        let bad = [
+            changed("items", json!([{"quantity": 1, "unit_price": 600}])),
+            changed("payment_id", json!("pay_2")),
+            changed("total", json!({"amount": 600, "currency": "EUR"})),
+            (order("rejected"), Some(payment(0, 0))),
+            (order("cancelled"), None),
+        ];
+        for (order, payment) in bad {
+            let verdict = judged(order, payment);
+            assert_eq!(verdict.violations.len(), 1, "{verdict:?}");
         }
     }
 

@@ -3,13 +3,18 @@
 //! This module does not check anything. It reads an order again until the order has ended, and a replica until it has
 //! caught up, both for a limited time. After that the last answer counts.
 
-use super::targets::{Targets, payment_of};
+use super::{
+    stock,
+    targets::{Targets, payment_of},
+};
 use crate::{
-    history::{History, Method, Operation, Outcome, Request},
-    load::Workload,
+    history::{History, Operation, Outcome, Request},
+    load::{
+        Workload,
+        transport::{Http, Node, Transport},
+    },
 };
 use futures::future::join_all;
-use quorate_client::node as http;
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +26,7 @@ use tokio::time::Instant;
 /// Default time for the cluster to finish all work in progress and for its replicas to agree.
 pub const QUIET_MAX: Duration = Duration::from_secs(90);
 /// Number of entities read at the same time.
-const CLERKS: usize = 24;
+const READERS: usize = 24;
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Pause between two reads of the same entity.
 const POLL: Duration = Duration::from_millis(100);
@@ -89,23 +94,36 @@ impl Reading {
 
 /// Reads everything. Work in progress has `quiet_max` to finish.
 pub async fn observe(history: &History, urls: &[String], quiet_max: Duration) -> Observed {
+    observe_with(history, urls, &Http, quiet_max).await
+}
+
+/// Like [`observe`], through any transport.
+pub async fn observe_with(
+    history: &History,
+    urls: &[String],
+    transport: &dyn Transport,
+    quiet_max: Duration,
+) -> Observed {
     let targets = Targets::of(history);
-    let deadline = Instant::now() + quiet_max;
+    let source = Source { urls, transport, deadline: Instant::now() + quiet_max };
     let mut seen = Observed::default();
     // Read one kind after the other: stock comes to rest only after the orders have.
     let orders: Vec<(String, Kind)> = targets.orders.keys().map(|path| (path.clone(), Kind::Order)).collect();
     let payments = targets.payments.keys().cloned().chain(targets.orders.keys().map(|order| payment_of(order)));
     let payments: Vec<_> = payments.map(|path| (path, Kind::Payment)).collect();
     let reservations: Vec<_> = targets.reservations.keys().map(|path| (path.clone(), Kind::Reservation)).collect();
-    let stocks: Vec<_> = targets.stocks.iter().map(|path| (path.clone(), Kind::Stock)).collect();
-    for wanted in [orders, reservations, payments, stocks] {
-        seen.entities.extend(read_all(urls, &wanted, deadline).await);
+    for wanted in [orders, reservations, payments] {
+        seen.entities.extend(read_all(source, &wanted).await);
     }
-    let Some(first) = Clerk::new(urls, deadline) else { return seen };
+    let held = stock::held(&targets, &seen);
+    let stock = |path: &String| (path.clone(), Kind::Stock { held: held.get(path).copied().unwrap_or(0) });
+    let stocks: Vec<_> = targets.stocks.iter().map(stock).collect();
+    seen.entities.extend(read_all(source, &stocks).await);
+    let Some(first) = Reader::new(source) else { return seen };
     for path in &targets.stocks {
         seen.adjustments.insert(path.clone(), first.adjustments(path).await);
     }
-    seen.receipts = receipts(history, urls, deadline).await;
+    seen.receipts = receipts(history, source).await;
     for (node, url) in urls.iter().enumerate() {
         seen.hashes.insert(url.clone(), first.say(node, "/admin/v1/state-hashes").await);
     }
@@ -113,12 +131,23 @@ pub async fn observe(history: &History, urls: &[String], quiet_max: Duration) ->
     seen
 }
 
+/// The nodes to read from, and the time at which waiting ends.
+#[derive(Clone, Copy)]
+struct Source<'a> {
+    urls: &'a [String],
+    transport: &'a dyn Transport,
+    deadline: Instant,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Order,
     Payment,
     Reservation,
-    Stock,
+    /// A stock of which orders and reservations hold this many units.
+    Stock {
+        held: i64,
+    },
 }
 
 impl Kind {
@@ -139,57 +168,56 @@ impl Kind {
                     && list("refunds").all(|refund| refund["status"] != "pending" && refund["status"] != "unknown")
             }
             Self::Reservation => value["status"] != "pending",
-            Self::Stock => true,
+            Self::Stock { held } => value["reserved"] == held,
         }
     }
 }
 
-async fn read_all(urls: &[String], wanted: &[(String, Kind)], deadline: Instant) -> Vec<(String, Seen)> {
+async fn read_all(source: Source<'_>, wanted: &[(String, Kind)]) -> Vec<(String, Seen)> {
     let next = AtomicUsize::new(0);
-    let work = |clerk: Clerk| {
+    let work = |reader: Reader| {
         let next = &next;
         async move {
             let mut read = Vec::new();
             while let Some((path, kind)) = wanted.get(next.fetch_add(1, Ordering::Relaxed)) {
-                read.push((path.clone(), clerk.see(path, *kind).await));
+                read.push((path.clone(), reader.see(path, *kind).await));
             }
             read
         }
     };
-    let clerks = (0..CLERKS.min(wanted.len())).filter_map(|_| Clerk::new(urls, deadline));
-    join_all(clerks.map(work)).await.into_iter().flatten().collect()
+    let readers = (0..READERS.min(wanted.len())).filter_map(|_| Reader::new(source));
+    join_all(readers.map(work)).await.into_iter().flatten().collect()
 }
 
 /// Asks every node about each receipt. A node that does not offer receipts is not asked again.
-async fn receipts(history: &History, urls: &[String], deadline: Instant) -> BTreeMap<String, Vec<(String, Said)>> {
+async fn receipts(history: &History, source: Source<'_>) -> BTreeMap<String, Vec<(String, Said)>> {
     let all: BTreeSet<&str> = history.operations.iter().filter_map(|operation| operation.receipt.as_deref()).collect();
     let all: Vec<&str> = all.into_iter().collect();
     let next = AtomicUsize::new(0);
-    let work = |clerk: Clerk| {
+    let work = |reader: Reader| {
         let (next, all) = (&next, &all);
         async move {
             let mut read = Vec::new();
             while let Some(receipt) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
-                read.push(((*receipt).to_owned(), clerk.confirm(receipt).await));
+                read.push(((*receipt).to_owned(), reader.confirm(receipt).await));
             }
             read
         }
     };
-    let clerks = (0..CLERKS.min(all.len())).filter_map(|_| Clerk::new(urls, deadline));
-    join_all(clerks.map(work)).await.into_iter().flatten().collect()
+    let readers = (0..READERS.min(all.len())).filter_map(|_| Reader::new(source));
+    join_all(readers.map(work)).await.into_iter().flatten().collect()
 }
 
 /// A worker with a connection to every node.
-struct Clerk {
-    nodes: Vec<http::Client>,
+struct Reader {
+    nodes: Vec<Node>,
     deadline: Instant,
 }
 
-impl Clerk {
+impl Reader {
     /// `None` if a URL is invalid.
-    fn new(urls: &[String], deadline: Instant) -> Option<Self> {
-        let node = |url: &String| Some(http::Client::new(url).ok()?.with_timeout(ANSWER_MAX));
-        let nodes: Vec<_> = urls.iter().map(node).collect::<Option<_>>()?;
+    fn new(Source { urls, transport, deadline }: Source<'_>) -> Option<Self> {
+        let nodes = Node::connect_all(transport, urls).ok()?;
         (!nodes.is_empty()).then_some(Self { nodes, deadline })
     }
 
@@ -203,33 +231,33 @@ impl Clerk {
                 tokio::time::sleep(POLL).await;
                 replica = self.read(at, &local).await;
             }
-            replicas.push((node.url(), replica));
+            replicas.push((node.url.clone(), replica));
         }
         Seen { owner, replicas }
     }
 
     /// Asks one node after the other until the entity is at rest, or known to be missing.
     async fn owner(&self, path: &str, kind: Kind) -> Reading {
+        let is_stock = matches!(kind, Kind::Stock { .. });
         let mut before: Option<Reading> = None;
         for at in 0.. {
             let reading = self.read(at % self.nodes.len(), path).await;
             let at_rest = match &reading {
-                Reading::Found(_) if kind == Kind::Stock => before.as_ref() == Some(&reading),
-                Reading::Found(value) => kind.is_at_rest(value),
+                Reading::Found(value) => kind.is_at_rest(value) && (!is_stock || before.as_ref() == Some(&reading)),
                 Reading::Missing => true,
                 Reading::Failed(_) => false,
             };
             if at_rest || Instant::now() >= self.deadline {
                 return reading;
             }
-            tokio::time::sleep(if kind == Kind::Stock { STOCK_RESTS } else { POLL }).await;
+            tokio::time::sleep(if is_stock { STOCK_RESTS } else { POLL }).await;
             before = Some(reading);
         }
         Reading::Failed("never asked".into())
     }
 
     async fn read(&self, at: usize, path: &str) -> Reading {
-        match self.nodes[at].get(path).await {
+        match self.nodes[at].send(&Request::get(path), ANSWER_MAX).await {
             Ok(answer) if answer.status == 200 => Reading::Found(answer.json()),
             Ok(answer) if answer.status == 404 => Reading::Missing,
             Ok(answer) => Reading::Failed(format!("{}: {}", answer.status, answer.text())),
@@ -270,13 +298,13 @@ impl Clerk {
                 tokio::time::sleep(POLL).await;
                 said = self.say(at, &path).await;
             }
-            all.push((node.url(), said));
+            all.push((node.url.clone(), said));
         }
         all
     }
 
     async fn say(&self, at: usize, path: &str) -> Said {
-        match self.nodes[at].get(path).await {
+        match self.nodes[at].send(&Request::get(path), ANSWER_MAX).await {
             Ok(answer) if answer.status == 200 => Said::Value(answer.json()),
             Ok(answer) if answer.status == 404 => Said::NotOffered,
             Ok(answer) => Said::Failed(format!("{}: {}", answer.status, answer.text())),
@@ -297,7 +325,7 @@ impl Clerk {
                 }
                 let id = (history.operations.len() + reads.len()) as u64;
                 // The times only have to put the reads in order, after everything else.
-                reads.push(last_read(id, node.url(), path, clock + 1, reading));
+                reads.push(last_read(id, node.url.clone(), path, clock + 1, reading));
                 clock += 2;
             }
         }
@@ -311,8 +339,7 @@ fn last_read(id: u64, node: String, path: &str, at_us: u64, reading: Reading) ->
         Reading::Missing => Outcome::Answered { status: 404, replayed: false, body: (&Value::Null).into() },
         Reading::Failed(reason) => Outcome::Unknown { reason },
     };
-    let path = path.to_owned();
-    let request = Request { method: Method::Get, path, key: None, if_match: None, body: (&Value::Null).into() };
+    let request = Request::get(path);
     Operation {
         id,
         client: 0,
@@ -349,12 +376,19 @@ mod tests {
         assert!(!rests(json!({"status": "unknown"})));
     }
 
+    #[test]
+    fn a_stock_is_at_rest_once_it_has_released_the_units_of_ended_orders() {
+        assert!(Kind::Stock { held: 2 }.is_at_rest(&json!({"reserved": 2})));
+        assert!(!Kind::Stock { held: 2 }.is_at_rest(&json!({"reserved": 5})));
+    }
+
     #[tokio::test]
     async fn nodes_that_are_not_there_are_readings_that_failed() {
         let nobody = vec!["http://127.0.0.1:9".to_owned()];
-        let clerk = Clerk::new(&nobody, Instant::now()).expect("an address");
-        let seen = clerk.see("/v1/orders/ord_1", Kind::Order).await;
+        let reader =
+            Reader::new(Source { urls: &nobody, transport: &Http, deadline: Instant::now() }).expect("an address");
+        let seen = reader.see("/v1/orders/ord_1", Kind::Order).await;
         assert!(matches!(seen.owner, Reading::Failed(_)) && matches!(seen.replicas[0].1, Reading::Failed(_)));
-        assert!(matches!(clerk.say(0, "/x").await, Said::Failed(_)));
+        assert!(matches!(reader.say(0, "/x").await, Said::Failed(_)));
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{
     observe::Observed,
-    targets::{Targets, ids, stock},
+    targets::{Targets, ids, is_abandoned, is_sold, stock},
 };
 use crate::{
     history::{History, Method, Operation, Outcome},
@@ -40,8 +40,53 @@ pub fn judge(history: &History, seen: &Observed) -> Verdict {
         let Some(supply) = check_adjustments(&mut verdict, history, seen, path) else { continue };
         check_level(&mut verdict, level, supply, units);
     }
+    for (path, attempts) in &targets.orders {
+        if let Some(order) = seen.found(path) {
+            check_order(&mut verdict, order, attempts);
+        }
+    }
     check_total(&mut verdict, &targets, seen);
     verdict
+}
+
+/// The units that orders and reservations hold, by the path of the stock.
+pub fn held(targets: &Targets<'_>, seen: &Observed) -> BTreeMap<String, i64> {
+    known(targets, seen).into_iter().map(|(sku, units)| (stock(&sku), units.held)).collect()
+}
+
+/// The rules that a stock obeys at all times: whether each holds, and its message. `supply` is given if it is known.
+pub fn level_rules(level: &Value, supply: Option<i64>) -> [(bool, &'static str); 4] {
+    let number = |name: &str| level[name].as_i64().unwrap_or(0);
+    let (on_hand, reserved, available) = (number("on_hand"), number("reserved"), number("available"));
+    let all = on_hand + number("committed") - number("returned");
+    [
+        (supply.is_none_or(|supply| all == supply), "units appeared or vanished"),
+        ((0..=on_hand).contains(&reserved) && available >= 0, "more units are held than exist"),
+        (available == on_hand - reserved - number("backordered"), "the levels disagree"),
+        (number("backordered") == 0, "units are backordered, which no client requested"),
+    ]
+}
+
+/// Checks that a sold order took exactly its items, and that an abandoned one has no units.
+fn check_order(verdict: &mut Verdict, order: &Value, attempts: &[&Operation]) {
+    let lines = |list: &str| order[list].as_array().into_iter().flatten();
+    let legs = |status: &'static str| lines("reservations").filter(move |leg| leg["status"] == status);
+    let due = match (is_sold(order), is_abandoned(order)) {
+        (true, _) => by_sku(lines("items")),
+        (_, true) => BTreeMap::new(),
+        // The `sagas` check reports an order that has not ended.
+        _ => return,
+    };
+    let good = by_sku(legs("committed")) == due && legs("held").next().is_none();
+    verdict.expect(good, || format!("the units of the order do not match its status: {order}"), || ids(attempts));
+}
+
+fn by_sku<'a>(lines: impl Iterator<Item = &'a Value>) -> BTreeMap<Option<&'a str>, i64> {
+    let mut units: BTreeMap<_, i64> = BTreeMap::new();
+    for line in lines {
+        *units.entry(line["sku"].as_str()).or_default() += line["quantity"].as_i64().unwrap_or(0);
+    }
+    units
 }
 
 /// The units that orders and reservations hold, took and returned, according to themselves.
@@ -95,8 +140,13 @@ fn check_adjustments(verdict: &mut Verdict, history: &History, seen: &Observed, 
             *by_reason.entry(reason).or_default() += 1;
         }
     }
-    let puts = listed.iter().filter(|change| change["data"]["on_hand"].is_i64()).count();
-    verdict.expect(puts <= 1, || format!("{path} was supplied {puts} times"), Vec::new);
+    let puts: Vec<i64> = listed.iter().filter_map(|change| change["data"]["on_hand"].as_i64()).collect();
+    verdict.expect(puts.len() <= 1, || format!("{path} was supplied {} times", puts.len()), Vec::new);
+    if let Some(put) = supplied(history, path) {
+        let requested = put.request.body.value()["on_hand"].as_i64();
+        let detail = || format!("{path} was supplied with {puts:?} units, and {requested:?} were requested");
+        verdict.expect(puts.first().copied() == requested, detail, || vec![put.id]);
+    }
     let route = format!("{path}/adjustments");
     for ((_, _, key), attempts) in history.by_key().into_iter().filter(|((_, path, _), _)| *path == route) {
         let times = by_reason.remove(key).unwrap_or(0);
@@ -123,16 +173,15 @@ fn all_refused(attempts: &[&Operation]) -> bool {
 
 fn check_level(verdict: &mut Verdict, level: &Value, supply: i64, units: Units) {
     let number = |name: &str| level[name].as_i64().unwrap_or(0);
-    let (on_hand, committed, returned) = (number("on_hand"), number("committed"), number("returned"));
     let mut expect = |good: bool, what: &str| {
         verdict.expect(good, || format!("{what}: {level}, supplied {supply}, known {units:?}"), Vec::new);
     };
-    expect(on_hand + committed - returned == supply, "units appeared or vanished");
-    expect(committed == units.taken, "the number of committed units does not match the requests");
-    expect(returned == units.returned, "the number of returned units does not match the requests");
+    for (good, what) in level_rules(level, Some(supply)) {
+        expect(good, what);
+    }
+    expect(number("committed") == units.taken, "the number of committed units does not match the requests");
+    expect(number("returned") == units.returned, "the number of returned units does not match the requests");
     expect(number("reserved") == units.held, "the held units do not match the open reservations");
-    expect(number("reserved") <= on_hand && number("available") >= 0, "more units are held than exist");
-    expect(number("available") == on_hand - number("reserved") - number("backordered"), "the levels disagree");
 }
 
 /// Checks the sum over all accounts: the initial units, less those taken and not yet put.
@@ -155,116 +204,4 @@ fn check_total(verdict: &mut Verdict, targets: &Targets<'_>, seen: &Observed) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::check::testing::{everywhere, history, posted, posted_in_vain};
-    use quorate_http::identity::derived_id;
-    use serde_json::json;
-
-    const HOT: &str = "/v1/inventory/chaos-hot";
-
-    /// One confirmed order for 3 of 100 units, and one delivery of 20 under the key `d`.
-    fn world() -> (History, Observed) {
-        let id = derived_id("ord_", "/v1/orders", "k");
-        let mut operations = vec![
-            posted(0, "/v1/orders", "k", json!({}), 201, json!({"id": id})),
-            posted(1, &format!("{HOT}/adjustments"), "d", json!({"delta": 20, "reason": "d"}), 200, json!({})),
-        ];
-        operations.iter_mut().for_each(|operation| operation.workload = Workload::HotSku);
-        let leg = json!({"sku": "chaos-hot", "quantity": 3, "status": "committed"});
-        let order = json!({"id": id, "status": "confirmed", "reservations": [leg], "returns": []});
-        let level = json!({"sku": "chaos-hot", "on_hand": 117, "reserved": 0, "available": 117, "committed": 3, "backordered": 0});
-        let listed = vec![
-            json!({"type": "adjusted", "data": {"delta": 20, "reason": "d"}}),
-            json!({"type": "put", "data": {"on_hand": 100, "backorder_limit": 0}}),
-        ];
-        let entities = [(format!("/v1/orders/{id}"), everywhere(order)), (HOT.to_owned(), everywhere(level))];
-        let seen = Observed {
-            entities: entities.into(),
-            adjustments: [(HOT.to_owned(), Ok(listed))].into(),
-            ..Observed::default()
-        };
-        (history(operations), seen)
-    }
-
-    fn with_level(change: impl FnOnce(&mut Value)) -> Verdict {
-        let (history, mut seen) = world();
-        let mut level = seen.found(HOT).expect("there").clone();
-        change(&mut level);
-        seen.entities.insert(HOT.into(), everywhere(level));
-        judge(&history, &seen)
-    }
-
-    fn with_listed(change: impl FnOnce(&mut Vec<Value>)) -> Verdict {
-        let (history, mut seen) = world();
-        if let Some(Ok(listed)) = seen.adjustments.get_mut(HOT) {
-            change(listed);
-        }
-        judge(&history, &seen)
-    }
-
-    #[test]
-    fn what_adds_up_is_conserved() {
-        let (history, seen) = world();
-        let verdict = judge(&history, &seen);
-        assert!(verdict.holds() && verdict.checked == 8, "{verdict:?}");
-    }
-
-    #[test]
-    fn units_that_vanish_are_noticed() {
-        let verdict = with_level(|level| (level["on_hand"], level["available"]) = (json!(116), json!(116)));
-        assert_eq!(verdict.violations.len(), 1, "{verdict:?}");
-    }
-
-    #[test]
-    fn an_order_that_took_twice_is_noticed() {
-        let verdict = with_level(|level| {
-            (level["on_hand"], level["available"], level["committed"]) = (json!(114), json!(114), json!(6));
-        });
-        assert!(verdict.violations[0].detail.contains("number of committed units"), "{verdict:?}");
-    }
-
-    #[test]
-    fn units_held_for_nobody_are_noticed() {
-        let verdict = with_level(|level| (level["reserved"], level["available"]) = (json!(2), json!(115)));
-        assert!(verdict.violations[0].detail.contains("match the open reservations"), "{verdict:?}");
-    }
-
-    #[test]
-    fn overselling_is_noticed() {
-        let verdict = with_level(|level| {
-            (level["on_hand"], level["available"], level["committed"]) = (json!(-3), json!(-3), json!(123))
-        });
-        assert!(
-            verdict.violations.iter().any(|violation| violation.detail.contains("more units are held")),
-            "{verdict:?}"
-        );
-    }
-
-    #[test]
-    fn an_adjustment_that_took_effect_twice_or_never_is_noticed() {
-        let twice = with_listed(|listed| listed.push(listed[0].clone()));
-        assert_eq!(twice.violations[0].operations, [1], "{twice:?}");
-        let never = with_listed(|listed| drop(listed.remove(0)));
-        assert_eq!(never.violations[0].operations, [1], "{never:?}");
-    }
-
-    #[test]
-    fn an_adjustment_of_unknown_outcome_may_have_happened_or_not() {
-        for happened in [true, false] {
-            let (mut history, mut seen) = world();
-            let path = format!("{HOT}/adjustments");
-            history.operations.push(posted_in_vain(2, &path, "e", json!({"delta": 5, "reason": "e"})));
-            if happened {
-                let mut level = seen.found(HOT).expect("there").clone();
-                (level["on_hand"], level["available"]) = (json!(122), json!(122));
-                seen.entities.insert(HOT.into(), everywhere(level));
-                if let Some(Ok(listed)) = seen.adjustments.get_mut(HOT) {
-                    listed.push(json!({"type": "adjusted", "data": {"delta": 5, "reason": "e"}}));
-                }
-            }
-            let verdict = judge(&history, &seen);
-            assert!(verdict.holds(), "{happened}: {verdict:?}");
-        }
-    }
-}
+mod tests;

@@ -5,11 +5,17 @@ use crate::{
     load::{Workload, skus},
 };
 use quorate_http::identity;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ORDERS: &str = "/v1/orders";
 const PAYMENTS: &str = "/v1/payments";
 const RESERVATIONS: &str = "/v1/reservations";
+
+/// End states of an order whose customer has paid and gets the items.
+const SOLD: [&str; 5] = ["confirmed", "partially_fulfilled", "fulfilled", "partially_returned", "returned"];
+/// End states of an order that keeps neither stock nor money.
+const ABANDONED: [&str; 3] = ["rejected", "expired", "cancelled"];
 
 /// Entity paths, each with the attempts to create the entity.
 #[derive(Debug, Default)]
@@ -44,8 +50,20 @@ impl<'a> Targets<'a> {
                 _ => targets.stocks.extend(stocks),
             }
         }
+        // A history may bring its own SKUs.
+        let puts = history.operations.iter().filter(|operation| operation.request.method == Method::Put);
+        let supplies = puts.filter(|put| put.workload != Workload::Register);
+        targets.stocks.extend(supplies.map(|put| put.request.path.clone()));
         targets
     }
+}
+
+pub fn is_sold(order: &Value) -> bool {
+    SOLD.iter().any(|status| order["status"] == *status)
+}
+
+pub fn is_abandoned(order: &Value) -> bool {
+    ABANDONED.iter().any(|status| order["status"] == *status)
 }
 
 pub fn stock(sku: &str) -> String {

@@ -37,12 +37,7 @@ pub(super) async fn run(mut client: Client) {
     while client.pause(ORDER_PAUSE).await {
         let key = client.key("order");
         let order = draw_order(&mut client);
-        let placed = client.post("/v1/orders".into(), key.clone(), &order).await;
-        // Repeat the request, as a client does whose answer was lost; most likely on another node.
-        if client.one_in(4) {
-            client.post("/v1/orders".into(), key, &order).await;
-        }
-        if let Some((201, placed)) = placed
+        if let Some(placed) = place(&mut client, key, &order).await
             && let Some(id) = placed["id"].as_str()
         {
             go_on(&mut client, id).await;
@@ -53,6 +48,20 @@ pub(super) async fn run(mut client: Client) {
             _ => {}
         }
     }
+}
+
+/// Places an order, and returns its acknowledgement.
+pub(super) async fn place(client: &mut Client, key: String, order: &Value) -> Option<Value> {
+    let response = client.post("/v1/orders".into(), key.clone(), order).await;
+    let placed = response.filter(|(status, _)| *status == 201).map(|(_, placed)| placed);
+    if placed.is_some() {
+        client.count_acknowledged_order();
+    }
+    // Repeat the request, as a client does whose answer was lost; most likely on another node.
+    if client.one_in(4) {
+        client.post("/v1/orders".into(), key, order).await;
+    }
+    placed
 }
 
 fn draw_order(client: &mut Client) -> Value {

@@ -1,60 +1,103 @@
 //! One client: it has a connection to each node, sends one request at a time, and records every attempt.
 
-use super::{Options, Workload, recorder::Recorder};
-use crate::history::{Json, Method, Outcome, Request};
-use hyper::Method as HttpMethod;
-use quorate_client::{
-    node as http,
-    node::{Error, Response},
+use super::{
+    Workload,
+    recorder::Recorder,
+    transport::{Error, Node, Response, Transport},
 };
+use crate::history::{NOT_A_PROBLEM, Outcome, Request};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::Value;
 use std::{
-    sync::Arc,
-    time::{Duration, Instant},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
 };
+use tokio::{sync::watch, time::Instant};
 
 /// Longest wait for one answer: twice the time after which a node gives up on a write. A frozen node never answers.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// Total time to retry an operation, node after node, until it is decided.
-const INSIST_MAX: Duration = Duration::from_secs(30);
 /// Pause between two attempts at one operation.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The settings and the state that all clients of a load share.
+pub(super) struct Clients {
+    pub urls: Vec<String>,
+    pub recorder: Recorder,
+    /// The factor for the pauses between operations.
+    pub pause_factor: watch::Sender<f64>,
+    pub orders_acknowledged: AtomicUsize,
+    transport: Arc<dyn Transport>,
+    seed: u64,
+    /// Total time to retry an operation, node after node, until it is decided.
+    retry_max: Duration,
+}
 
 pub(super) struct Client {
     number: u32,
     workload: Workload,
-    nodes: Vec<http::Client>,
-    urls: Vec<String>,
+    nodes: Vec<Node>,
     random: StdRng,
-    recorder: Arc<Recorder>,
+    shared: Arc<Clients>,
     /// Number of operations begun, for unique keys and values.
     begun: u64,
 }
 
-impl Client {
-    pub fn new(number: usize, workload: Workload, options: &Options, recorder: Arc<Recorder>) -> Self {
-        let node = |url: &String| Some(http::Client::new(url).ok()?.with_timeout(ANSWER_MAX));
-        let nodes: Vec<_> = options.urls.iter().filter_map(node).collect();
-        assert_eq!(nodes.len(), options.urls.len(), "an address of {:?} is invalid", options.urls);
-        let number = u32::try_from(number).unwrap_or(u32::MAX);
-        // Each client has its own random sequence, derived from the seed.
-        let random = StdRng::seed_from_u64(options.seed ^ (u64::from(number) << 32) ^ workload as u64);
-        Self { number, workload, nodes, urls: options.urls.clone(), random, recorder, begun: 0 }
+impl Clients {
+    pub fn new(
+        urls: Vec<String>,
+        transport: Arc<dyn Transport>,
+        seed: u64,
+        recorder: Recorder,
+        retry_max: Duration,
+    ) -> Arc<Self> {
+        let (pause_factor, orders_acknowledged) = (watch::Sender::new(1.0), AtomicUsize::new(0));
+        Arc::new(Self { urls, recorder, pause_factor, orders_acknowledged, transport, seed, retry_max })
     }
 
+    pub fn client(self: &Arc<Self>, number: usize, workload: Workload) -> Client {
+        let nodes = Node::connect_all(&*self.transport, &self.urls).unwrap_or_default();
+        assert_eq!(nodes.len(), self.urls.len(), "an address of {:?} is invalid", self.urls);
+        let number = u32::try_from(number).unwrap_or(u32::MAX);
+        // Each client has its own random sequence, derived from the seed.
+        let random = StdRng::seed_from_u64(self.seed ^ (u64::from(number) << 32) ^ workload as u64);
+        Client { number, workload, nodes, random, shared: self.clone(), begun: 0 }
+    }
+}
+
+impl Client {
     pub fn workload(&self) -> Workload {
         self.workload
     }
 
+    pub fn set_workload(&mut self, workload: Workload) {
+        self.workload = workload;
+    }
+
     pub fn is_stopped(&self) -> bool {
-        self.recorder.stop.is_cancelled()
+        self.shared.recorder.stop.is_cancelled()
+    }
+
+    pub fn count_acknowledged_order(&self) {
+        self.shared.orders_acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Waits for about this time, or until the load is stopped. Returns false once it is stopped.
     pub async fn pause(&mut self, about: Duration) -> bool {
-        let pause = about.mul_f64(self.random.random_range(0.5..1.5));
-        let _ = tokio::time::timeout(pause, self.recorder.stop.cancelled()).await;
+        let (begun, pause) = (Instant::now(), about.mul_f64(self.random.random_range(0.5..1.5)));
+        let mut factor = self.shared.pause_factor.subscribe();
+        // A new factor applies to the pause in progress, too.
+        let sleep = async {
+            loop {
+                let end = begun + pause.mul_f64(*factor.borrow_and_update());
+                if tokio::time::timeout_at(end, factor.changed()).await.is_err() {
+                    return;
+                }
+            }
+        };
+        self.shared.recorder.stop.run_until_cancelled(sleep).await;
         !self.is_stopped()
     }
 
@@ -83,39 +126,35 @@ impl Client {
     }
 
     pub async fn get(&mut self, path: String) -> Outcome {
-        let node = self.draw(self.nodes.len());
-        let request = Request { method: Method::Get, path, key: None, if_match: None, body: Json::default() };
-        self.attempt(node, request).await
+        self.once(Request::get(path)).await
     }
 
     /// Reads from one node with a short timeout. A read changes nothing, so it may be abandoned.
-    pub async fn glance(&mut self, node: usize, path: String, patience: Duration) -> Outcome {
-        let request = Request { method: Method::Get, path, key: None, if_match: None, body: Json::default() };
-        self.attempt_within(node, request, patience).await
+    pub async fn get_from(&self, node: usize, path: String, timeout: Duration) -> Outcome {
+        self.attempt(node, &Request::get(path), timeout).await
     }
 
     /// Sends a request to a random node, once.
     pub async fn once(&mut self, request: Request) -> Outcome {
         let node = self.draw(self.nodes.len());
-        self.attempt(node, request).await
+        self.attempt(node, &request, ANSWER_MAX).await
     }
 
     /// Sends a POST with a key to one node after the other until it is decided. `None` if it never was.
     pub async fn post(&mut self, path: String, key: String, body: &Value) -> Option<(u16, Value)> {
-        let request = Request { method: Method::Post, path, key: Some(key), if_match: None, body: body.into() };
-        self.insist(request).await
+        self.send_until_decided(Request::post(path, key, body)).await
     }
 
     /// Sends the same request to one node after the other until one of them decides.
-    pub async fn insist(&mut self, request: Request) -> Option<(u16, Value)> {
+    pub async fn send_until_decided(&mut self, request: Request) -> Option<(u16, Value)> {
         let first = self.draw(self.nodes.len());
         let begun = Instant::now();
         for attempt in 0.. {
-            let outcome = self.attempt((first + attempt) % self.nodes.len(), request.clone()).await;
+            let outcome = self.attempt((first + attempt) % self.nodes.len(), &request, ANSWER_MAX).await;
             if let Outcome::Answered { status, body, .. } = outcome {
                 return Some((status, body.value()));
             }
-            if begun.elapsed() > INSIST_MAX {
+            if begun.elapsed() > self.shared.retry_max {
                 break;
             }
             // Continue after the load is stopped, too, so that operations in progress are finished.
@@ -124,31 +163,13 @@ impl Client {
         None
     }
 
-    async fn attempt(&mut self, node: usize, request: Request) -> Outcome {
-        self.attempt_within(node, request, ANSWER_MAX).await
-    }
-
-    async fn attempt_within(&mut self, node: usize, request: Request, patience: Duration) -> Outcome {
-        let id = self.recorder.begin(self.number, self.workload, &self.urls[node], request.clone());
-        let answer = tokio::time::timeout(patience, send(&self.nodes[node], request)).await;
-        let late = |_| Err(Error::TimedOut { url: self.urls[node].clone(), after: patience });
-        let (outcome, receipt) = read(answer.unwrap_or_else(late));
-        self.recorder.end(id, outcome.clone(), receipt);
+    async fn attempt(&self, node: usize, request: &Request, timeout: Duration) -> Outcome {
+        let (node, recorder) = (&self.nodes[node], &self.shared.recorder);
+        let id = recorder.begin(self.number, self.workload, &node.url, request.clone());
+        let (outcome, receipt) = read(node.send(request, timeout).await);
+        recorder.end(id, outcome.clone(), receipt);
         outcome
     }
-}
-
-async fn send(node: &http::Client, request: Request) -> Result<Response, Error> {
-    let condition = request.if_match.map(|version| format!("\"{version}\""));
-    let key = request.key.as_deref().map(|key| ("idempotency-key", key));
-    let headers: Vec<_> = key.into_iter().chain(condition.as_deref().map(|tag| ("if-match", tag))).collect();
-    let method = match request.method {
-        Method::Get => HttpMethod::GET,
-        Method::Put => HttpMethod::PUT,
-        Method::Post => HttpMethod::POST,
-    };
-    let body = (request.method != Method::Get).then(|| request.body.value().to_string());
-    node.send(method, &request.path, &headers, body).await
 }
 
 /// Classifies an answer. Anything uncertain is [`Outcome::Unknown`].
@@ -167,7 +188,9 @@ fn read(answer: Result<Response, Error>) -> (Outcome, Option<String>) {
         }
     };
     let body = answer.json();
-    let code = || body["code"].as_str().unwrap_or("no code").to_owned();
+    let is_problem =
+        answer.header("content-type") == Some("application/problem+json") && body["status"] == answer.status;
+    let code = || body["code"].as_str().filter(|_| is_problem).unwrap_or(NOT_A_PROBLEM).to_owned();
     let outcome = match answer.status {
         429 | 503 | 507 => Outcome::Refused { status: answer.status, code: code() },
         // 504 says itself that the outcome is unknown. A 500 answer is not trusted.
@@ -205,6 +228,19 @@ mod tests {
         for status in [429, 503, 507] {
             assert!(matches!(read(response(status, "{}")).0, Outcome::Refused { .. }), "{status}");
         }
+    }
+
+    #[test]
+    fn only_a_problem_document_with_its_own_status_has_a_code() {
+        let code = |content_type: &str, body: &'static str| {
+            let mut refusal = response(503, body).expect("a response");
+            refusal.headers.insert("content-type", content_type.parse().expect("a value"));
+            let Outcome::Refused { code, .. } = read(Ok(refusal)).0 else { panic!("503 is a refusal") };
+            code
+        };
+        assert_eq!(code("application/problem+json", r#"{"status":503,"code":"no-quorum"}"#), "no-quorum");
+        assert_eq!(code("application/json", r#"{"status":503,"code":"no-quorum"}"#), NOT_A_PROBLEM);
+        assert_eq!(code("application/problem+json", r#"{"status":500,"code":"no-quorum"}"#), NOT_A_PROBLEM);
     }
 
     #[test]

@@ -5,34 +5,44 @@
 //!                          └▶ watch: memory and owners of every node ──┴─▶ recorder ─▶ history
 //! ```
 //!
-//! - In addition to the clients of registers, each node has one reader that asks only that node.
+//! `quorate chaos` calls [`start`], the simulation [`start_with`], and tests with their own orders [`Orders::start`].
+//!
+//! - In addition to the clients of registers, each node has one reader that asks only that node. One more client
+//!   reads the stock.
 //! - A client sends its next request only after an answer or a timeout, and pauses between two operations. So neither
 //!   a slow cluster nor a long run produces more operations than can be checked.
 //! - The requests are drawn from the seed, per client. The answers decide how a client continues, so two runs with
 //!   the same seed are similar but not equal.
-//! - Stock and keys have fixed names, so a cluster can be loaded only once.
+//! - Stock and keys have fixed names, so a cluster can run the workloads only once.
 
 mod checkout;
 mod client;
 mod recorder;
 mod register;
+mod scripted;
+mod stock_reader;
 mod transfer;
+pub mod transport;
 mod watch;
 mod workload;
 
 pub use checkout::is_cancelled_by_card;
 pub use recorder::{HISTORY_BYTES_MAX, OPERATIONS_MAX, Sample};
+pub use scripted::{Orders, repeat};
 pub use workload::{UnknownWorkload, Workload, skus};
 
 use super::history::History;
-use client::Client;
+use client::Clients;
 use recorder::Recorder;
 use std::{
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 use tokio::task::JoinSet;
+use transport::{Http, Transport};
 
+/// Total time to retry an operation, node after node, until it is decided.
+const RETRY_MAX: Duration = Duration::from_secs(30);
 /// Longest wait for clients to finish when the load is stopped. It is longer than a client retries, so a client that
 /// is not done by then hangs.
 const LAST_ANSWERS_MAX: Duration = Duration::from_secs(60);
@@ -51,7 +61,7 @@ pub struct Options {
 
 /// A load that is running.
 pub struct Load {
-    recorder: Arc<Recorder>,
+    clients: Arc<Clients>,
     running: JoinSet<()>,
 }
 
@@ -60,35 +70,66 @@ pub struct Load {
 /// # Panics
 /// Without urls or workloads.
 pub fn start(options: Options) -> Load {
-    assert!(!options.urls.is_empty() && !options.workloads.is_empty(), "a load needs nodes and workloads");
-    let recorder = Arc::new(Recorder::new(options.started));
-    let mut running = JoinSet::new();
-    running.spawn(watch::run(options.urls.clone(), recorder.clone()));
-    running.spawn(prepare_and_run(options, recorder.clone()));
-    Load { recorder, running }
+    let recorder = Recorder::new(options.started);
+    let mut load = Load::start(options, Arc::new(Http), recorder);
+    load.running.spawn(watch::run(load.clients.clone()));
+    load
+}
+
+/// Like [`start`], through any transport. It takes no samples of the nodes, and the caller bounds the history by
+/// stopping the load.
+///
+/// # Panics
+/// Without urls or workloads.
+pub fn start_with(options: Options, transport: Arc<dyn Transport>) -> Load {
+    let recorder = Recorder::unbounded(options.started);
+    Load::start(options, transport, recorder)
 }
 
 impl Load {
+    fn start(options: Options, transport: Arc<dyn Transport>, recorder: Recorder) -> Self {
+        assert!(!options.urls.is_empty() && !options.workloads.is_empty(), "a load needs nodes and workloads");
+        let clients = Clients::new(options.urls.clone(), transport, options.seed, recorder, RETRY_MAX);
+        let mut running = JoinSet::new();
+        running.spawn(prepare_and_run(options, clients.clone()));
+        Self { clients, running }
+    }
+
     /// The present counts and latencies.
     #[must_use]
     pub fn sample(&self) -> Sample {
-        self.recorder.sample()
+        self.clients.recorder.sample()
+    }
+
+    /// The number of different orders that were acknowledged so far.
+    #[must_use]
+    pub fn orders_acknowledged(&self) -> usize {
+        self.clients.orders_acknowledged.load(Ordering::Relaxed)
+    }
+
+    /// Multiplies the clients' pauses between operations by `factor`, which is 1 at first.
+    ///
+    /// # Panics
+    /// The factor is negative or not finite.
+    pub fn set_pause_factor(&self, factor: f64) {
+        assert!(factor.is_finite() && factor >= 0.0, "{factor} is not a valid factor for a pause");
+        self.clients.pause_factor.send_replace(factor);
     }
 
     /// Stops the load. Every client first finishes its operation: it retries until the operation is decided, for a
     /// limited time. The outcome of an operation that is still open then is unknown.
     pub async fn stop(mut self) -> History {
-        self.recorder.stop.cancel();
+        self.clients.recorder.stop.cancel();
         let finished = async { while self.running.join_next().await.is_some() {} };
         if tokio::time::timeout(LAST_ANSWERS_MAX, finished).await.is_err() {
             self.running.shutdown().await;
         }
-        self.recorder.take()
+        self.clients.recorder.take()
     }
 }
 
-async fn prepare_and_run(options: Options, recorder: Arc<Recorder>) {
-    let client = |number: usize, workload| Client::new(number, workload, &options, recorder.clone());
+async fn prepare_and_run(options: Options, shared: Arc<Clients>) {
+    let client = |number: usize, workload| shared.client(number, workload);
     for workload in &options.workloads {
         if !workload::stock_up(&mut client(0, *workload)).await {
             return;
@@ -109,6 +150,11 @@ async fn prepare_and_run(options: Options, recorder: Arc<Recorder>) {
         for node in 0..options.urls.len() {
             running.spawn(register::read_at(client(clients + 1 + node, Workload::Register), node));
         }
+    }
+    let stocked: Vec<Workload> = options.workloads.iter().copied().filter(|one| *one != Workload::Register).collect();
+    if let Some(workload) = stocked.first() {
+        let reader = client(clients + 1 + options.urls.len(), *workload);
+        running.spawn(stock_reader::run(reader, stocked.iter().flat_map(|one| skus(*one)).copied().collect()));
     }
     while running.join_next().await.is_some() {}
 }

@@ -32,6 +32,8 @@ pub struct Sample {
 /// Shared by all clients.
 pub(super) struct Recorder {
     started: Instant,
+    /// The history's time at `started`.
+    started_us: u64,
     /// No new operation begins after this is cancelled.
     pub stop: CancellationToken,
     recorded: Mutex<Recorded>,
@@ -54,6 +56,19 @@ impl Recorder {
         Self::bounded(started, OPERATIONS_MAX, HISTORY_BYTES_MAX)
     }
 
+    /// A recorder that never ends the load.
+    pub fn unbounded(started: Instant) -> Self {
+        Self::bounded(started, usize::MAX, usize::MAX)
+    }
+
+    /// A recorder that appends to a history. New attempts begin after all of its attempts have returned.
+    pub fn continuing(history: History) -> Self {
+        let last_us = history.operations.iter().map(|operation| operation.returned_us).max().unwrap_or(0);
+        let recorder = Self { started_us: last_us + 1, ..Self::unbounded(Instant::now()) };
+        recorder.recorded.lock().history = history;
+        recorder
+    }
+
     fn bounded(started: Instant, operations_max: usize, bytes_max: usize) -> Self {
         let recorded = Recorded {
             history: History::default(),
@@ -66,11 +81,11 @@ impl Recorder {
             latency: latencies(),
             ended: false,
         };
-        Self { started, stop: CancellationToken::new(), recorded: Mutex::new(recorded) }
+        Self { started, started_us: 0, stop: CancellationToken::new(), recorded: Mutex::new(recorded) }
     }
 
     pub fn now_us(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
+        u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX).saturating_add(self.started_us)
     }
 
     /// Records the start of an attempt. Its outcome stays unknown unless [`Self::end`] is called.
@@ -191,6 +206,15 @@ mod tests {
         assert_eq!((first.acknowledged, first.refused, first.unknown, first.latency.len()), (2, 1, 0, 2));
         let second = recorder.sample();
         assert_eq!((second.acknowledged, second.latency.len(), second.ended), (2, 0, false));
+    }
+
+    #[test]
+    fn a_continued_history_keeps_its_ids_and_times_in_order() {
+        let earlier = crate::check::testing::answered(0, Method::Get, "/x", 200, serde_json::Value::Null);
+        let operations = vec![Operation { returned_us: 5_000_000, ..earlier }];
+        let recorder = Recorder::continuing(History { operations, samples: Vec::new() });
+        assert_eq!(recorder.begin(1, Workload::Register, "http://a", get()), 1);
+        assert!(recorder.take().operations[1].invoked_us > 5_000_000);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! are no idempotency keys: each attempt is an operation.
 
 use super::{Workload, client::Client, skus};
-use crate::history::{Json, Method, Outcome, Request};
+use crate::history::{Outcome, Request};
 use serde_json::json;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,10 +13,10 @@ const RATE_PER_REGISTER: u32 = 10;
 /// Shortest pause of a client, however few clients there are.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// Pause between two reads of a node's reader.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const READ_PAUSE: Duration = Duration::from_millis(100);
 /// Timeout of a node's reader. If a node that is cut off still answers for shards that it believes to own, it does so
 /// at once. Other reads never get an answer.
-const LOOK_MAX: Duration = Duration::from_millis(300);
+const READ_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Runs one of `clients` clients that share the registers.
 pub(super) async fn run(mut client: Client, clients: usize) {
@@ -47,13 +47,13 @@ pub(super) async fn run(mut client: Client, clients: usize) {
 /// Reads from one node only. The other clients would soon all wait for writes that cannot finish on a node that is
 /// cut off, and no client would record what that node still answers.
 pub(super) async fn read_at(mut client: Client, node: usize) {
-    while client.pause(LOOK_PAUSE).await {
+    while client.pause(READ_PAUSE).await {
         let register = client.pick(skus(Workload::Register));
-        client.glance(node, format!("/v1/inventory/{register}"), LOOK_MAX).await;
+        client.get_from(node, format!("/v1/inventory/{register}"), READ_TIMEOUT).await;
     }
 }
 
 async fn write(client: &mut Client, path: String, if_match: Option<u64>) -> Outcome {
-    let body = Json::from(&json!({"on_hand": client.unique()}));
-    client.once(Request { method: Method::Put, path, key: None, if_match, body }).await
+    let request = Request::put(path, &json!({"on_hand": client.unique()}));
+    client.once(Request { if_match, ..request }).await
 }

@@ -1,6 +1,6 @@
 //! Samples every node once a second: its memory, and the shards it claims to own.
 
-use super::recorder::Recorder;
+use super::{client::Clients, recorder::Recorder};
 use crate::history::NodeSample;
 use quorate_client::node as http;
 use serde_json::Value;
@@ -12,19 +12,20 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 const RESIDENT: &str = "process_resident_memory_bytes";
 
-pub(super) async fn run(urls: Vec<String>, recorder: Arc<Recorder>) {
+pub(super) async fn run(clients: Arc<Clients>) {
     let mut nodes = JoinSet::new();
-    for url in urls {
-        nodes.spawn(watch(url, recorder.clone()));
+    for url in &clients.urls {
+        nodes.spawn(watch(url.clone(), clients.clone()));
     }
     while nodes.join_next().await.is_some() {}
 }
 
-async fn watch(url: String, recorder: Arc<Recorder>) {
+async fn watch(url: String, clients: Arc<Clients>) {
+    let recorder = &clients.recorder;
     let Ok(node) = http::Client::new(&url) else { return };
     let node = node.with_timeout(ANSWER_MAX);
     while !recorder.stop.is_cancelled() {
-        if let Some(sample) = look(&node, &url, &recorder).await {
+        if let Some(sample) = look(&node, &url, recorder).await {
             recorder.watched(sample);
         }
         let _ = tokio::time::timeout(INTERVAL, recorder.stop.cancelled()).await;

@@ -1,7 +1,7 @@
 //! The kinds of load, and their SKUs and stock.
 
 use super::client::Client;
-use crate::history::{Method, Request};
+use crate::history::Request;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::{fmt, str::FromStr};
@@ -91,14 +91,9 @@ pub fn skus(workload: Workload) -> &'static [&'static str] {
 pub(super) async fn stock_up(client: &mut Client) -> bool {
     let workload = client.workload();
     for sku in skus(workload).iter().filter(|_| workload != Workload::Register) {
-        let request = Request {
-            method: Method::Put,
-            path: format!("/v1/inventory/{sku}"),
-            key: Some(format!("chaos-supply-{sku}")),
-            if_match: None,
-            body: (&json!({"on_hand": workload.supply()})).into(),
-        };
-        while client.insist(request.clone()).await.is_none() {
+        let put = Request::put(format!("/v1/inventory/{sku}"), &json!({"on_hand": workload.supply()}));
+        let request = Request { key: Some(format!("chaos-supply-{sku}")), ..put };
+        while client.send_until_decided(request.clone()).await.is_none() {
             if client.is_stopped() {
                 return false;
             }
