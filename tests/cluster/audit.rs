@@ -1,23 +1,24 @@
-//! Checks a cluster's guarantees after the faults have ended.
+//! Checks a cluster's guarantees after the faults have ended, with the checkers of `quorate chaos`.
 //!
-//! Every acknowledged order must reach the final status that its card and the stock imply, match its acknowledgement,
-//! and exist on every replica. Its key must still return the first response, and its payment must not overcharge. For
-//! every SKU, the supply must equal the remaining stock plus the units sold.
+//! The orders of the tests are never cancelled and their gateway answers in time. So each must also end exactly as its
+//! card and the stock imply.
 
 use crate::{
     harness::{Cluster, Node, PATIENCE, Response, wait_until},
-    shop::{Customer, Placed, SUPPLY, assert_conserved, payment_id},
+    shop::{self, Placed},
 };
-use futures::future::join_all;
+use quorate_chaos::{
+    check::{
+        self,
+        observe::{QUIET_MAX, observe},
+    },
+    history::History,
+    load::{self, is_cancelled_by_card, transport::Http},
+    verdict::Verdict,
+};
 use quorate_client::node::Client;
 use serde_json::Value;
-use std::sync::Mutex;
-
-/// The number of orders checked concurrently.
-const CLERKS: usize = 16;
-const FINAL: [&str; 3] = ["confirmed", "cancelled", "rejected"];
-/// The immutable fields of an order.
-const FIXED: [&str; 7] = ["id", "customer_id", "items", "currency", "total", "metadata", "created_at"];
+use std::sync::{Arc, Mutex};
 
 /// Panics unless all checks pass. `placed` must contain every order in the cluster.
 pub async fn audit(cluster: &Cluster, placed: &[Placed]) {
@@ -27,113 +28,39 @@ pub async fn audit(cluster: &Cluster, placed: &[Placed]) {
 /// Like [`audit`], but queries only these nodes.
 pub async fn audit_on(nodes: &[Node], placed: &[Placed]) {
     assert!(!placed.is_empty(), "there is nothing to check");
-    let clerk = |(number, part): (usize, &'_ [Placed])| {
-        let part = part.to_vec();
-        async move { Clerk::new(nodes, number).check_all(part).await }
-    };
-    let parts = placed.chunks(placed.len().div_ceil(CLERKS)).enumerate();
-    let confirmed: Vec<Placed> = join_all(parts.map(clerk)).await.into_iter().flatten().collect();
-    for (sku, supplied) in SUPPLY {
-        let sold: u64 = confirmed.iter().map(|order| order.sells(sku)).sum();
-        check_stock(nodes, sku, supplied, sold).await;
+    let urls: Vec<String> = nodes.iter().map(|node| node.url.clone()).collect();
+    let history = shop::history(placed);
+    let seen = observe(&history, &urls, QUIET_MAX).await;
+    // Each key must return its first response, although its order has changed since.
+    let orders: Vec<_> = history.acknowledged_orders().into_iter().cloned().collect();
+    assert_eq!(orders.len(), placed.len(), "each order has its own key");
+    let history = load::repeat(history, &orders, &urls, Arc::new(Http), PATIENCE).await;
+    assert_no_violation(&history, &check::judge(&history, &seen, None));
+    for placed in placed {
+        assert_expected_end(placed, seen.found(&format!("/v1/orders/{}", placed.id())).expect("the order exists"));
     }
 }
 
-struct Clerk {
-    nodes: Vec<Client>,
-    customer: Customer,
-    /// The node asked for linearizable reads.
-    reader: usize,
+/// Asserts that every request with a key was decided, and that no verdict has a violation.
+pub fn assert_no_violation(history: &History, verdicts: &[Verdict]) {
+    let undecided = history.undecided();
+    assert!(undecided.is_empty(), "not answered within {PATIENCE:?}: {undecided:#?}");
+    let violated: Vec<_> = verdicts.iter().filter(|verdict| !verdict.violations.is_empty()).collect();
+    assert!(violated.is_empty(), "{violated:#?}");
 }
 
-impl Clerk {
-    fn new(nodes: &[Node], number: usize) -> Self {
-        let clients = nodes.iter().map(|node| node.client()).collect();
-        Self { nodes: clients, customer: Customer::new(nodes, number + 1), reader: number % nodes.len() }
+fn assert_expected_end(placed: &Placed, order: &Value) {
+    if order["status"] == "rejected" {
+        assert!(!placed.is_in_stock(), "its items are in stock: {order}");
+        return;
     }
-
-    /// Checks the orders and returns the confirmed ones.
-    async fn check_all(mut self, orders: Vec<Placed>) -> Vec<Placed> {
-        let mut confirmed = Vec::new();
-        for placed in orders {
-            let order = self.settled(&placed).await;
-            check_content(&placed, &order);
-            self.check_replicas(&format!("/v1/orders/{}", placed.id()), &order).await;
-            self.check_payment(&order).await;
-            self.customer.repeat(&placed).await;
-            if order["status"] == "confirmed" {
-                confirmed.push(placed);
-            }
-        }
-        confirmed
-    }
-
-    /// Waits until the order reaches a final status, and returns it.
-    async fn settled(&self, placed: &Placed) -> Value {
-        let path = format!("/v1/orders/{}", placed.id());
-        let reason = format!("order {} ({}) ends", placed.id(), placed.key);
-        let ended = |order: &Value| order["status"].as_str().is_some_and(|status| FINAL.contains(&status));
-        read_until(&self.nodes[self.reader], &path, &reason, ended).await
-    }
-
-    /// Waits until every node's local replica holds exactly `expected`.
-    async fn check_replicas(&self, path: &str, expected: &Value) {
-        let path = format!("{path}?consistency=local");
-        for node in &self.nodes {
-            let reason = format!("the replica on {} has {expected}", node.url());
-            read_until(node, &path, &reason, |local| local == expected).await;
-        }
-    }
-
-    async fn check_payment(&self, order: &Value) {
-        let path = format!("/v1/payments/{}", payment_id(order));
-        let answer = answered(&self.nodes[self.reader], &path).await;
-        if order["status"] == "rejected" {
-            assert_eq!(answer.status, 404, "nothing was charged for {order}: {}", answer.text());
-            return;
-        }
-        assert_eq!(answer.status, 200, "the payment of {order}: {}", answer.text());
-        assert_eq!(order["payment_id"], payment_id(order).as_str(), "{order}");
-        let payment = answer.json();
-        let amount = |name: &str| payment[name]["amount"].as_u64().unwrap_or_else(|| panic!("{name} of {payment}"));
-        assert!(amount("refunded") <= amount("captured") && amount("captured") <= amount("amount"), "{payment}");
-        assert_eq!(payment["amount"], order["total"], "{payment} for {order}");
-        let kept = amount("captured") - amount("refunded");
-        let owed = if order["status"] == "confirmed" { amount("amount") } else { 0 };
-        assert_eq!(kept, owed, "{payment} for {order}");
-        self.check_replicas(&path, &payment).await;
-    }
-}
-
-/// Checks that the order matches its acknowledgement and has the expected final status.
-fn check_content(placed: &Placed, order: &Value) {
-    for field in FIXED {
-        assert_eq!(order[field], placed.answer[field], "`{field}` of {order}, acknowledged as {}", placed.answer);
-    }
-    assert_eq!(order["items"], placed.request["items"], "{order}");
-    let expected: &[&str] = match (placed.has_good_card(), placed.is_in_stock()) {
-        (true, true) => &["confirmed"],
-        (true, false) => &["confirmed", "rejected"],
-        (false, true) => &["cancelled"],
-        (false, false) => &["cancelled", "rejected"],
-    };
-    let status = order["status"].as_str().expect("a status");
-    assert!(expected.contains(&status), "not {expected:?}: {order}");
-}
-
-async fn check_stock(nodes: &[Node], sku: &str, supplied: u64, sold: u64) {
-    let path = format!("/v1/inventory/{sku}");
-    let reason = format!("nothing of {sku} is reserved any more");
-    let stock = read_until(&nodes[0].client(), &path, &reason, |stock| stock["reserved"] == 0).await;
-    assert_conserved(&stock, supplied);
-    assert_eq!(stock["committed"], sold, "confirmed orders and {stock}");
-    for node in nodes {
-        let reason = format!("the replica on {} has {stock}", node.name);
-        read_until(&node.client(), &format!("{path}?consistency=local"), &reason, |local| *local == stock).await;
-    }
+    let expected = if is_cancelled_by_card(&placed.request) { "cancelled" } else { "confirmed" };
+    assert_eq!(order["status"], expected, "{order}");
+    assert_eq!(order["payment_id"], shop::payment_id(order).as_str(), "{order}");
 }
 
 /// Retries until the status is neither 5xx nor 429, and returns that response.
+#[allow(dead_code, reason = "only the fault tests use it")]
 pub async fn answered(client: &Client, path: &str) -> Response {
     let answer = Mutex::default();
     wait_until(&format!("{} has an answer to {path}", client.url()), PATIENCE, || async {
@@ -147,6 +74,7 @@ pub async fn answered(client: &Client, path: &str) -> Response {
 }
 
 /// Reads until `good`; fails with the last answer.
+#[allow(dead_code, reason = "only the fault tests use it")]
 pub async fn read_until(client: &Client, path: &str, reason: &str, good: impl Fn(&Value) -> bool) -> Value {
     let last: Mutex<Option<Response>> = Mutex::default();
     let outcome = tokio::time::timeout(

@@ -1,24 +1,23 @@
-//! Test customers that place orders, retry them and record the responses.
+//! The shop of the tests: its stock, its orders, and customers who place them.
 //!
-//! A customer sends an order with a unique idempotency key to the nodes in turn until one responds. Only acknowledged
-//! orders are recorded.
+//! A [`Customer`] sends the requests that a test chooses. A [`Load`] runs the customers of `quorate chaos`.
 
-use crate::harness::{Cluster, Node, PATIENCE, Response, wait_until};
+use crate::{
+    audit::assert_no_violation,
+    harness::{Cluster, Node, PATIENCE, Response, wait_until},
+};
+use quorate_chaos::{
+    check::{idempotency, responses},
+    history::{History, Json, Operation, Outcome, Request},
+    load::{self, Workload},
+};
 use quorate_client::node::Client;
 use serde_json::{Value, json};
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::{Duration, Instant},
-};
-use tokio::{sync::watch, task::JoinSet};
-use tokio_util::sync::CancellationToken;
+use std::time::{Duration, Instant};
 
 /// The SKUs on sale, with their initial stock. The last one sells out.
-pub const SUPPLY: [(&str, u64); 4] = [("mug", 100_000), ("plate", 100_000), ("bowl", 100_000), ("rare", 40)];
-const RARE: usize = SUPPLY.len() - 1;
+const SUPPLY: [(&str, u64); 4] = [("mug", 100_000), ("plate", 100_000), ("bowl", 100_000), ("rare", 40)];
+const RARE: &str = SUPPLY[SUPPLY.len() - 1].0;
 /// Longest wait for an answer before another node is asked. A frozen node never answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before retrying an unanswered order.
@@ -26,9 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The delay between two orders of one customer. It bounds the load and the number of orders to check.
 const ORDER_PAUSE: Duration = Duration::from_secs(1);
 /// The orders per second of all customers together while a test waits for orders.
-const AWAITED_ORDERS_PER_SECOND: u32 = 32;
-/// The interval between stock checks during the load.
-const LOOK_PAUSE: Duration = Duration::from_millis(250);
+const AWAITED_ORDERS_PER_SECOND: f64 = 32.0;
 
 /// An acknowledged order.
 #[derive(Debug, Clone)]
@@ -44,20 +41,35 @@ impl Placed {
         self.answer["id"].as_str().expect("an order has an id")
     }
 
-    pub fn sells(&self, sku: &str) -> u64 {
-        let items = self.request["items"].as_array().expect("items");
-        let of_sku = items.iter().filter(|item| item["sku"] == sku);
-        of_sku.map(|item| item["quantity"].as_u64().expect("a quantity")).sum()
-    }
-
     /// True if the order contains no SKU that sells out.
     pub fn is_in_stock(&self) -> bool {
-        self.sells(SUPPLY[RARE].0) == 0
+        self.request["items"].as_array().expect("items").iter().all(|item| item["sku"] != RARE)
     }
+}
 
-    pub fn has_good_card(&self) -> bool {
-        self.request["payment_method"] != "pm_card_declined"
-    }
+/// The history of a cluster that was stocked up and has acknowledged these orders.
+pub fn history(placed: &[Placed]) -> History {
+    let supplies = SUPPLY.iter().map(|(sku, on_hand)| {
+        let request = Request::put(format!("/v1/inventory/{sku}"), &json!({"on_hand": on_hand}));
+        (Workload::Checkout, request, 200, Json::default())
+    });
+    let orders = placed.iter().map(|placed| {
+        // The checks allow a rejection only in the workload whose stock runs out.
+        let workload = if placed.is_in_stock() { Workload::Checkout } else { Workload::HotSku };
+        (workload, Request::post("/v1/orders", &placed.key, &placed.request), 201, Json::from(&placed.answer))
+    });
+    let operations = supplies.chain(orders).zip(0..).map(|((workload, request, status, body), id)| Operation {
+        id,
+        client: 0,
+        workload,
+        node: String::new(),
+        invoked_us: 0,
+        returned_us: 0,
+        request,
+        outcome: Outcome::Answered { status, replayed: false, body },
+        receipt: None,
+    });
+    History { operations: operations.collect(), samples: Vec::new() }
 }
 
 /// Sets the stock to [`SUPPLY`].
@@ -106,18 +118,13 @@ impl Customer {
 
     /// Places an order, retrying on each node in turn with the same key.
     pub async fn place(&mut self, key: &str, request: Value) -> Placed {
-        let answer = self.order(key, &request).await.json();
-        Placed { key: key.to_owned(), request, answer }
-    }
-
-    async fn order(&mut self, key: &str, request: &Value) -> Response {
-        let answer = self.insist("/v1/orders", request, &[("idempotency-key", key)]).await;
+        let answer = self.post_until_decided("/v1/orders", &request, &[("idempotency-key", key)]).await;
         assert_eq!(answer.status, 201, "order {key} was answered {}", answer.text());
-        answer
+        Placed { key: key.to_owned(), request, answer: answer.json() }
     }
 
     /// Retries until a response gives a definite outcome.
-    pub async fn insist(&mut self, path: &str, request: &Value, headers: &[(&str, &str)]) -> Response {
+    pub async fn post_until_decided(&mut self, path: &str, request: &Value, headers: &[(&str, &str)]) -> Response {
         let (started, mut said) = (Instant::now(), String::from("nothing"));
         while started.elapsed() < PATIENCE {
             let client = &self.clients[self.next % self.clients.len()];
@@ -134,13 +141,6 @@ impl Customer {
         }
         panic!("POST {path} {headers:?} was not answered within {PATIENCE:?}; at last {said}");
     }
-
-    /// Resends an acknowledged order, and checks that it gets the original response.
-    pub async fn repeat(&mut self, placed: &Placed) {
-        let again = self.order(&placed.key, &placed.request).await;
-        assert_eq!(again.json(), placed.answer, "another answer to the same key {}", placed.key);
-        assert_eq!(again.header("idempotent-replayed"), Some("true"), "{}", placed.key);
-    }
 }
 
 /// The id of an order's payment; the order itself shows none where nothing was or will be charged.
@@ -155,112 +155,51 @@ pub fn assert_is_problem(answer: &Response) {
 
 /// Customers that order until told to stop: one order each per [`ORDER_PAUSE`], and faster during [`Load::wait_more`].
 pub struct Load {
-    customers: JoinSet<Vec<Placed>>,
-    acknowledged: Arc<AtomicUsize>,
-    /// The current delay between two orders of one customer.
-    pause: watch::Sender<Duration>,
-    /// That delay during [`Load::wait_more`].
-    short_pause: Duration,
-    stop: CancellationToken,
+    running: load::Load,
+    /// The factor for the customers' pauses during [`Load::wait_more`].
+    short_pause_factor: f64,
 }
 
 impl Load {
     /// `name` makes the idempotency keys of this load unique.
     pub fn start(cluster: &Cluster, name: &str, customers: usize) -> Self {
-        let (acknowledged, stop) = (Arc::new(AtomicUsize::new(0)), CancellationToken::new());
-        let pause = watch::Sender::new(ORDER_PAUSE);
-        let short_pause = ORDER_PAUSE.min(Duration::from_secs(customers as u64) / AWAITED_ORDERS_PER_SECOND);
-        let mut running = JoinSet::new();
-        for number in 0..customers {
-            let customer = Customer::new(cluster.nodes(), number);
-            let name = format!("{name}-{number}");
-            running.spawn(buy(customer, name, number, acknowledged.clone(), pause.subscribe(), stop.clone()));
-        }
-        let clients = cluster.nodes().iter().map(|node| node.client().with_timeout(ANSWER_TIMEOUT)).collect();
-        running.spawn(watch_stock(clients, stop.clone()));
-        Self { customers: running, acknowledged, pause, short_pause, stop }
+        let orders = load::Orders {
+            urls: cluster.nodes().iter().map(|node| node.url.clone()).collect(),
+            name: name.to_owned(),
+            customers,
+            order,
+            skus: SUPPLY.iter().map(|(sku, _)| *sku).collect(),
+            pause: ORDER_PAUSE,
+            retry_max: PATIENCE,
+        };
+        let orders_per_second = customers as f64 / ORDER_PAUSE.as_secs_f64();
+        Self { running: orders.start(), short_pause_factor: (orders_per_second / AWAITED_ORDERS_PER_SECOND).min(1.0) }
     }
 
     pub fn acknowledged(&self) -> usize {
-        self.acknowledged.load(Ordering::Relaxed)
+        self.running.orders_acknowledged()
     }
 
     /// Waits until `orders` more orders are acknowledged.
     pub async fn wait_more(&self, orders: usize, reason: &str) {
         let enough = self.acknowledged() + orders;
         let reason = format!("{orders} more orders are acknowledged {reason}");
-        self.pause.send_replace(self.short_pause);
+        self.running.set_pause_factor(self.short_pause_factor);
         wait_until(&reason, PATIENCE, || async { self.acknowledged() >= enough }).await;
-        self.pause.send_replace(ORDER_PAUSE);
+        self.running.set_pause_factor(1.0);
     }
 
-    /// Stops the load after every customer finishes its current order.
-    pub async fn finish(mut self) -> Vec<Placed> {
-        self.stop.cancel();
-        let mut all = Vec::new();
-        while let Some(placed) = self.customers.join_next().await {
-            all.extend(placed.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())));
-        }
-        all
+    /// Stops the load after every customer finishes its current order, and checks all responses.
+    pub async fn finish(self) -> Vec<Placed> {
+        let mut recorded = self.running.stop().await;
+        // The responses' check needs the supply.
+        recorded.operations.extend(history(&[]).operations);
+        assert_no_violation(&recorded, &[responses::judge(&recorded), idempotency::judge(&recorded)]);
+        let placed = recorded.acknowledged_orders().into_iter().map(|order| Placed {
+            key: order.request.key.clone().expect("an order has a key"),
+            request: order.request.body.value(),
+            answer: order.acknowledged().expect("an acknowledgement").value(),
+        });
+        placed.collect()
     }
-}
-
-async fn buy(
-    mut customer: Customer,
-    name: String,
-    first: usize,
-    acknowledged: Arc<AtomicUsize>,
-    mut pause: watch::Receiver<Duration>,
-    stop: CancellationToken,
-) -> Vec<Placed> {
-    let mut all = Vec::new();
-    while !stop.is_cancelled() {
-        let number = all.len();
-        let placed = customer.place(&format!("{name}-{number}"), order(first + number)).await;
-        // Some customers retry immediately, as if the response was lost.
-        if number % 4 == 3 {
-            customer.repeat(&placed).await;
-        }
-        all.push(placed);
-        acknowledged.fetch_add(1, Ordering::Relaxed);
-        stop.run_until_cancelled(rest(&mut pause)).await;
-    }
-    all
-}
-
-/// Waits for the length of `pause`, which may change meanwhile.
-async fn rest(pause: &mut watch::Receiver<Duration>) {
-    let began = tokio::time::Instant::now();
-    loop {
-        let end = began + *pause.borrow_and_update();
-        if !matches!(tokio::time::timeout_at(end, pause.changed()).await, Ok(Ok(()))) {
-            return;
-        }
-    }
-}
-
-/// Checks repeatedly that no SKU is oversold. Places no orders.
-async fn watch_stock(clients: Vec<Client>, stop: CancellationToken) -> Vec<Placed> {
-    for look in 0.. {
-        let (sku, supplied) = SUPPLY[look % SUPPLY.len()];
-        // Skip the check if the node does not respond.
-        if let Ok(answer) = clients[look % clients.len()].get(&format!("/v1/inventory/{sku}")).await
-            && answer.status == 200
-        {
-            assert_conserved(&answer.json(), supplied);
-        }
-        if tokio::time::timeout(LOOK_PAUSE, stop.cancelled()).await.is_ok() {
-            break;
-        }
-    }
-    Vec::new()
-}
-
-/// Asserts the CONSERVATION invariant for a SKU. It holds at all times.
-pub fn assert_conserved(stock: &Value, supplied: u64) {
-    let level = |name: &str| stock[name].as_u64().unwrap_or_else(|| panic!("{name} of {stock}"));
-    assert_eq!(level("on_hand") + level("committed"), supplied, "{stock}");
-    assert!(level("reserved") <= level("on_hand"), "oversold: {stock}");
-    assert_eq!(level("available"), level("on_hand") - level("reserved"), "{stock}");
-    assert_eq!(level("backordered"), 0, "{stock}");
 }

@@ -28,7 +28,8 @@ impl Customer {
         let began = Instant::now();
         loop {
             // The same request with the same key waits again.
-            let answer = self.insist(path, request, &[("idempotency-key", key), ("prefer", SETTLE_WAIT)]).await;
+            let answer =
+                self.post_until_decided(path, request, &[("idempotency-key", key), ("prefer", SETTLE_WAIT)]).await;
             if !answer.is_success() || has_settled(&answer.json()) {
                 return answer;
             }
