@@ -1,17 +1,20 @@
 //! Takes backups during fault injection. At the end, restores complete backups into separate worlds and checks them.
 
-use crate::{
-    check,
-    load::{Load, Placed},
-    world::World,
-};
+use crate::{check, world::World};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
     Cluster,
     cluster::backup::{BackupReader, RestoredBackup, Section},
 };
+use quorate_chaos::{
+    history::{History, Operation, Outcome},
+    load::Workload,
+};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -24,8 +27,29 @@ const READY_WITHIN: Duration = Duration::from_secs(60);
 /// A complete backup.
 struct Kept {
     file: Vec<u8>,
-    /// Orders that were acknowledged before the backup was requested.
-    acknowledged: Vec<Placed>,
+    /// The times of the history at which the backup was requested and was complete.
+    requested_us: u64,
+    completed_us: u64,
+}
+
+impl Kept {
+    /// The history that the backup's data must fit. It has every write that was answered before the backup was
+    /// requested, and may have any other that was sent before the backup was complete.
+    ///
+    /// Registers are left out: a restored world is not a later state of the same registers.
+    fn history(&self, whole: &History) -> History {
+        let sent = whole.operations.iter().filter(|operation| operation.invoked_us <= self.completed_us);
+        let writes = sent.filter(|operation| operation.is_write() && operation.workload != Workload::Register);
+        let operations = writes.zip(0..).map(|(operation, id)| {
+            let outcome = match operation.returned_us < self.requested_us {
+                true => operation.outcome.clone(),
+                false => Outcome::Unknown { reason: "it was answered after the backup was requested".into() },
+            };
+            // A receipt names an entry of the original cluster's log.
+            Operation { id, outcome, receipt: None, ..operation.clone() }
+        });
+        History { operations: operations.collect(), samples: Vec::new() }
+    }
 }
 
 /// Takes backups until it is told to stop.
@@ -35,21 +59,22 @@ pub struct Backups {
 }
 
 impl Backups {
-    pub fn start(world: &Arc<World>, load: &Load, seed: u64) -> Self {
+    /// `started` is the time from which the history's times count.
+    pub fn start(world: &Arc<World>, started: Instant, seed: u64) -> Self {
         let stop = CancellationToken::new();
-        let keeping = tokio::spawn(keep(world.clone(), load.clone(), seed, stop.clone()));
+        let keeping = tokio::spawn(keep(world.clone(), started, seed, stop.clone()));
         Self { stop, keeping }
     }
 
     /// Returns the number of complete backups and the violations found in them.
-    pub async fn check(self, world: &World, seed: u64) -> (u64, Vec<String>) {
+    pub async fn check(self, world: &World, history: &History, seed: u64) -> (u64, Vec<String>) {
         self.stop.cancel();
         let (taken, kept, mut found) = self.keeping.await.unwrap_or_default();
         for kept in kept {
             let restored = world.beside(1, seed);
             restored.start(0).await;
             match put(&restored, &kept.file).await {
-                Ok(_) => found.extend(check::check_restored(&restored, &kept.acknowledged).await),
+                Ok(_) => found.extend(check::check_restored(&restored, kept.history(history)).await),
                 Err(wrong) => found.push(format!("RESTORE: {wrong}")),
             }
             restored.crash(0);
@@ -58,9 +83,15 @@ impl Backups {
     }
 }
 
-async fn keep(world: Arc<World>, load: Load, seed: u64, stop: CancellationToken) -> (u64, Vec<Kept>, Vec<String>) {
+async fn keep(
+    world: Arc<World>,
+    started: Instant,
+    seed: u64,
+    stop: CancellationToken,
+) -> (u64, Vec<Kept>, Vec<String>) {
     let mut random = StdRng::seed_from_u64(seed ^ 0xBAC0);
     let (mut taken, mut kept, mut wrong) = (0, Vec::new(), Vec::new());
+    let now_us = || u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
     loop {
         let pause = Duration::from_millis(random.random_range(PAUSE_MS));
         tokio::select! {
@@ -69,7 +100,7 @@ async fn keep(world: Arc<World>, load: Load, seed: u64, stop: CancellationToken)
             () = tokio::time::sleep(pause) => {}
         }
         let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
-        let acknowledged = load.placed();
+        let requested_us = now_us();
         let file = tokio::select! {
             biased;
             () = up.gone.cancelled() => None,
@@ -82,7 +113,7 @@ async fn keep(world: Arc<World>, load: Load, seed: u64, stop: CancellationToken)
         if kept.len() == KEPT {
             kept.swap_remove(random.random_range(0..KEPT));
         }
-        kept.push(Kept { file, acknowledged });
+        kept.push(Kept { file, requested_us, completed_us: now_us() });
     }
 }
 

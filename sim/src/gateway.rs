@@ -5,7 +5,7 @@ use quorate::shop::gateway::{
     Error, PaymentGateway, attempt_through,
     messages::{GatewayRequest, GatewayResponse, Operation, operation_of},
 };
-use quorate_test_gateway::{Intent, Ledger, Request};
+use quorate_test_gateway::{Ledger, Request};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -30,13 +30,9 @@ impl Gateway {
         Self { ledger: Arc::default(), random: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))) }
     }
 
-    /// The authorizations of a payment. There must be one at most.
-    pub fn intents(&self, payment: &str) -> Vec<Intent> {
-        lock(&self.ledger).by_payment().remove(payment).unwrap_or_default().into_iter().cloned().collect()
-    }
-
-    pub fn offences(&self) -> Vec<String> {
-        lock(&self.ledger).offences.clone()
+    /// A copy of the ledger.
+    pub fn ledger(&self) -> Ledger {
+        lock(&self.ledger).clone()
     }
 
     fn draw(&self, probability: f64) -> bool {

@@ -12,7 +12,6 @@
 
 mod backups;
 mod check;
-mod client;
 mod disk;
 mod faults;
 mod gateway;
@@ -21,6 +20,7 @@ mod load;
 mod many;
 mod summary;
 mod trace;
+mod transport;
 mod world;
 mod world_clock;
 
@@ -35,7 +35,7 @@ use std::{
     path::PathBuf,
     process::ExitCode,
     sync::{Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use summary::Summary;
 use tracing_subscriber::layer::SubscriberExt;
@@ -151,23 +151,13 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         world.start(i).await;
         assert!(world.node(i).is_some(), "an empty node starts");
     }
-    let load = load::Load::open(world.clone(), args.customers, seed).await;
-    let taken = backups::Backups::start(&world, &load, seed);
+    let started = Instant::now();
+    let load = load::start(&world, args.customers, seed, started);
+    let taken = backups::Backups::start(&world, started, seed);
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
     let faults = faults::trouble(&world, end, seed).await;
-    load.close();
-    let told = load.told().await;
-    let mut found = check::check(&world, &told).await;
-    let (backups, wrong) = taken.check(&world, seed).await;
+    let (history, mut found) = check::check(&world, load.stop().await).await;
+    let (backups, wrong) = taken.check(&world, &history, seed).await;
     found.extend(wrong);
-    let summary = Summary {
-        faults: u64::from(faults),
-        orders: told.placed.len() as u64,
-        unknown: told.unknown,
-        touches: told.touches.len() as u64,
-        requests: told.requests,
-        excuses: told.excuses,
-        backups,
-    };
-    (summary, found)
+    (Summary { faults: u64::from(faults), backups, ..Summary::of(&history) }, found)
 }

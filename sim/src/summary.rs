@@ -1,5 +1,9 @@
 //! The statistics of one world. Its process prints them as one line, which the parent process parses.
 
+use quorate_chaos::{
+    history::{History, Operation},
+    load::Workload,
+};
 use std::{fmt, ops::AddAssign};
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -7,17 +11,31 @@ pub struct Summary {
     pub faults: u64,
     pub orders: u64,
     pub unknown: u64,
-    pub touches: u64,
+    pub register_operations: u64,
     pub requests: u64,
-    pub excuses: u64,
+    /// The number of requests that were refused or got no response.
+    pub undecided: u64,
     /// The number of complete backups.
     pub backups: u64,
 }
 
 const NAMES: [&str; 7] =
-    ["faults", "orders acknowledged", "unknown", "register operations", "requests", "of them excused", "backups"];
+    ["faults", "orders acknowledged", "unknown", "register operations", "requests", "of them undecided", "backups"];
 
 impl Summary {
+    /// Counts the requests of a history.
+    pub fn of(history: &History) -> Self {
+        let count = |counts: fn(&Operation) -> bool| history.operations.iter().filter(|one| counts(one)).count() as u64;
+        Self {
+            orders: history.acknowledged_orders().len() as u64,
+            unknown: history.undecided().iter().filter(|operation| operation.is_order()).count() as u64,
+            register_operations: count(|operation| operation.workload == Workload::Register && operation.is_decided()),
+            requests: history.operations.len() as u64,
+            undecided: count(|operation| !operation.is_decided()),
+            ..Self::default()
+        }
+    }
+
     /// Parses the output of [`Display`](fmt::Display).
     pub fn read(line: &str) -> Option<Self> {
         let mut counts = [0; NAMES.len()];
@@ -25,12 +43,20 @@ impl Summary {
         for (count, name) in counts.iter_mut().zip(NAMES) {
             *count = parts.next()?.strip_suffix(name)?.trim_end().parse().ok()?;
         }
-        let [faults, orders, unknown, touches, requests, excuses, backups] = counts;
-        parts.next().is_none().then_some(Self { faults, orders, unknown, touches, requests, excuses, backups })
+        let [faults, orders, unknown, register_operations, requests, undecided, backups] = counts;
+        parts.next().is_none().then_some(Self {
+            faults,
+            orders,
+            unknown,
+            register_operations,
+            requests,
+            undecided,
+            backups,
+        })
     }
 
     fn counts(&self) -> [u64; NAMES.len()] {
-        [self.faults, self.orders, self.unknown, self.touches, self.requests, self.excuses, self.backups]
+        [self.faults, self.orders, self.unknown, self.register_operations, self.requests, self.undecided, self.backups]
     }
 }
 
@@ -48,9 +74,9 @@ impl AddAssign for Summary {
         self.faults += other.faults;
         self.orders += other.orders;
         self.unknown += other.unknown;
-        self.touches += other.touches;
+        self.register_operations += other.register_operations;
         self.requests += other.requests;
-        self.excuses += other.excuses;
+        self.undecided += other.undecided;
         self.backups += other.backups;
     }
 }
@@ -61,7 +87,15 @@ mod tests {
 
     #[test]
     fn what_was_written_is_read_again_and_nothing_else() {
-        let one = Summary { faults: 1, orders: 20, unknown: 3, touches: 400, requests: 5_000, excuses: 60, backups: 7 };
+        let one = Summary {
+            faults: 1,
+            orders: 20,
+            unknown: 3,
+            register_operations: 400,
+            requests: 5_000,
+            undecided: 60,
+            backups: 7,
+        };
         assert_eq!(Summary::read(&one.to_string()), Some(one));
         let mut sum = one;
         sum += one;
