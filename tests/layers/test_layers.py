@@ -1,4 +1,5 @@
 import pytest
+
 from layers import check
 
 
