@@ -115,6 +115,9 @@ fn command(args: &args::Chaos, plan: &Plan, way: &Way) -> String {
         words.push(format!("--faults {faults}"));
     }
     words.push(format!("--clients {} --seed {} --network {}", plan.clients, plan.seed, way.name()));
+    if let Ok(engine) = std::env::var(chaos::STATE_ENGINE_VARIABLE) {
+        words.insert(0, format!("{}={engine}", chaos::STATE_ENGINE_VARIABLE));
+    }
     words.join(" ")
 }
 

@@ -262,6 +262,10 @@ impl Node {
     fn start_as(&self, command: Command, more: &[&str]) -> io::Result<()> {
         // The environment of this shell must not change a run of the same plan.
         let mut command = local::without_settings(command);
+        // The only exception, which the report names.
+        if let Some(engine) = std::env::var_os(crate::STATE_ENGINE_VARIABLE) {
+            command.env(crate::STATE_ENGINE_VARIABLE, engine);
+        }
         if let Ok(clock) = &self.clock {
             command.envs(clock.environment());
         }

@@ -40,3 +40,6 @@ pub mod verdict;
 
 pub use fault::{Fault, Kind};
 pub use run::{Error, Settings, run};
+
+/// The only setting that the nodes of a run take from the environment.
+pub const STATE_ENGINE_VARIABLE: &str = "QUORATE__STORAGE__STATE_ENGINE";
