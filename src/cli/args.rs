@@ -89,6 +89,12 @@ pub(super) struct Dev {
     /// Cluster port (TCP and UDP) of the first node; the others use the ports after it
     #[arg(long, default_value_t = 7101, value_name = "PORT")]
     pub cluster_port: u16,
+    /// One node in memory, on loopback, whose clock POST /admin/v1/test/clock moves
+    #[arg(long, conflicts_with_all = ["nodes", "data_dir", "cluster_port"])]
+    pub test: bool,
+    /// Ends the node of --test with the process that has started it
+    #[arg(long, hide = true, requires = "test")]
+    pub stop_on_stdin_eof: bool,
 }
 
 #[derive(Debug, clap::Args)]

@@ -9,6 +9,7 @@
 //! - A node that ends later is reported, not restarted: users kill nodes to see what happens.
 
 mod plan;
+mod test_node;
 
 use super::{Failure, args, output, signals::Signals};
 use futures::future::{join_all, try_join_all};
@@ -24,6 +25,9 @@ const DRAIN_MAX: Duration = Duration::from_secs(75);
 const WATCH_EVERY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(args: args::Dev) -> Result<(), Failure> {
+    if args.test {
+        return test_node::run(&args).await;
+    }
     let mut signals = Signals::listen()?;
     let started = Instant::now();
     let plan = Plan::new(&args)?;
