@@ -197,7 +197,8 @@ impl<E: Entity> Stored<E> {
         if effects.contains(&Effect::ForgetHistory) {
             let remaining = fold::<E>(E::State::default(), &encoded).map_err(Problem::Defect)?;
             if !same::<E, _>(&state, &remaining) {
-                let detail = "`forget_history` would lose state: the events of this decision do not contain all of it";
+                let detail = "it has `Effect::forget_history`, but its events alone lead to another state than the \
+                              whole history does; add an event that contains the whole state";
                 return Err(Problem::Refused(Unavailable::InvalidDecision {
                     key: key.to_string(),
                     detail: detail.into(),
@@ -223,7 +224,7 @@ impl<E: Entity> Stored<E> {
             Err(error) => return Err(defect(error)),
         };
         if bytes > codec::STATE_BYTES_MAX.max(self.state_bytes) {
-            let detail = format!("the state of {key} would be larger than {} bytes", codec::STATE_BYTES_MAX);
+            let detail = format!("the state of {key} would take {bytes} bytes; the limit is {}", codec::STATE_BYTES_MAX);
             return Err(Problem::Refused(Unavailable::Invalid { detail }));
         }
         Ok((reloaded, bytes))

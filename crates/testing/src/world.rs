@@ -140,7 +140,7 @@ impl World {
             Err(error @ codec::Error::TooLarge { .. }) => return Err(invalid(error.to_string()).into()),
             Err(error) => self.fail(format!("a command for {key} cannot be encoded: {error}")),
         };
-        if self.messages.len() > self.options.outbox {
+        if self.messages.len() >= self.options.outbox {
             return Err(Unavailable::Overloaded { limit: "shard.outbox".into() }.into());
         }
         match self.command(format!("ask {key}"), &key, &command, 0)? {

@@ -131,7 +131,7 @@ fn a_rejected_tell_is_dropped_and_listed() {
 
 #[test]
 fn a_full_outbox_refuses_commands() {
-    let mut world = world(0).configure(|shard| shard.outbox = 1);
+    let mut world = world(0).configure(|shard| shard.outbox = 2);
     ask(&mut world, "a", [tell("z", note("1")), tell("z", note("2"))]);
     let refused = world.ask::<Robot>("a", [note("3")]);
     assert_eq!(refused, Err(AskError::Unavailable(Unavailable::Overloaded { limit: "shard.outbox".into() })));
