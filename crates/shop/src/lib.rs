@@ -29,7 +29,6 @@
 pub mod app;
 mod console;
 mod currencies;
-mod draft;
 mod dry_run;
 mod exports;
 mod fields;

@@ -1,1 +1,0 @@
-//! The shop builds its decisions with [`quorate_entity::Draft`].
