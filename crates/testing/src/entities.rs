@@ -224,7 +224,8 @@ impl<E: Entity> Stored<E> {
             Err(error) => return Err(defect(error)),
         };
         if bytes > codec::STATE_BYTES_MAX.max(self.state_bytes) {
-            let detail = format!("the state of {key} would take {bytes} bytes; the limit is {}", codec::STATE_BYTES_MAX);
+            let detail =
+                format!("the state of {key} would take {bytes} bytes; the limit is {}", codec::STATE_BYTES_MAX);
             return Err(Problem::Refused(Unavailable::Invalid { detail }));
         }
         Ok((reloaded, bytes))

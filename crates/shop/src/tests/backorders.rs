@@ -3,7 +3,7 @@
 use super::{
     gateway::Mood,
     new_order,
-    world::{Mail, START_MS, World},
+    world::{START_MS, World},
 };
 use crate::{
     OrderView,
@@ -11,7 +11,8 @@ use crate::{
     reservation::{self, NewReservation, Reservation},
     stock::{self, Answer, BACKORDERS_MAX, Event, Leg, Owner, Rejection, SERVE_BATCH_MAX, Stock},
 };
-use quorate_entity::{Context, Decision, Entity, decode_command, wire};
+use quorate_entity::{Context, Decision, Entity, wire};
+use quorate_testing::Message;
 
 /// A world with `on_hand` apples and cheeses and no bread. Each has a backorder limit of ten.
 fn shop(on_hand: u64) -> World {
@@ -37,7 +38,7 @@ fn cancel(world: &mut World, id: &str) {
 }
 
 fn statuses(world: &World) -> Vec<Status> {
-    world.orders.values().map(|kept| kept.state.status).collect()
+    world.kit.states::<Order>().values().map(|state| state.status).collect()
 }
 
 #[test]
@@ -46,7 +47,7 @@ fn an_order_without_stock_waits_and_goes_on_when_it_comes_in() {
     place(&mut world, "ord_1", &[("bread", 2)]);
     assert_eq!(statuses(&world), [Status::Backordered]);
     assert_eq!((world.levels("bread").backordered, world.levels("bread").available()), (2, -2));
-    assert!(world.payments.is_empty(), "nothing is charged while it waits");
+    assert!(world.kit.states::<crate::Payment>().is_empty(), "nothing is charged while it waits");
     adjust(&mut world, "bread", 1).expect("adjusted");
     world.settle(Mood::Approve);
     assert_eq!(statuses(&world), [Status::Backordered], "one is not enough");
@@ -140,10 +141,10 @@ fn whatever_frees_units_serves_those_who_wait() {
     while world.order("ord_1").status != Status::Reserved {
         world.deliver(0, Mood::Approve);
     }
-    let card = std::mem::take(&mut world.mail);
+    let card = std::mem::take(world.kit.messages_mut());
     place(&mut world, "ord_2", &[("apple", 1)]);
     assert_eq!(world.order("ord_2").status, Status::Backordered);
-    world.mail = card;
+    *world.kit.messages_mut() = card;
     world.settle(Mood::Decline("card_declined"));
     assert_eq!(world.order("ord_1").status, Status::Cancelled);
     // The order reached its payment, which this gateway declined as well.
@@ -220,16 +221,16 @@ fn the_news_of_being_served_may_overtake_the_news_of_waiting() {
     world.ask::<Order>("ord_1", &order::Command::Place(Box::new(order))).expect("placed");
     world.deliver(0, Mood::Approve);
     adjust(&mut world, "bread", 1).expect("adjusted");
-    let told: Vec<_> = world.mail.iter().filter_map(told).collect();
+    let told: Vec<_> = world.kit.messages().iter().filter_map(Message::command::<Order>).collect();
     assert!(matches!(
         told[..],
         [order::Command::Stock(Answer::Backordered { .. }), order::Command::Stock(Answer::Served { .. })]
     ));
-    world.mail.reverse();
+    world.kit.messages_mut().reverse();
     world.run_to_the_end();
     assert_eq!((statuses(&world), world.verdict()), (vec![Status::Confirmed], Ok(())));
     let waited = |event: &order::Event| matches!(event.fact, order::Fact::StockBackordered { .. });
-    assert!(!world.orders["ord_1"].facts.iter().any(waited), "late news change nothing");
+    assert!(!world.kit.events::<Order>("ord_1").iter().any(waited), "late news change nothing");
 }
 
 #[test]
@@ -242,14 +243,7 @@ fn repeated_news_of_being_served_change_nothing() {
     assert_eq!(before.stock, StockTrack::Waiting, "for bread");
     let served = order::Command::Stock(Answer::Served { done: 0, sku: "apple".into() });
     world.ask::<Order>("ord_1", &served).expect("tolerated");
-    assert!(world.order("ord_1") == &before && world.mail.is_empty());
-}
-
-fn told(mail: &Mail) -> Option<order::Command> {
-    match mail {
-        Mail::Command { entity_type, command, .. } if entity_type == "order" => decode_command::<Order>(command).ok(),
-        _ => None,
-    }
+    assert!(world.order("ord_1") == &before && world.kit.messages().is_empty());
 }
 
 #[test]
@@ -259,7 +253,7 @@ fn a_cancel_that_meets_the_stock_coming_in_gives_it_back() {
     adjust(&mut world, "bread", 1).expect("adjusted");
     // The backorder is served, but the order does not know it yet.
     cancel(&mut world, "ord_1");
-    world.mail.reverse();
+    world.kit.messages_mut().reverse();
     world.run_to_the_end();
     assert_eq!((statuses(&world), world.levels("bread").available()), (vec![Status::Cancelled], 1));
     assert_eq!(world.verdict(), Ok(()));
@@ -275,7 +269,10 @@ fn a_backorder_that_is_served_but_not_confirmed_in_time_expires() {
         world.deliver(0, Mood::Approve);
     }
     let until_ms = world.order("ord_1").due_ms.expect("it has a deadline now");
-    assert!(until_ms > world.now_ms && until_ms <= world.now_ms + RESERVATION_TTL_MS + 1000, "as long as any order");
+    assert!(
+        until_ms > world.kit.now_ms() && until_ms <= world.kit.now_ms() + RESERVATION_TTL_MS + 1000,
+        "as long as any order"
+    );
     world.settle(Mood::Unconfirmed);
     world.advance(RESERVATION_TTL_MS + 1000);
     world.settle(Mood::Unconfirmed);
@@ -319,7 +316,7 @@ fn a_long_queue_is_served_in_bounded_steps() {
 fn the_queue_is_bounded() {
     let (_, state) = crowded(BACKORDERS_MAX);
     let mut world = shop(0);
-    world.stocks.get_mut("bread").expect("stocked").state = state;
+    world.kit.given_state::<Stock>("bread", state);
     place(&mut world, "ord_last", &[("bread", 1)]);
     let reason = world.order("ord_last").ending.as_ref().map(|ending| ending.reason.code.as_str());
     assert_eq!((statuses(&world), reason), (vec![Status::Rejected], Some("too-many-backorders")));

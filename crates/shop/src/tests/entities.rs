@@ -4,7 +4,7 @@
 
 use super::{
     new_order,
-    world::{Kept, Kind, START_MS, World},
+    world::{START_MS, World},
 };
 use crate::{
     Money,
@@ -16,16 +16,25 @@ use crate::{
 };
 use proptest::{collection::vec, prelude::*};
 use quorate_entity::{Context, Decision, Entity, wire};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt::Debug};
+
+/// An entity with its whole history.
+struct Kept<E: Entity> {
+    state: E::State,
+    facts: Vec<E::Event>,
+}
 
 /// Sends all commands to one entity, with some time between them, and replays its history.
-fn tell_all<E: Kind>(id: &str, commands: Vec<(E::Command, u64)>) -> Kept<E> {
+fn tell_all<E: Entity<Command: Clone, State: PartialEq + Debug>>(
+    id: &str,
+    commands: Vec<(E::Command, u64)>,
+) -> Kept<E> {
     let mut world = World::new();
     for (command, wait_ms) in commands {
         let _ = world.ask::<E>(id, &command);
         world.advance(wait_ms);
     }
-    let kept = E::kept(&mut world).remove(id).expect("was told something");
+    let kept = Kept::<E> { state: world.kit.states::<E>()[id].clone(), facts: world.kit.events::<E>(id) };
     let mut replayed = E::State::default();
     kept.facts.iter().for_each(|event| E::evolve(&mut replayed, event));
     assert_eq!(replayed, kept.state);

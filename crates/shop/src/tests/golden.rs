@@ -18,11 +18,7 @@ use quorate_entity::{
     decode_event, encode_event,
 };
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::BTreeMap,
-    fmt::{Debug, Write as _},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
 const AT_MS: u64 = 1_800_000_000_123;
 
@@ -223,35 +219,8 @@ fn reservation_events() -> Vec<reservation::Event> {
     facts.into_iter().map(|fact| reservation::Event { at_ms: AT_MS, fact }).collect()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
-fn unhex(text: &str) -> Vec<u8> {
-    let digits = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).expect("two hex digits");
-    (0..text.len()).step_by(2).map(digits).collect()
-}
-
-/// Checks a fixture. It has one line per event: the event's number in the list above, a space, and its bytes.
-fn check<E: Entity>(version: u16, fixture: &str, expected: &[E::Event])
-where
-    E::Event: PartialEq + Debug,
-{
-    let lines = fixture.lines().filter(|line| !line.starts_with('#'));
-    let stored: Vec<_> = lines.map(|line| line.split_once(' ').expect("number and bytes").1).collect();
-    let today: Vec<_> = expected.iter().map(|event| hex(&encode_event::<E>(event).expect("encodes").bytes)).collect();
-    let listing: Vec<_> = today.iter().enumerate().map(|(at, bytes)| format!("{at} {bytes}")).collect();
-    assert_eq!(stored.len(), expected.len(), "{} events would be written as:\n{}", E::TYPE, listing.join("\n"));
-    for (bytes, event) in stored.iter().zip(expected) {
-        let versioned = Versioned { version, bytes: unhex(bytes) };
-        assert_eq!(&decode_event::<E>(&versioned).expect("stays readable"), event);
-    }
-    if version == E::EVENT_VERSION {
-        assert_eq!(stored, today, "the format changed: raise {}'s EVENT_VERSION", E::TYPE);
-    }
+fn check<E: Entity<Event: PartialEq + Debug>>(version: u16, fixture: &str, expected: &[E::Event]) {
+    assert_eq!(quorate_testing::assert_events_readable::<E>(version, fixture, expected), expected);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Tests of the shop as a whole: a test world that delivers effects in random order, the behaviour of the
-//! saga, random command sequences for each entity, and the golden fixtures.
+//! Tests of the shop as a whole: its world on the test kit, the behaviour of the saga, random command sequences for
+//! each entity, and the golden fixtures.
 
 mod backorders;
 mod entities;

@@ -4,7 +4,7 @@ use super::{
     gateway::Mood,
     new_order,
     payments::{ask, captured, create, refund, state, usd},
-    world::{Mail, World},
+    world::World,
 };
 use crate::{
     gateway::messages::{GatewayRequest, GatewayResponse},
@@ -20,8 +20,8 @@ const ID: &str = "pay_1";
 
 /// Answers the latest task in place of the gateway, and returns its request.
 fn answer(world: &mut World, result: Result<GatewayResponse, String>) -> GatewayRequest {
-    let at = world.mail.iter().rposition(|mail| matches!(mail, Mail::Task { .. })).expect("a task");
-    let Mail::Task { task, .. } = world.mail.remove(at) else { panic!("no task") };
+    let at = world.kit.messages().iter().rposition(|mail| mail.task().is_some()).expect("a task");
+    let task = world.kit.messages_mut().remove(at).task().cloned().expect("a task");
     world.ask::<Payment>(ID, &Command::GatewayAnswered { tag: task.tag, result }).expect("accepted");
     GatewayRequest::decode(&task.payload).expect("decodes")
 }
@@ -56,12 +56,11 @@ fn reverse(world: &mut World) {
 fn only_the_first_prepared_authorization_is_confirmed() {
     let mut world = World::new();
     create(&mut world, 1000, true);
-    world.mail.push(world.mail[0].clone());
-    let copy = world.mail.remove(0);
+    let copy = world.kit.messages()[0].clone();
     answer(&mut world, Ok(GatewayResponse::Prepared { reference: "pi_1".into() }));
-    world.mail.push(copy);
+    world.kit.messages_mut().push(copy);
     answer(&mut world, Ok(GatewayResponse::Prepared { reference: "pi_2".into() }));
-    assert_eq!(world.mail.len(), 1);
+    assert_eq!(world.kit.messages().len(), 1);
     assert_eq!(answer(&mut world, approved()).authorization.as_deref(), Some("pi_1"));
 }
 
@@ -75,10 +74,14 @@ fn a_pending_operation_is_not_unknown_and_is_stored_once() {
         world.advance(3_600_000);
         world.deliver(0, Mood::Approve);
         answer(&mut world, Ok(GatewayResponse::Pending { reference: "pi_1".into() }));
-        assert_eq!((state(&world).status, world.payments[ID].facts.len()), (Status::Authorizing, 3));
+        assert_eq!((state(&world).status, world.kit.events::<Payment>(ID).len()), (Status::Authorizing, 3));
     }
     notify(&mut world, Notice::Captured { amount: usd(999) });
-    assert_eq!((state(&world).status, world.mail.len()), (Status::Authorizing, 1), "another amount is queried");
+    assert_eq!(
+        (state(&world).status, world.kit.messages().len()),
+        (Status::Authorizing, 1),
+        "another amount is queried"
+    );
     notify(&mut world, Notice::Captured { amount: usd(1000) });
     assert_eq!((state(&world).status, state(&world).tail.pending.len()), (Status::Captured, 0));
 }
@@ -108,7 +111,7 @@ fn late_failures_around_a_reversal_change_no_amount_under_its_key_and_reuse_no_k
     notify(&mut world, fails(1));
     assert_eq!(state(&world).refunded, 1, "the failure waits for the reversal");
     let mut sent = vec![answer(&mut world, approved())];
-    world.mail.clear();
+    world.kit.messages_mut().clear();
     world.advance(6_000);
     world.settle(Mood::Away);
     assert_eq!(state(&world).refunded, total - 1);
@@ -136,7 +139,7 @@ fn a_capture_or_a_cancellation_at_the_gateway_ends_an_open_authorization() {
         create(&mut world, 1000, false);
         world.settle(Mood::Approve);
         notify(&mut world, notice);
-        assert_eq!((state(&world).status, state(&world).captured, world.timers.len()), (status, captured, 0));
+        assert_eq!((state(&world).status, state(&world).captured, world.kit.timers().len()), (status, captured, 0));
         assert!(ask(&mut world, Ask::Void).is_err());
     }
 }

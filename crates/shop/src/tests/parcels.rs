@@ -282,7 +282,7 @@ fn what_cost_nothing_comes_back_without_a_refund() {
     take_back(&mut world, &[]).expect("it was sent");
     world.run_to_the_end();
     assert_eq!(statuses(&world).0, Status::Returned);
-    assert!(world.payments.is_empty(), "there was nothing to pay");
+    assert!(world.kit.states::<Payment>().is_empty(), "there was nothing to pay");
     assert_eq!(world.verdict(), Ok(()));
 }
 
@@ -318,8 +318,8 @@ fn a_refund_that_nobody_knows_the_outcome_of_keeps_its_key_and_resolves_itself()
     take_back(&mut world, &[("apple", 1)]).expect("it was sent");
     for _ in 0..3 {
         world.settle(Mood::Lose);
-        let next_ms = world.timers.values().map(|(at_ms, _)| *at_ms).min().expect("a query is due");
-        world.advance(next_ms.saturating_sub(world.now_ms));
+        let next_ms = world.kit.timers().iter().map(|timer| timer.due_ms()).min().expect("a query is due");
+        world.advance(next_ms.saturating_sub(world.kit.now_ms()));
     }
     assert_eq!(world.order("ord_1").status, Status::NeedsAttention);
     assert_eq!(world.order("ord_1").shipping.returns[0].refund, Refund::Unresolved);
@@ -342,7 +342,7 @@ fn an_operator_who_tries_an_unknown_refund_again_has_the_gateway_asked_under_the
     let again = order::Command::Cancel { reason: "operator".into() };
     world.ask::<Order>("ord_1", &again).expect("tries again");
     // No timer is needed: a repeated request queries the gateway at once.
-    world.timers.clear();
+    world.kit.timers_mut().clear();
     world.settle(Mood::Approve);
     assert_eq!(world.order("ord_1").shipping.returns[0].refund, Refund::Succeeded);
     let refunds = world.gateway.ledger.operations.keys().filter(|key| key.contains(":refund")).count();
@@ -354,7 +354,7 @@ fn repeated_answers_about_a_return_change_nothing() {
     let mut world = fulfilled();
     take_back(&mut world, &[("apple", 1)]).expect("it was sent");
     world.run_to_the_end();
-    let version = world.orders["ord_1"].history.len();
+    let version = world.kit.events::<Order>("ord_1").len();
     let settled = |outcome| order::Command::RefundSettled { refund_id: "ret_1_1".into(), outcome };
     for late in [
         order::Command::ReturnRestocked { return_id: "ret_1_1".into() },
@@ -366,7 +366,7 @@ fn repeated_answers_about_a_return_change_nothing() {
     ] {
         world.ask::<Order>("ord_1", &late).expect("tolerated");
     }
-    assert_eq!(world.orders["ord_1"].history.len(), version);
+    assert_eq!(world.kit.events::<Order>("ord_1").len(), version);
 }
 
 #[test]
@@ -374,7 +374,7 @@ fn a_return_is_restocked_and_refunded_once_however_often_it_is_told() {
     let mut world = fulfilled();
     take_back(&mut world, &[("apple", 1), ("bread", 1)]).expect("they were sent");
     for _ in 0..3 {
-        for at in 0..world.mail.len() {
+        for at in 0..world.kit.messages().len() {
             world.repeat(at);
         }
     }
@@ -477,7 +477,7 @@ fn a_return_for_another_sku_is_not_taken_in() {
     let mut world = confirmed();
     let astray = Restock { order_id: "ord_1".into(), return_id: "ret_1_1".into(), legs: legs(&[("bread", 1)]) };
     world.ask::<Stock>("apple", &stock::Command::Restock(astray)).expect("ignored");
-    assert!(world.mail.is_empty() && world.levels("apple").returned == 0);
+    assert!(world.kit.messages().is_empty() && world.levels("apple").returned == 0);
 }
 
 #[test]
@@ -486,8 +486,8 @@ fn a_payment_refunds_no_part_of_what_it_has_not_captured() {
     let amount = crate::Money::new(5, "USD".parse().expect("known")).expect("in range");
     let refund = payment::Command::RefundPart { order_id: "ord_1".into(), refund_id: "ret_1_1".into(), amount };
     world.ask::<Payment>("pay_1", &refund).expect("answered by a command");
-    assert!(world.payments["pay_1"].history.is_empty());
-    assert_eq!(world.mail.len(), 1, "the order hears of it");
+    assert!(world.kit.events::<Payment>("pay_1").is_empty());
+    assert_eq!(world.kit.messages().len(), 1, "the order hears of it");
     assert!(world.gateway.ledger.operations.is_empty());
 }
 

@@ -4,7 +4,7 @@
 use super::{
     gateway::{Balance, Mood},
     new_order,
-    world::{Mail, World},
+    world::World,
 };
 use crate::{
     CreatePayment, Money, PaymentView,
@@ -14,7 +14,7 @@ use crate::{
         self, Action, Amount, Ask, Command, Payment, REFUNDS_MAX, RefundStatus, Rejection, Reply, State, Status,
     },
 };
-use quorate_entity::{Entity, encode_event, wire};
+use quorate_entity::wire;
 use std::collections::BTreeMap;
 
 const DAY_MS: u64 = 86_400_000;
@@ -64,7 +64,7 @@ pub fn captured() -> World {
 }
 
 pub fn state(world: &World) -> &State {
-    &world.payments[ID].state
+    world.kit.states::<Payment>()[ID]
 }
 
 fn view(world: &World) -> PaymentView {
@@ -123,7 +123,7 @@ fn a_payment_is_authorized_and_waits_to_be_captured() {
     assert_eq!(after.status, Status::Capturing);
     world.settle(Mood::Approve);
     assert_eq!(balance(&world), Balance { held: 0, captured: 1000, refunded: 0 });
-    assert!(world.timers.is_empty(), "nothing is left to run out");
+    assert!(world.kit.timers().is_empty(), "nothing is left to run out");
     assert_eq!(world.verdict(), Ok(()));
 }
 
@@ -235,10 +235,8 @@ fn a_reversal_waits_for_the_refunds_under_way_and_gives_back_the_rest() {
         world.ask::<Order>("ord_1", &place).expect("placed");
         world.settle(Mood::Approve);
         let fact = payment::Fact::RefundOpened { refund_id: "part".into(), amount: usd(30) };
-        let event = payment::Event { at_ms: world.now_ms, fact };
-        let kept = world.payments.get_mut(ID).expect("the order's");
-        Payment::evolve(&mut kept.state, &event);
-        kept.history.push(encode_event::<Payment>(&event).expect("encodes"));
+        let event = payment::Event { at_ms: world.kit.now_ms(), fact };
+        world.kit.given_events::<Payment>(ID, &[event]);
         world.ask::<Order>("ord_1", &order::Command::Cancel { reason: "returned".into() }).expect("confirmed");
         world.settle(Mood::Approve);
         assert!(state(&world).reverse_wanted && state(&world).in_flight.is_none(), "it waits");
@@ -341,7 +339,7 @@ fn the_number_of_refunds_is_bounded_and_the_state_stays_small() {
     let mut world = captured();
     for _ in 0..REFUNDS_MAX {
         refund(&mut world, 1).expect("captured");
-        let Some(Mail::Task { task, .. }) = world.mail.pop() else { panic!("no refund was sent") };
+        let task = world.kit.messages_mut().pop().and_then(|mail| mail.task().cloned()).expect("a refund was sent");
         let result = Ok(GatewayResponse::Declined { reason: "€".repeat(10_000) });
         world.ask::<Payment>(ID, &Command::GatewayAnswered { tag: task.tag, result }).expect("awaited");
     }
@@ -367,7 +365,7 @@ fn an_authorization_runs_out_and_the_gateway_lets_go_of_it() {
 #[test]
 fn what_has_run_out_is_not_captured_even_before_the_timer_comes_by() {
     let mut world = authorized();
-    world.timers.clear();
+    world.kit.timers_mut().clear();
     world.advance(VALID_MS + 1000);
     let late = ask(&mut world, Ask::Capture { amount: None }).expect_err("run out");
     let Rejection::IllegalTransition { from, allowed, .. } = late else { panic!("{late}") };
@@ -380,19 +378,19 @@ fn what_has_run_out_is_not_captured_even_before_the_timer_comes_by() {
 fn a_capture_under_way_is_not_disturbed_by_the_end_of_the_validity() {
     let mut world = authorized();
     ask(&mut world, Ask::Capture { amount: None }).expect("authorized");
-    let task = world.mail.pop().expect("the capture");
+    let task = world.kit.messages_mut().pop().expect("the capture");
     world.advance(VALID_MS + 1000);
     world.settle(Mood::Approve);
-    world.mail.push(task);
+    world.kit.messages_mut().push(task);
     world.run_to_the_end();
     assert_eq!(state(&world).status, Status::Captured);
     // A capture that the gateway refuses leaves an authorization that has expired in the meantime.
     let mut world = authorized();
     ask(&mut world, Ask::Capture { amount: None }).expect("authorized");
-    let task = world.mail.pop().expect("the capture");
+    let task = world.kit.messages_mut().pop().expect("the capture");
     world.advance(VALID_MS + 1000);
     world.settle(Mood::Approve);
-    world.mail.push(task);
+    world.kit.messages_mut().push(task);
     world.settle(Mood::Decline("insufficient_funds"));
     world.run_to_the_end();
     assert_eq!(state(&world).status, Status::AuthorizationExpired);

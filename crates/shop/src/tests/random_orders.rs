@@ -84,14 +84,13 @@ fn live(life: &[order::Command]) -> Vec<order::State> {
         }
         world.advance(1);
     }
-    let kept = &world.orders["ord_1"];
     let mut states = vec![order::State::default()];
-    for event in &kept.facts {
+    for event in &world.kit.events::<Order>("ord_1") {
         let mut next = states[states.len() - 1].clone();
         Order::evolve(&mut next, event);
         states.push(next);
     }
-    assert_eq!(states.last(), Some(&kept.state), "replaying the history gives the live state");
+    assert_eq!(states.last(), Some(world.order("ord_1")), "replaying the history gives the live state");
     states
 }
 

@@ -4,7 +4,7 @@
 use super::{
     gateway::Mood,
     payments::{VALID_MS, ask, captured, create, refund, state, usd},
-    world::{Mail, World},
+    world::World,
 };
 use crate::payment::{Ask, Status};
 use proptest::{collection::vec, prelude::*};
@@ -50,10 +50,11 @@ fn carry_out(world: &mut World, steps: Vec<Step>) {
                     assert_eq!(state(world), &before, "a rejection changes nothing");
                 }
             }
-            Step::Deliver(at, mood) if !world.mail.is_empty() => {
-                let at = at % world.mail.len();
-                if let (Mail::Task { payment, task }, true) = (&world.mail[at], mood == Mood::Lose) {
-                    world.mail.push(Mail::Task { payment: payment.clone(), task: task.clone() });
+            Step::Deliver(at, mood) if !world.kit.messages().is_empty() => {
+                let at = at % world.kit.messages().len();
+                let message = world.kit.messages()[at].clone();
+                if message.task().is_some() && mood == Mood::Lose {
+                    world.kit.messages_mut().push(message);
                 }
                 world.deliver(at, mood);
             }

@@ -61,7 +61,7 @@ fn close_books(world: &mut World) -> Result<(), TestCaseError> {
         };
         let shipped: u64 = order.fulfillments.iter().map(|parcel| of(&parcel.items)).sum();
         let back: u64 = order.returns.iter().filter(|back| back.restock.is_none()).map(|back| of(&back.items)).sum();
-        let stock = &world.stocks[&*sku::entity_id(&leg.sku)].state;
+        let stock = world.kit.states::<crate::Stock>()[&*sku::entity_id(&leg.sku)];
         let on_shelf = stock.unshipped().map(|unshipped| stock.levels.on_hand + unshipped);
         prop_assert_eq!(on_shelf, Some(ON_HAND - shipped + back), "the shelf of {}", leg.sku);
     }
@@ -86,8 +86,8 @@ proptest! {
             _ = world.ask::<Order>("ord_1", &command(route, body));
             for (at, mood) in deliveries {
                 let mood = [Mood::Lose, Mood::Away, Mood::Decline("expired_card")].get(usize::from(mood)).copied();
-                if !world.mail.is_empty() {
-                    world.deliver(at.index(world.mail.len()), mood.unwrap_or(Mood::Approve));
+                if !world.kit.messages().is_empty() {
+                    world.deliver(at.index(world.kit.messages().len()), mood.unwrap_or(Mood::Approve));
                 }
             }
         }

@@ -217,7 +217,7 @@ fn lines_are_cancelled_one_by_one_and_the_last_one_cancels_the_order() {
     let mut world = paid(&lines, json!([line("shipping", 490, "")]));
     let mug = sku::entity_id("MUG BLUE");
     assert_eq!(act(&mut world, "cancel", units("MUG BLUE", 1)), Ok(800));
-    assert_eq!((view(&world).status, world.stocks[&*mug].state.unshipped()), (Status::Confirmed, Some(1)));
+    assert_eq!((view(&world).status, world.kit.state::<crate::Stock>(&mug).unshipped()), (Status::Confirmed, Some(1)));
     assert_eq!(act(&mut world, "cancel", units("MUG BLUE", 1)), Ok(1000));
     assert_eq!(act(&mut world, "cancel", units("pen", 1)), Ok(300 + 490));
     assert_eq!((view(&world).status, world.levels(&mug).on_hand), (Status::Cancelled, ON_HAND));

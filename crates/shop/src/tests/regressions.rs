@@ -34,7 +34,7 @@ fn concurrent_checkouts_of_the_last_item_confirm_one() {
         world.put_stock("apple", 1).expect("put");
         let orders = ["ord_1", "ord_2"];
         orders.iter().for_each(|id| place(&mut world, id, &[("apple", 1)]));
-        while let Some(last) = world.mail.len().checked_sub(1) {
+        while let Some(last) = world.kit.messages().len().checked_sub(1) {
             let first = choices.is_multiple_of(2);
             choices /= 2;
             world.deliver(if first { 0 } else { last }, Mood::Approve);
@@ -60,7 +60,7 @@ fn an_order_is_not_orphaned_when_it_stops_at_any_step() {
         world.put_stock("bread", 5).expect("put");
         place(&mut world, "ord_1", &[("apple", 1), ("bread", 1)]);
         for _ in 0..steps {
-            if !world.mail.is_empty() {
+            if !world.kit.messages().is_empty() {
                 world.deliver(0, Mood::Approve);
             }
         }

@@ -83,13 +83,13 @@ fn it_expires_at_its_deadline_and_a_late_commit_is_refused() {
     let mut world = shop();
     hold(&mut world, "res_1", &[("apple", 2)]);
     let until_ms = world.reservation("res_1").until_ms.expect("held");
-    let timers = std::mem::take(&mut world.timers);
+    let timers = std::mem::take(world.kit.timers_mut());
     world.advance(until_ms - START_MS);
     // The timer has not fired yet.
     assert_eq!(from_to(ask(&mut world, Command::Commit)), (Status::Expired, Status::Committed));
     assert_eq!(from_to(ask(&mut world, Command::Extend { ttl_ms: TTL_MS })), (Status::Expired, Status::Held));
     assert_eq!(world.levels("apple").reserved, 2);
-    world.timers = timers;
+    *world.kit.timers_mut() = timers;
     world.advance(0);
     world.settle(Mood::Approve);
     assert_eq!((world.reservation("res_1").status, world.levels("apple").available()), (Status::Expired, 5));
@@ -107,7 +107,7 @@ fn an_extension_counts_from_now_and_never_shortens() {
     assert_eq!(ask(&mut world, Command::Extend { ttl_ms: 2 * TTL_MS }), Ok(Status::Held));
     let second = world.reservation("res_1").until_ms.expect("held");
     assert_eq!(second, first + TTL_MS);
-    assert_eq!(world.timers.len(), 1, "the old timer is replaced");
+    assert_eq!(world.kit.timers().len(), 1, "the old timer is replaced");
     world.advance(TTL_MS + 1000);
     world.settle(Mood::Approve);
     assert_eq!(world.reservation("res_1").status, Status::Held);
@@ -119,9 +119,9 @@ fn asking_again_for_what_has_happened_changes_nothing() {
     let mut world = shop();
     hold(&mut world, "res_1", &[("apple", 2)]);
     ask(&mut world, Command::Commit).expect("held");
-    let version = world.reservations["res_1"].history.len();
+    let version = world.kit.events::<Reservation>("res_1").len();
     assert_eq!(ask(&mut world, Command::Commit), Ok(Status::Committed));
-    assert_eq!((world.reservations["res_1"].history.len(), world.levels("apple").committed), (version, 2));
+    assert_eq!((world.kit.events::<Reservation>("res_1").len(), world.levels("apple").committed), (version, 2));
     assert_eq!(from_to(ask(&mut world, Command::Release)), (Status::Committed, Status::Released));
     let mut world = shop();
     hold(&mut world, "res_1", &[("apple", 2)]);

@@ -11,7 +11,7 @@ use crate::{
     payment::{self, Payment},
     stock::{self, Answer, Stock},
 };
-use quorate_entity::{Entity, Versioned, decode_command};
+use quorate_entity::Entity;
 
 /// A world with five of each of two SKUs and one placed order.
 fn placed(lines: &[(&str, i64)]) -> World {
@@ -52,7 +52,7 @@ fn an_order_is_reserved_authorized_and_confirmed() {
     world.settle(Mood::Approve);
     let mut state = order::State::default();
     let mut seen = Vec::new();
-    for event in &world.orders["ord_1"].facts {
+    for event in &world.kit.events::<Order>("ord_1") {
         Order::evolve(&mut state, event);
         if seen.last() != Some(&state.status) {
             seen.push(state.status);
@@ -72,9 +72,9 @@ fn an_order_is_reserved_authorized_and_confirmed() {
 fn an_order_of_one_sku_takes_seven_replicated_hops() {
     let mut world = placed(&[("apple", 1)]);
     let mut hops = 1;
-    while !world.mail.is_empty() {
+    while !world.kit.messages().is_empty() {
         // Only the result of a task is a proposal, not its execution.
-        hops += usize::from(matches!(world.mail[0], super::world::Mail::Command { .. }));
+        hops += usize::from(world.kit.messages()[0].task().is_none());
         world.deliver(0, Mood::Approve);
     }
     assert_eq!((world.order("ord_1").status, hops), (Status::Confirmed, 7));
@@ -84,7 +84,7 @@ fn an_order_of_one_sku_takes_seven_replicated_hops() {
 fn without_stock_the_order_is_rejected_and_nothing_is_charged() {
     let mut world = placed(&[("apple", 6)]);
     ended(&mut world, Status::Rejected, "insufficient-stock");
-    assert!(world.payments.is_empty());
+    assert!(world.kit.states::<Payment>().is_empty());
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn an_order_that_costs_nothing_needs_no_payment() {
     let order = world.order("ord_1");
     assert_eq!((order.status, order.payment), (Status::Confirmed, PaymentTrack::NotRequired));
     assert_eq!(OrderView::of("ord_1", order, 1).expect("exists").payment_id, None);
-    assert!(world.payments.is_empty() && world.gateway.ledger.operations.is_empty());
+    assert!(world.kit.states::<Payment>().is_empty() && world.gateway.ledger.operations.is_empty());
     cancel(&mut world).expect("confirmed can be cancelled");
     ended(&mut world, Status::Cancelled, "requested");
     assert_eq!(world.levels("sample").available(), 5);
@@ -207,7 +207,7 @@ fn a_cancel_while_stock_is_being_reserved_releases_what_arrives_late() {
     cancel(&mut world).expect("pending can be cancelled");
     ended(&mut world, Status::Cancelled, "requested");
     assert_eq!(world.levels("apple").available(), 5);
-    assert!(world.payments.is_empty(), "nothing was ever charged");
+    assert!(world.kit.states::<Payment>().is_empty(), "nothing was ever charged");
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn a_reversal_that_overtakes_the_charge_keeps_it_from_beginning() {
     until(&mut world, Status::Reserved);
     cancel(&mut world).expect("reserved can be cancelled");
     // The newest message first: Reverse arrives before Charge.
-    while let Some(last) = world.mail.len().checked_sub(1) {
+    while let Some(last) = world.kit.messages().len().checked_sub(1) {
         world.deliver(last, Mood::Approve);
     }
     ended(&mut world, Status::Cancelled, "requested");
@@ -241,7 +241,7 @@ fn an_undo_that_overtakes_the_commit_gives_all_units_back() {
         (0..commits_that_come_first).for_each(|_| world.deliver(0, Mood::Approve));
         cancel(&mut world).expect("confirmed can be cancelled");
         // The newest message first: Undo arrives before the other commits.
-        while let Some(last) = world.mail.len().checked_sub(1) {
+        while let Some(last) = world.kit.messages().len().checked_sub(1) {
             world.deliver(last, Mood::Approve);
         }
         ended(&mut world, Status::Cancelled, "requested");
@@ -318,9 +318,9 @@ fn an_operation_that_never_reached_the_gateway_is_sent_again_under_its_key() {
 fn outage(world: &mut World, rounds: usize) {
     for _ in 0..rounds {
         world.settle(Mood::Away);
-        let query = world.timers.iter().find(|((kind, ..), _)| kind == Payment::TYPE);
-        let Some((_, (at_ms, _))) = query else { return };
-        let wait_ms = at_ms.saturating_sub(world.now_ms);
+        let query = world.kit.timers().iter().find(|timer| &*timer.sender().entity_type == Payment::TYPE);
+        let Some(query) = query else { return };
+        let wait_ms = query.due_ms().saturating_sub(world.kit.now_ms());
         world.advance(wait_ms);
     }
     world.settle(Mood::Away);
@@ -375,7 +375,7 @@ fn a_payment_obeys_only_the_order_it_belongs_to() {
 fn repeated_answers_of_every_kind_change_nothing() {
     let mut world = placed(&[("apple", 1)]);
     until(&mut world, Status::Confirmed);
-    let version = world.orders["ord_1"].history.len();
+    let version = world.kit.events::<Order>("ord_1").len();
     for late in [
         order::Command::Stock(Answer::Reserved),
         order::Command::PaymentCaptured,
@@ -386,8 +386,8 @@ fn repeated_answers_of_every_kind_change_nothing() {
     ] {
         world.ask::<Order>("ord_1", &late).expect("tolerated");
     }
-    assert_eq!(world.orders["ord_1"].history.len(), version);
-    assert_eq!(world.mail.len(), 1, "only the commit of its stock");
+    assert_eq!(world.kit.events::<Order>("ord_1").len(), version);
+    assert_eq!(world.kit.messages().len(), 1, "only the commit of its stock");
 }
 
 #[test]
@@ -419,11 +419,8 @@ fn views_have_the_fields_of_the_contract() {
 #[test]
 fn reserving_starts_at_the_first_sku_by_name() {
     let world = placed(&[("bread", 1), ("apple", 1)]);
-    let [super::world::Mail::Command { entity_type, id, command }] = world.mail.as_slice() else {
-        panic!("one effect");
-    };
-    assert_eq!((entity_type.as_str(), id.as_str()), (Stock::TYPE, "apple"));
-    let command: &Versioned = command;
-    let Ok(stock::Command::Reserve { route, .. }) = decode_command::<Stock>(command) else { panic!("a reserve") };
+    let [message] = world.kit.messages() else { panic!("one effect") };
+    assert_eq!((&*message.receiver().entity_type, &*message.receiver().id), (Stock::TYPE, "apple"));
+    let Some(stock::Command::Reserve { route, .. }) = message.command::<Stock>() else { panic!("a reserve") };
     assert_eq!(route.legs.len(), 2);
 }

@@ -30,23 +30,23 @@ pub fn under_way(world: &World) -> Vec<SagaView> {
     use Status::{Authorized, Backordered, Compensating, NeedsAttention, Pending, Reserved};
     let open = [Pending, Backordered, Reserved, Authorized, Compensating, NeedsAttention];
     let mut seen = Vec::new();
-    for (id, kept) in &world.orders {
-        let Some(saga) = SagaView::of_order(id, &kept.state, 1) else { continue };
-        let by_status = open.contains(&kept.state.status);
-        let by_list = listed::<Order>(&kept.state).is_some();
+    for (id, state) in world.kit.states::<Order>() {
+        let Some(saga) = SagaView::of_order(id, state, 1) else { continue };
+        let by_status = open.contains(&state.status);
+        let by_list = listed::<Order>(state).is_some();
         assert!(!(by_status && by_list), "once: {saga:?}");
-        assert_eq!(by_status || by_list, !saga.waits_for.is_empty(), "{saga:?}: {:?}", kept.state);
+        assert_eq!(by_status || by_list, !saga.waits_for.is_empty(), "{saga:?}: {state:?}");
         seen.push(saga);
     }
-    for (id, kept) in &world.payments {
-        let Some(saga) = SagaView::of_payment(id, &kept.state, 1) else { continue };
-        let own = kept.state.order_id.is_none();
-        assert_eq!(listed::<Payment>(&kept.state).is_some(), own && !saga.waits_for.is_empty(), "{saga:?}");
+    for (id, state) in world.kit.states::<Payment>() {
+        let Some(saga) = SagaView::of_payment(id, state, 1) else { continue };
+        let own = state.order_id.is_none();
+        assert_eq!(listed::<Payment>(state).is_some(), own && !saga.waits_for.is_empty(), "{saga:?}");
         seen.extend(own.then_some(saga));
     }
-    for (id, kept) in &world.reservations {
-        let Some(saga) = SagaView::of_reservation(id, &kept.state, 1) else { continue };
-        assert_eq!(listed::<Reservation>(&kept.state).is_some(), !saga.waits_for.is_empty(), "{saga:?}");
+    for (id, state) in world.kit.states::<Reservation>() {
+        let Some(saga) = SagaView::of_reservation(id, state, 1) else { continue };
+        assert_eq!(listed::<Reservation>(state).is_some(), !saga.waits_for.is_empty(), "{saga:?}");
         seen.push(saga);
     }
     seen.retain(|saga| !saga.waits_for.is_empty());
@@ -64,7 +64,7 @@ fn steps(world: &mut World, mood: Mood) -> Vec<Step> {
                 steps.push(step);
             }
         }
-        if world.mail.is_empty() {
+        if world.kit.messages().is_empty() {
             return steps;
         }
         world.deliver(0, mood);

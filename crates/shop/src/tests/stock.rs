@@ -1,6 +1,6 @@
 //! Behaviour of a stock.
 
-use super::world::{Mail, World};
+use super::world::World;
 use crate::{
     StockView,
     order::{self, Order, Refusal},
@@ -9,7 +9,8 @@ use crate::{
         Route, State, Stock, Undo, UndoLeg,
     },
 };
-use quorate_entity::{Entity, codec, decode_command, wire};
+use quorate_entity::{Entity, codec, wire};
+use quorate_testing::Message;
 
 fn reserve(order_id: &str, quantity: u32) -> Command {
     let legs = vec![Leg { sku: "apple".into(), quantity }];
@@ -29,35 +30,31 @@ fn tell(world: &mut World, command: Command) {
 
 /// The answers that the stock sent to orders, in order.
 fn answers(world: &mut World) -> Vec<(String, order::Command)> {
-    let answer = |mail| match mail {
-        Mail::Command { entity_type, id, command } if entity_type == "order" => {
-            Some((id, decode_command::<Order>(&command).expect("decodes")))
-        }
-        _ => None,
-    };
-    std::mem::take(&mut world.mail).into_iter().filter_map(answer).collect()
+    let answer = |mail: Message| Some((mail.receiver().id.to_string(), mail.command::<Order>()?));
+    std::mem::take(world.kit.messages_mut()).into_iter().filter_map(answer).collect()
 }
 
 fn state(world: &World) -> &State {
-    &world.stocks["apple"].state
+    world.kit.states::<Stock>()["apple"]
 }
 
 #[test]
 fn the_number_of_open_reservations_is_bounded_and_the_state_stays_small() {
     let mut world = stocked(1_000_000);
-    let full = &mut world.stocks.get_mut("apple").expect("stocked").state;
+    let mut full = world.kit.state::<Stock>("apple");
     for order in 0..RESERVATIONS_MAX {
         let owner = Owner::order(&format!("ord_{order:0>60}"));
-        Stock::evolve(full, &Event::Reserved { owner, quantity: 1 });
+        Stock::evolve(&mut full, &Event::Reserved { owner, quantity: 1 });
     }
     for order in 0..BACKORDERS_MAX {
         let owner = Owner::order(&format!("ord_w{order:0>59}"));
-        Stock::evolve(full, &Event::Backordered { owner, quantity: 1, done: 99 });
+        Stock::evolve(&mut full, &Event::Backordered { owner, quantity: 1, done: 99 });
     }
     for back in 0..RETURNS_REMEMBERED {
         let (order_id, return_id) = ("ord_1".to_owned(), format!("ret_{back:0>60}_25"));
-        Stock::evolve(full, &Event::Returned { order_id, return_id, quantity: 1 });
+        Stock::evolve(&mut full, &Event::Returned { order_id, return_id, quantity: 1 });
     }
+    world.kit.given_state::<Stock>("apple", full);
     tell(&mut world, reserve("ord_last", 1));
     let refused =
         order::Command::Stock(Answer::Refused { done: 0, sku: "apple".into(), refusal: Refusal::TooManyReservations });
@@ -82,7 +79,7 @@ fn releasing_what_is_not_held_only_answers() {
     let legs = vec![UndoLeg { sku: "apple".into(), quantity: 3, is_committed: false }];
     tell(&mut world, Command::Undo(Undo { owner: Owner::order("ord_1"), legs }));
     assert_eq!(answers(&mut world), [("ord_1".to_owned(), order::Command::Stock(Answer::Undone))]);
-    assert_eq!((state(&world).levels.on_hand, world.stocks["apple"].history.len()), (5, 1));
+    assert_eq!((state(&world).levels.on_hand, world.kit.events::<Stock>("apple").len()), (5, 1));
 }
 
 #[test]
@@ -102,7 +99,7 @@ fn a_repeated_put_leaves_no_trace() {
     let mut world = stocked(5);
     let reply = world.put_stock("apple", 5).expect("put");
     assert!(matches!(reply, Reply::Levels(levels) if levels.on_hand == 5));
-    assert_eq!(world.stocks["apple"].history.len(), 1);
+    assert_eq!(world.kit.events::<Stock>("apple").len(), 1);
 }
 
 #[test]
