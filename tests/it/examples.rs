@@ -43,7 +43,7 @@ async fn the_counter_counts_on_three_nodes() {
     let output = timeout(PATIENCE, run).await.expect("it ends by itself").expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let expected = "asked through node 0: 1\nasked through node 1: 2\nasked through node 2: 3\n\
-                    adding nothing: rejected: Nothing\n";
+                    adding nothing: rejected: adding 0 changes nothing\n";
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
 

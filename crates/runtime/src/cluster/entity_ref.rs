@@ -1,5 +1,7 @@
 //! [`EntityRef`]: the address of one entity.
 
+mod once;
+
 use super::types::{Answer, AskError, AskOptions, Recorded, Snapshot};
 use crate::{
     node::Node,
@@ -31,6 +33,7 @@ impl<E: Entity> EntityRef<E> {
         Self { node, id, _entity: PhantomData }
     }
 
+    /// The entity's id, without its type.
     pub fn id(&self) -> &str {
         &self.id
     }
@@ -46,7 +49,7 @@ impl<E: Entity> EntityRef<E> {
         command: impl Into<E::Command>,
         options: AskOptions,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-        self.send(command.into(), options, None).await
+        self.send(encode::<E>(command)?, options, None).await
     }
 
     /// Like [`EntityRef::ask_with`], with `condition` in place of `options.if_version`. The entity decides the command
@@ -57,12 +60,13 @@ impl<E: Entity> EntityRef<E> {
         options: AskOptions,
         condition: &Condition,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-        self.send(command.into(), AskOptions { if_version: condition.if_version(), ..options }, Some(condition)).await
+        let options = AskOptions { if_version: condition.if_version(), ..options };
+        self.send(encode::<E>(command)?, options, Some(condition)).await
     }
 
     async fn send(
         &self,
-        command: E::Command,
+        command: Versioned,
         options: AskOptions,
         condition: Option<&Condition>,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
@@ -70,12 +74,7 @@ impl<E: Entity> EntityRef<E> {
         let request = CommandRequest {
             idempotency: options.idempotency,
             if_version: options.if_version,
-            ..CommandRequest::new(
-                self.key()?,
-                encode_command::<E>(&command).map_err(invalid)?,
-                Cause::Client,
-                CausalChain::default(),
-            )
+            ..CommandRequest::new(self.key()?, command, Cause::Client, CausalChain::default())
         };
         let timeout = options.timeout.unwrap_or(self.node.config().shard.command_timeout);
         let started = tokio::time::Instant::now();
@@ -275,6 +274,10 @@ async fn command_if(
             return CommandReply::Unavailable(Unavailable::Overloaded { limit });
         }
     }
+}
+
+fn encode<E: Entity>(command: impl Into<E::Command>) -> Result<Versioned, Unavailable> {
+    encode_command::<E>(&command.into()).map_err(invalid)
 }
 
 fn recorded<E: Entity>(stored: Vec<StoredEvent>) -> Result<Vec<Recorded<E::Event>>, Unavailable> {

@@ -53,11 +53,11 @@ pub struct Recorded<E> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AskError<R> {
     /// The entity refused; nothing happened.
-    #[error("rejected: {0:?}")]
+    #[error("rejected: {0}")]
     Rejected(R),
     /// Like [`AskError::Rejected`], for a key that was used before. It is the first answer again, even if the entity
     /// would decide otherwise now.
-    #[error("rejected before: {0:?}")]
+    #[error("rejected before: {0}")]
     RejectedBefore(R),
     /// The idempotency key was used before with another request; nothing happened.
     #[error("the idempotency key was used before with another request")]
@@ -76,6 +76,33 @@ impl<R> AskError<R> {
             Self::Rejected(reason) | Self::RejectedBefore(reason) => Some(reason),
             Self::IdempotencyKeyReused | Self::VersionMismatch { .. } | Self::Unavailable(_) => None,
         }
+    }
+
+    /// True if the same command may succeed later: see [`Unavailable::is_retryable`]. An answer of the entity is final.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::Unavailable(why) if why.is_retryable())
+    }
+
+    /// True if the command may have taken effect. After every other error, nothing has happened.
+    pub fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Unavailable(Unavailable::OutcomeUnknown { .. }))
+    }
+}
+
+impl Unavailable {
+    /// True if the same request may succeed later. False if the request or the program must be corrected first.
+    ///
+    /// After [`Unavailable::OutcomeUnknown`], only a retry with the same idempotency key is safe.
+    pub fn is_retryable(&self) -> bool {
+        !matches!(
+            self,
+            Self::EntityFailed { .. }
+                | Self::UnknownType { .. }
+                | Self::Invalid { .. }
+                | Self::Frozen { .. }
+                | Self::InvalidDecision { .. }
+                | Self::DecisionTooLarge { .. }
+        )
     }
 }
 
