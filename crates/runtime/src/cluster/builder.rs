@@ -200,61 +200,67 @@ impl Builder {
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
     /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
     pub async fn start(self) -> Result<Cluster, StartError> {
-        if let Some(problem) = self.registry.queues().flat_map(|(name, queue)| queue.problems(name)).next() {
-            return Err(StartError::Config(problem.to_string()));
-        }
-        let (registry, extensions) = (self.registry, self.extensions);
-        let (changes, clock, allows_faults) = (self.changes, self.clock, self.allows_faults);
-        let start = async |config: Config, engines: Engines| {
-            let extended = Extended::of(registry.clone(), &extensions);
-            extended.registry.check().map_err(|ambiguous| StartError::Config(ambiguous.to_string()))?;
+        let is_in_process = matches!(self.kind, Kind::SingleNode(_) | Kind::InMemory { .. });
+        let mut nodes = Vec::new();
+        for (config, engines, extended) in self.prepare()? {
             let app = (extended.registry.clone(), extended.owner_services.clone());
             let node = Node::start(config, app, engines).await.map_err(StartError::Failed)?;
             extended.begin(&node);
-            Ok::<_, StartError>(node)
-        };
+            nodes.push(node);
+        }
+        if is_in_process { ready(Cluster::of(nodes)).await } else { Ok(Cluster::of(nodes)) }
+    }
+
+    /// Opens the parts of each node. The caller's closures need not be `Sync`, so they all run before the first wait.
+    fn prepare(self) -> Result<Vec<(Config, Engines, Extended)>, StartError> {
+        let Self { registry, kind, changes, clock, extensions, allows_faults, .. } = self;
+        if let Some(problem) = registry.queues().flat_map(|(name, queue)| queue.problems(name)).next() {
+            return Err(StartError::Config(problem.to_string()));
+        }
         let faults = || match allows_faults {
             true => FaultPoints::armed(),
             false => FaultPoints::never(clock.clone()),
         };
-        let change = |config: &mut Config| changes.iter().for_each(|change| change(config));
-        match self.kind {
-            Kind::Networked(mut config) => {
-                change(&mut config);
+        let changed = |mut config: Config| {
+            changes.iter().for_each(|change| change(&mut config));
+            config
+        };
+        let extend = |config: Config, engines: Engines| {
+            let extended = Extended::of(registry.clone(), &extensions);
+            extended.registry.check().map_err(|ambiguous| StartError::Config(ambiguous.to_string()))?;
+            Ok::<_, StartError>((config, engines, extended))
+        };
+        match kind {
+            Kind::Networked(config) => {
+                let config = changed(*config);
                 let engines = networked(&config, faults())?;
-                Ok(Cluster::of(vec![start(*config, engines).await?]))
+                Ok(vec![extend(config, engines)?])
             }
-            Kind::SingleNode(mut config) => {
-                change(&mut config);
+            Kind::SingleNode(config) => {
+                let config = changed(*config);
                 let FaultPoints { disk, network: impairments, clock, switch: faults } = faults();
                 let (storage, empty) = open_store(&config, disk)?;
                 let network = transport::memory::Network::new();
                 let links = in_memory_links(&network, &config, impairments);
                 let boot_id = rand::random();
-                let engines = Engines { storage, empty, links, gossip: None, clock, faults, boot_id };
-                ready(Cluster::of(vec![start(*config, engines).await?])).await
+                Ok(vec![extend(config, Engines { storage, empty, links, gossip: None, clock, faults, boot_id })?])
             }
-            Kind::Simulated(mut config, Environment { storage, network, gossip }) => {
-                change(&mut config);
+            Kind::Simulated(config, Environment { storage, network, gossip }) => {
+                let config = changed(*config);
                 let links = in_memory_links(&network, &config, Impairments::none());
-                let boot_id = rand::random();
+                let (clock, boot_id) = (clock.clone(), rand::random());
                 let gossip = gossip.map(|network| in_memory_gossip(network, &config, boot_id)).transpose()?;
-                let engines =
-                    Engines { storage, empty: None, links, gossip, clock: clock.clone(), faults: None, boot_id };
-                Ok(Cluster::of(vec![start(*config, engines).await?]))
+                Ok(vec![extend(config, Engines { storage, empty: None, links, gossip, clock, faults: None, boot_id })?])
             }
-            Kind::InMemory { nodes: count, network } => {
-                let mut nodes = Vec::with_capacity(count);
-                for mut config in in_memory_configs(count) {
-                    change(&mut config);
+            Kind::InMemory { nodes, network } => {
+                let prepare = |config: Config| {
                     let FaultPoints { disk, network: impairments, clock, switch: faults } = faults();
                     let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::with_faults(&config.storage, disk));
                     let links = in_memory_links(&network, &config, impairments);
                     let boot_id = rand::random();
-                    let engines = Engines { storage, empty: None, links, gossip: None, clock, faults, boot_id };
-                    nodes.push(start(config, engines).await?);
-                }
-                ready(Cluster::of(nodes)).await
+                    extend(config, Engines { storage, empty: None, links, gossip: None, clock, faults, boot_id })
+                };
+                in_memory_configs(nodes).into_iter().map(changed).map(prepare).collect()
             }
         }
     }

@@ -209,8 +209,8 @@ impl Cluster {
         self.node().failed().await
     }
 
-    /// Hands leadership over, finishes the requests in progress, and stops. The node stays a member. Stops every node
-    /// of an in-process cluster.
+    /// Hands leadership over, finishes the requests in progress, and stops. The node stays a member. Its data
+    /// directory can be opened again at once, even while handles exist. Stops every node of an in-process cluster.
     pub async fn shutdown(&self) {
         // Stop the nodes one by one, so that the remaining ones keep a quorum as long as possible.
         for node in self.nodes.iter() {

@@ -11,6 +11,7 @@
 mod addresses;
 pub mod audit;
 mod clocks;
+mod closable_storage;
 pub mod common_protocol;
 mod disk;
 mod down_members;
@@ -31,6 +32,7 @@ use self::{
     addresses::Addresses,
     audit::Differences,
     clocks::Comparison,
+    closable_storage::ClosableStorage,
     events::{Fault, Feed},
     faults::FaultSwitch,
     health::Health,
@@ -69,7 +71,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 const READY_TICK: Duration = Duration::from_millis(20);
@@ -107,6 +109,8 @@ pub struct Node {
     /// The services and tasks that apps run at the owner of each shard.
     services: Services,
     storage: Arc<dyn Storage>,
+    /// The same store, if it is on disk.
+    directory: Option<Arc<ClosableStorage>>,
     transport: Arc<dyn Transport>,
     instance: InstanceId,
     /// The cluster that the data directory belonged to at the start.
@@ -123,6 +127,7 @@ pub struct Node {
     failure: watch::Sender<Option<String>>,
     left: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
+    stopped: OnceCell<()>,
     member: Arc<OnceLock<InCluster>>,
     view: KnownView,
     /// The newest view from another node, until it is processed.
@@ -158,6 +163,8 @@ impl Node {
             },
             None => (storage, None),
         };
+        let directory = storage.space().is_on_disk().then(|| Arc::new(ClosableStorage::new(storage.clone())));
+        let storage = directory.clone().map_or(storage, |closable| closable as Arc<dyn Storage>);
         let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
         let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
         let node = Arc::new(Self {
@@ -169,6 +176,7 @@ impl Node {
             queues,
             services,
             storage,
+            directory,
             transport,
             instance,
             stored_cluster: used.as_ref().map(|used| used.identity.view.cluster),
@@ -181,6 +189,7 @@ impl Node {
             failure: watch::Sender::new(None),
             left: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
+            stopped: OnceCell::new(),
             member: Arc::default(),
             view: KnownView::default(),
             view_from_peer: Mutex::default(),
@@ -480,10 +489,13 @@ impl Node {
         _ = self.stopping.subscribe().wait_for(|stopping| *stopping).await;
     }
 
+    /// Stops the node. A second call waits for the first one.
     pub async fn shutdown(&self) {
-        if self.stopping.send_replace(true) {
-            return;
-        }
+        self.stopped.get_or_init(|| Box::pin(self.stop_parts())).await;
+    }
+
+    async fn stop_parts(&self) {
+        self.stopping.send_replace(true);
         self.begin_draining();
         let hosts = self.hosts();
         if let Some(member) = self.member.get() {
@@ -496,10 +508,15 @@ impl Node {
         }
         join_all(hosts.iter().map(|host| host.stop())).await;
         self.transport.close(CLOSE_TIMEOUT).await;
-        // The tasks hold the node and its storage. Wait for them, because the caller may restart the node at once.
+        // The tasks use the storage, so they end before it is closed.
         self.tasks.close();
         if tokio::time::timeout(CLOSE_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::warn!(tasks = self.tasks.len(), "some tasks do not end: the storage is still open");
+            tracing::warn!(tasks = self.tasks.len(), "some tasks of the stopped node do not end");
+        }
+        if let Some(directory) = self.directory.clone()
+            && let Err(error) = tokio::task::spawn_blocking(move || directory.close()).await
+        {
+            tracing::warn!(%error, "the data directory cannot be closed");
         }
     }
 }
