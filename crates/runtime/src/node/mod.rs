@@ -51,7 +51,7 @@ use crate::{
     config::Config,
     owner::{Services, ShardHost, task_queues::Queues},
     replica::Registry,
-    replication::{Group, PeerClient},
+    replication::{Group, PeerClient, quiet::Quiet},
     request::Unavailable,
     routing::{Router, Routes},
 };
@@ -106,6 +106,7 @@ pub struct Node {
     clocks: Arc<RwLock<Comparison>>,
     health: Health,
     queues: Queues,
+    quiet: Quiet,
     /// The services and tasks that apps run at the owner of each shard.
     services: Services,
     storage: Arc<dyn Storage>,
@@ -174,6 +175,7 @@ impl Node {
             clocks: Arc::default(),
             health: Health::default(),
             queues,
+            quiet: Quiet::for_node(),
             services,
             storage,
             directory,

@@ -56,7 +56,7 @@ impl Node {
         let (options, peers) = (&self.config().replication, member.peers.clone());
         let replica = Arc::new(machine.clone());
         let (storage, alive) = (self.storage.clone(), self.tasks.token());
-        let group = Group::open(id, member.node, options, peers, storage, replica, alive).await?;
+        let group = self.quiet.run(Group::open(id, member.node, options, peers, storage, replica, alive)).await?;
         let group = Arc::new(group);
         self.groups.write().insert(id, group.clone());
         let options = Arc::new(self.config().shard.clone());

@@ -6,6 +6,7 @@ use super::{
     log_store::{LogStore, VotedTerm},
     machine::{Machine, Position, SnapshotSink},
     network::{Appended, Factory, PeerClient, RpcKind, SnapshotChunk, SnapshotEnd, Transfer, check_commit},
+    quiet::Quiet,
     read_barrier::{LeaderCheck, ReadBarrier},
     state_machine::StateMachine,
     types::{Command, SnapshotData, Types, decode, encode, position},
@@ -36,6 +37,8 @@ pub struct Group {
     id: GroupId,
     me: NodeId,
     pub(super) raft: RaftOf,
+    /// For the calls of `raft` that log.
+    pub(super) quiet: Quiet,
     machine: Arc<dyn Machine>,
     replicas: Replicas,
     leadership: watch::Receiver<Leadership>,
@@ -158,6 +161,7 @@ impl Group {
             id,
             me,
             raft,
+            quiet: Quiet::current(),
             machine,
             leadership,
             silence_max: options.election_max * 2,
@@ -310,7 +314,7 @@ impl Group {
         if let Ok(mut takes_requests) = tokio::time::timeout(LAST_ANSWERS_TIMEOUT, self.takes_requests.write()).await {
             *takes_requests = false;
         }
-        if let Err(error) = self.raft.shutdown().await {
+        if let Err(error) = self.quiet.run(self.raft.shutdown()).await {
             tracing::warn!(group = self.id.0, %error, "a raft task ended badly");
         }
     }
@@ -334,16 +338,17 @@ impl Group {
             }
             RpcKind::Vote => {
                 let request: VoteRequest<Types> = decode(&body)?;
-                encode(&self.raft.vote(request).await.map_err(io::Error::other)?)
+                encode(&self.quiet.run(self.raft.vote(request)).await.map_err(io::Error::other)?)
             }
             RpcKind::PreVote => {
                 let request: VoteRequest<Types> = decode(&body)?;
-                encode(&self.raft.pre_vote(request).await.map_err(io::Error::other)?)
+                encode(&self.quiet.run(self.raft.pre_vote(request)).await.map_err(io::Error::other)?)
             }
             RpcKind::Transfer => {
                 let t: Transfer = decode(&body)?;
                 let request = TransferLeaderRequest::new(t.from, t.to, t.last_log_id);
-                let answer = self.raft.handle_transfer_leader(request).await.map_err(io::Error::other)?;
+                let answer =
+                    self.quiet.run(self.raft.handle_transfer_leader(request)).await.map_err(io::Error::other)?;
                 answer.map_err(io::Error::other)?;
                 encode(&())
             }
@@ -382,7 +387,7 @@ impl Group {
         let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Staged(incoming.sink) };
         tracing::info!(group = self.id.0, chunks = end.chunks, "installing a snapshot");
         metrics::counter!("quorate_snapshots_installed_total").increment(1);
-        self.raft.install_full_snapshot(end.vote, snapshot).await.map_err(io::Error::other)
+        self.quiet.run(self.raft.install_full_snapshot(end.vote, snapshot)).await.map_err(io::Error::other)
     }
 
     pub fn me(&self) -> NodeId {

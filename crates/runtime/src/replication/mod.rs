@@ -19,6 +19,7 @@ pub(crate) mod log_store;
 pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod options;
+pub(crate) mod quiet;
 pub(crate) mod read_barrier;
 pub(crate) mod replicas;
 pub(crate) mod state_machine;

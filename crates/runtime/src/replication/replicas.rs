@@ -100,7 +100,7 @@ impl Group {
             Step::Drop(nodes) => (ChangeMembers::RemoveNodes(nodes.clone()), Change::Dropped(ids(&nodes))),
         };
         let leads = Precondition::CommittedLeaderId { committed_leader_id: term.into() };
-        self.raft.change_membership_if(members, false, [leads]).await.map_err(|e| e.to_string())?;
+        self.quiet.run(self.raft.change_membership_if(members, false, [leads])).await.map_err(|e| e.to_string())?;
         Ok(Some(change))
     }
 

@@ -63,7 +63,7 @@ impl RaftTypeConfig for Types {
         = openraft::impls::InlineBatch<T>
     where
         T: Send + 'static;
-    type AsyncRuntime = openraft::impls::TokioRuntime;
+    type AsyncRuntime = super::quiet::QuietRuntime;
     type ErrorSource = openraft::AnyError;
 }
 
