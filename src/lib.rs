@@ -73,12 +73,18 @@ pub mod cluster;
 pub mod config;
 mod deprecated;
 mod format_1;
+pub mod prelude;
 #[cfg(feature = "shop")]
 pub mod shop;
+#[cfg(feature = "http")]
+mod signals;
 #[cfg(feature = "work")]
 pub mod work;
 
-pub use cluster::{Builder, Cluster, EntityRef};
+pub use cluster::{
+    App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Idempotency, TaskContext, TaskError,
+    Unavailable, app,
+};
 pub use config::Config;
 pub use deprecated::root::*;
 pub use entity::{Context, Decision, Effect, Entity};

@@ -2,10 +2,51 @@
 
 pub use quorate_shop::*;
 
-use crate::Builder;
+use crate::cluster::{App, AppBuilder, Builder, StartError};
 use gateway::PaymentGateway;
 use quorate_client::outbound::{self, Trust};
 use quorate_runtime::config::Invalid;
+
+/// The shop as an app: its entities, webhooks and routes.
+///
+/// ```
+/// use quorate::{prelude::*, shop::gateway::Sandbox};
+///
+/// let configured = Cluster::in_memory(1).app(Shop::new());
+/// let with_own_gateway = Cluster::in_memory(1).app(Shop::new().gateway(Sandbox));
+/// ```
+pub enum Shop {}
+
+impl Shop {
+    /// The shop with the configuration sections `[gateway]` and `[outbound]`. The default gateway is the sandbox.
+    #[expect(clippy::new_ret_no_self, reason = "see `ShopApp`")]
+    pub fn new() -> Box<dyn ShopApp + Send> {
+        Box::new(crate::cluster::app(|builder| {
+            builder.at_start(|runtime, config| {
+                quorate_shop::register_configured(runtime, &config.gateway, &config.outbound).map_err(refused)
+            })
+        }))
+    }
+}
+
+/// The result of [`Shop::new`]. It is a trait object, because an [`App`] is a function, and only such an object can be
+/// called and have methods.
+pub trait ShopApp: App {}
+
+impl<A: App> ShopApp for A {}
+
+impl dyn ShopApp + Send {
+    /// The shop with your own payment gateway in place of the configured one.
+    pub fn gateway(self: Box<Self>, gateway: impl PaymentGateway) -> impl App {
+        crate::cluster::app(move |builder| {
+            builder.at_start(move |runtime, config| {
+                let trust = Trust::of(&config.outbound);
+                let trust = trust.map_err(|why| StartError::Config(format!("`outbound.ca_file`: {why}")))?;
+                Ok(quorate_shop::register_trusting(runtime, gateway, trust))
+            })
+        })
+    }
+}
 
 /// Registers the shop's entities, webhooks and the sandbox payment gateway.
 pub fn register(builder: Builder) -> Builder {
@@ -32,4 +73,17 @@ pub fn register_configured(
     outbound: &outbound::Options,
 ) -> Result<Builder, Invalid> {
     builder.try_app(|runtime| quorate_shop::register_configured(runtime, gateway, outbound))
+}
+
+/// True if one of the entities behind the shop's routes is registered.
+pub(crate) fn is_registered(runtime: &AppBuilder) -> bool {
+    runtime.has_entity::<Order>()
+        || runtime.has_entity::<Payment>()
+        || runtime.has_entity::<Stock>()
+        || runtime.has_entity::<Reservation>()
+        || runtime.has_entity::<webhooks::Endpoints>()
+}
+
+fn refused(invalid: Invalid) -> StartError {
+    StartError::Config(invalid.to_string())
 }

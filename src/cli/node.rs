@@ -10,12 +10,9 @@
 
 #[cfg(feature = "otlp")]
 use super::otlp;
-use super::{
-    Failure, args, config, output, serve,
-    signals::{Signals, StopReason},
-};
-use crate::{Cluster, Config, config::Loaded};
-use quorate_runtime::cluster::{Phase, StartError};
+use super::{Failure, args, config, output, serve, signals::Signals};
+use crate::{Config, cluster, config::Loaded};
+use quorate_runtime::cluster::StartError;
 use quorate_storage as storage;
 use quorate_telemetry as telemetry;
 use std::{
@@ -24,10 +21,6 @@ use std::{
     path::Path,
     time::Duration,
 };
-use tokio::{sync::oneshot, task::JoinHandle};
-
-/// Longest time for the shards to move to other nodes. After it the process ends anyway.
-const HAND_OVER_MAX: Duration = Duration::from_secs(30);
 
 pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     let Loaded { config, sources } = config::load(&args.settings)?;
@@ -101,65 +94,9 @@ async fn live(config: Config, http: TcpListener, args: &args::Node) -> Result<()
     };
     let http = tokio::net::TcpListener::from_std(http)
         .map_err(|error| Failure::operation(format!("cannot serve HTTP: {error}")))?;
-    let (stop, stopped) = oneshot::channel();
-    let options = config.http.clone();
-    let serving = cluster.clone();
-    let served = tokio::spawn(async move {
-        // An error means that the sender is gone, which is also a reason to stop.
-        serve::http(http, serving, &options, async { _ = stopped.await }).await
-    });
-    tokio::select! {
-        why = signals.next() => {
-            tracing::info!(node = %config.node.name, "{why}: draining");
-            // When stdin closes, the other nodes stop, too: there is no other node to which clients could go.
-            if why != StopReason::StdinClosed {
-                wait_for_load_balancers(&cluster, &mut signals, config.http.drain_delay).await?;
-            }
-        }
-        () = cluster.left() => tracing::info!(
-            node = %config.node.name,
-            "this node has left the cluster, and its data directory cannot be used again: draining"
-        ),
-        // Crash-only: the node must not serve data that it cannot store. Its peers take over as from any dead node,
-        // and they have everything that a drain would hand over.
-        broken = cluster.failed() => return Err(Failure::operation(broken)),
-    }
-    // An error means that the server has already ended.
-    _ = stop.send(());
-    tokio::select! {
-        drained = drain(&cluster, served) => drained,
-        signal = signals.next() => Err(Failure::operation(format!(
-            "{signal} again: stopped before the drain was over; nothing acknowledged is lost"
-        ))),
-    }
-}
-
-/// Makes `/readyz` fail and keeps serving for `delay`, so that no new request is on its way when the port closes.
-/// Another signal ends the wait.
-async fn wait_for_load_balancers(cluster: &Cluster, signals: &mut Signals, delay: Duration) -> Result<(), Failure> {
-    let was_ready = *cluster.phase().borrow() == Phase::Ready;
-    cluster.begin_draining();
-    if !was_ready {
-        // No load balancer sends it requests.
-        return Ok(());
-    }
-    tokio::select! {
-        () = tokio::time::sleep(delay) => Ok(()),
-        _ = signals.next() => Ok(()),
-        broken = cluster.failed() => Err(Failure::operation(broken)),
-    }
-}
-
-/// Answers the requests in progress first, while the node still can (limited by `http.drain_timeout`). Then hands
-/// over its shards.
-async fn drain(cluster: &Cluster, served: JoinHandle<io::Result<()>>) -> Result<(), Failure> {
-    let served = served.await.map_err(io::Error::other).flatten();
-    if tokio::time::timeout(HAND_OVER_MAX, cluster.shutdown()).await.is_err() {
-        return Err(Failure::operation(format!(
-            "handing over the shards took longer than {HAND_OVER_MAX:?}; stopped anyway, nothing acknowledged is lost"
-        )));
-    }
-    served.map_err(|error| Failure::operation(format!("serving HTTP failed: {error}")))
+    let router = cluster.node_router(&config.http);
+    let served = cluster::serve::until_stopped(&cluster, http, router, signals).await;
+    served.map_err(|error| Failure::operation(error.to_string()))
 }
 
 fn refused(error: StartError) -> Failure {

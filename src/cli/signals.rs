@@ -1,80 +1,11 @@
-//! The signals that stop this process.
+//! The signals that stop a command.
 
 use super::Failure;
-use std::{fmt, io::Read};
-use tokio::{
-    signal::unix::{Signal, SignalKind, signal},
-    sync::mpsc,
-};
+use crate::signals::ListenError;
+pub(super) use crate::signals::Signals;
 
-/// The reason to stop this process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StopReason {
-    Terminate,
-    Interrupt,
-    /// The parent process is gone.
-    StdinClosed,
-}
-
-impl fmt::Display for StopReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Terminate => "SIGTERM",
-            Self::Interrupt => "SIGINT",
-            Self::StdinClosed => "stdin closed",
-        })
-    }
-}
-
-/// Receives all signals that stop this process, from its creation on.
-pub(super) struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-    stdin_closed: Option<mpsc::Receiver<()>>,
-}
-
-impl Signals {
-    /// Listens for SIGTERM and SIGINT.
-    pub fn listen() -> Result<Self, Failure> {
-        let one =
-            |kind| signal(kind).map_err(|error| Failure::operation(format!("cannot listen for signals: {error}")));
-        Ok(Self {
-            terminate: one(SignalKind::terminate())?,
-            interrupt: one(SignalKind::interrupt())?,
-            stdin_closed: None,
-        })
-    }
-
-    /// Also listens for the end of stdin, which means that the parent process is gone.
-    #[must_use]
-    pub fn and_stdin(mut self) -> Self {
-        let (closed, receiver) = mpsc::channel(1);
-        // Use a thread that is never joined: a blocked read must not keep the process alive.
-        std::thread::spawn(move || {
-            let mut scrap = [0; 64];
-            while std::io::stdin().read(&mut scrap).is_ok_and(|read| read > 0) {}
-            drop(closed);
-        });
-        self.stdin_closed = Some(receiver);
-        self
-    }
-
-    /// Waits for the next signal. Cancelling the wait loses no signal.
-    pub async fn next(&mut self) -> StopReason {
-        tokio::select! {
-            _ = self.terminate.recv() => StopReason::Terminate,
-            _ = self.interrupt.recv() => StopReason::Interrupt,
-            () = closed(&mut self.stdin_closed) => {
-                self.stdin_closed = None;
-                StopReason::StdinClosed
-            }
-        }
-    }
-}
-
-async fn closed(stdin: &mut Option<mpsc::Receiver<()>>) {
-    match stdin {
-        Some(receiver) => while receiver.recv().await.is_some() {},
-        None => std::future::pending().await,
+impl From<ListenError> for Failure {
+    fn from(error: ListenError) -> Self {
+        Self::operation(error.to_string())
     }
 }

@@ -86,6 +86,16 @@ impl Config {
         Self::of(quorate_runtime::Config::for_node(name, data_dir))
     }
 
+    /// Reads a TOML file, and then the variables `QUORATE__SECTION__KEY` of the environment, which override it.
+    ///
+    /// # Errors
+    /// As [`Config::load`].
+    pub fn from_file_and_env(file: impl AsRef<Path>) -> Result<Self, Error> {
+        // `std::env::vars` panics if any variable of the process is not Unicode.
+        let text = |value: std::ffi::OsString| value.to_string_lossy().into_owned();
+        Self::load(Some(file.as_ref()), std::env::vars_os().map(|(name, value)| (text(name), text(value))), [])
+    }
+
     /// Reads `file` (if given), the environment and the overrides on top of the defaults, and checks the result.
     ///
     /// # Errors

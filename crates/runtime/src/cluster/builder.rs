@@ -21,6 +21,7 @@ use quorate_storage as storage;
 use quorate_storage::{MemoryStorage, SledStorage, Storage};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
+    any::{Any, TypeId},
     net::{TcpListener, UdpSocket},
     path::PathBuf,
     sync::Arc,
@@ -43,6 +44,9 @@ pub struct Builder {
     clock: Clock,
     extensions: Vec<Extend>,
     allows_faults: bool,
+    /// The Rust types of the entities. Two apps may use the same name for different types.
+    entities: Vec<TypeId>,
+    attachment: Option<Box<dyn Any + Send + Sync>>,
 }
 
 /// The parts of a node into which faults can be injected, and the switch for it.
@@ -113,6 +117,8 @@ impl Builder {
             clock: Clock::default(),
             extensions: Vec::new(),
             allows_faults: false,
+            entities: Vec::new(),
+            attachment: None,
         }
     }
 
@@ -135,7 +141,20 @@ impl Builder {
     /// Registers an entity type. Register the same ones on every node.
     pub fn entity<E: Entity>(mut self) -> Self {
         self.registry.add_entity::<E>();
+        self.entities.push(TypeId::of::<E>());
         self
+    }
+
+    /// True if [`Builder::entity`] has registered this type.
+    pub fn has_entity<E: Entity>(&self) -> bool {
+        self.entities.contains(&TypeId::of::<E>())
+    }
+
+    /// A value that the package `quorate` keeps with the builder, and then with its nodes: see
+    /// [`Cluster::attachment`].
+    #[doc(hidden)]
+    pub fn attachment(&mut self) -> &mut Option<Box<dyn Any + Send + Sync>> {
+        &mut self.attachment
     }
 
     /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
@@ -199,12 +218,14 @@ impl Builder {
 
     /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
     /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
-    pub async fn start(self) -> Result<Cluster, StartError> {
+    pub async fn start(mut self) -> Result<Cluster, StartError> {
+        let attachment: Option<Arc<dyn Any + Send + Sync>> = self.attachment.take().map(Arc::from);
         let is_in_process = matches!(self.kind, Kind::SingleNode(_) | Kind::InMemory { .. });
         let mut nodes = Vec::new();
         for (config, engines, extended) in self.prepare()? {
             let app = (extended.registry.clone(), extended.owner_services.clone());
             let node = Node::start(config, app, engines).await.map_err(StartError::Failed)?;
+            node.attachment.get_or_init(|| attachment.clone());
             extended.begin(&node);
             nodes.push(node);
         }

@@ -18,7 +18,7 @@ use crate::{
 };
 use quorate_entity::{Entity, EntityKey, NodeId, ShardId};
 use quorate_net::transport;
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{any::Any, path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
@@ -82,10 +82,18 @@ impl Cluster {
         EntityRef::new(self.node().clone(), id.into())
     }
 
+    /// The value from [`Builder::attachment`], if it has this type.
+    #[doc(hidden)]
+    pub fn attachment<T: Any>(&self) -> Option<&T> {
+        self.node().attachment.get()?.as_deref()?.downcast_ref()
+    }
+
+    /// The name of this node.
     pub fn name(&self) -> &str {
         &self.node().config().node.name
     }
 
+    /// The runtime's sections of this node's configuration.
     pub fn config(&self) -> &Config {
         self.node().config()
     }
@@ -96,6 +104,7 @@ impl Cluster {
         self.node().clock.now_ms()
     }
 
+    /// This node's summary of itself and its shards.
     pub fn status(&self) -> NodeStatus {
         self.node().status()
     }

@@ -149,6 +149,7 @@ impl Cluster {
         self.set_stopped((entity_type, id), false, idempotency).await
     }
 
+    /// [`Cluster::stop_entity`] or [`Cluster::resume_entity`], as `stopped` says.
     pub async fn set_stopped(
         &self,
         (entity_type, id): (&str, &str),

@@ -64,6 +64,7 @@ use quorate_net::{
 };
 use quorate_storage::Storage;
 use std::{
+    any::Any,
     collections::{BTreeSet, HashMap},
     sync::{
         Arc, OnceLock,
@@ -120,6 +121,8 @@ pub struct Node {
     callers: Arc<Callers>,
     addresses: Mutex<Addresses>,
     started: Instant,
+    /// The builder's attachment.
+    pub(super) attachment: OnceLock<Option<Arc<dyn Any + Send + Sync>>>,
     /// This start, as it is sent to the catalog to be counted.
     start: Mutex<Start>,
     /// True once the catalog has counted this start.
@@ -185,6 +188,7 @@ impl Node {
             callers: Arc::default(),
             addresses: Mutex::default(),
             started: Instant::now(),
+            attachment: OnceLock::new(),
             start: Mutex::new(used.as_ref().map_or(Start::FIRST, |used| used.start)),
             is_counted: AtomicBool::new(used.is_none()),
             phase: watch::Sender::new(Phase::Joining),

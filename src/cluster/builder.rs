@@ -1,0 +1,250 @@
+//! [`Builder`]: collects apps, entity types and task handlers, and starts a node with them.
+
+use super::{
+    App, AppBuilder, Clock, Cluster, Extension, StartError, TaskContext, TaskError, TaskQueue,
+    backup::{Salvage, SalvageError},
+};
+use crate::config::Config;
+use serde::{Serialize, de::DeserializeOwned};
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+/// Collects apps, entity types and task handlers before a node starts. Register the same ones on every node.
+#[must_use = "a builder does nothing until it is started"]
+pub struct Builder {
+    runtime: AppBuilder,
+    /// Large: futures should not contain it.
+    parts: Box<Parts>,
+}
+
+/// All that the runtime's builder does not know. It is that builder's attachment while an app registers.
+#[derive(Default)]
+struct Parts {
+    config: Config,
+    changes: Vec<Change>,
+    /// True if `config` is the node's whole configuration, so that it can be checked as a whole.
+    is_whole: bool,
+    at_start: Vec<AtStart>,
+    #[cfg(feature = "http")]
+    routes: quorate_http::App,
+}
+
+type Change = Arc<dyn Fn(&mut Config) + Send + Sync>;
+/// A registration that runs when the configuration is final.
+type AtStart = Box<dyn FnOnce(AppBuilder, &Config) -> Result<AppBuilder, StartError> + Send + Sync>;
+
+impl Builder {
+    pub(super) fn new(runtime: AppBuilder, config: Config, is_whole: bool) -> Self {
+        let runtime = runtime.convert_format_1(crate::format_1::convert);
+        Self { runtime, parts: Box::new(Parts { config, is_whole, ..Parts::default() }) }
+    }
+
+    /// Registers an app with its entities, handlers and routes: `Shop::new()`, `Work::new()`, or one from
+    /// [`app`](super::app()).
+    pub fn app(self, app: impl App) -> Self {
+        Self::from(app(self.into()))
+    }
+
+    /// Like [`Builder::app`], for a registration that can fail.
+    ///
+    /// # Errors
+    /// Those of `register`.
+    pub fn try_app<E>(self, register: impl FnOnce(AppBuilder) -> Result<AppBuilder, E>) -> Result<Self, E> {
+        register(self.into()).map(Self::from)
+    }
+
+    /// Adds routes to the node's own, with their description and console pages. They require `http.tokens` like all
+    /// routes of the node, and their errors are problems. Handlers can take `State<Cluster>`.
+    #[cfg(feature = "http")]
+    pub fn routes(mut self, routes: quorate_http::App) -> Self {
+        self.parts.routes = std::mem::take(&mut self.parts.routes).and(routes);
+        self
+    }
+
+    /// Registers an entity type. Register the same ones on every node.
+    pub fn entity<E: quorate_entity::Entity>(self) -> Self {
+        self.map(|runtime| runtime.entity::<E>())
+    }
+
+    /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
+    /// that can be decoded, its output any type that can be encoded; `Vec<u8>` is passed unchanged. The handler's
+    /// queue sets the concurrency, rate and retries: see [`Builder::task_queue`].
+    pub fn task_handler<P, R, F, Fut>(self, name: &str, handler: F) -> Self
+    where
+        P: DeserializeOwned + Send + 'static,
+        R: Serialize + Send + 'static,
+        F: Fn(TaskContext, P) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<R, TaskError>> + Send + 'static,
+    {
+        self.map(|runtime| runtime.task_handler(name, handler))
+    }
+
+    /// Sets the options of the queue for the handler `name`. Set the same on every node.
+    pub fn task_queue(self, name: &str, queue: TaskQueue) -> Self {
+        if self.parts.at_start.is_empty() {
+            return self.map(|runtime| runtime.task_queue(name, queue));
+        }
+        // After the apps that register at the start, so that it can change their queues.
+        let name = name.to_owned();
+        self.at_start(move |runtime, _| Ok(runtime.task_queue(&name, queue)))
+    }
+
+    /// Like [`Builder::task_handler`], for a handler that asks entities.
+    pub fn task_handler_with_cluster<P, R, F, Fut>(self, name: &str, handler: F) -> Self
+    where
+        P: DeserializeOwned + Send + 'static,
+        R: Serialize + Send + 'static,
+        F: Fn(Cluster, TaskContext, P) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<R, TaskError>> + Send + 'static,
+    {
+        let (name, handler) = (name.to_owned(), Arc::new(handler));
+        self.extend(move |extension| {
+            let (node, handler) = (extension.node(), handler.clone());
+            extension.task_handler(&name, move |context, input: P| {
+                let attempt = node.cluster().map(|runtime| handler(Cluster(runtime), context, input));
+                async move { attempt.ok_or_else(|| TaskError::Retry("the node is not running".into()))?.await }
+            });
+        })
+    }
+
+    /// Runs a future in the background on each node, from its start. It is dropped when the node stops.
+    pub fn service<Fut>(self, run: impl Fn(Cluster) -> Fut + Send + Sync + 'static) -> Self
+    where
+        Fut: Future<Output = ()> + Send + 'static,
+    {
+        let run = Arc::new(run);
+        self.extend(move |extension| {
+            let run = run.clone();
+            extension.service(move |runtime| run(Cluster(runtime)));
+        })
+    }
+
+    /// Adds parts that need a handle of the node, before each node starts: taps, task handlers that ask entities,
+    /// background work. Do the same on every node.
+    pub fn extend(self, extension: impl Fn(&mut Extension<'_>) + Send + 'static) -> Self {
+        self.map(|runtime| runtime.extend(extension))
+    }
+
+    /// Changes the configuration before the start: of the node, or of every node of an in-memory cluster.
+    pub fn configure(mut self, change: impl Fn(&mut Config) + Send + 'static) -> Self {
+        // The lock lets two owners share a function that is not `Sync`.
+        let change = Mutex::new(change);
+        let change: Change = Arc::new(move |config| change.lock().unwrap_or_else(PoisonError::into_inner)(config));
+        self.parts.changes.push(change.clone());
+        self.map(|runtime| {
+            runtime.configure(move |node| {
+                let mut config = Config::of(node.clone());
+                change(&mut config);
+                *node = config.runtime();
+            })
+        })
+    }
+
+    /// Sets the clock of the owners, for tests of long time spans: see [`Clock::movable`].
+    pub fn clock(self, clock: Clock) -> Self {
+        self.map(|runtime| runtime.clock(clock))
+    }
+
+    /// Allows fault injection into disk, clock and network, for tests. Never use it in production: any client of the
+    /// HTTP interface can then end the node. The node's clock is then controlled by the faults, and
+    /// [`Builder::clock`] has no effect.
+    pub fn allow_faults(self) -> Self {
+        self.map(AppBuilder::allow_faults)
+    }
+
+    /// Reads the data directory of a stopped node as a backup, and starts no node. It blocks. The directory is not
+    /// changed: it is copied to a temporary directory in `scratch`.
+    ///
+    /// # Errors
+    /// [`SalvageError`].
+    pub fn salvage(self, data_dir: &Path, scratch: &Path) -> Result<Salvage, SalvageError> {
+        self.finish().map_err(io::Error::other)?.runtime.salvage(data_dir, scratch)
+    }
+
+    /// Starts the cluster. A networked node returns as soon as it runs, which may be before it has joined: see
+    /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
+    ///
+    /// # Errors
+    /// The configuration is invalid, or a port, a directory or another node's data prevents the start.
+    pub async fn start(self) -> Result<Cluster, StartError> {
+        let runtime = self.finish()?.into_checked()?;
+        Box::pin(runtime.start()).await.map(Cluster)
+    }
+
+    /// Registers something that depends on the final configuration.
+    pub(crate) fn at_start(
+        mut self,
+        register: impl FnOnce(AppBuilder, &Config) -> Result<AppBuilder, StartError> + Send + Sync + 'static,
+    ) -> Self {
+        self.parts.at_start.push(Box::new(register));
+        self
+    }
+
+    fn map(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
+        Self { runtime: change(self.runtime), ..self }
+    }
+
+    /// Applies the changes of the configuration, and then the registrations that need it.
+    fn finish(self) -> Result<Self, StartError> {
+        let Self { mut runtime, mut parts } = self;
+        for change in std::mem::take(&mut parts.changes) {
+            change(&mut parts.config);
+        }
+        for register in std::mem::take(&mut parts.at_start) {
+            runtime = register(runtime, &parts.config)?;
+        }
+        Ok(Self { runtime, parts })
+    }
+
+    /// Checks the configuration, and gives the runtime the parts that its nodes need.
+    #[cfg_attr(not(feature = "http"), expect(unused_mut, reason = "features change it"))]
+    fn into_checked(self) -> Result<AppBuilder, StartError> {
+        let Self { mut runtime, parts } = self;
+        if parts.is_whole {
+            parts.config.validate().map_err(|error| StartError::Config(error.to_string()))?;
+        }
+        #[cfg(feature = "cli")]
+        {
+            runtime = with_scheduled_backups(runtime, &parts.config.backup)?;
+        }
+        #[cfg(feature = "http")]
+        {
+            let Parts { config, routes, .. } = *parts;
+            config.http.check_files().map_err(StartError::Config)?;
+            // Before the first thing is counted.
+            quorate_telemetry::metrics();
+            let mounted = super::routes::Mounted::new(&runtime, config, routes);
+            *runtime.attachment() = Some(Box::new(mounted));
+        }
+        Ok(runtime)
+    }
+}
+
+impl From<Builder> for AppBuilder {
+    fn from(Builder { mut runtime, parts }: Builder) -> Self {
+        *runtime.attachment() = Some(parts);
+        runtime
+    }
+}
+
+impl From<AppBuilder> for Builder {
+    fn from(mut runtime: AppBuilder) -> Self {
+        let parts = runtime.attachment().take().and_then(|parts| parts.downcast::<Parts>().ok());
+        Self { runtime, parts: parts.unwrap_or_default() }
+    }
+}
+
+/// Makes each node follow the section `[backup]` from its start until it stops.
+#[cfg(feature = "cli")]
+fn with_scheduled_backups(runtime: AppBuilder, options: &quorate_backup::Options) -> Result<AppBuilder, StartError> {
+    let store = options.store().map_err(|error| StartError::Config(format!("`backup.to`: {error}")))?;
+    let Some(store) = store else { return Ok(runtime) };
+    let options = options.clone();
+    Ok(runtime.extend(move |node| {
+        let (store, options) = (store.clone(), options.clone());
+        node.service(move |cluster| quorate_backup::run(cluster, store, options));
+    }))
+}

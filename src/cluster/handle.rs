@@ -1,0 +1,319 @@
+//! [`Cluster`]: the handle that a program holds.
+
+use super::{
+    AppCluster, AskError, Builder, Consistency, CutLink, DeadLetterStatus, EffectId, EntityRef, EntityStatus,
+    Environment, FaultError, FaultSwitch, Feed, Finding, Idempotency, Listed, Listing, MemberStatus, Network,
+    NodeStatus, OwnerService, Page, Phase, Receipt, ReceiptStatus, Removal, RemoveError, ResolveError, Resolved,
+    ShardHash, ShardStatus, TaskStatus, Unavailable,
+    backup::{Backup, Lineage, RestoreError, RestoredBackup},
+};
+use crate::config::Config;
+use bytes::Bytes;
+use futures::Stream;
+use quorate_entity::{Entity, NodeId};
+use std::{convert::Infallible, fmt::Display, ops::Deref, path::PathBuf, time::Duration};
+use tokio::sync::watch;
+
+/// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
+/// clone.
+#[derive(Clone)]
+pub struct Cluster(pub(super) AppCluster);
+
+impl Cluster {
+    /// A networked node with this configuration.
+    pub fn builder(config: Config) -> Builder {
+        Builder::new(AppCluster::builder(config.runtime()), config, true)
+    }
+
+    /// One durable node in `data_dir`, without peers and ports.
+    pub fn single_node(data_dir: impl Into<PathBuf>) -> Builder {
+        Builder::new(AppCluster::single_node(data_dir), Config::default(), false)
+    }
+
+    /// `nodes` nodes in this process, with in-memory storage and links, and four shards. For tests and trials.
+    pub fn in_memory(nodes: usize) -> Builder {
+        Builder::new(AppCluster::in_memory(nodes), Config::default(), false)
+    }
+
+    /// Like [`Cluster::in_memory`], on links that the caller can cut, delay and disturb. The nodes' addresses are
+    /// `node-1`, `node-2` and so on.
+    pub fn in_memory_over(network: Network, nodes: usize) -> Builder {
+        Builder::new(AppCluster::in_memory_over(network, nodes), Config::default(), false)
+    }
+
+    /// One node in this process, in an environment that the caller provides. The caller can start, crash and restart
+    /// it. [`Builder::start`] returns before it has joined: see [`Cluster::ready`].
+    pub fn simulated(config: Config, environment: Environment) -> Builder {
+        // It has neither a directory nor ports, which a whole configuration must name.
+        Builder::new(AppCluster::simulated(config.runtime(), environment), config, false)
+    }
+
+    /// For a cluster of several nodes in this process: the same handle, on node `index` (0-based, modulo the number
+    /// of nodes). [`Builder::start`] returns a handle on node 0.
+    #[must_use]
+    pub fn on_node(&self, index: usize) -> Cluster {
+        Self(self.0.on_node(index))
+    }
+
+    /// The entity `id` of type `E`. It need not exist yet.
+    pub fn entity<E: Entity>(&self, id: impl Into<String>) -> EntityRef<E> {
+        self.0.entity::<E>(id)
+    }
+
+    /// A page of entities of one type, from all shards. Each shard answers for its own moment, so it is no snapshot.
+    pub async fn list<E: Entity>(&self, listing: &Listing) -> Result<Page<Listed<E::State>>, Unavailable> {
+        self.0.list::<E>(listing).await
+    }
+
+    /// Like [`Cluster::list`], with only the states that `keep` accepts. This node reads the others, too.
+    pub async fn list_where<E: Entity>(
+        &self,
+        listing: &Listing,
+        keep: impl Fn(&E::State) -> bool,
+    ) -> Result<Page<Listed<E::State>>, Unavailable> {
+        self.0.list_where::<E>(listing, keep).await
+    }
+
+    /// Sends a request to the service `S` at the owner of the shard that `placement` selects. If the owner is lost, the
+    /// next one gets it again, until `timeout`.
+    pub async fn ask_owner<S: OwnerService>(
+        &self,
+        placement: &str,
+        request: &S::Request,
+        timeout: Duration,
+    ) -> Result<S::Reply, Unavailable> {
+        self.0.ask_owner::<S>(placement, request, timeout).await
+    }
+
+    /// The cluster's time, which entities see, in milliseconds since the Unix epoch.
+    pub fn now_ms(&self) -> u64 {
+        self.0.now_ms()
+    }
+
+    /// Waits until this node is [`Phase::Ready`].
+    pub async fn ready(&self, timeout: Duration) -> Result<(), Unavailable> {
+        self.0.ready(timeout).await
+    }
+
+    /// This node's present phase, and its changes.
+    pub fn phase(&self) -> watch::Receiver<Phase> {
+        self.0.phase()
+    }
+
+    /// Makes `/readyz` fail, so that load balancers send requests elsewhere. The node still serves everything.
+    pub fn begin_draining(&self) {
+        self.0.begin_draining();
+    }
+
+    /// Completes when this node begins to stop.
+    pub async fn draining(&self) {
+        self.0.draining().await;
+    }
+
+    /// Completes when this node has failed, with the reason: for example a failed disk.
+    pub async fn failed(&self) -> String {
+        self.0.failed().await
+    }
+
+    /// Hands leadership over, finishes the requests in progress, and releases the data directory. The node stays a
+    /// member. Stops every node of an in-process cluster.
+    pub async fn shutdown(&self) {
+        self.0.shutdown().await;
+    }
+
+    /// Begins to remove a member permanently; it may be down. Other nodes take over its replicas first.
+    pub async fn remove(&self, name: &str, idempotency: Option<Idempotency>) -> Result<Removal, RemoveError> {
+        self.0.remove(name, idempotency).await
+    }
+
+    /// Removes this node permanently, waits until other nodes have its replicas, and stops it.
+    pub async fn leave(&self) -> Result<(), Unavailable> {
+        self.0.leave().await
+    }
+
+    /// Completes when this node has left its cluster. It runs until [`Cluster::shutdown`].
+    pub async fn left(&self) {
+        self.0.left().await;
+    }
+
+    /// The name of this node.
+    pub fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    /// The runtime's sections of this node's configuration.
+    pub fn config(&self) -> &quorate_runtime::Config {
+        self.0.config()
+    }
+
+    /// This node's summary of itself and its shards.
+    pub fn status(&self) -> NodeStatus {
+        self.0.status()
+    }
+
+    /// The members, as this node knows them.
+    pub fn members(&self) -> Vec<MemberStatus> {
+        self.0.members()
+    }
+
+    /// Every shard, as seen from this node.
+    pub fn shards(&self) -> Vec<ShardStatus> {
+        self.0.shards()
+    }
+
+    /// True if this node's requests reach a member, over their link or through a relay.
+    pub fn reaches(&self, member: NodeId) -> bool {
+        self.0.reaches(member)
+    }
+
+    /// The cut links of this node, and of the members that it is linked with.
+    pub fn cut_links(&self) -> Vec<CutLink> {
+        self.0.cut_links()
+    }
+
+    /// The newest protocol version that every member speaks.
+    pub fn common_protocol(&self) -> u16 {
+        self.0.common_protocol()
+    }
+
+    /// The events of the cluster, as this node sees them.
+    pub fn feed(&self) -> &Feed {
+        self.0.feed()
+    }
+
+    /// Broken invariants that this node has found and that still exist.
+    pub fn findings(&self) -> Vec<Finding> {
+        self.0.findings()
+    }
+
+    /// The running hashes of this node's replicas, by shard.
+    pub fn state_hashes(&self) -> Vec<ShardHash> {
+        self.0.state_hashes()
+    }
+
+    /// Checks a receipt against this node's replica. A write is proven once a majority of the replicas confirms it.
+    pub fn check_receipt(&self, receipt: Receipt) -> Result<ReceiptStatus, quorate_storage::Error> {
+        self.0.check_receipt(receipt)
+    }
+
+    /// The switch for fault injection, if the node was started with [`Builder::allow_faults`].
+    pub fn faults(&self) -> Result<&FaultSwitch, FaultError> {
+        self.0.faults()
+    }
+
+    /// Reads any entity by type and id, with its state as JSON.
+    pub async fn inspect(
+        &self,
+        entity_type: &str,
+        id: &str,
+        consistency: Consistency,
+    ) -> Result<(EntityStatus, serde_json::Value), Unavailable> {
+        self.0.inspect(entity_type, id, consistency).await
+    }
+
+    /// Stops an entity: it refuses all commands until [`Cluster::resume_entity`]. It can still be read.
+    pub async fn stop_entity(
+        &self,
+        entity_type: &str,
+        id: &str,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Resolved, AskError<Infallible>> {
+        self.0.stop_entity(entity_type, id, idempotency).await
+    }
+
+    /// Resumes a stopped entity.
+    pub async fn resume_entity(
+        &self,
+        entity_type: &str,
+        id: &str,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Resolved, AskError<Infallible>> {
+        self.0.resume_entity(entity_type, id, idempotency).await
+    }
+
+    /// Stops or resumes the entity with this type and id.
+    pub async fn set_stopped(
+        &self,
+        entity: (&str, &str),
+        stopped: bool,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Resolved, AskError<Infallible>> {
+        self.0.set_stopped(entity, stopped, idempotency).await
+    }
+
+    /// Tasks that have not ended, after `after`: at most `limit`, and at most 100.
+    pub async fn tasks(&self, after: Option<EffectId>, limit: usize) -> Result<Page<TaskStatus>, Unavailable> {
+        self.0.tasks(after, limit).await
+    }
+
+    /// Dead letters after `after`: at most `limit`, and at most 100.
+    pub async fn dead_letters(
+        &self,
+        after: Option<EffectId>,
+        limit: usize,
+    ) -> Result<Page<DeadLetterStatus>, Unavailable> {
+        self.0.dead_letters(after, limit).await
+    }
+
+    /// One dead letter, with the payload of its task or the command of its tell.
+    pub async fn dead_letter(&self, id: EffectId) -> Result<Option<(DeadLetterStatus, Vec<u8>)>, Unavailable> {
+        self.0.dead_letter(id).await
+    }
+
+    /// Retries a dead letter under its first key, with all its attempts and its full time.
+    pub async fn retry_dead_letter(
+        &self,
+        id: EffectId,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Resolved, ResolveError> {
+        self.0.retry_dead_letter(id, idempotency).await
+    }
+
+    /// Deletes a dead letter permanently.
+    pub async fn discard_dead_letter(
+        &self,
+        id: EffectId,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Resolved, ResolveError> {
+        self.0.discard_dead_letter(id, idempotency).await
+    }
+
+    /// Takes a backup of all shards at one moment. Read it at once: a part that is not requested within a minute is lost.
+    pub async fn backup(&self) -> Result<Backup, Unavailable> {
+        self.0.backup().await
+    }
+
+    /// Restores a backup into this cluster, which must have no entities. After a failure, the same backup continues.
+    pub async fn restore<E: Display>(
+        &self,
+        file: impl Stream<Item = Result<Bytes, E>> + Unpin,
+    ) -> Result<RestoredBackup, RestoreError> {
+        self.0.restore(file).await
+    }
+
+    /// The lineage of this cluster, as this node's replicas know it.
+    pub async fn lineage(&self) -> Result<Lineage, Unavailable> {
+        self.0.lineage().await
+    }
+}
+
+impl From<AppCluster> for Cluster {
+    fn from(runtime: AppCluster) -> Self {
+        Self(runtime)
+    }
+}
+
+impl From<Cluster> for AppCluster {
+    fn from(cluster: Cluster) -> Self {
+        cluster.0
+    }
+}
+
+/// Only for released programs that pass `&cluster` as an [`AppCluster`]. No method needs it.
+impl Deref for Cluster {
+    type Target = AppCluster;
+
+    fn deref(&self) -> &AppCluster {
+        &self.0
+    }
+}

@@ -1,0 +1,103 @@
+//! The HTTP routes of a node: its own, and those of the registered apps.
+
+use super::{AppBuilder, Cluster};
+use crate::config::Config;
+use axum::{Router, extract::FromRef};
+use quorate_http::{Api, App, Interface, RouteGroup};
+use std::sync::LazyLock;
+
+/// The parts of the HTTP interface that a node gets from its builder.
+#[derive(Default)]
+pub(super) struct Mounted {
+    pub config: Config,
+    /// The routes of the program's own apps.
+    own: App,
+    #[cfg(feature = "shop")]
+    has_shop: bool,
+    #[cfg(feature = "work")]
+    has_work: bool,
+}
+
+impl Mounted {
+    /// The routes of an included app follow its entities, so it does not matter which function has registered them.
+    #[cfg_attr(not(any(feature = "shop", feature = "work")), expect(unused_variables, reason = "no app is included"))]
+    pub fn new(runtime: &AppBuilder, config: Config, own: App) -> Self {
+        Self {
+            config,
+            own,
+            #[cfg(feature = "shop")]
+            has_shop: crate::shop::is_registered(runtime),
+            #[cfg(feature = "work")]
+            has_work: crate::work::is_registered(runtime),
+        }
+    }
+
+    fn apps(&self) -> impl Iterator<Item = App> {
+        let apps = [
+            Some(self.own.clone()),
+            #[cfg(feature = "shop")]
+            self.has_shop.then(|| quorate_shop::app(&self.config.gateway)),
+            #[cfg(feature = "work")]
+            self.has_work.then(quorate_work::app),
+        ];
+        apps.into_iter().flatten()
+    }
+}
+
+impl Cluster {
+    /// The routes of the registered apps, the probes and the documentation, for mounting in your own
+    /// server. If `http.tokens` are configured, these routes require one; your own app's routes do not. For
+    /// administration, metrics or fewer routes, see [`Cluster::http_router_with`].
+    pub fn http_router(&self) -> Router {
+        self.http_router_with(&[RouteGroup::App, RouteGroup::Probes, RouteGroup::Docs])
+    }
+
+    /// The routes of these groups, for mounting in your own app. Without `http.tokens`, administration answers only
+    /// requests from this machine. To recognise them, it needs an app that is served with
+    /// `into_make_service_with_connect_info::<SocketAddr>()`.
+    pub fn http_router_with(&self, groups: &[RouteGroup]) -> Router {
+        self.interface(&self.mounted().config.http).routes(groups)
+    }
+
+    /// Every route of a node, and a 404 problem for all other paths. With the feature `grpc`, also its gRPC services:
+    /// they need a server that accepts HTTP/2, such as [`quorate_http::serve`].
+    pub fn node_router(&self, options: &quorate_http::Options) -> Router {
+        let interface = self.interface(options);
+        #[cfg(feature = "grpc")]
+        let limits = interface.body_limits();
+        let router = interface.router();
+        #[cfg(feature = "grpc")]
+        let router = quorate_grpc::add_to(router, limits);
+        router
+    }
+
+    /// The program's own routes first, then those of the node, then the program's fallback.
+    pub(super) fn router_around(&self, own: Router) -> Router {
+        let interface = self.interface(&self.mounted().config.http);
+        #[cfg(feature = "grpc")]
+        let limits = interface.body_limits();
+        let node = interface.routes(&RouteGroup::ALL);
+        #[cfg(feature = "grpc")]
+        let node = quorate_grpc::add_to(node, limits);
+        own.clone().fallback_service(node.fallback_service(own))
+    }
+
+    pub(crate) fn interface(&self, options: &quorate_http::Options) -> Interface {
+        let mounted = self.mounted();
+        let interface = Interface::new(self.0.clone(), options.clone()).config(mounted.config.shown());
+        mounted.apps().fold(interface, Interface::app)
+    }
+
+    pub(super) fn mounted(&self) -> &Mounted {
+        // For a node that the runtime's own builder has started.
+        static NOTHING: LazyLock<Mounted> = LazyLock::new(Mounted::default);
+        self.0.attachment::<Mounted>().unwrap_or_else(|| &NOTHING)
+    }
+}
+
+/// Lets the handlers of an app's routes take `State<Cluster>`.
+impl FromRef<Api> for Cluster {
+    fn from_ref(api: &Api) -> Self {
+        Self(api.cluster.clone())
+    }
+}

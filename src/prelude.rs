@@ -1,0 +1,16 @@
+//! The names that most programs need: `use quorate::prelude::*`.
+
+#[cfg(feature = "http")]
+pub use crate::http::problem::{Code, Problem};
+#[cfg(feature = "shop")]
+pub use crate::shop::Shop;
+#[cfg(feature = "work")]
+pub use crate::work::Work;
+pub use crate::{
+    cluster::{
+        App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Idempotency, Listing, TaskContext,
+        TaskError, TaskQueue, Unavailable,
+    },
+    config::Config,
+    entity::{Context, Decision, Effect, Entity, Row, TaskOutcome},
+};
