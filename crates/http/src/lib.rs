@@ -32,8 +32,8 @@ mod server;
 
 pub use admin::Readiness;
 pub use api::{
-    Api, Draining, body, change, conditions, extract, headers, identity, lists, problem, reply, resource, sse, table,
-    time,
+    Api, Draining, IdempotencyKey, body, change, conditions, extract, headers, identity, lists, problem, reply,
+    resource, sse, table, time,
 };
 pub use options::{Options, tls};
 pub use routes::{App, Routes};

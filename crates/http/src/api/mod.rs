@@ -6,6 +6,7 @@ pub mod conditions;
 mod draining;
 pub mod extract;
 pub mod headers;
+mod idempotency_key;
 pub mod identity;
 pub mod lists;
 pub mod problem;
@@ -18,5 +19,6 @@ pub mod table;
 pub mod time;
 
 pub use draining::Draining;
+pub use idempotency_key::IdempotencyKey;
 pub use state::Api;
 pub(crate) use state::Texts;

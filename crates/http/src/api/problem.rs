@@ -349,10 +349,22 @@ impl From<Unavailable> for Problem {
     }
 }
 
+/// A rejection becomes a 409 `conflict` with its text. [`Problem::of_ask`] lets you choose another code.
+impl<R: std::fmt::Display> From<AskError<R>> for Problem {
+    fn from(error: AskError<R>) -> Self {
+        Self::of_ask(error, |reason| Self::new(Code::Conflict, reason.to_string()))
+    }
+}
+
 impl IntoResponse for Problem {
-    /// Sets status and headers. The middleware adds the body with [`Problem::render`], because it knows the trace id.
+    /// The body has no trace id. For the routes of a node, the middleware renders it again with one.
     fn into_response(self) -> Response {
-        let mut response = Response::new(Body::empty());
+        let mut body = self.render("");
+        if let Some(members) = body.as_object_mut() {
+            members.remove("trace_id");
+        }
+        let headers = [(header::CONTENT_TYPE, MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")];
+        let mut response = (headers, Body::from(body.to_string())).into_response();
         *response.status_mut() = self.code.status();
         if let Some(seconds) = self.retry_after_s {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
