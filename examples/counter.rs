@@ -2,7 +2,7 @@
 
 #![allow(clippy::print_stdout)] // examples print their results
 
-use quorate::{Cluster, Context, Decision, Entity};
+use quorate::prelude::*;
 use serde::{Deserialize, Serialize};
 
 struct Counter;

@@ -15,13 +15,9 @@
 use axum::{
     Json, Router,
     extract::{Path, State},
-    http::StatusCode,
     routing::post,
 };
-use quorate::{
-    Cluster, Context, Decision, Entity,
-    cluster::{AskError, Consistency},
-};
+use quorate::prelude::*;
 use serde::{Deserialize, Serialize};
 
 /// The names of the guests, in order of arrival.
@@ -54,24 +50,15 @@ impl Entity for Guestbook {
     }
 }
 
-async fn sign(
-    State(cluster): State<Cluster>,
-    Path(book): Path<String>,
-    name: String,
-) -> Result<Json<usize>, (StatusCode, String)> {
+async fn sign(State(cluster): State<Cluster>, Path(book): Path<String>, name: String) -> Result<Json<usize>, Problem> {
     let signed = cluster.entity::<Guestbook>(book).ask(Signed(name)).await;
-    signed.map(Json).map_err(|error| match error {
-        AskError::Rejected(reason) => (StatusCode::UNPROCESSABLE_ENTITY, reason.to_string()),
-        other => (StatusCode::SERVICE_UNAVAILABLE, other.to_string()),
-    })
+    // With `?` alone, a rejection would be a 409.
+    let invalid = |reason: Nameless| Problem::new(Code::ValidationFailed, reason.to_string());
+    signed.map(Json).map_err(|error| Problem::of_ask(error, invalid))
 }
 
-async fn guests(
-    State(cluster): State<Cluster>,
-    Path(book): Path<String>,
-) -> Result<Json<Vec<String>>, (StatusCode, String)> {
-    let found = cluster.entity::<Guestbook>(book).state(Consistency::Linearizable).await;
-    found.map(|found| Json(found.state)).map_err(|error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string()))
+async fn guests(State(cluster): State<Cluster>, Path(book): Path<String>) -> Result<Json<Vec<String>>, Problem> {
+    Ok(Json(cluster.entity::<Guestbook>(book).state(Consistency::Linearizable).await?.state))
 }
 
 #[tokio::main]
@@ -79,9 +66,7 @@ async fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
     let data_dir = arguments.next().unwrap_or_else(|| "quorate-data/guests".into());
     let address = arguments.next().unwrap_or_else(|| "127.0.0.1:3000".into());
-    // `register` adds the shop; leave it out and its routes answer `unknown-entity-type`.
-    let node = quorate::shop::register(Cluster::single_node(&data_dir).entity::<Guestbook>());
-    let cluster = node.start().await?;
+    let cluster = Cluster::single_node(&data_dir).entity::<Guestbook>().app(Shop::new()).start().await?;
 
     let app = Router::new()
         .route("/guests/{book}", post(sign).get(guests))

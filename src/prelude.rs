@@ -1,7 +1,10 @@
 //! The names that most programs need: `use quorate::prelude::*`.
 
 #[cfg(feature = "http")]
-pub use crate::http::problem::{Code, Problem};
+pub use crate::http::{
+    IdempotencyKey,
+    problem::{Code, Problem},
+};
 #[cfg(feature = "shop")]
 pub use crate::shop::Shop;
 #[cfg(feature = "work")]

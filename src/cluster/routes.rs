@@ -101,3 +101,35 @@ impl FromRef<Api> for Cluster {
         Self(api.cluster.clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::{
+        body::Body,
+        extract::Path,
+        http::{Request, StatusCode},
+        routing::get,
+    };
+    use tower::ServiceExt;
+
+    #[tokio::test]
+    async fn own_routes_come_first_and_the_own_fallback_last() {
+        let cluster = Cluster::in_memory(1).start().await.expect("it starts");
+        let own = Router::new()
+            .route("/metrics", get(|| async { StatusCode::ACCEPTED }))
+            .route(
+                "/status/{code}",
+                get(|Path(code): Path<u16>| async move { StatusCode::from_u16(code).expect("valid") }),
+            )
+            .fallback(|| async { StatusCode::IM_A_TEAPOT });
+        let router = cluster.router_around(own);
+        let expected =
+            [("/metrics", 202), ("/status/402", 402), ("/readyz", 200), ("/problems/conflict", 200), ("/", 418)];
+        for (path, status) in expected {
+            let request = Request::get(path).body(Body::empty()).expect("a request");
+            assert_eq!(router.clone().oneshot(request).await.expect("infallible").status(), status, "{path}");
+        }
+        cluster.shutdown().await;
+    }
+}
