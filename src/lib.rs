@@ -52,6 +52,7 @@
 //! | [`quorate_storage`] | the journal and the state store of one node |
 //! | [`quorate_net`] | links between nodes, and gossip |
 //! | [`quorate_runtime`] | replication, the catalog, shards, the cluster handle |
+//! | [`testing`] | tests of entities without a cluster, in virtual time |
 //! | `quorate_http` | the HTTP interface of a node |
 //! | `quorate_work` | tasks, schedules and documents for programs in any language, an app on all of this |
 //! | `quorate_shop` | orders, payments and stock, an app on all of this |
@@ -87,10 +88,11 @@ pub use cluster::{
 };
 pub use config::Config;
 pub use deprecated::root::*;
-pub use entity::{Context, Decision, Effect, Entity};
+pub use entity::{Context, Decision, Draft, Effect, Entity};
 #[cfg(feature = "shop")]
 pub use quorate_client::outbound;
 pub use quorate_entity as entity;
 #[cfg(feature = "http")]
 pub use quorate_http as http;
 pub use quorate_telemetry::Traceparent;
+pub use quorate_testing as testing;

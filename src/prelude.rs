@@ -15,5 +15,5 @@ pub use crate::{
         TaskError, TaskQueue, Unavailable,
     },
     config::Config,
-    entity::{Context, Decision, Effect, Entity, Row, TaskOutcome},
+    entity::{Context, Decision, Draft, Effect, Entity, Row, TaskOutcome},
 };
