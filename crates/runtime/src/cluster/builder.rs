@@ -131,7 +131,7 @@ impl Builder {
     }
 
     pub(super) fn in_memory(nodes: usize, network: transport::memory::Network) -> Self {
-        Self::of(Kind::InMemory { nodes: nodes.max(1), network })
+        Self { clock: Clock::movable().0, ..Self::of(Kind::InMemory { nodes: nodes.max(1), network }) }
     }
 
     pub(super) fn simulated(config: Config, environment: Environment) -> Self {
