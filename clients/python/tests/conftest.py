@@ -40,6 +40,29 @@ def wait_until(condition: Callable[[], bool], why: str, timeout: float = 30.0) -
         time.sleep(0.02)
 
 
+def on(app, task):
+    """The same task, sent to the cluster of the test."""
+    app.functions.setdefault(task.name, task)
+    changed = task.with_options()
+    changed.app = app
+    return changed
+
+
+def is_alive(pid: int) -> bool:
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+def descendants(pid: int) -> list[int]:
+    children: list[int] = []
+    with contextlib.suppress(OSError):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            children += map(int, (thread / "children").read_text().split())
+    return children + [found for child in children for found in descendants(child)]
+
+
 class Cluster:
     """Three nodes on this machine."""
 
@@ -113,12 +136,12 @@ async def app(cluster: Cluster) -> AsyncIterator[Quorate]:
 
 
 class WorkerProcess:
-    """`quorate-worker` with the tasks in `tests/work.py`."""
+    """`quorate-worker` with the tasks of a module in `tests/`."""
 
-    def __init__(self, cluster: Cluster, folder: Path, *options: str) -> None:
+    def __init__(self, cluster: Cluster, folder: Path, *options: str, module: str = "work") -> None:
         self.log = folder / f"worker-{time.monotonic_ns()}.log"
         environment = {**os.environ, "QUORATE_URL": ",".join(cluster.urls), "WORK_FOLDER": str(folder)}
-        command = [sys.executable, "-m", "quorate_client.worker.cli", "work:app", *options]
+        command = [sys.executable, "-m", "quorate_client.worker.cli", f"{module}:app", *options]
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, cwd=HERE, env=environment, stdout=log, stderr=log)
         wait_until(lambda: "serves" in self.text(), "the worker has started")
@@ -137,8 +160,8 @@ def start_worker(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cal
     """Starts workers of the shared cluster or of another one, and ends them after the test."""
     workers: list[WorkerProcess] = []
 
-    def start(*options: str, of: Cluster | None = None) -> WorkerProcess:
-        workers.append(WorkerProcess(of or request.getfixturevalue("cluster"), tmp_path, *options))
+    def start(*options: str, of: Cluster | None = None, module: str = "work") -> WorkerProcess:
+        workers.append(WorkerProcess(of or request.getfixturevalue("cluster"), tmp_path, *options, module=module))
         return workers[-1]
 
     yield start

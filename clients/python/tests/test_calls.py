@@ -1,7 +1,9 @@
 """How calls of tasks become requests."""
 
+import functools
 import json
 from datetime import datetime, timedelta, timezone
+from uuid import UUID
 
 import pytest
 
@@ -118,11 +120,6 @@ def test_two_modules_cannot_declare_the_same_name(app):
     assert app.task(name="work2")(other).name == "work2"
 
 
-def test_threads_have_no_timeout(app):
-    with pytest.raises(TypeError, match="async def"):
-        app.task(timeout=5)(lambda: None)
-
-
 @pytest.mark.parametrize("cron", ["*/10 * * * * *", "@daily"])
 def test_a_schedule_of_a_declared_task_has_its_own_options(app, cron):
     @app.every(cron, queue="reports", retries=0)
@@ -164,3 +161,72 @@ def test_a_schedule_is_a_cron_expression_or_a_duration(app):
         app.every("0 3 * *")(clean)
     with pytest.raises(TypeError, match="countdown"):
         app.every("15m")(clean.with_options(countdown=5))
+
+
+def test_each_schedule_of_a_function_has_its_own_name(app):
+    @app.every("0 8 * * 1-5")
+    @app.every("0 11 * * 6,0")
+    def digest():
+        pass
+
+    app.every("0 8 * * 1-5")(digest)
+    crons = {name: schedule.body["cron"] for name, schedule in app.declared_schedules.items()}
+    assert crons == {"digest": "0 11 * * 6,0", "digest.2": "0 8 * * 1-5"}
+
+
+def test_a_long_name_gives_a_valid_schedule_and_queue(app):
+    task = app.every("1h")(app.task(name="größe" * 20, rate="1/s")(lambda: None))
+    for name in (task.queue, *app.declared_schedules):
+        assert name.isascii()
+        assert len(name) == 64
+
+
+def test_a_duration_that_has_passed_counts_as_zero(app):
+    late = app.task(lambda: None).with_options(countdown=-0.2, expires=timedelta(seconds=-1))
+    assert (sent(late.s())["delay"], sent(late.s())["deadline"]) == ("0ms", "0ms")
+
+
+def test_a_decorator_may_supply_and_take_arguments(app):
+    def with_session(function):
+        @functools.wraps(function)
+        def wrapper(*args, dry_run=False, **kwargs):
+            return function("session", *args, **kwargs)
+
+        return wrapper
+
+    @app.task
+    @with_session
+    def ship(session, order: UUID):
+        pass
+
+    payload = sent(ship.s(UUID(int=1), dry_run=True))["payload"]
+    assert payload == {"task": "ship", "args": [str(UUID(int=1))], "kwargs": {"dry_run": True}}
+    assert ship.parameters.load(payload["args"], {}) == ([UUID(int=1)], {})
+
+
+def test_a_decorator_without_wraps_cannot_hide_one_task_behind_another(app):
+    def logged(function):
+        return lambda: function()
+
+    def first():
+        pass
+
+    def second():
+        pass
+
+    app.task(logged(first))
+    with pytest.raises(ValueError, match=r"functools\.wraps"):
+        app.task(logged(second))
+
+
+def test_partial_functions_and_callable_objects_are_tasks(app):
+    def send(sender, order: UUID):
+        pass
+
+    class Mailer:
+        async def __call__(self, order: UUID):
+            pass
+
+    for task, name in ((app.task(functools.partial(send, "shop")), "send"), (app.task(Mailer()), "Mailer")):
+        assert sent(task.s(UUID(int=1)))["payload"] == {"task": name, "args": [str(UUID(int=1))]}
+    assert app.functions["Mailer"].is_async

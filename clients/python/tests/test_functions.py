@@ -1,6 +1,9 @@
 """What a worker does with one task. No node is needed."""
 
 import asyncio
+import functools
+import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -154,3 +157,134 @@ def test_slow_tasks_are_not_leased_in_advance():
     assert holdings.room() == 10
     holdings.add(leased(None))
     assert holdings.room() == 9
+
+
+def test_nothing_is_leased_in_advance_while_tasks_wait_in_vain():
+    holdings = Holdings(concurrency=10)
+    holdings.took(0.001)
+    holdings.stalled(1.0)
+    assert holdings.room() == 10
+
+
+class Panic(BaseException):
+    pass
+
+
+@pytest.mark.parametrize("kind", [Panic, KeyboardInterrupt, GeneratorExit])
+async def test_a_base_exception_fails_the_attempt(kind):
+    @app.task
+    def panic():
+        raise kind("out of bounds")
+
+    @app.task
+    async def panic_async():
+        raise kind("out of bounds")
+
+    for name in ("panic", "panic_async"):
+        assert f"{kind.__name__}: out of bounds" in (await run(name)).error
+
+
+async def test_an_error_keeps_its_causes_also_behind_a_huge_message():
+    @app.task
+    def export():
+        try:
+            try:
+                raise KeyError("volume")
+            except KeyError:
+                raise TimeoutError("disk-" + "slow")  # noqa: B904
+        except TimeoutError as error:
+            raise RuntimeError("x" * 100_000) from error
+
+    error = (await run("export")).error
+    headings = [line[:40] for line in error[:8192].splitlines() if not line.startswith(" ")]
+    assert headings[1:] == ["Caused by TimeoutError: disk-slow", "While handling KeyError: 'volume'"]
+
+
+async def test_a_group_shows_its_members_and_is_retried_for_them():
+    if sys.version_info >= (3, 11):
+        from builtins import ExceptionGroup
+    else:
+        from exceptiongroup import ExceptionGroup
+
+    @app.task(retry_for=(OSError,))
+    async def grouped():
+        raise ExceptionGroup("parts", [ValueError("first"), ExceptionGroup("inner", [OSError("second")])])
+
+    outcome = await run("grouped")
+    assert "  Error 1: ValueError: first" in outcome.error
+    assert "    Error 1: OSError: second" in outcome.error
+    assert outcome.retry
+
+
+async def test_a_retry_for_a_time_that_has_passed_is_at_once():
+    @app.task
+    def limited():
+        raise Retry("limit", after=-0.2)
+
+    assert await run("limited") == Failed("limit", after=0.0)
+
+
+async def test_a_plain_decorator_around_an_async_function_is_awaited():
+    def logged(function):
+        return functools.wraps(function)(lambda *args: function(*args))
+
+    @app.task
+    @logged
+    async def double(number):
+        await asyncio.sleep(0)
+        return 2 * number
+
+    assert await run("double", 4) == Succeeded(b"8")
+
+
+async def test_a_timeout_interrupts_a_thread():
+    @app.task(timeout=0.01)
+    def spin():
+        while True:
+            pass
+
+    # `run` returns only when the thread is free.
+    assert "longer than 0.01 s" in (await run("spin")).error
+
+
+async def test_a_result_that_cannot_be_encoded_is_not_computed_again():
+    @app.task
+    def deep():
+        nested = []
+        nested.append(nested)
+        return nested
+
+    @app.task
+    def circular() -> list[set[int]]:
+        return [deep.function()]
+
+    assert [(await run(name)).retry for name in ("deep", "circular")] == [False, False]
+
+
+@pytest.mark.parametrize("name", ["plain", "coroutine"])
+async def test_hooks_run_in_the_thread_of_the_function_and_see_its_error(name, caplog):
+    own, seen = Quorate("http://127.0.0.1:1"), []
+
+    @own.task
+    def plain(divisor):
+        seen.append(threading.get_ident())
+        return 4 // divisor
+
+    @own.task
+    async def coroutine(divisor):
+        return plain(divisor)
+
+    own.before_task(lambda: seen.append(threading.get_ident()))
+    own.after_task(lambda task: 1 / 0)
+
+    @own.after_task
+    async def after(task, error):
+        seen.append((task.name, task.args, type(error)))
+
+    for divisor, kind in ((2, type(None)), (0, ZeroDivisionError)):
+        seen.clear()
+        with ThreadPoolExecutor(1) as threads:
+            outcome = await functions.run(own.functions, leased({"task": name, "args": [divisor]}), threads)
+        assert seen == [seen[1], seen[0], (name, [divisor], kind)]
+        assert isinstance(outcome, Succeeded if divisor else Failed), "a hook after the function changes nothing"
+    assert "a hook after tsk_q.1 failed" in caplog.text

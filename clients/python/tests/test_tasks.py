@@ -1,25 +1,15 @@
 """Tasks from their call to their result, on three nodes with a worker process."""
 
 import asyncio
-import os
 import re
-import signal
 import time
 from pathlib import Path
 
 import pytest
 
 import work
-from conftest import wait_until
+from conftest import on, wait_until
 from quorate_client import Quorate, TaskCancelledError, TaskFailedError
-
-
-def on(app, task):
-    """The same task, sent to the cluster of the test."""
-    app.functions.setdefault(task.name, task)
-    changed = task.with_options()
-    changed.app = app
-    return changed
 
 
 async def test_the_lines_of_the_readme_work_as_written(cluster, app):
@@ -171,7 +161,7 @@ def test_sigterm_returns_tasks_that_have_not_started(app, start_worker):
     def tasks():
         return sorted((task["status"], task["attempts"]) for task in map(app.sync.tasks.get, (one.id for one in sent)))
 
-    wait_until(lambda: tasks() == [("running", 1)] * 3, "the worker has leased all of them")
+    wait_until(lambda: ("running", 1) in tasks(), "the worker has leased tasks")
     assert worker.stop() == 0
     assert tasks().count(("queued", 0)) >= 2, "at most one has started"
 
@@ -186,17 +176,6 @@ def test_tasks_that_do_not_finish_in_time_go_to_another_worker(app, start_worker
     assert "its worker was stopped" in app.sync.tasks.get(sent[0].id)["last_error"]
     start_worker("--queues=slow")
     assert [result.wait(timeout=20) for result in sent] == ["slept", "blocked"]
-
-
-def test_several_processes_share_the_work_and_stop_together(app, start_worker):
-    worker = start_worker("--processes=2")
-    assert on(app, work.add).delay(1, 2).wait(timeout=20) == 3
-    wait_until(lambda: worker.text().count("serves") == 2, "both processes serve")
-    child = int(re.findall(r"-(\d+) serves", worker.text())[0])
-    os.kill(child, signal.SIGKILL)
-    wait_until(lambda: worker.text().count("serves") == 3, "the killed process is replaced")
-    assert worker.stop() == 0
-    assert worker.text().count(" stopped: ") == 2
 
 
 async def test_a_rate_holds_for_all_workers(app, start_worker):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import os
 import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
@@ -12,10 +13,14 @@ from typing import Any, Literal, ParamSpec, Protocol, TypeVar, cast, overload
 
 from typing_extensions import Unpack
 
+from . import framework
 from .batches import Batches
 from .blocking import Blocking
 from .enqueue import enqueue, enqueue_all, enqueue_batch
+from .hooks import Hook, Hooks
 from .http import AsyncIO, BlockingIO, Caller, run_blocking
+from .keys import resource_name
+from .names import check_unambiguous, default_name, find
 from .options import TaskOptions, check
 from .resources import Documents, Queues, Schedules, Tasks
 from .retries import Nodes
@@ -28,6 +33,7 @@ from .types import TaskInfo
 P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
+F = TypeVar("F", bound=Callable[..., Any])
 
 
 class TaskDecorator(Protocol):
@@ -72,8 +78,10 @@ class Quorate:
         self.rates: dict[str, float] = {}
         """The queues with a rate, in tasks per second."""
         self.declared_schedules: dict[str, Schedule] = {}
+        self.hooks = Hooks()
         self._sending: set[asyncio.Task[TaskInfo]] = set()
-        self._new_tasks = Batches(lambda _, tasks: enqueue_batch(self.caller, tasks))
+        self._new_tasks = Batches(lambda queue, tasks: enqueue_batch(self.caller, tasks, queue=queue))
+        framework.apps.add(self)
 
     @cached_property
     def sync(self) -> Blocking:
@@ -116,26 +124,39 @@ class Quorate:
 
         `name` identifies it in the cluster; by default it is the function's. `rate` limits how many tasks of the queue
         start, such as `"20/s"`; without `queue`, the task then has a queue of its own. Only exceptions in `retry_for`
-        are tried again. `timeout` limits one attempt of an `async def` function.
+        are tried again. `timeout` limits one attempt.
         """
 
         def declare(function: Callable[..., Any]) -> Task[..., Any, Any]:
-            chosen = name or function.__name__
+            chosen = name or default_name(function)
             if rate is not None:
-                self._limit(options.setdefault("queue", chosen), per_second(rate))
+                self._limit(options.setdefault("queue", resource_name(chosen)), per_second(rate))
             limit = None if timeout is None else seconds(timeout)
             task: Task[..., Any, Any] = Task(
                 self, function, chosen, cast(TaskOptions, options), retry_for=retry_for, timeout=limit
             )
-            other = self.functions.get(chosen)
-            if other is not None and other.function.__module__ != function.__module__:
-                raise ValueError(
-                    f"`{other.function.__module__}` has a task `{chosen}`, too; give one of them another name="
-                )
+            if (other := self.functions.get(chosen)) is not None:
+                check_unambiguous(chosen, other.function, function)
             self.functions[chosen] = task
             return task
 
         return declare if function is None else declare(function)
+
+    def before_task(self, hook: F) -> F:
+        """Has `hook(task)` called before each attempt, in the thread of the function. If it raises, the attempt fails.
+
+        `task` is the `RunningTask`. A hook may be `async def`, and may leave out parameters that it does not need.
+        """
+        self.hooks.before.append(Hook(hook, offered=1))
+        return hook
+
+    def after_task(self, hook: F) -> F:
+        """Has `hook(task, error)` called after each attempt; `error` is `None` after a success.
+
+        Errors of the hook are only logged. It is not called if the process of the task dies.
+        """
+        self.hooks.after.append(Hook(hook, offered=2))
+        return hook
 
     def _limit(self, queue: str, rate: float) -> None:
         if self.rates.setdefault(queue, rate) != rate:
@@ -153,7 +174,8 @@ class Quorate:
         """Runs a function without arguments again and again: `@app.every("15m")`, `@app.every("0 3 * * *")`.
 
         The second form is a cron expression, in UTC or in `timezone`. `missed` says what happens to the times at which
-        no node was up. Workers register the schedule when they start.
+        no node was up. Workers register the schedule when they start. Further schedules of the same name get `.2`,
+        `.3` and so on.
         """
 
         def declare(function: Callable[..., Any]) -> Any:
@@ -163,7 +185,10 @@ class Quorate:
                 task = self.task(name=name, **options)(function)
                 signature = task.s()
             declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
-            self.declared_schedules[name or task.name] = declared
+            first = name or task.name
+            names = (resource_name(f"{first}.{number}" if number > 1 else first) for number in itertools.count(1))
+            free = next(one for one in names if self.declared_schedules.get(one, declared) == declared)
+            self.declared_schedules[free] = declared
             return task
 
         return declare
@@ -177,24 +202,35 @@ class Quorate:
 
     def enqueue(self, signature: Signature[R]) -> AsyncResult[R]:
         """What `delay()` does: sends a task, and blocks until it is durable unless there is an event loop."""
-        task = signature.encode()
-        key = signature.options.get("idempotency_key")
+        key, parameters = signature.options.get("idempotency_key"), signature.parameters
+        # A repeated call must have the same body as the first one, but it has another trace context.
+        task = signature.encode(traced=not key)
         if not has_loop():
-            return AsyncResult(self, run_blocking(enqueue(self.sync.caller, task, key))["id"])
+            result: AsyncResult[R] = AsyncResult(self, None, parameters=parameters)
+
+            def send() -> None:
+                result._id = run_blocking(enqueue(self.sync.caller, task, key, queue=signature.queue))["id"]
+
+            if not (signature.options.get("on_commit", True) and framework.current.after_commit(send)):
+                send()
+            return result
         # It is sent now, also if the caller does not await it.
         if key is None:
-            return AsyncResult(self, None, self._new_tasks.add(signature.queue, task))
+            return AsyncResult(self, None, self._new_tasks.add(signature.queue, task), parameters=parameters)
         sending = asyncio.create_task(enqueue(self.caller, task, key))
         self._sending.add(sending)
         sending.add_done_callback(self._sending.discard)
-        return AsyncResult(self, None, sending)
+        return AsyncResult(self, None, sending, parameters=parameters)
 
     async def enqueue_all(
         self, signatures: Iterable[Signature[R]], *, idempotency_key: str | None = None
     ) -> list[AsyncResult[R]]:
         """Sends many tasks with few requests. `app.sync.enqueue_all` does it without an event loop."""
-        sent = await enqueue_all(self.caller, encode_all(signatures), idempotency_key)
-        return [AsyncResult(self, task["id"]) for task in sent]
+        calls = list(signatures)
+        sent = await enqueue_all(self.caller, encode_all(calls, traced=not idempotency_key), idempotency_key)
+        return [
+            AsyncResult(self, task["id"], parameters=call.parameters) for call, task in zip(calls, sent, strict=True)
+        ]
 
     def send_task(
         self,
@@ -205,7 +241,8 @@ class Quorate:
     ) -> AsyncResult[Any]:
         """Sends a task of another program by its name."""
         check(options)
-        return self.enqueue(Signature(self, name, args, kwargs or {}, options))
+        known = find(self.functions, name)
+        return self.enqueue(Signature(self, name, args, kwargs or {}, options, known.parameters if known else None))
 
     def result(self, task_id: str) -> AsyncResult[Any]:
         """The result of a task whose id is known."""

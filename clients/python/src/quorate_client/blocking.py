@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, TypeVar
 
+from . import framework
 from .enqueue import enqueue_all
 from .http import Caller, blocking, run_blocking
 from .resources import Documents, Queues, Schedules, Tasks
@@ -33,8 +34,19 @@ class Blocking:
         self, signatures: Iterable[Signature[R]], *, idempotency_key: str | None = None
     ) -> list[AsyncResult[R]]:
         """Sends many tasks with few requests."""
-        sent = run_blocking(enqueue_all(self.caller, encode_all(signatures), idempotency_key))
-        return [AsyncResult(self._app, task["id"]) for task in sent]
+        calls = list(signatures)
+        tasks = encode_all(calls, traced=not idempotency_key)
+        results: list[AsyncResult[R]] = [AsyncResult(self._app, None, parameters=call.parameters) for call in calls]
+
+        def send() -> None:
+            sent = run_blocking(enqueue_all(self.caller, tasks, idempotency_key))
+            for result, task in zip(results, sent, strict=True):
+                result._id = task["id"]
+
+        may_wait = any(call.options.get("on_commit", True) for call in calls)
+        if not (may_wait and framework.current.after_commit(send)):
+            send()
+        return results
 
     def close(self) -> None:
         """Closes the connections."""
@@ -83,11 +95,16 @@ class BlockingTasks:
         self.get = blocking(tasks.get)
         self.list = blocking(tasks.list)
         self.cancel = blocking(tasks.cancel)
+        self.retry = blocking(tasks.retry)
+        self.delete = blocking(tasks.delete)
 
 
 class BlockingQueues:
     def __init__(self, queues: Queues) -> None:
         self.get = blocking(queues.get)
+        self.list = blocking(queues.list)
+        self.purge = blocking(queues.purge)
+        self.retry_failed = blocking(queues.retry_failed)
         self.configure = blocking(queues.configure)
 
 

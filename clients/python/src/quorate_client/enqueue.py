@@ -9,16 +9,26 @@ from .batches import fitting
 from .http import Caller, fresh_key
 from .types import TaskInfo
 
-
-async def enqueue(caller: Caller, task: bytes, key: str | None = None) -> TaskInfo:
-    headers = {"idempotency-key": key or fresh_key()}
-    return cast(TaskInfo, (await caller.send("POST", "/v1/tasks", content=task, headers=headers)).json())
+PREFIXES_MAX = 1000
+"""Queues whose prefix for keys is remembered."""
 
 
-async def enqueue_batch(caller: Caller, tasks: Sequence[bytes], key: str | None = None) -> list[TaskInfo]:
+async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = "") -> TaskInfo:
+    """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
+    prefixes = caller.key_prefixes
+    headers = {"idempotency-key": key or prefixes.get(queue, "") + fresh_key()}
+    answer = await caller.send("POST", "/v1/tasks", content=task, headers=headers)
+    if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
+        prefixes[queue] = answer.headers.get("idempotency-key-prefix", "")
+    return cast(TaskInfo, answer.json())
+
+
+async def enqueue_batch(
+    caller: Caller, tasks: Sequence[bytes], key: str | None = None, *, queue: str = ""
+) -> list[TaskInfo]:
     """If a task is invalid, none is enqueued."""
     if len(tasks) == 1:
-        return [await enqueue(caller, tasks[0], key)]
+        return [await enqueue(caller, tasks[0], key, queue=queue)]
     content = b'{"tasks":[' + b",".join(tasks) + b"]}"
     headers = {"idempotency-key": key or fresh_key()}
     answer = await caller.send("POST", "/v1/tasks/batch", content=content, headers=headers)

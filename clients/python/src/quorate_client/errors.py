@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import httpx
 
+from .spans import Span, time_left
+
 if TYPE_CHECKING:
     from .types import TaskInfo
 
@@ -100,6 +102,6 @@ class TaskCancelledError(TaskError):
 class Retry(Exception):  # noqa: N818 - it asks for something, as `celery.exceptions.Retry` does
     """A task raises this to be tried again: after `after` seconds, or after the usual pause."""
 
-    def __init__(self, reason: str = "the task asked to be tried again", *, after: float | None = None) -> None:
+    def __init__(self, reason: str = "the task asked to be tried again", *, after: Span | None = None) -> None:
         super().__init__(reason)
-        self.after = after
+        self.after: float | None = None if after is None else time_left(after)

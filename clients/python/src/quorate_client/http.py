@@ -13,15 +13,17 @@ import os
 import ssl
 import threading
 import time
-import uuid
-from collections.abc import Callable, Coroutine, Mapping
+import urllib.parse
+from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping
 from typing import Any, NamedTuple, ParamSpec, Protocol, TypeVar, cast
-from weakref import WeakKeyDictionary
 
 import httpx
 
+from .direct import Connections, Exchange, origin_of
 from .errors import ApiError, NodesUnreachableError
+from .keys import header_key
 from .retries import RETRIED, Nodes, Retries
+from .wire import request_bytes
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -34,7 +36,7 @@ CONNECT_TIMEOUT = 2.0
 CONNECTIONS_MAX = 20
 """Requests that an event loop sends at a time. With more connections, httpx needs more time for each request."""
 
-WAITING_MAX = 100
+WAITING_MAX = 200
 """The same for requests that wait on purpose."""
 
 
@@ -48,7 +50,7 @@ def encode(value: object) -> bytes:
 
 def fresh_key() -> str:
     """An idempotency key for one write and its retries."""
-    return uuid.uuid4().hex
+    return os.urandom(16).hex()
 
 
 def prefer(wait: float) -> dict[str, str]:
@@ -79,8 +81,37 @@ class Pool(NamedTuple):
     places: asyncio.Semaphore
 
 
+class _LoopState:
+    """The limits and the httpx clients of one event loop.
+
+    Requests that wait for a task have their own of both, so they cannot hold up others.
+    """
+
+    def __init__(self) -> None:
+        self.places = {False: asyncio.Semaphore(CONNECTIONS_MAX), True: asyncio.Semaphore(WAITING_MAX)}
+        self.pools: dict[bool, Pool] = {}
+        self.closer: AsyncGenerator[None, None] | None = None
+
+    async def pool(self, waits: bool, verify: ssl.SSLContext | bool) -> Pool:
+        if self.closer is None:
+            self.closer = self._close_at_end()
+            await anext(self.closer)
+        if waits not in self.pools:
+            limits = httpx.Limits(max_connections=None, max_keepalive_connections=CONNECTIONS_MAX)
+            self.pools[waits] = Pool(httpx.AsyncClient(verify=verify, limits=limits), self.places[waits])
+        return self.pools[waits]
+
+    async def _close_at_end(self) -> AsyncGenerator[None, None]:
+        """`asyncio.run` closes unfinished generators before its loop. No other callback runs at that point."""
+        try:
+            yield
+        finally:
+            while self.pools:
+                await self.pools.popitem()[1].client.aclose()
+
+
 class AsyncIO:
-    """For programs with an event loop. Connections belong to the loop that opened them.
+    """For programs with an event loop. Connections of httpx belong to the loop that opened them, and end with it.
 
     `verify` is that of httpx. It is false if all nodes have `http://` addresses. Then the client does not load the
     certificates of authorities, which takes a tenth of a second.
@@ -88,24 +119,35 @@ class AsyncIO:
 
     def __init__(self, *, verify: ssl.SSLContext | bool) -> None:
         self._verify = verify
-        self._pools: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[bool, Pool]] = WeakKeyDictionary()
+        self._loops: dict[asyncio.AbstractEventLoop, _LoopState] = {}
+        self._connections = Connections()
 
     async def send(self, request: httpx.Request, *, waits: bool) -> httpx.Response:
-        # Requests that wait for a task have connections of their own. They cannot hold up others.
-        pools = self._pools.setdefault(asyncio.get_running_loop(), {})
-        if waits not in pools:
-            pools[waits] = Pool(
-                httpx.AsyncClient(verify=self._verify), asyncio.Semaphore(WAITING_MAX if waits else CONNECTIONS_MAX)
-            )
-        async with pools[waits].places:
-            return await pools[waits].client.send(request)
+        pool = await self._state().pool(waits, self._verify)
+        async with pool.places:
+            return await pool.client.send(request)
+
+    async def send_direct(self, exchange: Exchange, *, waits: bool) -> httpx.Response:
+        async with self._state().places[waits]:
+            return await self._connections.send_async(exchange)
+
+    def _state(self) -> _LoopState:
+        loop = asyncio.get_running_loop()
+        if loop not in self._loops:
+            for other in list(self._loops):
+                if other.is_closed():
+                    self._loops.pop(other, None)
+            self._loops[loop] = _LoopState()
+        return self._loops[loop]
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
-        for pool in self._pools.pop(asyncio.get_running_loop(), {}).values():
-            await pool.client.aclose()
+        self._connections.close()
+        state = self._loops.pop(asyncio.get_running_loop(), None)
+        if state is not None and state.closer is not None:
+            await state.closer.aclose()
 
 
 class BlockingIO:
@@ -116,9 +158,13 @@ class BlockingIO:
         self._lock = threading.Lock()
         self._client: httpx.Client | None = None
         self._process = 0
+        self._connections = Connections()
 
     async def send(self, request: httpx.Request, *, waits: bool) -> httpx.Response:
         return self._open().send(request)
+
+    async def send_direct(self, exchange: Exchange, *, waits: bool) -> httpx.Response:
+        return self._connections.send(exchange)
 
     def _open(self) -> httpx.Client:
         with self._lock:
@@ -132,6 +178,7 @@ class BlockingIO:
         time.sleep(seconds)  # noqa: ASYNC251 - it blocks on purpose
 
     async def close(self) -> None:
+        self._connections.close()
         with self._lock:
             client, self._client = self._client, None
         if client is not None:
@@ -145,6 +192,8 @@ class Caller:
         self.nodes = nodes
         self.io = io
         self.timeout = timeout
+        self.key_prefixes: dict[str, str] = {}
+        """For each queue, the beginning of idempotency keys that the cluster prefers."""
         self._headers = {"authorization": f"Bearer {token}"} if token else {}
 
     async def read(
@@ -193,23 +242,17 @@ class Caller:
         headers = {**self._headers, **(headers or {})}
         if content is not None:
             headers.setdefault("content-type", "application/json")
+        if "idempotency-key" in headers:
+            headers["idempotency-key"] = header_key(headers["idempotency-key"])
+        target = _target(path, params)
         attempt = ATTEMPT_TIMEOUT if timeout is None else min(ATTEMPT_TIMEOUT, max(timeout, 1.0))
-        times = httpx.Timeout(attempt + wait, connect=min(CONNECT_TIMEOUT, attempt), pool=None).as_dict()
         deadline = time.monotonic() + (self.timeout if timeout is None else timeout) + wait
         retries = Retries(deadline=deadline, nodes=len(self.nodes.urls))
         while True:
             node = self.nodes.current
-            request = httpx.Request(
-                method,
-                node + path,
-                params=params or None,
-                content=content,
-                headers=headers,
-                extensions={"timeout": times},
-            )
             error: ApiError | NodesUnreachableError
             try:
-                response = await self.io.send(request, waits=wait > 0)
+                response = await self._attempt(node, method, target, headers, content, attempt, wait)
                 if response.is_success:
                     return response
                 error = ApiError.of(response)
@@ -223,6 +266,33 @@ class Caller:
                 raise error
             if pause:
                 await self.io.sleep(pause)
+
+    async def _attempt(
+        self,
+        node: str,
+        method: str,
+        target: str,
+        headers: Mapping[str, str],
+        content: bytes | None,
+        timeout: float,
+        wait: float,
+    ) -> httpx.Response:
+        connect = min(CONNECT_TIMEOUT, timeout)
+        if isinstance(self.io, (AsyncIO, BlockingIO)) and (origin := origin_of(node)):
+            sent = request_bytes(method, origin.prefix + target, origin.authority, headers, content)
+            return await self.io.send_direct(Exchange(origin, sent, connect, timeout + wait), waits=wait > 0)
+        times = httpx.Timeout(timeout + wait, connect=connect, pool=None).as_dict()
+        request = httpx.Request(method, node + target, content=content, headers=headers, extensions={"timeout": times})
+        return await self.io.send(request, waits=wait > 0)
+
+
+def _target(path: str, params: Mapping[str, Any] | None) -> str:
+    """The path and the query of a request."""
+    target = urllib.parse.quote(path, safe="/%?&=:@+,;")
+    if "/." in target:
+        # An id that consists of dots is no step in the path.
+        target = "/".join(part.replace(".", "%2E") if part in (".", "..") else part for part in target.split("/"))
+    return f"{target}?{httpx.QueryParams(params)}" if params else target
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:

@@ -8,7 +8,8 @@ from typing import Any
 
 from typing_extensions import TypedDict
 
-from .spans import Span, span_text, time_text
+from .keys import field_key
+from .spans import Span, span_text, time_left, time_text
 
 
 class TaskOptions(TypedDict, total=False):
@@ -25,6 +26,8 @@ class TaskOptions(TypedDict, total=False):
     """0 to 9. Tasks with higher numbers come first."""
     unique_key: str | None
     """If the queue has a task with this key that has not ended, there is no new one."""
+    key: str | int | None
+    """The customer or tenant of the task. The keys of a queue take turns."""
     retries: int | None
     """Attempts after the first one. 0: at most one attempt, also if its worker dies. By default the queue decides."""
     backoff_min: Span | None
@@ -32,6 +35,8 @@ class TaskOptions(TypedDict, total=False):
     backoff_max: Span | None
     idempotency_key: str | None
     """Repeated calls with the same key and the same arguments create one task."""
+    on_commit: bool
+    """With `quorate_client.django`, a task is sent when the open transaction commits. False sends it at once."""
 
 
 def check(options: Mapping[str, Any]) -> None:
@@ -49,15 +54,17 @@ def new_task(name: str, args: Sequence[Any], kwargs: Mapping[str, Any], options:
         payload["kwargs"] = kwargs
     task: dict[str, Any] = {"queue": options.get("queue", "default"), "payload": payload}
     if (countdown := options.get("countdown")) is not None:
-        task["delay"] = span_text(countdown)
+        task["delay"] = span_text(time_left(countdown))
     if (eta := options.get("eta")) is not None:
         task["run_at"] = time_text(eta)
     if (expires := options.get("expires")) is not None:
-        task["deadline"] = time_text(expires) if isinstance(expires, datetime) else span_text(expires)
+        task["deadline"] = time_text(expires) if isinstance(expires, datetime) else span_text(time_left(expires))
     if priority := options.get("priority"):
         task["priority"] = priority
     if unique_key := options.get("unique_key"):
-        task["unique_key"] = unique_key
+        task["unique_key"] = field_key(unique_key)
+    if (key := options.get("key")) not in (None, ""):
+        task["key"] = field_key(key)
     retry: dict[str, Any] = {}
     if (retries := options.get("retries")) is not None:
         retry["attempts_max"] = retries + 1

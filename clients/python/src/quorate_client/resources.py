@@ -38,15 +38,28 @@ class Tasks:
         """The task starts no more. If it runs, its worker stops it when it extends the lease."""
         return await self._caller.write(TaskInfo, "POST", f"/v1/tasks/{quote(task_id, safe='')}/cancel")
 
+    async def retry(self, task_id: str) -> TaskInfo:
+        """Runs a failed task again, with all its attempts."""
+        return await self._caller.write(TaskInfo, "POST", f"/v1/tasks/{quote(task_id, safe='')}/retry")
+
+    async def delete(self, task_id: str) -> None:
+        """Deletes a task that has ended, with its result."""
+        await self._caller.write(object, "DELETE", f"/v1/tasks/{quote(task_id, safe='')}")
+
 
 class QueueSettings(TypedDict, total=False):
     paused: bool
     concurrency: int | None
     """Tasks that run at a time, in the whole cluster."""
+    concurrency_per_key: int | None
+    """Tasks with the same `key` that run at a time."""
     rate_per_second: float | None
     """Tasks that start per second, in the whole cluster."""
     lease: Span | None
     retention: Span | None
+
+
+_QUEUE_SETTINGS = {*QueueSettings.__annotations__, "retry"}
 
 
 class Queues:
@@ -56,6 +69,19 @@ class Queues:
     async def get(self, queue: str) -> QueueInfo:
         return await self._caller.read(QueueInfo, f"/v1/queues/{quote(queue, safe='')}")
 
+    async def list(self, *, limit: int = 20, starting_after: str | None = None) -> Page[QueueInfo]:
+        """Sorted by name."""
+        params = {"limit": limit, "starting_after": starting_after}
+        return await self._caller.read(Page[QueueInfo], "/v1/queues", params)
+
+    async def purge(self, queue: str) -> None:
+        """Cancels all tasks that wait. The cluster goes on with that after this has returned."""
+        await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/purge")
+
+    async def retry_failed(self, queue: str) -> None:
+        """Runs all failed tasks again. The cluster goes on with that after this has returned."""
+        await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/retry-failed")
+
     async def configure(self, queue: str, **changes: Unpack[QueueSettings]) -> QueueInfo:
         """Changes some settings, and keeps the others."""
         wanted: dict[str, Any] = dict(changes)
@@ -64,8 +90,8 @@ class Queues:
                 wanted[name] = span_text(wanted[name])
         while True:
             present = await self.get(queue)
-            settings = {name: value for name, value in present.items() if name not in ("name", "version")}
-            if settings == {**settings, **wanted}:
+            settings = {name: value for name, value in present.items() if name in _QUEUE_SETTINGS}
+            if all(settings.get(name) == value for name, value in wanted.items()):
                 return present
             path, body = f"/v1/queues/{quote(queue, safe='')}", {**settings, **wanted}
             try:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import Any
 
 
 @dataclass(frozen=True)
@@ -14,6 +16,10 @@ class RunningTask:
     queue: str
     attempt: int
     """1 for the first attempt."""
+    args: Sequence[Any] = field(default=(), compare=False, repr=False)
+    kwargs: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
+    trace: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    """The trace context of the code that sent the task, as headers such as `traceparent`."""
 
 
 running: ContextVar[RunningTask] = ContextVar("quorate_running_task")

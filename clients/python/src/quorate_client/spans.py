@@ -31,6 +31,13 @@ def span_text(span: Span) -> str:
     return f"{round(seconds(span) * 1000)}ms"
 
 
+def time_left(span: Span) -> float:
+    """The seconds until a time. Code that computes `then - now` gets a negative duration if that time has passed."""
+    if isinstance(span, timedelta):
+        span = span.total_seconds()
+    return 0.0 if not isinstance(span, str) and span < 0 else seconds(span)
+
+
 def time_text(time: datetime) -> str:
     """A time as the API reads it."""
     if time.utcoffset() is None:

@@ -1,22 +1,27 @@
-"""Functions that run as tasks, and the results of their tasks."""
+"""Functions that run as tasks, and their calls."""
 
 from __future__ import annotations
 
-import asyncio
 import copy
 import functools
 import inspect
-import time
-import warnings
-from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
 from typing_extensions import Unpack
 
-from .errors import NodesUnreachableError, TaskCancelledError, TaskFailedError, UnavailableError
-from .http import Caller, encode, run_blocking
+from . import framework, tracing
+from .codecs import plain
+from .http import encode
 from .options import TaskOptions, check, new_task
-from .types import TaskInfo
+from .parameters import Parameters
+from .result import LAST_ANSWER as LAST_ANSWER
+from .result import POLL_PAUSE as POLL_PAUSE
+from .result import WAIT_MAX as WAIT_MAX
+from .result import AsyncResult as AsyncResult
+from .result import ended as ended
+from .result import has_loop as has_loop
+from .result import unanswered as unanswered
 
 if TYPE_CHECKING:
     from .app import Quorate
@@ -25,124 +30,26 @@ P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
 
-WAIT_MAX = 30.0
-"""The longest time that a node waits for the end of a task."""
-
-POLL_PAUSE = 0.05
-"""Pause between requests in the last second of a timeout. Nodes wait only for whole seconds."""
-
-LAST_ANSWER = 1.0
-"""Time that the last answer may take after a timeout."""
-
-
-def has_loop() -> bool:
-    """True in asynchronous code: there, calls must be awaited."""
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
-
-
-class AsyncResult(Generic[R]):
-    """A task that was sent. In asynchronous code, await it to know that the task is durable."""
-
-    def __init__(self, app: Quorate, task_id: str | None, sending: asyncio.Future[TaskInfo] | None = None) -> None:
-        self._app = app
-        self._id = task_id
-        self._sending = sending
-        self._awaited = sending is None
-
-    @property
-    def id(self) -> str:
-        if self._id is None:
-            raise RuntimeError("the task has no id yet; await what delay() or apply_async() returned")
-        return self._id
-
-    def __await__(self) -> Generator[Any, None, AsyncResult[R]]:
-        self._awaited = True
-        if self._id is None and self._sending is not None:
-            self._id = (yield from self._sending.__await__())["id"]
-        return self
-
-    def get(self, timeout: float | None = None) -> Awaitable[R]:
-        """Waits for the end of the task and returns its result: `await result.get(timeout=10)`.
-
-        Raises `TaskFailedError`, `TaskCancelledError`, or `TimeoutError` after `timeout` seconds. In code without an
-        event loop it blocks and returns the result itself, as in Celery. `wait` does the same with the right type.
-        """
-        self._awaited = True
-        if has_loop():
-            return self._get(timeout)
-        return cast(Awaitable[R], self.wait(timeout))
-
-    async def _get(self, timeout: float | None) -> R:
-        await self
-        # The request's own time limit starts only when it has a connection.
-        limit = None if timeout is None else timeout + 2 * LAST_ANSWER
-        try:
-            return cast(R, await asyncio.wait_for(ended(self._app.caller, self.id, timeout), limit))
-        except asyncio.TimeoutError as error:
-            # Since Python 3.11 this also catches the error of `ended`, which has a message.
-            raise TimeoutError(str(error) or unanswered(self.id, timeout)) from error
-
-    def wait(self, timeout: float | None = None) -> R:
-        """Blocks until the task has ended, and returns its result. For code without an event loop."""
-        return cast(R, run_blocking(ended(self._app.sync.caller, self.id, timeout)))
-
-    def __repr__(self) -> str:
-        return f"<AsyncResult {self._id or 'that is being sent'}>"
-
-    def __del__(self) -> None:
-        if not self._awaited:
-            warnings.warn(
-                "a task was sent without `await`; errors are only logged, and it is lost if the event loop ends first",
-                RuntimeWarning,
-                stacklevel=2,
-                source=self,
-            )
-
-
-def unanswered(task_id: str, timeout: float | None) -> str:
-    return f"no node told the status of {task_id} within {timeout} s"
-
-
-async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
-    """The result of a task, once it has ended."""
-    deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
-    while True:
-        left = max(deadline - time.monotonic(), 0.0)
-        wait = int(min(WAIT_MAX, left))
-        limit = max(left - wait, LAST_ANSWER)
-        try:
-            task = await caller.read(TaskInfo, f"/v1/tasks/{task_id}", wait=wait, timeout=min(limit, caller.timeout))
-        except (NodesUnreachableError, UnavailableError) as error:
-            if caller.timeout < limit:
-                raise
-            raise TimeoutError(unanswered(task_id, timeout)) from error
-        if task["status"] == "succeeded":
-            return task.get("result")
-        if task["status"] == "failed":
-            raise TaskFailedError(task)
-        if task["status"] == "cancelled":
-            raise TaskCancelledError(task)
-        if time.monotonic() >= deadline:
-            raise TimeoutError(f"{task_id} is still {task['status']} after {timeout} s")
-        if not wait:
-            await caller.io.sleep(min(POLL_PAUSE, left))
-
 
 class Signature(Generic[R]):
     """A call of a task that was not sent yet."""
 
     def __init__(
-        self, app: Quorate, name: str, args: Sequence[Any], kwargs: Mapping[str, Any], options: TaskOptions
+        self,
+        app: Quorate,
+        name: str,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        options: TaskOptions,
+        parameters: Parameters | None = None,
     ) -> None:
         self.app = app
         self.name = name
         self.args = args
         self.kwargs = kwargs
         self.options = options
+        self.parameters = parameters
+        """Those of the function, if this program has it."""
 
     @property
     def queue(self) -> str:
@@ -150,27 +57,32 @@ class Signature(Generic[R]):
 
     def body(self) -> dict[str, Any]:
         """The task as `POST /v1/tasks` reads it."""
-        return new_task(self.name, self.args, self.kwargs, self.options)
+        if self.parameters is None:
+            return new_task(self.name, plain(list(self.args)), plain(dict(self.kwargs)), self.options)
+        return new_task(self.name, *self.parameters.dump(self.args, self.kwargs), self.options)
 
-    def encode(self) -> bytes:
-        """Raises `TypeError` if an argument is no JSON."""
+    def encode(self, *, traced: bool = False) -> bytes:
+        """Raises `TypeError` if an argument would change on the way. `traced` adds the present trace context."""
         try:
-            return encode(self.body())
-        except (TypeError, ValueError) as error:
+            body = self.body()
+            if traced and (trace := tracing.current_context()):
+                body["payload"]["trace"] = trace
+            return encode(body)
+        except (TypeError, ValueError, RecursionError) as error:
             raise TypeError(
-                f"the arguments of `{self.name}` must be JSON (texts, numbers, lists …): {error}"
+                f"the arguments of `{self.name}` must be JSON, or what their annotations say: {error}"
             ) from error
 
     def delay(self) -> AsyncResult[R]:
         return self.app.enqueue(self)
 
 
-def encode_all(signatures: Iterable[Signature[Any]]) -> list[bytes]:
+def encode_all(signatures: Iterable[Signature[Any]], *, traced: bool = False) -> list[bytes]:
     """The tasks of one request, which has one idempotency key."""
     signatures = list(signatures)
     if any(signature.options.get("idempotency_key") for signature in signatures):
         raise TypeError("tasks that are sent together have one idempotency key: enqueue_all(…, idempotency_key=…)")
-    return [signature.encode() for signature in signatures]
+    return [signature.encode(traced=traced) for signature in signatures]
 
 
 class Task(Generic[P, C, R]):
@@ -188,18 +100,14 @@ class Task(Generic[P, C, R]):
     ) -> None:
         check(options)
         functools.update_wrapper(self, function)
-        self.is_async = inspect.iscoroutinefunction(function)
-        if timeout is not None and not self.is_async:
-            raise TypeError(
-                f"`{name}`: only `async def` functions can have a timeout, because threads cannot be stopped"
-            )
+        self.is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
         self.app = app
         self.function = function
         self.name = name
         self.options = options
         self.retry_for = retry_for
         self.timeout = timeout
-        self._signature = inspect.signature(function)
+        self.parameters = Parameters(function)
 
     @property
     def queue(self) -> str:
@@ -210,8 +118,8 @@ class Task(Generic[P, C, R]):
 
     def s(self, *args: P.args, **kwargs: P.kwargs) -> Signature[R]:
         """A call to send later, or together with others: `app.enqueue_all([…])`."""
-        self._signature.bind(*args, **kwargs)
-        return Signature(self.app, self.name, args, kwargs, self.options)
+        self.parameters.check(args, kwargs)
+        return Signature(self.app, self.name, args, kwargs, self.options, self.parameters)
 
     def delay(self, *args: P.args, **kwargs: P.kwargs) -> AsyncResult[R]:
         """Sends a task: `await task.delay(…)`, or `task.delay(…)` in code without an event loop.
@@ -219,6 +127,12 @@ class Task(Generic[P, C, R]):
         When it returns, the task is on the disks of a majority.
         """
         return self.s(*args, **kwargs).delay()
+
+    def delay_on_commit(self, *args: P.args, **kwargs: P.kwargs) -> AsyncResult[R]:
+        """Celery's name for what `delay` does with `quorate_client.django`: it sends after the open transaction."""
+        if type(framework.current) is framework.Framework:
+            raise RuntimeError('delay_on_commit needs "quorate_client.django" in INSTALLED_APPS')
+        return self.with_options(on_commit=True).delay(*args, **kwargs)
 
     def with_options(self, **options: Unpack[TaskOptions]) -> Task[P, C, R]:
         """The same task with other options: `task.with_options(countdown=60).delay(…)`."""

@@ -1,19 +1,22 @@
-"""The command `quorate-worker`."""
+"""The command `quorate-worker`. Its process is the supervisor: it holds the leases, and runs no function."""
 
 from __future__ import annotations
 
 import argparse
 import asyncio
-import importlib
 import logging
 import os
 import signal
 import sys
+from collections.abc import Callable
+from typing import NoReturn
 
-from ..app import Quorate
 from ..errors import QuorateError
 from ..spans import seconds
-from .processes import run_processes
+from .launch import Launcher
+from .loading import configure_logging
+from .loading import load as load
+from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool
 from .worker import Worker
 
 log = logging.getLogger("quorate.worker")
@@ -21,10 +24,23 @@ log = logging.getLogger("quorate.worker")
 
 def arguments() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser("quorate-worker", description="Runs the tasks of a program.")
+    parser.add_argument("app", help="module and variable of the Quorate object, for example shop.tasks:app")
+    add_options(parser)
+    return parser
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("app", help="module and variable of the Quorate object, for example shop.tasks:app")
-    add("--concurrency", type=int, default=16, metavar="N", help="tasks that run at a time (16)")
-    add("--processes", type=int, default=1, metavar="N", help="processes that each do this (1)")
+    add("--concurrency", type=count, default=16, metavar="N", help="tasks at a time, for each of --processes (16)")
+    add("--processes", type=count, default=1, metavar="N", help="processes that async functions share (1)")
+    add(
+        "--max-isolated",
+        type=lambda text: count(text, least=0),
+        default=ISOLATED_MAX,
+        metavar="N",
+        help=f"most tasks that each have a process to themselves; further ones share processes ({ISOLATED_MAX})",
+    )
+    add("--max-tasks-per-process", type=count, metavar="N", help="replace a process after so many tasks (never)")
     add("--queues", default="", metavar="A,B", help="queues to serve (all that the app's tasks name)")
     add("--name", help="name of this worker in the cluster (host name and process id)")
     add("--lease", type=duration, default="30s", help="time after which others get the tasks if this worker dies (30s)")
@@ -35,7 +51,12 @@ def arguments() -> argparse.ArgumentParser:
         choices=["debug", "info", "warning", "error"],
         help="debug logs every task (info)",
     )
-    return parser
+
+
+def count(text: str, least: int = 1) -> int:
+    if not text.isdecimal() or int(text) < least:
+        raise argparse.ArgumentTypeError(f"`{text}` is no whole number of at least {least}")
+    return int(text)
 
 
 def duration(text: str) -> float:
@@ -46,56 +67,55 @@ def duration(text: str) -> float:
         raise argparse.ArgumentTypeError(str(error)) from error
 
 
-def load(name: str) -> Quorate:
-    """The app in a module: `package.module:variable`."""
-    module, _, variable = name.partition(":")
-    sys.path.insert(0, os.getcwd())
-    app = getattr(importlib.import_module(module), variable or "app", None)
-    if not isinstance(app, Quorate):
-        raise SystemExit(
-            f"error: `{name}` is no Quorate object; name one as module:variable, for example shop.tasks:app"
-        )
-    return app
-
-
-async def run(worker: Worker) -> None:
+async def run(worker: Worker, stop: Callable[[], None] | None = None) -> None:
+    """Runs a worker until SIGTERM or SIGINT, which call `stop` if it is given."""
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, worker.stop)
+        loop.add_signal_handler(number, stop or worker.stop)
     try:
         await worker.run()
     finally:
         await worker.app.close()
 
 
-def main() -> None:
-    options = arguments().parse_args()
-    logging.basicConfig(
-        level=options.log_level.upper(), format="%(asctime)s %(levelname)-7s %(message)s", datefmt="%Y-%m-%d %H:%M:%S"
-    )
-    # One line per request is too much.
-    logging.getLogger("httpx").setLevel(logging.WARNING)
-    if options.processes > 1:
-        command = [sys.executable, "-m", "quorate_client.worker.cli", *sys.argv[1:], "--processes=1"]
-        raise SystemExit(asyncio.run(run_processes(command, options.processes)))
-    queues = [queue.strip() for queue in options.queues.split(",") if queue.strip()]
+def supervise(options: argparse.Namespace) -> NoReturn:
+    """Runs a worker with child processes, and ends this process."""
+    configure_logging(options.log_level)
     try:
+        app = load(options.app)
+        places = options.concurrency * options.processes
+        launcher = Launcher(app, options.app, log_level=options.log_level, threads_max=places)
+        blocked = max(options.lease, BLOCKED_MIN)
+        pool = Pool(
+            app, launcher, Limits(options.processes, options.max_isolated, options.max_tasks_per_process, blocked)
+        )
         worker = Worker(
-            load(options.app),
-            queues=queues,
-            concurrency=options.concurrency,
+            app,
+            queues=[queue.strip() for queue in options.queues.split(",") if queue.strip()],
+            concurrency=places,
             name=options.name,
             lease=options.lease,
             grace=options.grace,
+            runner=pool,
         )
-        asyncio.run(run(worker))
+
+        def stop() -> None:
+            pool.is_stopping = True
+            worker.stop()
+
+        # The app may have chosen another kind of loop for its functions. This one is known to survive forks.
+        asyncio.SelectorEventLoop().run_until_complete(run(worker, stop))
     except (QuorateError, ValueError) as error:
         raise SystemExit(f"error: {error}") from error
-    # Threads of tasks that did not end in time would keep the process alive.
+    # Threads that the app has started would keep the process alive.
     logging.shutdown()
     sys.stdout.flush()
     sys.stderr.flush()
     os._exit(0)
+
+
+def main() -> None:
+    supervise(arguments().parse_args())
 
 
 if __name__ == "__main__":

@@ -3,30 +3,29 @@
 from __future__ import annotations
 
 import asyncio
-import contextvars
 import functools
+import inspect
 import time
-import traceback
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent import futures
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
-import quorate_client
-
+from .. import framework, tracing
 from ..errors import Retry
+from ..hooks import Hooks
 from ..http import encode
+from ..names import find
 from ..running import RunningTask, running
 from ..task import Task
 from .leased import Leased
+from .threads import in_thread
+from .tracebacks import FRAMES_MAX as FRAMES_MAX
+from .tracebacks import INTERNAL as INTERNAL
+from .tracebacks import describe as describe
+from .tracebacks import members
 
 RESULT_BYTES_MAX = 64 * 1024
-FRAMES_MAX = 5
-"""Traceback lines of an error that go into `last_error`."""
-
-INTERNAL = tuple(str(Path(file).parent) for file in (quorate_client.__file__, asyncio.__file__, futures.__file__))
-"""Folders whose code does not help to understand an error."""
 
 
 @dataclass(frozen=True)
@@ -42,78 +41,140 @@ class Failed:
     """Pause before the next attempt; `None`: as the retry rules of the task say."""
 
 
+@dataclass(frozen=True)
+class HandedBack:
+    """This worker cannot start the task. The attempt does not count."""
+
+    reason: str
+
+
+Outcome = Succeeded | Failed | HandedBack
+
+
 async def run(
     functions: dict[str, Task[..., Any, Any]], leased: Leased, threads: futures.Executor
 ) -> Succeeded | Failed:
     """Runs one attempt, in an asyncio task of its own. Cancel that one to stop the attempt."""
     payload = leased.payload
-    if not isinstance(payload, dict) or not isinstance(payload.get("task"), str):
+    if not leased.names_a_function:
         return Failed('the payload names no function; send {"task": "name", "args": […]}', retry=False)
     args, kwargs = payload.get("args") or [], payload.get("kwargs") or {}
     if not isinstance(args, list | tuple) or not isinstance(kwargs, dict):
         return Failed("in the payload, `args` must be a list and `kwargs` an object", retry=False)
-    task = functions.get(payload["task"])
+    task = find(functions, leased.name)
     if task is None:
-        # A worker with newer code may have it.
-        return Failed(f"the worker has no task `{payload['task']}`; it has {', '.join(sorted(functions)) or 'none'}")
-    running.set(RunningTask(leased.id, task.name, leased.queue, leased.attempt))
-    function = functools.partial(task.function, *args, **kwargs)
+        return Failed(f"the worker has no task `{leased.name}`; it has {', '.join(sorted(functions)) or 'none'}")
     try:
-        result = await call(function, task, threads)
+        args, kwargs = task.parameters.load(args, kwargs)
+    except TypeError as error:
+        return Failed(f"an argument of `{task.name}` does not fit its annotation: {error}", retry=False)
+    current = RunningTask(leased.id, task.name, leased.queue, leased.attempt, args, kwargs, _trace_of(payload))
+    running.set(current)
+    try:
+        with tracing.span_of(current):
+            result = await call(functools.partial(task.function, *args, **kwargs), task, threads)
     except asyncio.CancelledError:
         if leased.is_given_back:
             raise
         return Failed("the function was cancelled from within")
     except Retry as retry:
-        return Failed(str(retry), after=retry.after)
+        cause = retry.__cause__ or retry.__context__
+        return Failed(f"{retry}\nCaused by {describe(cause)}" if cause else str(retry), after=retry.after)
     except Exception as error:
-        return Failed(describe(error), retry=isinstance(error, task.retry_for))
-    return checked(task.name, result)
+        return Failed(describe(error), retry=_is_retried(error, task.retry_for))
+    return checked(task.name, result, task.parameters.dump_result)
+
+
+def _trace_of(payload: dict[str, Any]) -> dict[str, str]:
+    trace = payload.get("trace")
+    return {name: value for name, value in trace.items() if isinstance(value, str)} if isinstance(trace, dict) else {}
+
+
+def _is_retried(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
+    return isinstance(error, (Retry, *kinds)) or any(_is_retried(member, kinds) for member in members(error))
 
 
 async def call(function: Callable[[], Any], task: Task[..., Any, Any], threads: futures.Executor) -> Any:
-    if not task.is_async:
-        context = contextvars.copy_context()
-        return await asyncio.get_running_loop().run_in_executor(threads, context.run, guarded, function)
+    """Calls the function between the hooks, for at most the task's timeout."""
+    hooks = framework.current.hooks.around(task.app.hooks)
+    attempt = _call_async(function, hooks) if task.is_async else _call_in_thread(function, hooks, threads)
     if task.timeout is None:
-        return await guarded_async(function)
+        return await attempt
     began = time.monotonic()
     try:
-        return await asyncio.wait_for(guarded_async(function), task.timeout)
+        return await asyncio.wait_for(attempt, task.timeout)
     except asyncio.TimeoutError as error:
         if time.monotonic() - began < task.timeout:
             raise  # It is the function's own.
-        raise TimeoutError(f"the attempt took longer than {task.timeout} s") from error
+        # The cause is the cancellation, which shows where the function waited.
+        raise TimeoutError(too_long(task)) from error.__cause__
+
+
+def too_long(task: Task[..., Any, Any]) -> str:
+    return f"the attempt took longer than {task.timeout} s"
+
+
+async def _call_async(function: Callable[[], Any], hooks: Hooks) -> Any:
+    async def begun() -> Any:
+        await hooks.begin_async()
+        return await function()
+
+    return await guarded_async(functools.partial(_finish, begun(), hooks))
+
+
+async def _call_in_thread(function: Callable[[], Any], hooks: Hooks, threads: futures.Executor) -> Any:
+    def hooked() -> Any:
+        try:
+            hooks.begin()
+            result = function()
+        except BaseException as error:
+            hooks.end(error)
+            raise
+        if not inspect.iscoroutine(result):
+            hooks.end(None)
+        return result
+
+    result = await in_thread(functools.partial(guarded, hooked), threads)
+    # A plain decorator around an `async def` function returns its coroutine.
+    return await guarded_async(functools.partial(_finish, result, hooks)) if inspect.iscoroutine(result) else result
+
+
+async def _finish(started: Awaitable[Any], hooks: Hooks) -> Any:
+    try:
+        result = await started
+    except BaseException as error:
+        await hooks.end_async(error)
+        raise
+    await hooks.end_async(None)
+    return result
 
 
 def guarded(function: Callable[[], Any]) -> Any:
-    """Replaces exceptions that would stop the worker, or that a future cannot carry."""
+    """Replaces exceptions that would stop the worker, or that a coroutine cannot carry."""
     try:
         return function()
-    except (StopIteration, SystemExit) as error:
+    except BaseException as error:
+        if isinstance(error, Exception) and not isinstance(error, StopIteration):
+            raise
         raise RuntimeError(f"the function raised {type(error).__name__}") from error
 
 
 async def guarded_async(function: Callable[[], Coroutine[Any, Any, Any]]) -> Any:
     try:
         return await function()
-    except SystemExit as error:
-        raise RuntimeError("the function raised SystemExit") from error
+    except (Exception, asyncio.CancelledError):
+        raise
+    except BaseException as error:
+        raise RuntimeError(f"the function raised {type(error).__name__}") from error
 
 
-def checked(name: str, result: Any) -> Succeeded | Failed:
+def checked(name: str, result: Any, dump: Callable[[Any], Any] = lambda result: result) -> Succeeded | Failed:
+    """Never asks for another attempt, because the work is done."""
     try:
-        text = encode(result)
-    except (TypeError, ValueError) as error:
-        return Failed(f"`{name}` must return JSON (texts, numbers, lists …): {error}", retry=False)
+        text = encode(dump(result))
+    except Exception as error:
+        return Failed(f"`{name}` must return JSON, or what its return annotation says: {error}", retry=False)
     if len(text) > RESULT_BYTES_MAX:
         detail = f"`{name}` returned {len(text)} bytes of JSON; the limit is {RESULT_BYTES_MAX}"
         return Failed(f"{detail}. Store the result elsewhere, and return its key", retry=False)
     return Succeeded(text)
-
-
-def describe(error: BaseException) -> str:
-    """The error, and the last lines of code that led to it."""
-    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if not frame.filename.startswith(INTERNAL)]
-    lines = traceback.format_list(frames[-FRAMES_MAX:])
-    return "".join([*traceback.format_exception_only(type(error), error), *lines]).rstrip()

@@ -33,6 +33,10 @@ class Leased:
     """True if its result is of no use: the lease is lost, or the worker stops."""
 
     @property
+    def names_a_function(self) -> bool:
+        return isinstance(self.payload, dict) and isinstance(self.payload.get("task"), str)
+
+    @property
     def name(self) -> str:
         """The name of its function."""
         return str(self.payload.get("task")) if isinstance(self.payload, dict) else "unnamed"
@@ -46,6 +50,7 @@ class Holdings:
         self._tasks: dict[str, Leased] = {}
         self._changed = asyncio.Event()
         self._mean_seconds = float("inf")
+        self._is_stalled = False
 
     def __len__(self) -> int:
         return len(self._tasks)
@@ -64,10 +69,16 @@ class Holdings:
         """A function ran for this long."""
         mean = self._mean_seconds
         self._mean_seconds = seconds if mean == float("inf") else mean + 0.1 * (seconds - mean)
+        self._is_stalled = False
+
+    def stalled(self, seconds: float) -> None:
+        """A task has waited this long for a place. No task is leased in advance until one has ended."""
+        self._mean_seconds = max(self._mean_seconds, seconds)
+        self._is_stalled = True
 
     def room(self) -> int:
         """The number of further tasks to lease. Slow tasks are not leased before they can start."""
-        ahead = int(self.concurrency * AHEAD_SECONDS / max(self._mean_seconds, 1e-6))
+        ahead = 0 if self._is_stalled else int(self.concurrency * AHEAD_SECONDS / max(self._mean_seconds, 1e-6))
         return min(self.concurrency + ahead, HELD_MAX) - len(self._tasks)
 
     async def wait_for_room(self) -> int:

@@ -1,4 +1,4 @@
-"""Runs a command in several processes, for tasks that need more than one processor."""
+"""Runs a command in several processes. Deprecated: `quorate-worker` has `pool` for its processes."""
 
 from __future__ import annotations
 

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import time
 from typing import TypedDict, cast
 
 from typing_extensions import NotRequired
 
-from ..errors import ConflictError
+from ..errors import ConflictError, QuorateError
 from ..http import Caller, encode
-from ..spans import span_text
+from ..spans import span_text, time_left
 from ..types import LeasedTask, TaskInfo
 from .leased import Leased
 
 ERROR_BYTES_MAX = 8 * 1024
 """Nodes keep this much of an error."""
+
+REASON_BYTES_MAX = 255
+
+HOLD_SECONDS = 1.0
+"""Time for which a worker keeps an unknown task if the cluster cannot pause it."""
 
 
 class Completed(TypedDict):
@@ -61,17 +67,26 @@ class Protocol:
         return cast("list[Completed]", response.json()["tasks"])
 
     async def fail(self, task: Leased, error: str, *, retry: bool, after: float | None = None) -> TaskInfo:
-        # A file name in an error may be invalid Unicode.
-        error = error.encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore")
-        body = {"lease_token": task.token, "error": error, "retry": retry}
+        body = {"lease_token": task.token, "error": _shortened(error, ERROR_BYTES_MAX), "retry": retry}
         if after is not None:
-            body["delay"] = span_text(after)
+            body["delay"] = span_text(time_left(after))
         return await self._change(task, "fail", body)
 
     async def release(self, task: Leased) -> None:
         # The lease is gone if the task was cancelled, or if the answer to an earlier attempt was lost.
         with contextlib.suppress(ConflictError):
             await self._change(task, "release", {"lease_token": task.token})
+
+    async def hand_back(self, task: Leased, reason: str) -> None:
+        """Releases a task that this worker cannot run. The queue shows the reason, and pauses the task."""
+        body = {"lease_token": task.token, "reason": _shortened(reason, REASON_BYTES_MAX)}
+        try:
+            with contextlib.suppress(ConflictError):
+                await self._change(task, "release", body, timeout=0.0)
+        except QuorateError:
+            # Older nodes know no reason, and would lease the task again at once.
+            await asyncio.sleep(min(HOLD_SECONDS, self.lease_seconds / 4))
+            await self.release(task)
 
     async def extend(self, task: Leased) -> None:
         asked_at = time.monotonic()
@@ -88,3 +103,8 @@ class Protocol:
 def completion(task: Leased, result: bytes) -> bytes:
     """A completed task as the API reads it. `result` is JSON already."""
     return b'{"id":"%b","lease_token":"%b","result":%b}' % (task.id.encode(), task.token.encode(), result)
+
+
+def _shortened(text: str, bytes_max: int) -> str:
+    """A file name in an error may be invalid Unicode."""
+    return text.encode(errors="backslashreplace")[:bytes_max].decode(errors="ignore")

@@ -1,9 +1,10 @@
-"""`Worker`: leases tasks, runs them, and reports their results.
+"""`Worker`: leases tasks, has a runner run them, and reports their outcomes.
 
 ```text
-        one per queue            `concurrency` of them          one request at a time per queue
-lease ───────────────▶ waiting ───────────────────▶ function ──────────────────────▶ complete
-                          └── leases are extended ──┘
+        one per queue            `concurrency` of them        one request at a time per queue
+lease ───────────────▶ waiting ───────────────────▶ runner ──────────────────────▶ complete
+                          │└── leases are extended ──┘
+                          └──▶ release, if no place is free soon
 ```
 """
 
@@ -16,17 +17,19 @@ import logging
 import os
 import socket
 import time
-from collections.abc import Coroutine, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Sequence
 from typing import Any
 
 from ..app import Quorate
-from ..batches import Batches
-from ..errors import ConflictError, InvalidRequestError, NotFoundError, QuorateError
-from . import functions
-from .functions import Failed, Succeeded
+from ..errors import QuorateError
+from ..names import find
+from .functions import Failed, HandedBack, Outcome, describe
 from .leased import Holdings, Leased
-from .protocol import Completed, Protocol, completion
+from .leases import Leases
+from .protocol import Protocol
+from .reports import Reports
+from .reports import several as several
+from .runner import InProcess, Runner
 
 log = logging.getLogger("quorate.worker")
 
@@ -36,12 +39,24 @@ WAIT = 5.0
 REPORT_SECONDS = 5.0
 """Time to report the last outcomes when the worker stops."""
 
+START_SECONDS = 1.0
+"""A leased task that has no place after this time goes back to its queue."""
+
+ANSWER_SECONDS = 0.25
+"""Time for which a stopping worker waits for the answer to its last lease request."""
+
+UNKNOWN_PAUSE = 0.1
+"""Pause after a lease that had only tasks which this worker does not know."""
+
 
 class Worker:
-    """Runs the tasks of an app in the present event loop, `concurrency` at a time.
+    """Runs the tasks of an app, `concurrency` at a time.
 
     Without `queues` it serves all queues that the app's tasks name. `lease` is the time after which another worker gets
     a task if this one dies. `grace` is the time that running tasks get when the worker stops.
+
+    By default the functions run in this process: in the present event loop, or in threads. `quorate-worker` passes a
+    `runner` with child processes, which also survives crashes.
     """
 
     def __init__(
@@ -53,6 +68,7 @@ class Worker:
         name: str | None = None,
         lease: float = 30.0,
         grace: float = 25.0,
+        runner: Runner | None = None,
     ) -> None:
         self.app = app
         self.queues = sorted(set(queues) or app.declared_queues())
@@ -63,14 +79,14 @@ class Worker:
         self.grace = grace
         self.done = 0
         self.failed = 0
+        self._runner = runner or InProcess(app, concurrency)
         self._protocol = Protocol(app.caller, self.name, lease)
-        self._results = Batches[Completed](self._complete)
         self._holdings = Holdings(concurrency)
-        self._waiting: collections.deque[Leased] = collections.deque()
-        self._running: set[asyncio.Task[None]] = set()
-        self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="task")
+        self._reports = Reports(self._protocol, self._holdings, self)
+        self._waiting: collections.deque[tuple[Leased, float]] = collections.deque()
+        """Tasks without a place, and the time by which each must have one."""
+        self._running: dict[asyncio.Task[None], Leased] = {}
         self._stop = asyncio.Event()
-        self._reports: set[asyncio.Task[None]] = set()
 
     def stop(self) -> None:
         """Makes `run` finish the running tasks and return. The second call cuts the grace period short."""
@@ -81,10 +97,13 @@ class Worker:
 
     async def run(self) -> None:
         """Runs tasks until `stop` is called."""
-        await self._register()
+        await self.register()
+        await self._runner.start()
         log.info("%s serves %s, %s tasks at a time", self.name, ", ".join(self.queues), self.concurrency)
+        leases = Leases(self._protocol, self._holdings, self._lost)
         leasing = [asyncio.create_task(self._lease(queue)) for queue in self.queues]
-        extending = asyncio.create_task(self._extend_leases())
+        leasing.append(asyncio.create_task(self._release_overdue()))
+        extending = asyncio.create_task(leases.keep_in_thread() if self._runner.shares_loop else leases.keep())
         stopped = asyncio.create_task(self._stop.wait())
         try:
             # Only `stopped` ends, unless there is a defect.
@@ -94,152 +113,129 @@ class Worker:
             await self._end(leasing)
             await self._finish()
         finally:
+            self._waiting.clear()
+            for held in list(self._running.values()):
+                held.is_given_back = True
             await self._end([stopped, extending, *leasing, *self._running])
-            self._threads.shutdown(wait=False, cancel_futures=True)
+            await self._runner.close()
         log.info("%s stopped: %s tasks are done, %s attempts failed", self.name, self.done, self.failed)
 
-    @staticmethod
-    async def _end(tasks: list[asyncio.Task[Any]]) -> None:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-
-    async def _register(self) -> None:
-        """Puts the rates and schedules that the app declares into the cluster."""
+    async def register(self) -> None:
+        """Puts the rates and schedules that the app declares into the cluster. `run` begins with this."""
         for queue, rate in self.app.rates.items():
             await self.app.queues.configure(queue, rate_per_second=rate)
         for name, schedule in self.app.declared_schedules.items():
             await self.app.schedules.put(name, schedule.body)
 
+    @staticmethod
+    async def _end(tasks: list[asyncio.Task[Any]]) -> None:
+        """Cancels again and again: a runner takes the first cancellation as the request to stop a function."""
+        while tasks := [task for task in tasks if not task.done()]:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks, timeout=0.5)
+
     async def _lease(self, queue: str) -> None:
         """Leases tasks of one queue when there is room for them."""
+        # If the worker is killed, a task that it has leased in advance loses an attempt. Some have only one.
+        in_advance = all(
+            task.options.get("retries") != 0 for task in self.app.functions.values() if task.queue == queue
+        )
         has_more = False
         while True:
-            room = await self._holdings.wait_for_room()
+            while (room := self._room(in_advance)) <= 0:
+                await self._holdings.wait_for_change()
             # While it waits for one queue, the room may be needed for another.
             waits = not has_more or len(self.queues) == 1
             max_tasks = room if has_more or len(self.queues) == 1 else 1
             try:
-                tasks = await self._protocol.lease(queue, max_tasks=max_tasks, wait=WAIT if waits else 0.0)
-            except QuorateError as error:
+                tasks = await self._ask(queue, max_tasks, WAIT if waits else 0.0, is_busy=has_more)
+            except (QuorateError, ValueError, RecursionError) as error:
                 log.warning("no tasks of `%s` can be leased: %s", queue, error)
                 await asyncio.sleep(1.0)
                 continue
             has_more = bool(tasks)
-            for task in tasks:
-                self._holdings.add(task)
-                self._waiting.append(task)
+            known = [task for task in tasks if self._admit(task)]
             self._start_waiting()
+            if tasks and not known:
+                await asyncio.sleep(UNKNOWN_PAUSE)
+
+    async def _ask(self, queue: str, max_tasks: int, wait: float, *, is_busy: bool) -> list[Leased]:
+        """When the worker stops, the answer of a busy queue may be on its way. Its tasks must not lose an attempt."""
+        request = asyncio.create_task(self._protocol.lease(queue, max_tasks=max_tasks, wait=wait))
+        try:
+            await asyncio.wait([request])
+        except asyncio.CancelledError:
+            await asyncio.wait([request], timeout=ANSWER_SECONDS if is_busy else 0.0)
+            for task in request.result() if request.done() and not request.exception() else ():
+                self._admit(task)
+            raise
+        finally:
+            request.cancel()
+        return request.result()
+
+    def _room(self, in_advance: bool) -> int:
+        # A function that could not be stopped keeps its place, although its task is gone.
+        lost = sum(task.is_done or task.is_given_back for task in self._running.values())
+        self._holdings.concurrency = self.concurrency - lost
+        free = self.concurrency - len(self._running) - len(self._waiting)
+        return self._holdings.room() if in_advance else min(self._holdings.room(), free)
+
+    def _admit(self, task: Leased) -> bool:
+        if task.names_a_function and find(self.app.functions, task.name) is None:
+            # A worker with other code may have it.
+            self._reports.report(task, HandedBack(f"the worker {self.name} has no task `{task.name}`"))
+            return False
+        self._holdings.add(task)
+        self._waiting.append((task, time.monotonic() + START_SECONDS))
+        return True
+
+    async def _release_overdue(self) -> None:
+        """Gives tasks that wait here to workers with a free place."""
+        while True:
+            await asyncio.sleep(START_SECONDS / 4)
+            while self._waiting and self._waiting[0][1] < time.monotonic():
+                self._holdings.stalled(START_SECONDS)
+                self._release_first()
+
+    def _release_first(self) -> None:
+        task, _ = self._waiting.popleft()
+        if not task.is_given_back:
+            self._reports.release(task)
 
     def _start_waiting(self) -> None:
         """Starts leased tasks, `concurrency` at a time."""
-        while self._waiting and len(self._running) < self.concurrency:
-            task = self._waiting.popleft()
+        while self._waiting and len(self._running) < self.concurrency and not self._stop.is_set():
+            task, _ = self._waiting.popleft()
             if not task.is_given_back:
                 task.run = asyncio.create_task(self._run(task))
-                self._running.add(task.run)
+                self._running[task.run] = task
                 task.run.add_done_callback(self._ended)
 
-    def _ended(self, run: asyncio.Task[None]) -> None:
-        self._running.discard(run)
-        self._start_waiting()
-
     async def _run(self, task: Leased) -> None:
-        started = time.perf_counter()
-        outcome = await functions.run(self.app.functions, task, self._threads)
+        await self._runner.run(task, functools.partial(self._report, task, time.perf_counter()))
+
+    def _report(self, task: Leased, started: float, outcome: Outcome) -> None:
         self._holdings.took(time.perf_counter() - started)
-        if task.is_given_back:
-            return
-        task.is_done = True
-        if isinstance(outcome, Succeeded):
-            answer = self._results.add(task.queue, completion(task, outcome.result))
-            answer.add_done_callback(functools.partial(self._completed, task))
-        else:
-            self._report(self._fail(task, outcome))
+        if not task.is_given_back:
+            self._reports.report(task, outcome)
 
-    async def _complete(self, queue: str, results: list[bytes]) -> list[Completed]:
-        try:
-            answers = await self._protocol.complete(queue, results)
-        except InvalidRequestError:
-            raise
-        except QuorateError as error:
-            log.warning("%s tasks of `%s` are done, but that cannot be reported: %s", len(results), queue, error)
-            raise
-        if refused := [answer for answer in answers if "code" in answer]:
-            log.warning(
-                "the result of %s is not needed any more: %s",
-                several([answer["id"] for answer in refused]),
-                refused[0]["code"],
-            )
-        return answers
+    def _ended(self, run: asyncio.Task[None]) -> None:
+        task = self._running.pop(run)
+        error = None if run.cancelled() else run.exception()
+        if not task.is_done and not task.is_given_back:
+            self._reports.report(task, Failed(describe(error) if error else "the attempt was cancelled"))
+        self._start_waiting()
+        self._holdings.notify()
 
-    def _completed(self, task: Leased, answer: asyncio.Future[Completed]) -> None:
-        """The cluster has a result, or has refused it."""
-        if answer.cancelled():
-            return
-        error = answer.exception()
-        if isinstance(error, InvalidRequestError):
-            # Another attempt would have the same result.
-            self._report(self._fail(task, Failed(f"its result was refused: {error}", retry=False)))
-            return
-        self._holdings.remove(task)
-        if error is None and "code" not in answer.result():
-            self.done += 1
-            log.debug("%s %s is done", task.name, task.id)
-
-    def _report(self, request: Coroutine[Any, Any, None]) -> None:
-        report = asyncio.create_task(request)
-        self._reports.add(report)
-        report.add_done_callback(self._reports.discard)
-
-    async def _fail(self, task: Leased, failed: Failed) -> None:
-        try:
-            after = await self._protocol.fail(task, failed.error, retry=failed.retry, after=failed.after)
-            self.failed += 1
-            log.warning(
-                "%s %s is %s after attempt %s: %s", task.name, task.id, after["status"], task.attempt, failed.error
-            )
-        except QuorateError as error:
-            log.warning("%s failed, but that cannot be reported: %s; its error: %s", task.id, error, failed.error)
-        finally:
-            self._holdings.remove(task)
-
-    async def _release(self, task: Leased) -> None:
-        try:
-            await self._protocol.release(task)
-        except QuorateError as error:
-            log.warning("%s was not started, but cannot be returned before its lease ends: %s", task.id, error)
-        finally:
-            self._holdings.remove(task)
-
-    async def _extend_leases(self) -> None:
-        """Keeps the leases of all tasks that wait or run. The outcomes of others are on their way."""
-        lease = self._protocol.lease_seconds
-        while True:
-            await asyncio.sleep(lease / 6)
-            soon = time.monotonic() + lease / 2
-            ending = [task for task in self._holdings if task.until < soon and not task.is_done]
-            errors = await asyncio.gather(*map(self._extend, ending))
-            if failed := [(task, error) for task, error in zip(ending, errors, strict=True) if error]:
-                log.warning("the lease of %s ends: %s", several([task.id for task, _ in failed]), failed[0][1])
-
-    async def _extend(self, task: Leased) -> QuorateError | None:
-        try:
-            await self._protocol.extend(task)
-        except (ConflictError, NotFoundError) as error:
-            if task.is_done:
-                return None  # Its result has arrived meanwhile, or its answer will tell.
-            # It was cancelled, or another worker may have it.
+    def _lost(self, task: Leased) -> None:
+        if not task.is_done and not task.is_given_back:
             self._abandon(task)
             self._holdings.remove(task)
-            return error
-        except QuorateError as error:
-            return error
-        return None
 
     @staticmethod
     def _abandon(task: Leased) -> None:
-        """Stops its function. Threads go on, and their results are dropped."""
+        """Stops its function, and drops its result."""
         task.is_given_back = True
         if task.run is not None:
             task.run.cancel()
@@ -247,9 +243,7 @@ class Worker:
     async def _finish(self) -> None:
         """Releases the tasks that have not started. The others fail if they are not done after the grace period."""
         while self._waiting:
-            if not (task := self._waiting.popleft()).is_given_back:
-                task.is_done = True
-                self._report(self._release(task))
+            self._release_first()
         if self._running:
             log.info(
                 "%s stops when its %s tasks are done, at the latest in %s s", self.name, len(self._running), self.grace
@@ -260,13 +254,5 @@ class Worker:
         for task in self._holdings:
             if not task.is_done:
                 self._abandon(task)
-                self._report(self._fail(task, Failed("its worker was stopped", after=0.0)))
-        # Their outcomes are on the way. If the cluster does not take them, the leases run out.
-        last = time.monotonic() + REPORT_SECONDS
-        while self._holdings and (left := last - time.monotonic()) > 0:
-            await self._holdings.wait_for_change(left)
-
-
-def several(ids: list[str]) -> str:
-    """Names the first task, so that a log has one line about many."""
-    return ids[0] if len(ids) == 1 else f"{ids[0]} and {len(ids) - 1} other tasks"
+                self._reports.report(task, Failed("its worker was stopped", after=0.0))
+        await self._reports.sent(REPORT_SECONDS)

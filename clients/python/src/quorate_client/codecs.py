@@ -1,0 +1,356 @@
+"""Converts values to plain JSON and back, as their annotations say.
+
+The JSON has no type tags: the annotation alone decides what a value becomes. A value that would arrive as something
+else is refused with `TypeError` or `ValueError`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import functools
+import json
+import sys
+import types
+import typing
+from collections import abc, deque
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, TypeVar, get_args, get_origin
+
+import typing_extensions
+from typing_extensions import get_type_hints, is_typeddict
+
+from .scalars import SCALARS
+
+_COLLECTIONS: dict[Any, type] = {
+    **dict.fromkeys((list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable), list),
+    **dict.fromkeys((set, abc.Set, abc.MutableSet), set),
+    frozenset: frozenset,
+    deque: deque,
+}
+_ITERABLE = (list, tuple, set, frozenset, deque)
+_JSON_TYPES: dict[Any, tuple[type, ...]] = {str: (str,), int: (int,), float: (int, float), bool: (bool,)}
+_MISMATCH = (TypeError, ValueError, ArithmeticError)
+
+
+@dataclass(frozen=True)
+class Codec:
+    """Converts the values of one annotation. `None` passes everywhere."""
+
+    name: str
+    kinds: tuple[type, ...]
+    """The classes that `to_json` takes."""
+    to_json: Callable[[Any], Any]
+    from_json: Callable[[Any], Any]
+    takes_json: bool = True
+    """True if a caller may pass the JSON form of a value, such as the text of a UUID."""
+
+    def dump(self, value: Any) -> Any:
+        if value is None:
+            return None
+        if isinstance(value, self.kinds):
+            return self.to_json(value)
+        if not self.takes_json or not isinstance(value, str | int | float | list | dict):
+            raise TypeError(f"expected {self.name}, got {type(value).__name__}")
+        self.load(plain(value))
+        return value
+
+    def load(self, data: Any) -> Any:
+        return None if data is None else self.from_json(data)
+
+
+def plain(value: Any) -> Any:
+    """Returns a value that needs no conversion. A tuple counts as a list."""
+    if isinstance(value, dict):
+        for key, item in value.items():
+            if not isinstance(key, str):
+                raise TypeError(f"the key {key!r} would arrive as text; use an annotation such as dict[int, str]")
+            plain(item)
+    elif isinstance(value, list | tuple):
+        for item in value:
+            plain(item)
+    elif value is not None and not isinstance(value, str | int | float):
+        raise TypeError(f"{type(value).__name__} is no JSON, and no annotation says how to convert it")
+    return value
+
+
+PLAIN = Codec("JSON", (object,), plain, lambda data: data)
+
+
+def resolve(annotation: Any, names: dict[str, Any]) -> Any:
+    """Evaluates an annotation that is text. One with a name that exists only for type checkers counts as `Any`."""
+    try:
+        return get_type_hints(types.SimpleNamespace(__annotations__={"value": annotation}), names)["value"]
+    except Exception:
+        return Any
+
+
+@dataclass(frozen=True)
+class Scope:
+    """The surroundings of an annotation."""
+
+    is_strict: bool = False
+    """True inside a union. There, a value must fit its annotation exactly, because that selects the member."""
+    variables: Mapping[Any, Any] = field(default_factory=dict)
+    """The arguments of the enclosing generic class."""
+    aliases: tuple[Any, ...] = ()
+    """The enclosing `type` aliases, which may be recursive."""
+
+
+def codec_of(hint: Any, scope: Scope | None = None) -> Codec:
+    """The codec of a resolved annotation. It is `PLAIN` for JSON's own types and for unknown ones."""
+    scope = scope or Scope()
+    origin, arguments = get_origin(hint) or hint, get_args(hint)
+    if isinstance(hint, TypeVar):
+        return codec_of(scope.variables.get(hint, Any), replace(scope, variables={}))
+    if hasattr(hint, "__supertype__"):
+        return codec_of(hint.__supertype__, scope)
+    if type(origin).__name__ == "TypeAliasType" and origin not in scope.aliases:
+        inner = replace(_bind(scope, origin.__type_params__, arguments), aliases=(*scope.aliases, origin))
+        return codec_of(resolve(origin.__value__, _names_of(origin)), inner)
+    if origin in (typing.Union, types.UnionType):
+        return _union([member for member in arguments if member is not type(None)], scope)
+    if origin in (typing.Literal, typing_extensions.Literal):
+        return _literal(arguments, scope)
+    if not isinstance(origin, type):
+        return PLAIN
+    codec = _class(origin, arguments, scope)
+    return replace(codec, takes_json=False) if scope.is_strict and codec is not PLAIN else codec
+
+
+def _class(kind: type, arguments: tuple[Any, ...], scope: Scope) -> Codec:
+    if kind in SCALARS:
+        # Text for `bytes` would be read as Base64.
+        return Codec(kind.__name__, (kind,), *SCALARS[kind], takes_json=kind not in (bytes, bytearray))
+    if kind in _JSON_TYPES and scope.is_strict:
+        return Codec(kind.__name__, _JSON_TYPES[kind], plain, lambda data: _expect(data, *_JSON_TYPES[kind]))
+    if issubclass(kind, enum.Enum):
+        return _enum(kind)
+    if hasattr(kind, "model_validate_json"):
+        return _model(kind)
+    if dataclasses.is_dataclass(kind) or is_typeddict(kind) or (issubclass(kind, tuple) and hasattr(kind, "_fields")):
+        return _record(kind, _bind(scope, getattr(kind, "__parameters__", ()), arguments))
+    if kind is tuple and arguments and arguments[-1] is not ...:
+        return _tuple([codec_of(argument, scope) for argument in arguments])
+    if kind is tuple or kind in _COLLECTIONS:
+        item = codec_of(arguments[0] if arguments else Any, scope)
+        made = _COLLECTIONS.get(kind, tuple)
+        return PLAIN if made is list and item is PLAIN and not scope.is_strict else _collection(made, item)
+    if kind in (dict, abc.Mapping, abc.MutableMapping):
+        return _mapping(*(arguments if len(arguments) == 2 else (Any, Any)), scope=scope)
+    return PLAIN
+
+
+def _bind(scope: Scope, variables: tuple[Any, ...], arguments: tuple[Any, ...]) -> Scope:
+    given = [scope.variables.get(one, Any) if isinstance(one, TypeVar) else one for one in arguments]
+    return replace(scope, variables=dict(zip(variables, given, strict=False)))
+
+
+def _names_of(owner: Any) -> dict[str, Any]:
+    module = sys.modules.get(owner.__module__)
+    return {**(vars(module) if module else {}), owner.__name__: owner}
+
+
+def _expect(data: Any, *kinds: type) -> Any:
+    if not isinstance(data, kinds):
+        raise TypeError(f"expected {kinds[-1].__name__}, got {type(data).__name__}")
+    return data
+
+
+def _collection(made: type, item: Codec) -> Codec:
+    def to_json(value: Any) -> list[Any]:
+        items = [item.dump(one) for one in value]
+        # The order of a set differs between processes, but a repeated request must have the same body.
+        return sorted(items, key=json.dumps) if isinstance(value, set | frozenset) else items
+
+    return Codec(made.__name__, _ITERABLE, to_json, lambda data: made(map(item.load, _expect(data, tuple, list))))
+
+
+def _tuple(items: list[Codec]) -> Codec:
+    def pairs(values: Any) -> Any:
+        if len(_expect(values, tuple, list)) != len(items):
+            raise ValueError(f"expected {len(items)} items, got {len(values)}")
+        return zip(items, values, strict=True)
+
+    return Codec(
+        "tuple",
+        (tuple, list),
+        lambda value: [item.dump(one) for item, one in pairs(value)],
+        lambda data: tuple(item.load(one) for item, one in pairs(data)),
+    )
+
+
+def _mapping(key_hint: Any, value_hint: Any, *, scope: Scope) -> Codec:
+    keys, values = codec_of(key_hint, replace(scope, is_strict=True)), codec_of(value_hint, scope)
+    if (key_hint is str or keys is PLAIN) and values is PLAIN and not scope.is_strict:
+        return PLAIN
+
+    def load_key(text: str) -> Any:
+        try:
+            return keys.load(text)
+        except _MISMATCH:
+            return keys.load(json.loads(text))
+
+    def dump_key(key: Any) -> str:
+        data = key if type(key) is str else keys.dump(key)
+        text = data if isinstance(data, str) else json.dumps(data)
+        if load_key(text) != key and type(key) is not str:
+            raise TypeError(f"the key {key!r} would arrive as {load_key(text)!r}")
+        return text
+
+    return Codec(
+        "dict",
+        (Mapping,),
+        lambda value: {dump_key(key): values.dump(item) for key, item in value.items()},
+        lambda data: {load_key(key): values.load(item) for key, item in _expect(data, dict).items()},
+    )
+
+
+def _enum(kind: type[enum.Enum]) -> Codec:
+    if all(isinstance(member.value, str | int | float) for member in kind):
+        return Codec(kind.__name__, (kind,), lambda member: member.value, kind)
+
+    def by_name(name: Any) -> enum.Enum:
+        if name not in kind.__members__:
+            raise ValueError(f"{name!r} is no member of {kind.__name__}")
+        return kind[name]
+
+    return Codec(kind.__name__, (kind,), lambda member: member.name, by_name)
+
+
+def _literal(choices: tuple[Any, ...], scope: Scope) -> Codec:
+    pairs = [(choice, codec_of(type(choice)).dump(choice)) for choice in choices]
+    if not scope.is_strict and all(choice is data for choice, data in pairs):
+        return PLAIN
+
+    def convert(given: Any, side: int) -> Any:
+        for pair in pairs:
+            if pair[side] == given:
+                return pair[1 - side]
+        raise ValueError(f"{given!r} is none of {choices!r}")
+
+    return Codec("a literal", (object,), lambda value: convert(value, 0), lambda data: convert(data, 1))
+
+
+def _model(kind: Any) -> Codec:
+    """A model of pydantic 2."""
+
+    def from_json(data: Any) -> Any:
+        return kind.model_validate_json(json.dumps(data))
+
+    def to_json(value: Any) -> Any:
+        for by_alias in (True, False):
+            data = json.loads(value.model_dump_json(by_alias=by_alias, round_trip=True))
+            try:
+                if dict(from_json(data)) == dict(value):
+                    return data
+            except ValueError:
+                continue
+        raise TypeError(f"this {type(value).__name__} differs from the {kind.__name__} that its JSON gives")
+
+    return Codec(kind.__name__, (kind,), to_json, from_json)
+
+
+def _record(kind: Any, scope: Scope) -> Codec:
+    """A dataclass, a `NamedTuple` or a `TypedDict`."""
+
+    @functools.cache
+    def member(name: str) -> Codec:
+        # Made on first use, because a class may contain itself.
+        for base in kind.__mro__:
+            try:
+                annotation = getattr(base, "__annotations__", {})[name]
+            except (KeyError, NameError):
+                continue
+            return codec_of(resolve(annotation, _names_of(base)), scope)
+        return PLAIN
+
+    def load_members(data: Any) -> dict[str, Any]:
+        return {name: member(name).load(item) for name, item in _expect(data, dict).items()}
+
+    if is_typeddict(kind):
+        return Codec(
+            kind.__name__,
+            (dict,),
+            lambda value: {plain(name): member(_expect(name, str)).dump(item) for name, item in value.items()},
+            load_members,
+        )
+    if issubclass(kind, tuple):
+        names: tuple[str, ...] = kind._fields
+        return Codec(
+            kind.__name__,
+            (tuple,),
+            lambda value: [member(name).dump(item) for name, item in zip(names, value, strict=True)],
+            lambda data: kind(*(member(name).load(one) for name, one in zip(names, _expect(data, list), strict=False))),
+        )
+    return _dataclass(kind, member, load_members)
+
+
+def _dataclass(kind: Any, member: Callable[[str], Codec], load_members: Callable[[Any], dict[str, Any]]) -> Codec:
+    fields = dataclasses.fields(kind)
+
+    def to_json(value: Any) -> dict[str, Any]:
+        if type(value) is not kind:
+            raise TypeError(f"a {type(value).__name__} would arrive as its base class {kind.__name__}")
+        data = {one.name: member(one.name).dump(getattr(value, one.name)) for one in fields}
+        if hasattr(kind, "__post_init__"):
+            arrived = from_json(data)
+            for one in fields:
+                if getattr(arrived, one.name) != member(one.name).load(data[one.name]):
+                    raise TypeError(f"{kind.__name__}.__post_init__ would change `{one.name}` again on arrival")
+        return data
+
+    def from_json(data: Any) -> Any:
+        # Unknown members are left out: a newer sender may have more fields.
+        given = load_members(data)
+        value = kind(**{one.name: given[one.name] for one in fields if one.init and one.name in given})
+        for one in fields:
+            if not one.init and one.name in given:
+                object.__setattr__(value, one.name, given[one.name])
+        return value
+
+    return Codec(kind.__name__, (kind,), to_json, from_json)
+
+
+def _union(hints: list[Any], scope: Scope) -> Codec:
+    if len(hints) == 1:
+        return codec_of(hints[0], scope)
+    is_plain = [codec_of(hint, replace(scope, is_strict=False)) is PLAIN for hint in hints]
+    if all(is_plain) and not scope.is_strict:
+        return PLAIN
+    # JSON that fits a member as it is stays as it is. An unknown class fits nothing, so it comes last.
+    strict = [codec_of(hint, replace(scope, is_strict=True)) for hint in hints]
+    order = sorted(range(len(hints)), key=lambda at: (strict[at] is PLAIN, not is_plain[at]))
+    members = [strict[at] for at in order]
+    name = " | ".join(member.name for member in strict)
+
+    def select(data: Any) -> tuple[Codec, Any]:
+        """The first member that would write this JSON, or else the first one that reads it."""
+        readers = []
+        for member in members:
+            try:
+                value = member.load(data)
+                if member.dump(value) == data:
+                    return member, value
+            except _MISMATCH:
+                continue
+            readers.append((member, value))
+        if not readers:
+            raise TypeError(f"expected {name}, got {data!r:.60}")
+        return readers[0]
+
+    def to_json(value: Any) -> Any:
+        for member in members:
+            try:
+                data = member.dump(value)
+            except _MISMATCH:
+                continue
+            selected, arrived = select(data)
+            if selected is member or (type(arrived) is type(value) and arrived == value):
+                return data
+            raise TypeError(f"as {name}, this {type(value).__name__} would arrive as {type(arrived).__name__}")
+        select(plain(value))
+        return value
+
+    return Codec(name, (object,), to_json, lambda data: select(data)[1])

@@ -1,0 +1,179 @@
+"""Sends requests over plain sockets, which takes a fraction of the processor time that httpx needs.
+
+This serves `http://` addresses without a proxy. The sockets belong to no event loop, so a program that starts a loop
+for each call still uses one connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import functools
+import os
+import socket
+import time
+import urllib.parse
+import urllib.request
+from typing import Any, NamedTuple
+
+import httpx
+
+from .wire import read_response
+
+IDLE_MAX = 128
+"""Unused connections that stay open, for each node."""
+
+IDLE_SECONDS = 20.0
+"""A connection that was unused for longer is closed. Nodes close it after 30 s."""
+
+_RECEIVE_BYTES = 64 * 1024
+
+
+class Origin(NamedTuple):
+    host: str
+    port: int
+    authority: str
+    prefix: str
+    """The path of the API behind a reverse proxy."""
+
+
+class Exchange(NamedTuple):
+    origin: Origin
+    request: bytes
+    connect_timeout: float
+    timeout: float
+
+
+@functools.lru_cache(maxsize=256)
+def origin_of(node: str) -> Origin | None:
+    """`None` if the address needs httpx: for TLS, a proxy or a password."""
+    url = urllib.parse.urlsplit(node)
+    if os.name != "posix" or url.scheme != "http" or not url.hostname or "@" in node or not node.isascii():
+        return None
+    if {"http", "all"} & urllib.request.getproxies().keys() and not urllib.request.proxy_bypass(url.netloc):
+        return None
+    return Origin(url.hostname, url.port or 80, url.netloc, url.path)
+
+
+class Connections:
+    """Open connections to nodes. Usable from several threads and event loops, and after a fork."""
+
+    def __init__(self) -> None:
+        self._idle: dict[Origin, collections.deque[tuple[socket.socket, float]]] = {}
+        self._process = os.getpid()
+
+    def __del__(self) -> None:
+        self.close()
+
+    def close(self) -> None:
+        for idle in list(self._idle.values()):
+            with contextlib.suppress(IndexError):
+                while True:
+                    idle.pop()[0].close()
+
+    def send(self, exchange: Exchange) -> httpx.Response:
+        """Blocks. Raises the exceptions of httpx."""
+        origin, connection = exchange.origin, self._take(exchange.origin)
+        try:
+            if connection is None:
+                connection = socket.create_connection((origin.host, origin.port), exchange.connect_timeout)
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection.settimeout(exchange.timeout)
+            # A node that refuses a large body answers and closes before it has read all of it.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                connection.sendall(exchange.request)
+            reading = read_response()
+            next(reading)
+            while True:
+                reading.send(connection.recv(_RECEIVE_BYTES))
+        except StopIteration as end:
+            finished, connection = connection, None
+            return self._finish(origin, finished, *end.value)
+        except OSError as error:
+            raise httpx.NetworkError(str(error)) from error
+        finally:
+            if connection is not None:
+                connection.close()
+
+    async def send_async(self, exchange: Exchange) -> httpx.Response:
+        """Raises the exceptions of httpx."""
+        origin, connection = exchange.origin, self._take(exchange.origin)
+        try:
+            if connection is None:
+                connection = await asyncio.wait_for(_connect(origin), exchange.connect_timeout)
+            answer = await asyncio.wait_for(_converse(connection, exchange.request), exchange.timeout)
+            finished, connection = connection, None
+            return self._finish(origin, finished, *answer)
+        except (OSError, asyncio.TimeoutError) as error:
+            raise httpx.NetworkError(str(error) or "timed out") from error
+        finally:
+            if connection is not None:
+                connection.close()
+
+    def _take(self, origin: Origin) -> socket.socket | None:
+        if self._process != os.getpid():
+            # These are the parent's connections.
+            self.close()
+            self._process = os.getpid()
+        with contextlib.suppress(KeyError, IndexError):
+            while True:
+                connection, since = self._idle[origin].pop()
+                if time.monotonic() - since < IDLE_SECONDS and _is_open(connection):
+                    return connection
+                connection.close()
+        return None
+
+    def _finish(self, origin: Origin, connection: Any, response: httpx.Response, stays_open: bool) -> httpx.Response:
+        idle = self._idle.setdefault(origin, collections.deque())
+        if stays_open and len(idle) < IDLE_MAX:
+            idle.append((connection, time.monotonic()))
+        else:
+            connection.close()
+        return response
+
+
+def _is_open(connection: socket.socket) -> bool:
+    """An unused connection has nothing to read, unless the node has closed it."""
+    try:
+        connection.setblocking(False)
+        connection.recv(1)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+async def _connect(origin: Origin) -> socket.socket:
+    loop = asyncio.get_running_loop()
+    try:
+        found = socket.getaddrinfo(origin.host, origin.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+    except socket.gaierror:
+        found = await loop.getaddrinfo(origin.host, origin.port, type=socket.SOCK_STREAM)
+    failure = OSError(f"{origin.host} has no address")
+    for family, kind, protocol, _, address in found:
+        with contextlib.ExitStack() as unused:
+            try:
+                connection = unused.enter_context(socket.socket(family, kind, protocol))
+                connection.setblocking(False)
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                await loop.sock_connect(connection, address)
+            except OSError as error:
+                failure = error
+                continue
+            unused.pop_all()
+            return connection
+    raise failure
+
+
+async def _converse(connection: socket.socket, request: bytes) -> tuple[httpx.Response, bool]:
+    loop = asyncio.get_running_loop()
+    with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+        await loop.sock_sendall(connection, request)
+    reading = read_response()
+    next(reading)
+    try:
+        while True:
+            reading.send(await loop.sock_recv(connection, _RECEIVE_BYTES))
+    except StopIteration as end:
+        response, stays_open = end.value
+        return response, stays_open

@@ -1,0 +1,42 @@
+"""Quorate in a Django project: add `"quorate_client.django"` to `INSTALLED_APPS`.
+
+- Each installed app's `tasks.py` is imported, and the name of a task includes its module.
+- A task that is sent inside a transaction is sent when that commits, and never if it is rolled back.
+- Database connections are closed around each task, as around a request.
+- `manage.py quorate_worker` runs the tasks.
+
+A project can have its own `Quorate` object, or use the one here: `from quorate_client.django import app`. That one gets
+its arguments from the setting `QUORATE`, such as `{"nodes": ["http://n1:8080"], "token": "…"}`.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import TYPE_CHECKING
+
+from .. import framework
+from ..app import Quorate
+from .integration import Django
+
+if TYPE_CHECKING:
+    app: Quorate
+
+
+def install() -> None:
+    """Django imports its apps before their models, so this comes before the first task is declared."""
+    if not isinstance(framework.current, Django):
+        framework.current = Django()
+
+
+@functools.cache
+def _default_app() -> Quorate:
+    from django.conf import settings
+
+    return Quorate(**getattr(settings, "QUORATE", {}))
+
+
+def __getattr__(name: str) -> Quorate:
+    """The app is made on first use, because the settings may not be loaded when this module is imported."""
+    if name == "app":
+        return _default_app()
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

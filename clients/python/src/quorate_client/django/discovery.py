@@ -1,0 +1,45 @@
+"""Finds the tasks of a Django project for a worker."""
+
+from __future__ import annotations
+
+import django
+from django.apps import apps
+from django.conf import settings
+from django.db import connections
+
+from .. import framework
+from ..app import Quorate
+
+ENTRIES = {"quorate_client.django", "quorate_client.django.apps.QuorateConfig"}
+
+
+def set_up() -> None:
+    """Loads the project, if it has installed Quorate's app."""
+    if not ENTRIES & set(settings.INSTALLED_APPS):
+        return
+    if not apps.ready:
+        django.setup()
+    # A child process opens its own.
+    connections.close_all()
+
+
+def find_app() -> Quorate:
+    """An app with all tasks of the project. Each `tasks.py` may have a `Quorate` object of its own."""
+    found = sorted((app for app in framework.apps if app.functions), key=lambda app: min(app.functions))
+    if not found:
+        raise ValueError("the project has no tasks; declare them in the tasks.py of an app in INSTALLED_APPS")
+    first, *others = found
+    for other in others:
+        if set(other.nodes) != set(first.nodes):
+            raise ValueError("the tasks of the project are on several clusters; name one app as module:variable")
+        first.functions |= other.functions
+        first.rates |= other.rates
+        first.declared_schedules |= other.declared_schedules
+    return first
+
+
+def __getattr__(name: str) -> Quorate:
+    """`quorate_client.django.discovery:app` names the result of `find_app` for `quorate-worker`."""
+    if name == "app":
+        return find_app()
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

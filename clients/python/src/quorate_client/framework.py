@@ -1,0 +1,33 @@
+"""The points at which a web framework changes the behaviour of all apps in a process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+from weakref import WeakSet
+
+from .hooks import Hooks
+
+if TYPE_CHECKING:
+    from .app import Quorate
+
+
+class Framework:
+    """No framework. `quorate_client.django` has a subclass."""
+
+    qualifies_names = False
+    """True if the default name of a task includes its module."""
+
+    def __init__(self) -> None:
+        self.hooks = Hooks()
+        """They run around the hooks of an app."""
+
+    def after_commit(self, send: Callable[[], None]) -> bool:
+        """Has `send` called when the open transaction commits. Returns false if there is none."""
+        return False
+
+
+current = Framework()
+
+apps: WeakSet[Quorate] = WeakSet()
+"""All apps of this process."""

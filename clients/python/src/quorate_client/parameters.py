@@ -1,0 +1,129 @@
+"""`Parameters` checks the arguments of a function, and converts them and its result as its annotations say."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from inspect import Parameter
+from typing import Any
+
+from .codecs import PLAIN, Codec, codec_of, resolve
+
+Arguments = tuple[list[Any], dict[str, Any]]
+
+_POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+_VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+
+class Parameters:
+    """Annotations are read on first use, because they may name classes further down in the module."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function = innermost(function)
+        self._inner = signature_of(function)
+        self._outer = self._inner
+        """Differs from `_inner` if a decorator wraps the function."""
+        if inspect.isfunction(function) and hasattr(function, "__wrapped__"):
+            self._outer = signature_of(function, follow_wrapped=False)
+
+    def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+        """Raises `TypeError` if the function cannot take these arguments."""
+        try:
+            self._inner.bind(*args, **kwargs)
+        except TypeError:
+            # A decorator may supply arguments, or have parameters of its own.
+            self._outer.bind(*args, **kwargs)
+            if all(one.kind in _VARIABLE for one in self._outer.parameters.values()):
+                self._inner.bind_partial(*args, **kwargs)
+
+    def dump(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
+        """The arguments as JSON values. Raises `TypeError` if one would change on the way."""
+        return self._convert(args, kwargs, Codec.dump)
+
+    def load(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
+        """The arguments for the function. Raises `TypeError` if one does not fit its annotation."""
+        return self._convert(args, kwargs, Codec.load)
+
+    def dump_result(self, result: Any) -> Any:
+        """A result that does not fit the annotation stays as it is, because the work is done."""
+        try:
+            return self._result.dump(result)
+        except (TypeError, ValueError):
+            return result
+
+    def load_result(self, data: Any) -> Any:
+        try:
+            return self._result.load(data)
+        except (TypeError, ValueError):
+            return data
+
+    @functools.cached_property
+    def _hints(self) -> dict[str, Any]:
+        return {name: self._resolve(one.annotation) for name, one in self._inner.parameters.items()}
+
+    @functools.cached_property
+    def _codecs(self) -> dict[str, Codec]:
+        return {name: codec_of(hint) for name, hint in self._hints.items()}
+
+    @functools.cached_property
+    def _result(self) -> Codec:
+        return codec_of(self._resolve(self._inner.return_annotation))
+
+    def _resolve(self, annotation: Any) -> Any:
+        if annotation is Parameter.empty:
+            return Any
+        module = inspect.getmodule(self._function)
+        return resolve(annotation, getattr(self._function, "__globals__", vars(module) if module else {}))
+
+    def _convert(
+        self, args: Sequence[Any], kwargs: Mapping[str, Any], convert: Callable[[Codec, Any], Any]
+    ) -> Arguments:
+        def one(name: str, value: Any) -> Any:
+            try:
+                return convert(self._codecs.get(name, PLAIN), value)
+            except Exception as error:
+                raise TypeError(f"`{name}`: {error}") from error
+
+        names = self._positional(args, kwargs)
+        more, more_named = (self._variable(kind) for kind in _VARIABLE)
+        return (
+            [one(names[at] if at < len(names) else more, value) for at, value in enumerate(args)],
+            {name: one(name if name in self._codecs else more_named, value) for name, value in kwargs.items()},
+        )
+
+    def _variable(self, kind: object) -> str:
+        return next((name for name, one in self._inner.parameters.items() if one.kind is kind), "*")
+
+    def _positional(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:
+        """The parameters that positional arguments go to."""
+        inner = [one for one in self._inner.parameters.values() if one.kind in _POSITIONAL]
+        names = [one.name for one in inner]
+        if self._outer is self._inner:
+            return names
+        supplied = sum(one.default is one.empty and one.name not in kwargs for one in inner) - len(args)
+        if supplied <= 0:
+            return names
+        outer = [name for name, one in self._outer.parameters.items() if one.kind in _POSITIONAL]
+        if outer and set(outer) <= set(names):
+            return outer
+        # The decorator supplies the first parameters if no task could carry them, as with a database session.
+        return names[supplied:] if all(map(self._is_opaque, names[:supplied])) else names
+
+    def _is_opaque(self, name: str) -> bool:
+        return self._codecs[name] is PLAIN and getattr(self._hints[name], "__module__", "") != "builtins"
+
+
+def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
+    return inspect.signature(function, follow_wrapped=follow_wrapped)
+
+
+def innermost(function: Callable[..., Any]) -> Any:
+    """The function inside of decorators and `functools.partial`."""
+    function = inspect.unwrap(function)
+    return innermost(function.func) if isinstance(function, functools.partial) else function

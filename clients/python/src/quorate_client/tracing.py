@@ -1,0 +1,41 @@
+"""Carries the trace context from `delay()` to the function. OpenTelemetry is used if the program has imported it."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from contextlib import AbstractContextManager
+
+from .running import RunningTask, running
+
+
+def current_context() -> dict[str, str]:
+    """The headers that continue the present trace, such as `traceparent`. Empty if there is none."""
+    headers: dict[str, str] = {}
+    if "opentelemetry.trace" in sys.modules:
+        from opentelemetry import propagate
+
+        propagate.inject(headers)
+    if not headers and (task := running.get(None)) is not None:
+        headers.update(task.trace)
+    return headers
+
+
+def span_of(task: RunningTask) -> AbstractContextManager[object]:
+    """Makes a span for one attempt the current one."""
+    if "opentelemetry.trace" not in sys.modules:
+        return contextlib.nullcontext()
+    from opentelemetry import context, propagate, trace
+
+    attributes = {
+        "messaging.system": "quorate",
+        "messaging.destination.name": task.queue,
+        "messaging.message.id": task.id,
+    }
+    with contextlib.ExitStack() as stack:
+        stack.callback(context.detach, context.attach(propagate.extract(task.trace)))
+        tracer = trace.get_tracer("quorate_client")
+        stack.enter_context(
+            tracer.start_as_current_span(task.name, kind=trace.SpanKind.CONSUMER, attributes=attributes)
+        )
+        return stack.pop_all()

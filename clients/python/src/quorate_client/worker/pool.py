@@ -1,0 +1,173 @@
+"""`Pool` runs functions in child processes, so that a task pays only for its own faults.
+
+A task runs in one of two kinds of processes:
+
+- An *isolated* process runs one task at a time. A crash or a kill harms no other task.
+- A *shared* process runs many tasks in one event loop. If it dies, each of them starts again in an isolated process,
+  in the same attempt. Only a task that dies alone is blamed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from ..app import Quorate
+from ..errors import QuorateError
+from ..names import find
+from ..task import Task
+from .functions import Failed, Outcome
+from .launch import Launcher
+from .leased import Leased
+from .process import STOP_SECONDS, NotStarted, Process, Suspect
+
+CHECK_SECONDS = 0.25
+
+ISOLATED_MAX = 64
+
+BLOCKED_MIN = 10.0
+"""The shortest time after which a shared process with a blocked event loop is killed."""
+
+
+@dataclass(frozen=True)
+class Limits:
+    shared: int = 1
+    """Shared processes that take tasks."""
+    isolated: int = ISOLATED_MAX
+    """Further tasks go to the shared processes, where plain functions run in threads."""
+    tasks_per_process: int | None = None
+    blocked_seconds: float = BLOCKED_MIN
+    """Time for which one task may block the others of a shared process."""
+
+
+class Pool:
+    """Needs the event loop of the main thread. It reaps all children of this process."""
+
+    shares_loop = False
+
+    def __init__(self, app: Quorate, launcher: Launcher, limits: Limits) -> None:
+        self.is_stopping = False
+        """True if the worker itself has got a SIGTERM. Then that of a child is part of the same stop."""
+        self._app = app
+        self._launcher = launcher
+        self._limits = limits
+        self._processes: list[Process] = []
+        self._crashing: set[str] = set()
+        """The functions that were running in a shared process when it died."""
+        self._changed = asyncio.Event()
+        self._checking: asyncio.Task[None] | None = None
+
+    async def start(self) -> None:
+        asyncio.get_running_loop().add_signal_handler(signal.SIGCHLD, self._reap)
+        self._checking = asyncio.create_task(self._check())
+        for _ in range(self._limits.shared):
+            self._add()
+
+    async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
+        function = find(self._app.functions, task.name)
+        wants_isolation, needs_isolation = self._wants_isolation(function), False
+        while True:
+            while (process := self._choose(wants_isolation, needs_isolation)) is None:
+                await self._change()
+            ending = await process.run(task, function)
+            if isinstance(ending, NotStarted):
+                wants_isolation = True
+            elif not isinstance(ending, Suspect):
+                return report(ending)
+            elif await self._may_run_twice(task):
+                needs_isolation = True
+                if function is not None:
+                    self._crashing.add(function.name)
+            else:
+                return report(Failed(f"its {ending.reason}, and the task must not run twice"))
+
+    async def close(self) -> None:
+        for process in list(self._processes):
+            process.retire()
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(self._all_ended(), STOP_SECONDS)
+        for process in self._processes:
+            process.kill("was killed, because the worker stops")
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(self._all_ended(), STOP_SECONDS)
+        if self._checking is not None:
+            self._checking.cancel()
+
+    def _wants_isolation(self, function: Task[..., Any, Any] | None) -> bool:
+        """True if the function may have to be killed, or could not start again after the crash of another one."""
+        return function is not None and (
+            not function.is_async
+            or function.timeout is not None
+            or function.options.get("retries") == 0
+            or function.name in self._crashing
+        )
+
+    async def _may_run_twice(self, task: Leased) -> bool:
+        """Only the cluster knows if the call or the queue has limited the task to one attempt."""
+        try:
+            return (await self._app.tasks.get(task.id))["attempts_max"] > 1
+        except QuorateError:
+            return False
+
+    def _choose(self, wants_isolation: bool, needs_isolation: bool) -> Process | None:
+        limit = max(self._limits.isolated, 1) if needs_isolation else self._limits.isolated
+        if limit and (wants_isolation or needs_isolation):
+            isolated = [process for process in self._processes if process.is_shared is False]
+            if idle := next((one for one in isolated if not one.attempts and not one.is_retired), None):
+                return idle
+            if sum(bool(process.attempts) for process in isolated) < limit:
+                return self._fresh(is_shared=False)
+        if needs_isolation:
+            return None
+        shared = self._responsive()
+        least = min(shared, key=lambda process: len(process.attempts), default=None)
+        if least is None or (least.attempts and len(shared) < self._limits.shared):
+            return self._fresh(is_shared=True)
+        return least
+
+    def _responsive(self) -> list[Process]:
+        return [one for one in self._processes if one.is_shared and not one.is_retired and not one.is_blocked]
+
+    def _fresh(self, *, is_shared: bool) -> Process:
+        process = next((one for one in self._processes if one.is_shared is None and not one.is_retired), None)
+        process = process or self._add()
+        process.is_shared = is_shared
+        return process
+
+    def _add(self) -> Process:
+        self._processes.append(Process(self._launcher, self._limits.tasks_per_process, self._notice))
+        return self._processes[-1]
+
+    def _notice(self, process: Process) -> None:
+        if process.has_ended and process in self._processes:
+            self._processes.remove(process)
+        self._changed.set()
+
+    async def _change(self) -> None:
+        self._changed.clear()
+        await self._changed.wait()
+
+    async def _all_ended(self) -> None:
+        while self._processes:
+            await self._change()
+
+    def _reap(self) -> None:
+        """As the first process of a container, the supervisor also inherits the orphans of tasks."""
+        with contextlib.suppress(ChildProcessError):
+            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+                for process in [one for one in self._processes if one.pid == ended[0]]:
+                    process.exited(ended[1])
+
+    async def _check(self) -> None:
+        while True:
+            await asyncio.sleep(CHECK_SECONDS)
+            for process in list(self._processes):
+                process.check(CHECK_SECONDS, blocked_max=self._limits.blocked_seconds, is_stopping=self.is_stopping)
+            # These took the place of processes that are no longer blocked.
+            for process in self._responsive()[self._limits.shared :]:
+                process.retire()

@@ -1,0 +1,314 @@
+"""`Process`: one child process, as its supervisor sees it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import signal
+import socket
+import tempfile
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from ..task import Task
+from . import channel
+from .channel import Frames, Status, frame
+from .child import Descriptors
+from .functions import Failed, HandedBack, Outcome, Succeeded, too_long
+from .launch import Launcher
+from .leased import Leased
+
+log = logging.getLogger("quorate.worker")
+
+STOP_SECONDS = 2.0
+"""Time that a function gets to clean up after a timeout or a cancellation. Then its process is killed."""
+
+BLOCKED_SECONDS = 1.0
+"""A shared process whose event loop stands still for so long gets no tasks, and loses those that it has not started."""
+
+
+@dataclass(frozen=True)
+class NotStarted:
+    """The function did not start, and never will in this process."""
+
+
+@dataclass(frozen=True)
+class Suspect:
+    """The process died while it ran several tasks. Any of them may be the cause."""
+
+    reason: str
+
+
+Ending = Outcome | NotStarted | Suspect
+
+
+@dataclass(eq=False)
+class Attempt:
+    task: Leased
+    function: Task[..., Any, Any] | None
+    ending: asyncio.Future[Ending]
+    number: int = 0
+    """0 until it is sent."""
+    start_by: float = float("inf")
+    timer: asyncio.TimerHandle | None = None
+    is_late: bool = False
+    is_stopping: bool = False
+
+
+class Process:
+    """Every attempt that it gets has exactly one ending, whatever the process does."""
+
+    def __init__(self, launcher: Launcher, tasks_max: int | None, changed: Callable[[Process], None]) -> None:
+        """`changed` is called when an attempt or the process has ended."""
+        self.pid = 0
+        self.is_shared: bool | None = None
+        """`None` until its first task."""
+        self.attempts: list[Attempt] = []
+        self.is_retired = False
+        """True if it gets no further task, and ends after its last one."""
+        self.has_ended = False
+        self._loop = asyncio.get_running_loop()
+        self._tasks_left = float("inf") if tasks_max is None else tasks_max
+        self._changed = changed
+        self._is_ready = False
+        self._has_hung_function = False
+        self._kill_reason: str | None = None
+        self._blocked_for = 0.0
+        self._sent = 0
+        self._frames = Frames()
+        self._unsent = bytearray()
+        self._files = contextlib.ExitStack()
+        self._loop.call_soon(self._start, launcher)
+
+    @property
+    def is_blocked(self) -> bool:
+        return bool(self.is_shared) and self._is_ready and self._status.silence > BLOCKED_SECONDS
+
+    async def run(self, task: Leased, function: Task[..., Any, Any] | None) -> Ending:
+        """A cancellation stops the function, and waits for that."""
+        attempt = Attempt(task, function, self._loop.create_future())
+        self.attempts.append(attempt)
+        self._tasks_left -= 1
+        self.is_retired |= self._tasks_left <= 0
+        if self._is_ready:
+            self._send_attempt(attempt)
+        try:
+            return await asyncio.shield(attempt.ending)
+        except asyncio.CancelledError:
+            self._stop(attempt)
+            await asyncio.shield(attempt.ending)
+            raise
+
+    def retire(self) -> None:
+        self.is_retired = True
+        if self.attempts or self.has_ended:
+            return
+        if self._has_hung_function or not self._is_ready:
+            self.kill("was killed, because a function did not stop")
+        else:
+            with contextlib.suppress(OSError):
+                self._socket.shutdown(socket.SHUT_WR)
+            self._loop.call_later(STOP_SECONDS, self.kill, "did not end")
+
+    def kill(self, reason: str) -> None:
+        self.is_retired = True
+        self._kill_reason = self._kill_reason or reason
+        self._signal(signal.SIGKILL)
+
+    def check(self, elapsed: float, *, blocked_max: float, is_stopping: bool) -> None:
+        """Looks at the shared status. Call it regularly."""
+        if not self._is_ready:
+            return
+        if self._status.signal and not is_stopping:
+            self.kill(f"was ended by {signal.Signals(self._status.signal).name}")
+        # In this order: a task that is accepted after this time does not start.
+        now, accepted = time.monotonic(), self._status.accepted
+        for attempt in [one for one in self.attempts if one.number > accepted and one.start_by < now]:
+            self._end(attempt, NotStarted())
+        if not self.is_blocked:
+            self._blocked_for = 0.0
+            return
+        if not self._blocked_for and (names := sorted({attempt.task.name for attempt in self.attempts})):
+            log.warning("the event loop of process %s is blocked; it runs %s", self.pid, ", ".join(names))
+        self._blocked_for += elapsed
+        # A single task blocks only itself.
+        if self._blocked_for > blocked_max and (len(self.attempts) != 1 or self._has_hung_function):
+            self.kill(f"was killed, because its event loop was blocked for {blocked_max:.0f} s")
+
+    def exited(self, wait_status: int) -> None:
+        """The supervisor has reaped the process."""
+        self._signal(signal.SIGKILL, group=True)
+        self.has_ended = True
+        while self._receive():
+            pass
+        code = os.waitstatus_to_exitcode(wait_status)
+        reason = f"process {self.pid} {self._kill_reason or _fate(code)}"
+        if self.attempts or not self.is_retired:
+            log.warning("%s", reason)
+        self._close(reason)
+
+    # Starting and ending
+
+    def _start(self, launcher: Launcher) -> None:
+        if self.is_retired and not self.attempts:
+            return self._close("it is not needed")
+        try:
+            with contextlib.ExitStack() as theirs:
+                self._socket, other = socket.socketpair()
+                self._files.enter_context(self._socket).setblocking(False)
+                theirs.enter_context(other)
+                lifeline, ours = os.pipe()
+                theirs.callback(os.close, lifeline)
+                self._files.callback(os.close, ours)
+                status = _shared_file()
+                theirs.callback(os.close, status)
+                os.ftruncate(status, Status.BYTES)
+                self._status = self._files.enter_context(contextlib.closing(Status(status)))
+                self.pid = launcher.start(Descriptors(other.fileno(), status, lifeline))
+        except OSError as error:
+            log.warning("no process can be started: %s", error)
+            return self._close(str(error))
+        self._loop.add_reader(self._socket, self._receive)
+        self._files.callback(self._loop.remove_reader, self._socket)
+        self._files.callback(self._loop.remove_writer, self._socket)
+
+    def _close(self, reason: str) -> None:
+        was_ready, accepted = self._is_ready, self._status.accepted if self._is_ready else 0
+        self.has_ended, self.is_retired, self._is_ready = True, True, False
+        self._files.close()
+        is_only_cause = sum(attempt.number <= accepted for attempt in self.attempts) + self._has_hung_function == 1
+        for attempt in list(self.attempts):
+            if not was_ready:
+                self._end(attempt, HandedBack(f"the worker cannot start a process: {reason}"))
+            elif attempt.number > accepted:
+                self._end(attempt, NotStarted())
+            else:
+                self._end(attempt, Failed(f"its {reason}") if is_only_cause or attempt.is_late else Suspect(reason))
+        self._changed(self)
+
+    def _signal(self, number: int, *, group: bool = False) -> None:
+        if self.pid and not self.has_ended:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                (os.killpg if group else os.kill)(self.pid, number)
+
+    # Attempts
+
+    def _send_attempt(self, attempt: Attempt) -> None:
+        self._sent += 1
+        attempt.number = self._sent
+        if self.is_shared:
+            attempt.start_by = time.monotonic() + BLOCKED_SECONDS
+        task = attempt.task
+        fields = task.id, task.queue, task.payload, task.attempt
+        self._send(frame(channel.RUN, attempt.number, attempt.start_by, not self.is_shared, *fields))
+        if attempt.function is not None and attempt.function.timeout is not None:
+            attempt.timer = self._loop.call_later(attempt.function.timeout, self._time_out, attempt)
+
+    def _time_out(self, attempt: Attempt) -> None:
+        attempt.is_late = True
+        self._stop(attempt)
+
+    def _stop(self, attempt: Attempt) -> None:
+        if attempt.ending.done() or attempt.is_stopping:
+            return
+        attempt.is_stopping = True
+        if not attempt.number:
+            return self._end(attempt, NotStarted())
+        # The event loop of the child has its own timer for a timeout.
+        if not attempt.is_late:
+            self._send(frame(channel.STOP, attempt.number))
+        if not self.is_shared and not (attempt.function and attempt.function.is_async):
+            # The function may leave anything half done, such as a program that it has started.
+            self.is_retired = True
+            self._signal(signal.SIGUSR1)
+        if attempt.timer:
+            attempt.timer.cancel()
+        attempt.timer = self._loop.call_later(STOP_SECONDS, self._give_up, attempt)
+
+    def _give_up(self, attempt: Attempt) -> None:
+        self._has_hung_function = self.is_retired = True
+        self._end(attempt, Failed("the function did not stop"))
+
+    def _end(self, attempt: Attempt, ending: Ending) -> None:
+        if attempt.is_late and attempt.function is not None and isinstance(ending, Failed):
+            ending = _timed_out(attempt.function, ending)
+        self.attempts.remove(attempt)
+        if attempt.timer:
+            attempt.timer.cancel()
+        attempt.ending.set_result(ending)
+        if self.is_retired:
+            self.retire()
+        self._changed(self)
+
+    # The channel
+
+    def _send(self, message: bytes) -> None:
+        if not self._unsent:
+            self._loop.call_soon(self._flush)
+        self._unsent += message
+
+    def _flush(self) -> None:
+        if self.has_ended:
+            return
+        try:
+            del self._unsent[: self._socket.send(self._unsent)]
+        except BlockingIOError:
+            pass
+        except OSError:
+            self._unsent.clear()
+        if self._unsent:
+            self._loop.add_writer(self._socket, self._flush)
+        else:
+            self._loop.remove_writer(self._socket)
+
+    def _receive(self) -> bool:
+        """False if there was nothing to read."""
+        try:
+            received = self._socket.recv(256 * 1024)
+        except BlockingIOError:
+            return False
+        except OSError:
+            received = b""
+        if not received:
+            # A process without its channel is of no use. One that is dying keeps its own exit status.
+            self._loop.remove_reader(self._socket)
+            self._loop.call_later(STOP_SECONDS, self.kill, "closed its connection to the worker")
+        for kind, *details in self._frames.feed(received):
+            if kind == channel.READY:
+                self._is_ready = True
+                for attempt in self.attempts:
+                    self._send_attempt(attempt)
+            elif ended := next((one for one in self.attempts if one.number == details[0]), None):
+                self._end(ended, _ending(details[1]))
+        return bool(received)
+
+
+def _ending(outcome: Any) -> Ending:
+    if outcome is None:
+        return NotStarted()
+    return Succeeded(outcome) if isinstance(outcome, bytes) else Failed(*outcome)
+
+
+def _timed_out(function: Task[..., Any, Any], failed: Failed) -> Failed:
+    """Keeps the lines of code from the error that the interruption has caused."""
+    lines = [line for line in failed.error.splitlines() if line.startswith("  ")]
+    error = "\n".join([f"TimeoutError: {too_long(function)}", *lines])
+    return Failed(error, retry=issubclass(TimeoutError, function.retry_for))
+
+
+def _fate(code: int) -> str:
+    if code >= 0:
+        return f"exited with code {code}"
+    name = next((known.name for known in signal.Signals if known == -code), f"signal {-code}")
+    return f"was killed by {name}" + (", perhaps for its memory" if -code == signal.SIGKILL else "")
+
+
+def _shared_file() -> int:
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create("quorate-status")
+    with tempfile.TemporaryFile() as file:
+        return os.dup(file.fileno())

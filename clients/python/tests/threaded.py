@@ -1,0 +1,16 @@
+"""An app whose import starts a thread, which a fork would not have."""
+
+import os
+import threading
+
+from quorate_client import Quorate
+
+app = Quorate()
+helper = threading.Thread(target=threading.Event().wait, daemon=True)
+helper.start()
+IMPORTED_BY = os.getpid()
+
+
+@app.task
+def inspect() -> list[bool]:
+    return [helper.is_alive(), os.getpid() == IMPORTED_BY]
