@@ -1,0 +1,115 @@
+"""`quorate_client.django`: `examples/django` under gunicorn, and a project with two apps."""
+
+import contextlib
+import os
+import subprocess
+import sys
+import textwrap
+from pathlib import Path
+
+import httpx
+
+from conftest import descendants, free_ports, wait_until
+
+EXAMPLE = Path(__file__).parents[3] / "examples/django"
+
+
+@contextlib.contextmanager
+def serving(arguments, folder, environment, log, ready):
+    with log.open("w") as output:
+        process = subprocess.Popen(
+            [sys.executable, *arguments], cwd=folder, env=environment, stdout=output, stderr=output
+        )
+    try:
+        wait_until(lambda: ready in log.read_text() or process.poll() is not None, f"{arguments} has started", 60)
+        assert process.poll() is None, log.read_text()
+        yield process
+    finally:
+        process.terminate()
+        code = process.wait(timeout=60)
+    assert code == 0
+    assert "Traceback" not in log.read_text()
+
+
+def open_files(pid):
+    return [os.path.realpath(link) for link in Path(f"/proc/{pid}/fd").iterdir()]
+
+
+def test_the_example_runs_under_gunicorn(cluster, app, tmp_path):
+    database, port = str(tmp_path / "db.sqlite3"), free_ports(1)
+    environment = {**os.environ, "QUORATE_URL": ",".join(cluster.urls), "DATABASE": database, "HOME": str(tmp_path)}
+    subprocess.run([sys.executable, "manage.py", "migrate"], cwd=EXAMPLE, env=environment, check=True)
+    gunicorn = ["-m", "gunicorn", "config.wsgi", "--preload", "--workers=2", f"--bind=127.0.0.1:{port}"]
+    with (
+        serving(["manage.py", "quorate_worker"], EXAMPLE, environment, tmp_path / "worker.log", "serves") as worker,
+        serving(gunicorn, EXAMPLE, environment, tmp_path / "web.log", "Booting worker"),
+        httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=60) as web,
+    ):
+        assert web.post("/orders", data={"total": "5000"}).status_code == 409
+        ids = [web.post("/orders", data={"total": "19.90"}).json()["id"] for _ in range(4)]
+        assert web.get("/revenue").json() == {"revenue": "79.60"}
+        tasks = app.sync.tasks.list(queue="receipts")["data"]
+        assert sorted(task["payload"]["args"][0] for task in tasks) == sorted(ids), "a rollback sends no task"
+        for task in tasks:
+            app.result(task["id"]).wait(timeout=60)
+            assert (task["payload"]["task"], task.get("last_error")) == ("orders.tasks.write_receipt", None)
+        assert web.get(f"/orders/{ids[0]}").json()["receipt"].startswith("Please pay 19.90 EUR by ")
+        for pid in (worker.pid, *descendants(worker.pid)):
+            assert database not in open_files(pid), "connections are closed after each task"
+    assert app.sync.schedules.get("orders.tasks.delete_empty_orders")["cron"] == "0 3 * * *"
+    app.sync.schedules.delete("orders.tasks.delete_empty_orders")
+
+
+PROJECT = {
+    "settings.py": """
+        INSTALLED_APPS = ["mail", "quorate_client.django", "texts"]
+        DATABASES = {name: {"ENGINE": "django.db.backends.sqlite3", "NAME": name} for name in ("default", "other")}
+    """,
+    "mail/tasks.py": """
+        from quorate_client import Quorate
+        app = Quorate()
+        @app.task(queue="two-apps")
+        def send(): return "mail"
+        @app.task(queue="two-apps")
+        def only_here(): return "short"
+    """,
+    "texts/tasks.py": """
+        from quorate_client.django import app
+        @app.task(queue="two-apps")
+        def send(): return "text"
+    """,
+    "check.py": """
+        import django, pytest
+        django.setup()
+        from django.db import transaction
+        import mail.tasks, texts.tasks
+
+        def sent():
+            return len(mail.tasks.app.sync.tasks.list(queue="two-apps")["data"])
+
+        with transaction.atomic(using="other"):
+            with transaction.atomic():
+                first = mail.tasks.send.delay()
+                (second,) = texts.tasks.app.sync.enqueue_all([texts.tasks.send.s()])
+                with pytest.raises(KeyError), transaction.atomic():
+                    texts.tasks.send.delay_on_commit()
+                    raise KeyError
+                with pytest.raises(RuntimeError, match="when its transaction commits"):
+                    first.id
+            assert sent() == 0
+            mail.tasks.send.with_options(on_commit=False).delay()
+            assert sent() == 1
+        assert sent() == 3
+        assert [first.wait(timeout=60), second.wait(timeout=60)] == ["mail", "text"]
+        assert mail.tasks.app.send_task("only_here", queue="two-apps").wait(timeout=60) == "short"
+    """,
+}
+
+
+def test_apps_keep_their_tasks_apart_and_send_them_after_all_transactions(cluster, tmp_path):
+    for name, text in PROJECT.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(textwrap.dedent(text))
+    environment = {**os.environ, "QUORATE_URL": ",".join(cluster.urls), "DJANGO_SETTINGS_MODULE": "settings"}
+    with serving(["-m", "django", "quorate_worker"], tmp_path, environment, tmp_path / "worker.log", "serves"):
+        subprocess.run([sys.executable, "check.py"], cwd=tmp_path, env=environment, check=True)

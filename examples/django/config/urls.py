@@ -1,0 +1,9 @@
+from django.urls import path
+
+from orders import views
+
+urlpatterns = [
+    path("orders", views.place),
+    path("orders/<uuid:order_id>", views.show),
+    path("revenue", views.report),
+]
