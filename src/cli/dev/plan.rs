@@ -159,7 +159,8 @@ mod tests {
     use std::path::Path;
 
     fn args(dir: &Path) -> args::Dev {
-        args::Dev { nodes: 3, data_dir: dir.to_owned(), http: "127.0.0.1:8080".into(), cluster_port: 7101 }
+        let (data_dir, http) = (dir.to_owned(), "127.0.0.1:8080".into());
+        args::Dev { nodes: 3, data_dir, http, cluster_port: 7101, test: false, stop_on_stdin_eof: false }
     }
 
     #[test]
