@@ -11,6 +11,7 @@ use crate::{
 };
 use quorate_http::App;
 use quorate_runtime::Builder;
+use utoipa::OpenApi;
 
 /// Registers the entities and the dispatcher. Do the same on every node.
 pub fn register(builder: Builder) -> Builder {
@@ -28,5 +29,5 @@ pub fn register(builder: Builder) -> Builder {
 
 /// This app's part of the HTTP interface.
 pub fn app() -> App {
-    App { routes: api::routes(), description: Some(api::openapi::description()), ..App::default() }
+    api::routes().into_app(api::openapi::Description::openapi())
 }

@@ -1,5 +1,6 @@
 //! [`HumanDuration`]: durations in requests, written as in the configuration.
 
+use quorate_http::time::duration_ms;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{borrow::Cow, fmt, time::Duration};
 use utoipa::{
@@ -55,11 +56,9 @@ impl de::Visitor<'_> for Text {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<HumanDuration, E> {
         let shown: String = text.chars().take(32).collect();
-        let duration = humantime::parse_duration(text);
-        let duration =
-            duration.map_err(|_| E::custom(format!("`{shown}` is not a duration such as \"30s\" or \"15m\"")))?;
-        let ms = u64::try_from(duration.as_millis());
-        ms.map(|ms| HumanDuration { ms }).map_err(|_| E::custom(format!("`{shown}` is too long")))
+        let ms = duration_ms(text);
+        let ms = ms.ok_or_else(|| E::custom(format!("`{shown}` is not a duration such as \"30s\" or \"15m\"")))?;
+        Ok(HumanDuration { ms })
     }
 }
 

@@ -22,16 +22,20 @@ use axum::{
 use futures::future::join_all;
 use quorate_entity::EntityKey;
 use quorate_http::{
-    Api,
+    Api, Routes,
     conditions::Conditions,
     extract::{Json, Params},
     problem::{FieldError, Problem},
-    reply,
+    reply, routes,
 };
 use quorate_runtime::cluster::Idempotency;
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 use utoipa::ToSchema;
+
+pub fn routes() -> Routes {
+    routes![enqueue, complete]
+}
 
 /// Maximum size of the payloads that are sent to a queue at once. One message between nodes has room for twice as much.
 const SEND_BYTES_MAX: usize = 512 << 10;

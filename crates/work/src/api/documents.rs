@@ -15,18 +15,23 @@ use axum::{
 };
 use quorate_entity::{EntityKey, Place};
 use quorate_http::{
-    Api,
+    Api, Routes,
     conditions::Conditions,
     extract::{AnyJson, Json, Params, invalid},
     lists::{Asked, no_place, page},
     problem::{Code, Problem},
     reply::{self, List},
     resource::{Get, Shown},
+    routes,
     time::rfc3339,
 };
 use quorate_runtime::cluster::{Answer, Listing};
 use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
+
+pub fn routes() -> Routes {
+    routes![put, read, patch, delete, list]
+}
 
 /// The longest `ttl`.
 const TTL_MAX: HumanDuration = HumanDuration::of_s(10 * 366 * 24 * 3600);

@@ -2,7 +2,6 @@
 
 pub use quorate_http::openapi::*;
 
-use super::{batches, documents, queues, schedules, task_lists, tasks, workers};
 use utoipa::{IntoParams, OpenApi};
 
 #[derive(OpenApi)]
@@ -19,22 +18,12 @@ use utoipa::{IntoParams, OpenApi};
         (name = "schedules", description = "Tasks at certain times"),
         (name = "documents", description = "JSON under a name"),
     ),
-    paths(
-        tasks::enqueue, tasks::read, tasks::cancel, task_lists::list,
-        batches::enqueue, batches::complete,
-        workers::lease, workers::complete, workers::fail,
-        workers::extend, workers::release,
-        queues::put, queues::read,
-        schedules::put, schedules::read, schedules::list, schedules::delete,
-        schedules::pause, schedules::resume, schedules::trigger,
-        documents::put, documents::read, documents::patch, documents::delete,
-        documents::list,
-    ),
 )]
-struct Description;
+pub(crate) struct Description;
 
+/// The description of this app's routes.
 pub fn description() -> utoipa::openapi::OpenApi {
-    Description::openapi()
+    super::routes().describe(Description::openapi())
 }
 
 #[derive(IntoParams)]

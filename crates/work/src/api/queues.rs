@@ -8,12 +8,18 @@ use crate::{
 };
 use axum::{extract::Path, http::StatusCode, response::Response};
 use quorate_http::{
+    Routes,
     change::Change,
     problem::{FieldError, Problem},
     resource::{self, Get, Shown},
+    routes,
 };
 use serde::Serialize;
 use utoipa::ToSchema;
+
+pub fn routes() -> Routes {
+    routes![put, read]
+}
 
 /// A queue and its settings.
 #[derive(Debug, Serialize, ToSchema)]

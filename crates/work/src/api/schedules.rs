@@ -16,18 +16,23 @@ use axum::{
 };
 use quorate_entity::Place;
 use quorate_http::{
-    Api,
+    Api, Routes,
     change::{Change, OptionalChange},
     extract::{Nothing, Params},
     lists::{Asked, no_place},
     problem::{Code, Problem},
     reply::{self, List},
     resource::{self, Get},
+    routes,
 };
 use quorate_runtime::cluster::{Consistency, Listing};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
+
+pub fn routes() -> Routes {
+    routes![put, read, list, delete, pause, resume, trigger]
+}
 
 /// The longest wait for the task of a triggered schedule.
 const TASK_WAIT: Duration = Duration::from_secs(2);

@@ -11,13 +11,18 @@ use crate::tasks::{
 use axum::{Json, extract::State, http::Uri};
 use quorate_entity::Place;
 use quorate_http::{
-    Api,
+    Api, Routes,
     extract::{Params, invalid},
     lists::{Asked, no_place},
     problem::Problem,
     reply::List,
+    routes,
 };
 use quorate_runtime::cluster::{Consistency, Listing};
+
+pub fn routes() -> Routes {
+    routes![list]
+}
 
 /// List tasks, newest first.
 ///

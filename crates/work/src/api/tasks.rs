@@ -15,7 +15,7 @@ use axum::{
     response::Response,
 };
 use quorate_http::{
-    Api,
+    Api, Routes,
     change::{Change, OptionalChange},
     conditions::Conditions,
     extract::{Json, Nothing, Params, entity_id},
@@ -23,11 +23,16 @@ use quorate_http::{
     problem::{Code, Problem},
     reply,
     resource::{self, Get, OWNER_PAUSE, add_location, add_waited},
+    routes,
 };
 use quorate_runtime::cluster::{AskOptions, Consistency, Idempotency, Snapshot};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
+
+pub fn routes() -> Routes {
+    routes![enqueue, read, cancel]
+}
 
 impl From<Refused> for Problem {
     fn from(refused: Refused) -> Self {

@@ -25,12 +25,12 @@ use axum::{
 };
 use futures::future::join_all;
 use quorate_http::{
-    Api, Draining,
+    Api, Draining, Routes,
     change::Change,
     conditions::Conditions,
     extract::{Json, OptionalJson, Params},
     problem::{Code, Problem},
-    reply,
+    reply, routes,
     sse::stopping,
     time::rfc3339,
 };
@@ -38,6 +38,10 @@ use serde::Serialize;
 use std::time::Duration;
 use tokio::{sync::oneshot, time::Instant};
 use utoipa::ToSchema;
+
+pub fn routes() -> Routes {
+    routes![lease, complete, fail, extend, release]
+}
 
 /// The longest wait for a task. A request with a longer one is answered earlier.
 const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use crate::{
 };
 use quorate_http::{
     problem::{Code, FieldError, Problem},
-    time::parse_rfc3339,
+    time::{duration_ms, parse_rfc3339},
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -113,8 +113,7 @@ impl EnqueueTask {
 
 /// A time, or a duration from now.
 fn deadline(text: &str, now_ms: u64) -> Option<u64> {
-    let duration = humantime::parse_duration(text).ok().and_then(|duration| u64::try_from(duration.as_millis()).ok());
-    duration.map(|duration| now_ms.saturating_add(duration)).or_else(|| parse_rfc3339(text))
+    duration_ms(text).map(|ms| now_ms.saturating_add(ms)).or_else(|| parse_rfc3339(text))
 }
 
 /// Refuses JSON that is too large for a task.
