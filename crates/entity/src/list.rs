@@ -6,7 +6,8 @@ use std::borrow::Cow;
 /// The position of an entity in one list of its type. Each value has a list of its own, such as `status` = `confirmed`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Row {
-    /// The list's name, at most 64 bytes.
+    /// The list's name, at most 64 bytes. Shards count the rows of a list whose name begins with `#`: see
+    /// [`Row::is_counted`].
     pub list: &'static str,
     /// The value that this list is for; empty if the list has no values.
     pub of: Cow<'static, str>,
@@ -26,6 +27,12 @@ pub struct Place {
 impl Row {
     pub fn new(list: &'static str, of: impl Into<Cow<'static, str>>, order: u64) -> Self {
         Self { list, of: of.into(), order }
+    }
+
+    /// True if the shard keeps the number of rows with this `list` and `of`, so that a service can read it without a
+    /// scan. That needs a name that begins with `#`, and an `of` of at most 512 bytes.
+    pub fn is_counted(&self) -> bool {
+        self.list.starts_with('#') && self.of.len() <= 512
     }
 }
 

@@ -5,6 +5,7 @@ use crate::{
     owner::{Answer, Ask, ShardRequest, services::OwnerService},
     request::Unavailable,
 };
+use futures::future::try_join_all;
 use quorate_entity::{GroupId, ShardId, wire};
 use std::time::Duration;
 
@@ -21,10 +22,33 @@ impl Cluster {
         request: &S::Request,
         timeout: Duration,
     ) -> Result<S::Reply, Unavailable> {
+        self.ask_service::<S>(|shards| ShardId::of(placement, shards), request, timeout).await
+    }
+
+    /// Like [`Cluster::ask_owner`], for the owners of all shards. The replies are in the order of the shards.
+    ///
+    /// # Errors
+    /// One of them did not answer in time, or its build has no such service.
+    pub async fn ask_owners<S: OwnerService>(
+        &self,
+        request: &S::Request,
+        timeout: Duration,
+    ) -> Result<Vec<S::Reply>, Unavailable> {
+        let shards = self.node().router(timeout).await?.shards();
+        try_join_all((0..shards).map(|shard| self.ask_service::<S>(move |_| ShardId(shard), request, timeout))).await
+    }
+
+    /// `shard` chooses one, given the number of shards.
+    async fn ask_service<S: OwnerService>(
+        &self,
+        shard: impl FnOnce(u16) -> ShardId,
+        request: &S::Request,
+        timeout: Duration,
+    ) -> Result<S::Reply, Unavailable> {
         let invalid = |error: quorate_entity::codec::Error| Unavailable::Invalid { detail: error.to_string() };
         let request = wire::encode("request", request).map_err(invalid)?.into();
         let router = self.node().router(timeout).await?;
-        let group = GroupId(ShardId::of(placement, router.shards()).0);
+        let group = GroupId(shard(router.shards()).0);
         let ask = Ask::Service { name: S::NAME.to_owned(), request };
         match router.ask_shard(ShardRequest { group, ask }, timeout).await? {
             Answer::Service(reply) => wire::decode("reply", &reply).map_err(invalid),

@@ -11,7 +11,7 @@ use super::{gauges::ShardGauge, session::Session};
 use crate::{
     replica::{
         changed_entities::{Changed, ChangedEntities},
-        dead_letters::LETTERS_MAX,
+        dead_letters::{EffectId, LETTERS_MAX},
         keys,
     },
     request::{Idempotency, Unavailable},
@@ -127,6 +127,35 @@ impl OwnedShard {
         let rows = self.0.machine.look_mut(|state| state.scan_rows(&start, &end, limit)).map_err(unreadable)?;
         let places = rows.iter().filter_map(|(key, _)| keys::parse_place(&list, key));
         Ok(places.map(|(order, id)| Place { order, id: id.to_owned() }).collect())
+    }
+
+    /// Up to `limit` values of a [counted](quorate_entity::Row::is_counted) list in this shard, each with its number of
+    /// rows. They begin with `prefix`, come after `after`, and are sorted by their bytes.
+    ///
+    /// # Errors
+    /// The list cannot be read.
+    pub fn counts<E: Entity>(
+        &self,
+        (list, prefix): (&str, &str),
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, u64)>, Unavailable> {
+        self.0.machine.look_mut(|state| state.counts((E::TYPE, list), prefix, after, limit)).map_err(unreadable)
+    }
+
+    /// Up to `limit` dead letters of this shard after `after`: each with its entity, and the time at which it was given up.
+    ///
+    /// # Errors
+    /// A letter cannot be read.
+    pub fn dead_letters(
+        &self,
+        after: Option<EffectId>,
+        limit: usize,
+    ) -> Result<Vec<(EffectId, EntityKey, u64)>, Unavailable> {
+        let after = after.map_or(0, |after| after.number);
+        let letters = self.0.machine.look(|state| state.letters_after(after, limit)).map_err(unreadable)?;
+        let id = |number| EffectId { shard: self.id(), number };
+        Ok(letters.into_iter().map(|(number, letter)| (id(number), letter.outgoing.from, letter.at_ms)).collect())
     }
 
     /// The reply that an entity of this shard keeps under an idempotency key, if there is one.

@@ -17,6 +17,7 @@
 //! | `d` number | a dead letter |
 //! | `s` entity | exists if an operator has stopped the entity |
 //! | `l` type, list, of, order, id | a row of a list |
+//! | `l` type, 0xff, list, of | the number of rows of a counted list |
 //! | `v` | versions of the lists, by type |
 //! | `g` number | a page of the index of applied entries: term and hash of 64 entries |
 //! | `c` | the running hash over replicated rows |

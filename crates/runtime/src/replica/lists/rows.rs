@@ -66,9 +66,11 @@ impl AppliedState {
     pub fn move_rows(&mut self, key: &EntityKey, before: &[Row], after: &[Row]) {
         for row in before.iter().filter(|row| !after.contains(row)) {
             self.overlay.local().delete(keys::row(key, row));
+            self.count_row(&key.entity_type, row, -1);
         }
         for row in after.iter().filter(|row| !before.contains(row)) {
             self.overlay.local().put_new(keys::row(key, row), Bytes::new());
+            self.count_row(&key.entity_type, row, 1);
         }
     }
 

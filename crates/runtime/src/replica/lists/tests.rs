@@ -38,7 +38,7 @@ impl<const V: u16> Entity for Balloon<V> {
     }
 
     fn rows((age, colour): &Paint) -> Vec<Row> {
-        let list = if V == 1 { "colour" } else { "paint" };
+        let list = ["colour", "paint", "#colour"][usize::from(V) - 1];
         vec![Row::new("all", "", *age), Row::new(list, colour.to_string(), *age)]
     }
 }
@@ -291,4 +291,45 @@ fn what_is_stored_for_a_list_is_an_empty_value_under_its_place() {
     let key = keys::place(&keys::list("balloon", "colour", "7"), 1, "a");
     assert_eq!(state.overlay.get(&key).expect("readable").expect("there").len(), 0);
     assert_eq!(key, b"l\x07balloon\x06colour\x00\x017\0\0\0\0\0\0\0\x01a");
+}
+
+fn counts(state: &mut AppliedState, prefix: &str, after: Option<&str>) -> Vec<(String, u64)> {
+    state.counts(("balloon", "#colour"), prefix, after, 100).expect("readable")
+}
+
+#[test]
+fn counts_are_built_for_stored_entities_and_read_by_prefix() {
+    let storage = disk();
+    let mut state = open(&storage, registry::<1>());
+    [("a", 1), ("b", 1), ("c", 12), ("d", 2)].into_iter().for_each(|(id, colour)| paint(&mut state, id, (0, colour)));
+    checkpoint(&mut state);
+    let mut state = open(&storage, registry::<3>());
+    assert_eq!(counts(&mut state, "", None), [("1".into(), 2), ("12".into(), 1), ("2".into(), 1)]);
+    assert_eq!(counts(&mut state, "1", Some("1")), [("12".into(), 1)]);
+    checkpoint(&mut state);
+    assert_eq!(counts(&mut open(&storage, registry::<2>()), "", None), [], "a build without the list drops them");
+}
+
+proptest! {
+    #[test]
+    fn counts_follow_changes_erasures_and_restarts(steps in vec((0..6_u8, 0..3_u64, 0..3_u8, 0..8_u8), 0..60)) {
+        let storage = disk();
+        let (mut state, mut colours) = (open(&storage, registry::<3>()), BTreeMap::new());
+        for (id, age, colour, then) in steps {
+            let is_erased = then == 0;
+            paint_with(&mut state, &id.to_string(), (age, colour), is_erased.then(Effect::erase).into_iter().collect());
+            colours.insert(id, (!is_erased).then_some(colour));
+            match then {
+                1 => state.update_rows(),
+                2 => {
+                    checkpoint(&mut state);
+                    state = open(&storage, registry::<3>());
+                }
+                _ => {}
+            }
+        }
+        let mut expected = BTreeMap::<String, u64>::new();
+        colours.values().flatten().for_each(|colour| *expected.entry(colour.to_string()).or_default() += 1);
+        prop_assert_eq!(counts(&mut state, "", None), Vec::from_iter(expected));
+    }
 }

@@ -1,0 +1,55 @@
+//! The numbers of rows of counted lists.
+//!
+//! A count is stored among the rows of its entity type. So it is written, sent, dropped and rebuilt together with them.
+
+use crate::replica::{applied::AppliedState, keys};
+use quorate_entity::Row;
+use quorate_storage::Error;
+
+/// Stands where a row has the length of its list's name, which is never so long.
+const COUNTS: u8 = 0xff;
+
+impl AppliedState {
+    /// Up to `limit` values of a counted list with their numbers of rows, sorted by their bytes: those that begin with
+    /// `prefix` and come after `after`. A value without rows is left out.
+    pub fn counts(
+        &mut self,
+        (entity_type, list): (&str, &str),
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<(String, u64)>, Error> {
+        let (all, first) = (key(entity_type, list, ""), key(entity_type, list, prefix));
+        // No UTF-8 text contains 0xff.
+        let end = [first.as_slice(), &[0xff]].concat();
+        let after = after.map(|after| [key(entity_type, list, after), vec![0]].concat());
+        let found = self.scan_rows(&first.max(after.unwrap_or_default()), &end, limit)?;
+        let of = |key: &[u8]| String::from_utf8_lossy(&key[all.len()..]).into_owned();
+        Ok(found.iter().map(|(key, count)| (of(key), parse(count))).collect())
+    }
+
+    /// Notes that a row was added (`change` is 1) or removed (-1).
+    pub(super) fn count_row(&mut self, entity_type: &str, row: &Row, change: i64) {
+        if !row.is_counted() {
+            return;
+        }
+        let key = key(entity_type, row.list, &row.of);
+        match self.overlay.get(&key).map(|count| count.map_or(0, |count| parse(&count)).saturating_add_signed(change)) {
+            Ok(0) => self.overlay.local().delete(key),
+            Ok(count) => self.overlay.local().put(key, count.to_be_bytes()),
+            Err(error) => {
+                tracing::error!(%error, entity_type, list = row.list, "cannot read the count of a list");
+                self.rows_are_lost(entity_type);
+            }
+        }
+    }
+}
+
+fn key(entity_type: &str, list: &str, of: &str) -> Vec<u8> {
+    let (rows, _) = keys::rows_of(entity_type);
+    [rows.as_slice(), &[COUNTS], list.as_bytes(), &[0], of.as_bytes()].concat()
+}
+
+fn parse(count: &[u8]) -> u64 {
+    count.try_into().map_or(0, u64::from_be_bytes)
+}
