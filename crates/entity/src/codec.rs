@@ -6,6 +6,9 @@ mod every_field;
 #[doc(hidden)]
 pub mod format_1;
 mod message_pack;
+mod tail;
+
+pub use tail::Tail;
 
 use super::{Entity, wire};
 use every_field::EveryField;
