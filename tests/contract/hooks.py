@@ -94,6 +94,7 @@ RULES = {
         "cron",
         "timezone",
         "unique_key",  # bytes, not characters
+        "key",
         "worker",
         # In paths: queues, schedules, collections and documents have names with few kinds of characters.
         "queue",

@@ -78,6 +78,12 @@ def leased_task(key):
     return leased["id"]
 
 
+def failed_task(key):
+    task = leased_task(key)
+    send("POST", f"/v1/tasks/{task}/fail", {"lease_token": lease_tokens[task], "error": "seed", "retry": False}, key)
+    return task
+
+
 def schedule(key):
     send("PUT", f"/v1/schedules/{key}", {"cron": "0 3 * * *", "task": {"queue": "reports", "payload": "daily"}})
     return key
@@ -119,6 +125,8 @@ for name, make in {
     "tasks-to-fail": leased_task,
     "tasks-to-extend": leased_task,
     "tasks-to-release": leased_task,
+    "tasks-to-retry": failed_task,
+    "tasks-to-delete": failed_task,
     "schedules": schedule,
     "schedules-to-delete": schedule,
     "documents": document,

@@ -3,22 +3,29 @@
 use crate::{
     api::{self, keys::RequestKey},
     dispatcher::Dispatcher,
-    documents::Document,
+    documents::{Document, collections::Collections},
     jobs::{effects, occurrences},
-    queues::Queue,
+    queues::{Queue, sweep::Sweeps},
     schedules::{self, Schedule},
     tasks::Task,
 };
 use quorate_http::App;
 use quorate_runtime::Builder;
+use std::sync::Arc;
 use utoipa::OpenApi;
 
 /// Registers the entities and the dispatcher. Do the same on every node.
 pub fn register(builder: Builder) -> Builder {
-    let builder =
-        builder.entity::<Task>().entity::<Queue>().entity::<RequestKey>().entity::<Schedule>().entity::<Document>();
+    let builder = builder
+        .entity::<Task>()
+        .entity::<Queue>()
+        .entity::<Sweeps>()
+        .entity::<RequestKey>()
+        .entity::<Schedule>()
+        .entity::<Document>();
     builder.extend(|node| {
         let handle = node.node();
+        node.owner_service(|shard| Arc::new(Collections(shard)));
         node.owner_service(move |shard| Dispatcher::open(shard, handle.clone()));
         let handle = node.node();
         node.task_fallback(move |context, task| effects::run(handle.clone(), context, task));

@@ -135,6 +135,14 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
             let other = if action == "extend" { "complete" } else { "extend" };
             Ready { path: format!("{path}/{action}"), body, other: (format!("{path}/{other}"), token) }
         }
+        "/v1/tasks/{id}/retry" => {
+            let (path, mut failure) = leased(shop, tag).await;
+            (failure["error"], failure["retry"]) = ("no paper".into(), false.into());
+            insist(shop, &format!("{path}/fail"), "fail", &failure).await;
+            Ready::of_paths(&path, "retry", "cancel")
+        }
+        "/v1/queues/{queue}/purge" => Ready::of_paths(&format!("/v1/queues/{tag}"), "purge", "retry-failed"),
+        "/v1/queues/{queue}/retry-failed" => Ready::of_paths(&format!("/v1/queues/{tag}"), "retry-failed", "purge"),
         "/v1/queues/{queue}/lease" => {
             insist(shop, "/v1/tasks", tag, &job(tag, 1)).await;
             let lease = |max: u64| json!({"max": max, "wait": "20s", "lease": "1h"});

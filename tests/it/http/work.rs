@@ -4,11 +4,15 @@ mod dead_letters;
 mod documents;
 mod effects;
 mod expiry;
+mod key_prefix;
 mod owners;
+mod queues;
 mod replays;
 mod schedules;
 mod session;
+mod sweeps;
 mod tasks;
+mod turns;
 
 use super::{Answer, Shop};
 use quorate::{
@@ -38,6 +42,23 @@ async fn enqueue(shop: &Shop, task: Value) -> String {
     shop.send("POST", "/v1/tasks").json(&task).await_answer().await.is(201).text("id").to_owned()
 }
 
+/// Enqueues `count` copies of a task.
+async fn enqueue_many(shop: &Shop, task: Value, count: usize) {
+    shop.send("POST", "/v1/tasks/batch").json(&json!({"tasks": vec![task; count]})).await_answer().await.is(201);
+}
+
+/// Enqueues a task in `mail`, and lets its worker give it up.
+async fn fail(shop: &Shop, task: &Value) -> String {
+    let id = enqueue(shop, task.clone()).await;
+    let leased = lease(shop, 0, "mail", json!({"wait": "20s"})).await;
+    report(shop, 0, &leased[0], "fail", json!({"error": "no", "retry": false})).await.is(200);
+    id
+}
+
+fn counts([scheduled, queued, running, failed]: [u64; 4]) -> Value {
+    json!({"scheduled": scheduled, "queued": queued, "running": running, "failed": failed})
+}
+
 /// Leases tasks through a node.
 async fn lease(shop: &Shop, node: usize, queue: &str, request: Value) -> Vec<Value> {
     let path = format!("/v1/queues/{queue}/lease");
@@ -63,4 +84,11 @@ async fn owner(shop: &Shop, entity_type: &str, id: &str) -> usize {
     let members = shop.cluster.members();
     let name = &members.iter().find(|member| member.node == owner).expect("the owner is a member").name;
     name.trim_start_matches("node-").parse::<usize>().expect("a node is called node-N") - 1
+}
+
+/// Cuts the owner of `mail` off. Requests to node 0 then go to one of the others.
+async fn isolate_owner(shop: &mut Shop, network: &Network) {
+    let gone = owner(shop, "queue", "mail").await;
+    network.isolate(&format!("node-{}", gone + 1));
+    shop.routers.swap(0, (gone + 1) % 3);
 }

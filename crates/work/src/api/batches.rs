@@ -4,6 +4,7 @@ use super::{
     keys,
     openapi::KeyHeader,
     tasks::{new_id, rejected, with_view},
+    upgrade,
 };
 use crate::{
     dispatcher::{self, Complete, DoneTask, Enqueue},
@@ -70,6 +71,7 @@ pub async fn enqueue(
     check_count(value.tasks.len())?;
     let (mut errors, mut tasks, now_ms) = (Vec::new(), Vec::new(), api.cluster.now_ms());
     for (number, task) in value.tasks.into_iter().enumerate() {
+        upgrade::require_for_key(&api, task.key.as_deref())?;
         let queue = task.queue.clone();
         tasks.push((queue, task.into_new(&format!("tasks[{number}]."), now_ms, &mut errors)?));
     }

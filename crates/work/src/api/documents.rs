@@ -1,11 +1,12 @@
 //! `/v1/documents`. The body of a document's route is the document itself.
 
 use super::openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders};
+use super::upgrade;
 use crate::{
-    documents::{COLLECTION, Command, DOCUMENT_BYTES_MAX, Document, Rejection, Reply, State as Stored},
+    documents::{COLLECTION, Command, DOCUMENT_BYTES_MAX, Document, Rejection, Reply, State as Stored, collections},
     duration::HumanDuration,
     json::JsonText,
-    tasks::id::checked,
+    tasks::id::{checked, is_queue},
 };
 use axum::{
     Json as JsonBody,
@@ -30,7 +31,7 @@ use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
-    routes![put, read, patch, delete, list]
+    routes![put, read, patch, delete, list, list_collections]
 }
 
 /// The longest `ttl`.
@@ -62,6 +63,15 @@ pub struct DeletedDocument {
     pub id: String,
     /// Always true.
     pub deleted: bool,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Collection)]
+pub struct CollectionView {
+    #[schema(example = "users")]
+    pub name: String,
+    /// Number of its documents. An expired one counts until it is deleted.
+    pub documents: u64,
 }
 
 /// The path of a document.
@@ -254,6 +264,28 @@ pub async fn list(
     // The list is sorted by name, so any name marks a position, even without a document.
     let listing = Listing::of(COLLECTION, collection).after(after.map(|id| Place { order: 0, id }));
     page::<Document>(&api, &asked, listing).await
+}
+
+/// List the collections that have documents, sorted by name.
+///
+/// The owners of all shards must answer, whatever `consistency` is.
+#[utoipa::path(
+    get, operation_id = "list_collections", path = "/v1/documents", tag = "documents",
+    params(PageParams, ConsistencyParam),
+    responses((status = 200, description = "A page of collections", body = List<CollectionView>)),
+)]
+pub async fn list_collections(State(api): State<Api>, uri: Uri) -> Result<JsonBody<List<CollectionView>>, Problem> {
+    let mut params = Params::of(&uri)?;
+    let Asked { limit, starting_after, .. } = Asked::of(&mut params)?;
+    params.finish()?;
+    if let Some(name) = starting_after.as_ref().filter(|name| !is_queue(name)) {
+        return Err(no_place(name, "collection"));
+    }
+    upgrade::require(&api, "the list of collections")?;
+    let found = collections::list(&api.cluster, starting_after, limit + 1, api.options.write_timeout).await?;
+    let has_more = found.len() > limit;
+    let data = found.into_iter().take(limit).map(|(name, documents)| CollectionView { name, documents }).collect();
+    Ok(JsonBody(List { data, has_more }))
 }
 
 impl Shown for Document {

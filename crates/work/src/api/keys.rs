@@ -2,16 +2,26 @@
 //!
 //! The queue of a task selects its shard. So the tasks alone would not recognise a request with the same key and another
 //! queue. This entity recognises it: its id follows from the key alone.
+//!
+//! That costs a log entry. A key that begins with the [`prefix`] of a queue avoids it: such a key names a task of that
+//! queue, which keeps the key in the entry that creates it. Clients learn a prefix only from a cluster in which all nodes
+//! treat it so. Therefore no [`RequestKey`] has such a key.
 
-use crate::queues::Never;
-use quorate_entity::{Codec, Context, Decision, Entity};
+use super::upgrade;
+use crate::{
+    queues::Never,
+    tasks::{self, Task, id},
+};
+use quorate_entity::{Codec, Condition, Context, Decision, Entity};
 use quorate_http::{
     Api,
     conditions::Conditions,
     identity::derived_id,
-    problem::{FieldError, Problem},
+    problem::{Code, FieldError, Problem},
 };
 use quorate_runtime::cluster::{AskError, AskOptions, Idempotency};
+
+const PREFIX: &str = "quorate-queue/";
 
 /// It has no events: the runtime keeps the key with the fingerprint of the request and the reply, a random number.
 pub struct RequestKey;
@@ -41,6 +51,52 @@ pub struct Claim {
     pub request: String,
     /// True if the request was sent before. Its first attempt may have failed.
     pub is_repeated: bool,
+    /// The id of the request's one task, if that task keeps the key itself. `request` is empty then.
+    pub task: Option<String>,
+}
+
+impl Claim {
+    pub fn of_request(idempotency: Idempotency, number: u64, is_repeated: bool) -> Self {
+        Self { idempotency, request: format!("{number:016x}"), is_repeated, task: None }
+    }
+
+    fn of_task(idempotency: Idempotency, id: String) -> Self {
+        Self { idempotency, request: String::new(), is_repeated: false, task: Some(id) }
+    }
+}
+
+/// The beginning of the keys that are kept in the shard of this queue.
+pub fn prefix(queue: &str) -> String {
+    format!("{PREFIX}{queue}/")
+}
+
+/// The id of the task that keeps a key, if the key has the prefix of a queue.
+fn keeper(api: &Api, key: &str) -> Result<Option<String>, Problem> {
+    match key.strip_prefix(PREFIX).and_then(|rest| rest.split_once('/')) {
+        Some((queue, _)) if id::is_queue(queue) => {
+            upgrade::require(api, "an Idempotency-Key with the prefix of a queue")?;
+            Ok(Some(id::derived(queue, "keys", key, 0)))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Like [`claim`], for a request that creates one task in `queue`. A key with the prefix of that queue is not reserved
+/// here: the creation of the task does that.
+pub async fn claim_for_task(
+    api: &Api,
+    conditions: &Conditions,
+    body: &[u8],
+    errors: Vec<FieldError>,
+    queue: &str,
+) -> Result<Option<Claim>, Problem> {
+    if errors.is_empty()
+        && let Some(key) = &conditions.key
+        && let Some(task) = keeper(api, key)?.filter(|task| id::queue_of(task) == Some(queue))
+    {
+        return Ok(conditions.ask_options(body, &api.options).idempotency.map(|key| Claim::of_task(key, task)));
+    }
+    claim(api, conditions, body, errors).await
 }
 
 /// Reserves the key of a request, if it has one. `errors` are those of its validation. They do not count if the same request
@@ -58,16 +114,28 @@ pub async fn claim(
     let Some(idempotency) = options.idempotency.clone() else {
         return if errors.is_empty() { Ok(None) } else { Err(Problem::validation(errors)) };
     };
-    // The entity never has this version, so only a kept answer passes the condition.
-    let options = AskOptions { if_version: (!errors.is_empty()).then_some(1), ..options };
-    let id = derived_id("key_", "", &idempotency.key);
-    let claimed = api.cluster.entity::<RequestKey>(id).ask_with((), options).await;
-    let claimed = claimed.map_err(|error| match error {
+    // Only a kept answer passes this condition.
+    let options = AskOptions { if_version: (!errors.is_empty()).then_some(Condition::NEVER), ..options };
+    let Some(task) = keeper(api, &idempotency.key)? else {
+        let asked =
+            api.cluster.entity::<RequestKey>(derived_id("key_", "", &idempotency.key)).ask_with((), options).await;
+        let claimed = asked.map_err(|error| refused(error, errors))?;
+        return Ok(Some(Claim::of_request(idempotency, claimed.reply, claimed.replayed)));
+    };
+    let asked = api.cluster.entity::<Task>(task.as_str()).ask_with(tasks::Command::Claim, options).await;
+    let claimed = asked.map_err(|error| refused(error, errors))?;
+    Ok(Some(match claimed.reply {
+        tasks::Reply::Claimed(number) => Claim::of_request(idempotency, number, claimed.replayed),
+        // The kept answer to the creation of the task.
+        _ => Claim::of_task(idempotency, task),
+    }))
+}
+
+fn refused<R: std::fmt::Display>(error: AskError<R>, errors: Vec<FieldError>) -> Problem {
+    match error {
         AskError::VersionMismatch { .. } | AskError::IdempotencyKeyReused if !errors.is_empty() => {
             Problem::validation(errors)
         }
-        error => Problem::of_ask(error, |never| match never {}),
-    })?;
-    let request = format!("{:016x}", claimed.reply);
-    Ok(Some(Claim { idempotency, request, is_repeated: claimed.replayed }))
+        error => Problem::of_ask(error, |reason| Problem::new(Code::Internal, reason.to_string())),
+    }
 }

@@ -2,13 +2,17 @@
 
 mod batches;
 mod documents;
+mod ended_tasks;
 mod expiry;
 pub mod keys;
 pub mod openapi;
+mod queue_view;
 mod queues;
 mod schedules;
+mod sweeps;
 mod task_lists;
 mod tasks;
+mod upgrade;
 mod workers;
 
 use quorate_http::Routes;
@@ -17,8 +21,10 @@ pub fn routes() -> Routes {
     tasks::routes()
         .and(task_lists::routes())
         .and(batches::routes())
+        .and(ended_tasks::routes())
         .and(workers::routes())
         .and(queues::routes())
+        .and(sweeps::routes())
         .and(schedules::routes())
         .and(documents::routes())
 }

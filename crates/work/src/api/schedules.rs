@@ -3,6 +3,7 @@
 use super::{
     expiry,
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
+    upgrade,
 };
 use crate::{
     schedules::{self, ALL, Command, Rejection, Reply, Schedule, request::PutSchedule, view::ScheduleView},
@@ -63,6 +64,7 @@ fn checked(name: String) -> Result<String, Problem> {
     )
 )]
 pub async fn put(Path(name): Path<String>, change: Change<PutSchedule>) -> Result<Response, Problem> {
+    upgrade::require_for_key(&change.api, change.value.task.key.as_deref())?;
     let now_ms = change.api.cluster.now_ms();
     let put = |schedule: PutSchedule| schedule.into_plan(now_ms).map(|plan| Command::Put(Box::new(plan)));
     write(&checked(name)?, change.try_map(put)?).await

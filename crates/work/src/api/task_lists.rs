@@ -4,9 +4,10 @@ use super::{
     expiry,
     openapi::{ConsistencyParam, PageParams, TaskFilters},
 };
+use crate::dispatcher::is_upgraded;
 use crate::tasks::{
     self, Status, Task, TaskView, id,
-    state::{ALL, QUEUE, STATUS},
+    rows::{ALL, QUEUE, QUEUE_STATUS, STATUS, queue_status},
 };
 use axum::{Json, extract::State, http::Uri};
 use quorate_entity::Place;
@@ -45,8 +46,12 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
         Some(id) => Some(place_of(&api, id).await?),
         None => None,
     };
-    // The list of a queue's tasks is usually shorter than that of a status.
     let listing = match (queue, status) {
+        // In that list, queued tasks have another order.
+        (Some(queue), Some(status)) if status != Status::Queued && is_upgraded(&api.cluster) => {
+            Listing::of(QUEUE_STATUS, queue_status(&queue, status))
+        }
+        // The list of a queue's tasks is usually shorter than that of a status.
         (Some(queue), Some(status)) => Listing::of(QUEUE, queue).and(STATUS, status.name()),
         (Some(queue), None) => Listing::of(QUEUE, queue),
         (None, Some(status)) => Listing::of(STATUS, status.name()),

@@ -4,6 +4,7 @@ use super::{
     expiry,
     keys::{self, Claim},
     openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WaitHeader, WriteHeaders},
+    upgrade,
 };
 use crate::{
     dispatcher::{self, Enqueue, Enqueued, Refused},
@@ -11,7 +12,7 @@ use crate::{
 };
 use axum::{
     extract::{Path, State},
-    http::{HeaderMap, StatusCode, Uri},
+    http::{HeaderMap, HeaderValue, StatusCode, Uri},
     response::Response,
 };
 use quorate_http::{
@@ -25,7 +26,7 @@ use quorate_http::{
     resource::{self, Get, OWNER_PAUSE, add_location, add_waited},
     routes,
 };
-use quorate_runtime::cluster::{AskOptions, Consistency, Idempotency, Snapshot};
+use quorate_runtime::cluster::{AskOptions, Consistency, Idempotency, Snapshot, Unavailable};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -39,6 +40,7 @@ impl From<Refused> for Problem {
         match refused {
             Refused::KeyReused => Self::key_reused(),
             Refused::Unavailable(unavailable) => unavailable.into(),
+            Refused::IdTaken { .. } => Self::new(Code::Internal, refused.to_string()),
         }
     }
 }
@@ -47,11 +49,14 @@ impl From<Refused> for Problem {
 ///
 /// 201 once it is durable on a quorum. If the queue has a task with the same `unique_key` that has not ended, the answer
 /// is 200 with that one.
+///
+/// The header `idempotency-key-prefix` has a beginning for the keys of later tasks in this queue. A request with such a
+/// key takes one log entry instead of two.
 #[utoipa::path(
     post, operation_id = "enqueue_task", path = "/v1/tasks", tag = "tasks", params(KeyHeader),
     request_body = EnqueueTask,
     responses(
-        (status = 201, description = "The task", body = TaskView, headers(("location" = String))),
+        (status = 201, description = "The task", body = TaskView, headers(("location" = String), ("idempotency-key-prefix" = String))),
         (status = 200, description = "The task that has the unique key", body = TaskView),
     )
 )]
@@ -66,19 +71,39 @@ pub async fn enqueue(
     let mut errors = Vec::new();
     let queue = value.queue.clone();
     let mut new = value.into_new("", api.cluster.now_ms(), &mut errors)?;
-    let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
-    new.id = new_id(&queue, claim.as_ref(), 0);
+    upgrade::require_for_key(&api, new.extras.key.as_deref())?;
+    let claim = keys::claim_for_task(&api, &conditions, &bytes, errors, &queue).await?;
+    let answer = create(&api, &queue, &mut new, claim.as_ref()).await?;
     let idempotency = claim.map(|claim| claim.idempotency);
-    let answer = enqueue_one(&api, &queue, &new, idempotency.as_ref()).await?;
     match with_view(&api, &queue, new, idempotency.as_ref(), answer).await? {
         (Enqueued::Created { replayed, receipt, .. } | Enqueued::CreatedAbove { replayed, receipt, .. }, view) => {
             // Without a key, only the cluster itself repeated the request.
             let replayed = replayed && conditions.key.is_some();
             let mut response = reply::written(StatusCode::CREATED, &view, view.version, replayed);
             add_location(&mut response, "/v1/tasks", &view.id);
+            if dispatcher::is_upgraded(&api.cluster)
+                && let Ok(prefix) = HeaderValue::try_from(keys::prefix(&queue))
+            {
+                response.headers_mut().insert("idempotency-key-prefix", prefix);
+            }
             Ok(reply::with_receipt(response, receipt))
         }
         (Enqueued::Exists { replayed, .. }, view) => Ok(reply::written(StatusCode::OK, &view, view.version, replayed)),
+    }
+}
+
+/// Gives the task its id, and enqueues it.
+async fn create(api: &Api, queue: &str, new: &mut NewTask, claim: Option<&Claim>) -> Result<Enqueued, Refused> {
+    let (named, idempotency) = (claim.and_then(|claim| claim.task.clone()), claim.map(|claim| &claim.idempotency));
+    new.extras.is_named_by_key = named.is_some();
+    new.id = named.unwrap_or_else(|| new_id(queue, claim, 0));
+    match (enqueue_one(api, queue, new, idempotency).await, idempotency) {
+        (Err(Refused::IdTaken { request }), Some(key)) => {
+            new.extras.is_named_by_key = false;
+            new.id = new_id(queue, Some(&Claim::of_request(key.clone(), request, false)), 0);
+            enqueue_one(api, queue, new, idempotency).await
+        }
+        (answer, _) => answer,
     }
 }
 
@@ -87,10 +112,10 @@ async fn enqueue_one(
     queue: &str,
     new: &NewTask,
     idempotency: Option<&Idempotency>,
-) -> Result<Enqueued, Problem> {
+) -> Result<Enqueued, Refused> {
     let request = Enqueue { queue: queue.to_owned(), tasks: vec![new.clone()], idempotency: idempotency.cloned() };
     let enqueued = dispatcher::enqueue(&api.cluster, request, api.options.write_timeout).await?;
-    enqueued.into_iter().next().ok_or_else(|| Problem::new(Code::Internal, "the queue gave no answer"))
+    enqueued.into_iter().next().ok_or_else(|| Unavailable::mixed_up().into())
 }
 
 /// Adds the task that the client sees to the dispatcher's answer: the new one, or the one that has the unique key.
@@ -214,7 +239,12 @@ pub fn rejected(id: &str, reason: &Rejection) -> Problem {
             Problem::new(Code::LeaseLost, format!("{reason}")).with("state", json!(status))
         }
         Rejection::Ended { status } => Problem::illegal_transition("be cancelled", status.name(), &[]),
-        Rejection::NotReady => Problem::new(Code::Conflict, reason.to_string()),
+        Rejection::NotFailed { status } | Rejection::NotEnded { status } => {
+            Problem::new(Code::Conflict, reason.to_string()).with("state", json!(status))
+        }
+        Rejection::NotReady | Rejection::KeyTaken { .. } | Rejection::OfJob { .. } => {
+            Problem::new(Code::Conflict, reason.to_string())
+        }
     }
 }
 

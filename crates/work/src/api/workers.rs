@@ -3,6 +3,7 @@
 use super::{
     openapi::{KeyHeader, ProblemResponse, WriteHeaders},
     tasks::change,
+    upgrade,
 };
 use crate::{
     dispatcher::{Dispatcher, LeaseRequest, Leased, LeasedTask, Reply, Request},
@@ -12,7 +13,7 @@ use crate::{
         Command, Task, TaskView,
         id::checked,
         request::{
-            CompleteTask, ExtendTask, FailTask, LeaseTasks, ReleaseTask, check_size, lease_error, parse_token,
+            CompleteTask, ExtendTask, FailTask, LeaseTasks, ReleaseTask, check_size, lease_error, parse_token, shorten,
             token_text,
         },
     },
@@ -228,7 +229,7 @@ pub async fn complete(Path(id): Path<String>, task: Change<CompleteTask>) -> Res
 pub async fn fail(Path(id): Path<String>, task: Change<FailTask>) -> Result<Response, Problem> {
     let fail = |failed: FailTask| Command::Fail {
         token: parse_token(&failed.lease_token),
-        error: failed.error(),
+        error: shorten(&failed.error),
         retry: failed.retry,
         delay_ms: failed.delay.map(|delay| delay.ms),
     };
@@ -257,7 +258,8 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
 
 /// Return a task that was not started.
 ///
-/// The task goes back to its queue at once, and the attempt does not count.
+/// The task goes back to its queue at once, and the attempt does not count. With a `reason`, it is handed back: it pauses
+/// for 0.5 to 30 s, so that another worker can get it.
 #[utoipa::path(
     post, operation_id = "release_task", path = "/v1/tasks/{id}/release", tag = "workers",
     params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),
@@ -268,5 +270,12 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
     )
 )]
 pub async fn release(Path(id): Path<String>, task: Change<ReleaseTask>) -> Result<Response, Problem> {
-    change(id, task.map(|task| Command::Release { token: parse_token(&task.lease_token) })).await
+    if task.value.reason.is_some() {
+        upgrade::require(&task.api, "the `reason` of a release")?;
+    }
+    let release = |ReleaseTask { lease_token, reason }| match (parse_token(&lease_token), reason) {
+        (token, Some(reason)) => Command::HandBack { token, reason: shorten(&reason) },
+        (token, None) => Command::Release { token },
+    };
+    change(id, task.map(release)).await
 }

@@ -1,6 +1,6 @@
 //! Completes several tasks of a queue.
 
-use super::{Dispatcher, KEPT_ANSWERS_PROTOCOL, Refused, Reply, Request, outlives_keys};
+use super::{Dispatcher, Refused, Reply, Request, is_upgraded, outlives_keys};
 use crate::{
     json::JsonText,
     tasks::{self, Rejection, Task},
@@ -33,7 +33,7 @@ pub async fn complete(
     timeout: Duration,
 ) -> Result<Vec<Result<(), Rejection>>, Refused> {
     let queue = request.queue.clone();
-    let request = match name.filter(|_| cluster.common_protocol() >= KEPT_ANSWERS_PROTOCOL) {
+    let request = match name.filter(|_| is_upgraded(cluster)) {
         Some(name) => Request::CompleteOnce(request, name),
         None => Request::Complete(request),
     };
@@ -60,6 +60,10 @@ impl Dispatcher {
         task: DoneTask,
         name: Option<&str>,
     ) -> Result<Result<(), Rejection>, Refused> {
+        let is_deleted_since = |state: &tasks::State| state.later.is_deleted && state.is_settled_by(task.token);
+        if name.is_some() && self.shard.look::<Task, _>(&task.id, is_deleted_since)? == Some(true) {
+            return Ok(Ok(()));
+        }
         // A task recognises a repetition by its token. The answer is stored only if the task may be deleted before the key.
         let stays = |task: &tasks::State| task.spec.as_ref().is_some_and(|spec| outlives_keys(cluster, &spec.policy));
         let idempotency = match name {

@@ -1,9 +1,9 @@
 //! Creates tasks: for clients, for schedules, and for the effects of entities.
 
-use super::{ASK_PAUSE, Dispatcher, KEPT_ANSWERS_PROTOCOL, Refused, Reply, Request, outlives_keys};
+use super::{ASK_PAUSE, Dispatcher, Refused, Reply, Request, is_upgraded, outlives_keys};
 use crate::{
     queues::Queue,
-    tasks::{self, Holder, NewTask, Policy, Spec, Task},
+    tasks::{self, Extras, Holder, NewTask, Policy, Spec, Task},
 };
 use futures::future::join_all;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
@@ -46,7 +46,12 @@ pub enum Enqueued {
 /// Creates tasks in one queue, in this order. After an error, some of them may exist; the same request creates the rest.
 pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> Result<Vec<Enqueued>, Refused> {
     let queue = request.queue.clone();
-    match cluster.ask_owner::<Dispatcher>(&queue, &Request::Enqueue(request), timeout).await? {
+    let extras: Vec<_> = request.tasks.iter().map(|task| task.extras.clone()).collect();
+    let request = match extras.iter().all(|extras| *extras == Extras::default()) {
+        true => Request::Enqueue(request),
+        false => Request::EnqueueWith(request, extras),
+    };
+    match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
         Reply::Enqueued(answer) => answer,
         _ => Err(Unavailable::mixed_up().into()),
     }
@@ -55,7 +60,10 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
 impl Dispatcher {
     pub(super) async fn enqueue(self: &Arc<Self>, request: Enqueue) -> Result<Vec<Enqueued>, Refused> {
         let Enqueue { queue, tasks, idempotency } = request;
-        let settings = self.index.lock().queue(&self.shard, &queue)?.settings.clone();
+        let open = self.index.lock().queue(&self.shard, &queue).map(|open| (open.settings.clone(), open.purge_bound));
+        let (settings, purge_bound) = open?;
+        // The owner that began the purge may have had a clock that was ahead.
+        self.sequence.fetch_max(purge_bound, Ordering::AcqRel);
         let cluster = self.cluster()?;
         let is_configured = self.shard.look::<Queue, _>(&queue, |_| ())?.is_some();
         let (first, is_batch) = (self.sequences(tasks.len() as u64), tasks.len() > 1);
@@ -75,7 +83,7 @@ impl Dispatcher {
     }
 
     /// Reserves numbers that are higher than all before, also than those of earlier owners: they count microseconds.
-    fn sequences(&self, count: u64) -> u64 {
+    pub(super) fn sequences(&self, count: u64) -> u64 {
         let now_us = self.shard.now_ms().saturating_mul(1000);
         let reserve = |last: u64| Some(last.max(now_us) + count);
         // The closure always returns a number.
@@ -106,17 +114,21 @@ impl Creation {
             requested_by: new.requested_by,
             created_at_ms: 0,
         });
-        let Some(key) = new.unique_key else { return self.ask(&id, tasks::Command::Create(spec)).await };
+        let create = match new.extras {
+            Extras { key: None, is_named_by_key: false } => tasks::Command::Create(spec),
+            Extras { key, is_named_by_key } => tasks::Command::CreateWith { spec, key, or_claim: is_named_by_key },
+        };
+        let Some(key) = new.unique_key else { return self.ask(&id, create).await };
         // The lock of the key must be kept until the outcome is known.
-        self.dispatcher.clone().detached(async move { self.run_unique(&id, &key, spec).await }).await
+        self.dispatcher.clone().detached(async move { self.run_unique(&id, &key, create).await }).await
     }
 
-    async fn run_unique(self, id: &str, key: &str, spec: Box<Spec>) -> Result<Enqueued, Refused> {
+    async fn run_unique(self, id: &str, key: &str, create: tasks::Command) -> Result<Enqueued, Refused> {
         let _one_at_a_time = self.dispatcher.lock_unique(&self.queue, key).await;
         loop {
             let created = match self.dispatcher.holder(&self.cluster, &self.queue, key).await? {
                 Some(holder) if holder.id != id => self.ask(id, self.refer(holder)).await,
-                _ => self.ask(id, tasks::Command::Create(spec.clone())).await,
+                _ => self.ask(id, create.clone()).await,
             };
             match created {
                 // The task may still be created. Asking again is harmless, because it has the same id.
@@ -127,7 +139,7 @@ impl Creation {
     }
 
     fn refer(&self, holder: Holder) -> tasks::Command {
-        match self.idempotency.is_some() && self.cluster.common_protocol() >= KEPT_ANSWERS_PROTOCOL {
+        match self.idempotency.is_some() && is_upgraded(&self.cluster) {
             true => tasks::Command::ReferWith(Box::new(holder)),
             false => tasks::Command::Refer { to: holder.id },
         }
@@ -158,6 +170,7 @@ impl Creation {
             tasks::Reply::CreatedBefore(creation) => {
                 Ok(created(creation, true, self.first_version(id, answer.version).await?))
             }
+            tasks::Reply::Claimed(request) => Err(Refused::IdTaken { request }),
             tasks::Reply::Other { id } => Ok(Enqueued::Exists { id, replayed }),
             tasks::Reply::Holder(holder) => Ok(Enqueued::Exists { id: holder.id, replayed }),
             _ => Err(Unavailable::Invalid { detail: "the task sent an unexpected reply".into() }.into()),

@@ -1,6 +1,6 @@
 //! Leases tasks to workers.
 
-use super::{Dispatcher, Refused, WAKE_STEP, index::Taken, keyed_lease::Once};
+use super::{Dispatcher, Refused, keyed_lease::Once, open_queue::Taken, wake::WAKE_STEP};
 use crate::{
     json::JsonText,
     tasks::{self, Lease, Task, token},
@@ -89,7 +89,12 @@ impl Dispatcher {
     async fn wait_and_lease(self: Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
         let _waiting = Waiting::begin(&self.waiting)?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-        let changed = self.index.lock().queue(&self.shard, &request.queue)?.changed();
+        let changed = {
+            let mut index = self.index.lock();
+            let queue = index.queue(&self.shard, &request.queue)?;
+            queue.workers.see(&request.worker, self.shard.now_ms());
+            queue.changed()
+        };
         self.end_leases_that_ran_out(&request.queue).await?;
         loop {
             let is_over = Instant::now() >= deadline;
@@ -146,7 +151,10 @@ impl Dispatcher {
     pub(super) fn payload(&self, id: &str) -> Result<Option<JsonText>, Unavailable> {
         let now_ms = self.shard.now_ms();
         let payload = |task: &tasks::State| {
-            task.spec.as_ref().filter(|_| !task.at(now_ms).has_expired).map(|spec| spec.payload.clone())
+            task.spec
+                .as_ref()
+                .filter(|_| !task.later.is_deleted && !task.at(now_ms).has_expired)
+                .map(|spec| spec.payload.clone())
         };
         Ok(self.shard.look::<Task, _>(id, payload)?.flatten())
     }
@@ -204,7 +212,9 @@ struct TakenTasks<'a> {
 
 impl Drop for TakenTasks<'_> {
     fn drop(&mut self) {
-        self.dispatcher.index.lock().leased(self.queue, self.ids);
-        self.ids.iter().for_each(|id| self.dispatcher.update(id));
+        // One lock for both, so that the limits of the queue count these tasks at all times.
+        let mut index = self.dispatcher.index.lock();
+        index.leased(self.queue, self.ids);
+        self.ids.iter().for_each(|id| self.dispatcher.update_in(&mut index, id));
     }
 }

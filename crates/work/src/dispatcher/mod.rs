@@ -14,26 +14,36 @@
 //! All tasks of a queue and the queue itself are in one shard. So the owner alone decides about priority, concurrency,
 //! rate and unique keys, and they are exact.
 
+mod activity;
 mod complete;
 mod enqueue;
+mod gauges;
 mod index;
 mod keyed_lease;
 mod keyed_locks;
 mod lease;
+mod open_queue;
+mod rate;
+mod retry;
 mod running;
+mod sweep;
+mod turns;
 mod unique;
+mod wake;
 mod window;
+mod workers;
 
+pub use activity::{Activity, activity, queue_names};
 pub use complete::{Complete, DoneTask, complete};
 pub use enqueue::{Enqueue, Enqueued, enqueue};
 pub use lease::{LeaseRequest, Leased, LeasedTask};
-pub use unique::{Retried, retry};
+pub use retry::{Retried, RetryFailed, retry, retry_failed};
+pub use sweep::{BeginSweep, begin_sweep};
 
 use crate::{
-    queues::Queue,
-    tasks::{self, Rejection, Task},
+    queues::{Queue, sweep::Sweeps},
+    tasks::{self, Extras, Rejection, Task},
 };
-use futures::future::join_all;
 use index::Index;
 use keyed_locks::KeyedLocks;
 use parking_lot::Mutex;
@@ -55,14 +65,10 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 const COMMANDS_MAX: usize = 1024;
 /// Maximum time for a command to a task. A large batch on a slow machine needs more than a client's command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of tasks that are woken at once.
-const WAKE_STEP: usize = 256;
-/// Pause after tasks could not be woken.
-const WAKE_PAUSE: Duration = Duration::from_millis(100);
 /// Pause before a task is asked again after a command with an unknown outcome.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
-/// The first protocol version with [`Request::CompleteOnce`] and [`tasks::Reply::Holder`].
-const KEPT_ANSWERS_PROTOCOL: u16 = 3;
+/// The protocol version of the requests after [`Request::Complete`], and of all that format 2 cannot store.
+const UPGRADED_PROTOCOL: u16 = 3;
 
 pub struct Dispatcher {
     shard: OwnedShard,
@@ -73,7 +79,7 @@ pub struct Dispatcher {
     sequence: AtomicU64,
     /// Number of lease requests in progress.
     waiting: AtomicUsize,
-    /// One place for each command to a task.
+    /// One permit for each command to a task.
     commands: Semaphore,
     /// One request at a time for each unique key, and for each idempotency key of lease requests.
     locks: KeyedLocks,
@@ -84,10 +90,21 @@ pub enum Request {
     Enqueue(Enqueue),
     Lease(LeaseRequest),
     Complete(Complete),
-    /// Like `Complete`, for the request with this name. Needs protocol 3.
+    /// Like `Complete`, for the request with this name.
     CompleteOnce(Complete, String),
     /// Run the failed task with this id again. Only the node that owns the shard sends it.
     Retry(String),
+    /// Like `Enqueue`, with the extras of each task.
+    EnqueueWith(Enqueue, Vec<Extras>),
+    RetryFailed(RetryFailed),
+    BeginSweep(BeginSweep),
+    /// The activity of the queue with this name.
+    Activity(String),
+    /// The first names of the shard's queues.
+    QueueNames {
+        after: Option<String>,
+        limit: usize,
+    },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -96,6 +113,10 @@ pub enum Reply {
     Leased(Result<Leased, Refused>),
     Completed(Result<Vec<Result<(), Rejection>>, Refused>),
     Retried(Result<Retried, Refused>),
+    RetriedFailed(Result<retry::Outcome, Refused>),
+    SweepBegun(Result<sweep::Begun, Refused>),
+    Activity(Result<Activity, Unavailable>),
+    QueueNames(Result<Vec<String>, Unavailable>),
 }
 
 /// The reason why a request was not carried out, or not completely.
@@ -105,6 +126,9 @@ pub enum Refused {
     KeyReused,
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+    /// Only for [`Extras::is_named_by_key`]. The key has been claimed for the request with this number.
+    #[error("an earlier task has the id that follows from the idempotency key")]
+    IdTaken { request: u64 },
 }
 
 impl From<KeptReplyError> for Refused {
@@ -141,6 +165,16 @@ impl OwnerService for Dispatcher {
             Request::Complete(request) => Reply::Completed(self.complete(request, None).await),
             Request::CompleteOnce(request, name) => Reply::Completed(self.complete(request, Some(&name)).await),
             Request::Retry(id) => Reply::Retried(self.detached(self.clone().retry(id)).await),
+            Request::EnqueueWith(mut request, extras) => {
+                request.tasks.iter_mut().zip(extras).for_each(|(task, extras)| task.extras = extras);
+                Reply::Enqueued(self.enqueue(request).await)
+            }
+            Request::RetryFailed(request) => {
+                Reply::RetriedFailed(self.detached(self.clone().retry_failed(request)).await)
+            }
+            Request::BeginSweep(request) => Reply::SweepBegun(self.begin_sweep(request).await),
+            Request::Activity(queue) => Reply::Activity(self.activity(&queue)),
+            Request::QueueNames { after, limit } => Reply::QueueNames(self.queue_names(after.as_deref(), limit)),
         }
     }
 }
@@ -161,7 +195,10 @@ impl Dispatcher {
         let (tasks, queues) = (shard.follow::<Task>(), shard.follow::<Queue>());
         shard.spawn(dispatcher.clone().follow_tasks(tasks));
         shard.spawn(dispatcher.clone().follow_queues(queues));
+        shard.spawn(dispatcher.clone().follow_queues(shard.follow::<Sweeps>()));
+        shard.spawn(dispatcher.clone().run_sweeps(shard.follow::<Sweeps>()));
         shard.spawn(dispatcher.clone().wake_due());
+        shard.spawn(dispatcher.clone().measure());
         dispatcher
     }
 
@@ -179,7 +216,7 @@ impl Dispatcher {
         answered.await.unwrap_or(Err(Unavailable::OutcomeUnknown { shard: self.shard.id() }.into()))
     }
 
-    /// Sends a command to a task of this shard, when there is a place for it.
+    /// Sends a command to a task of this shard, when there is a permit for it.
     async fn ask(
         &self,
         cluster: &Cluster,
@@ -188,7 +225,7 @@ impl Dispatcher {
         options: AskOptions,
     ) -> Result<Answer<tasks::Reply>, AskError<Rejection>> {
         // The semaphore is never closed.
-        let _place = self.commands.acquire().await;
+        let _permit = self.commands.acquire().await;
         let options = AskOptions { timeout: Some(COMMAND_TIMEOUT), ..options };
         cluster.entity::<Task>(id).ask_with(command, options).await
     }
@@ -239,8 +276,11 @@ impl Dispatcher {
     /// Brings the index up to date with a task.
     fn update(&self, id: &Arc<str>) {
         // Locked before the task is read: an older state must not replace a newer one.
-        let mut index = self.index.lock();
-        match self.shard.look::<Task, _>(id, |state| index::Seen::of(id, state)) {
+        self.update_in(&mut self.index.lock(), id);
+    }
+
+    fn update_in(&self, index: &mut Index, id: &Arc<str>) {
+        match self.shard.look::<Task, _>(id, |state| open_queue::Seen::of(id, state)) {
             Ok(seen) => {
                 if index.update(id, seen.unwrap_or_default()) {
                     self.due_changed.notify_one();
@@ -250,55 +290,11 @@ impl Dispatcher {
             Err(error) => tracing::error!(%id, %error, "the dispatcher cannot read a task"),
         }
     }
+}
 
-    /// Wakes tasks when their time has come: the end of a delay, a lease, a deadline or a retention.
-    async fn wake_due(self: Arc<Self>) {
-        loop {
-            let now_ms = self.shard.now_ms();
-            let due = self.index.lock().due(&self.shard, now_ms, WAKE_STEP);
-            match due {
-                Ok(index::Due::Now(ids)) => {
-                    if !self.wake(&ids).await {
-                        tokio::time::sleep(WAKE_PAUSE).await;
-                    }
-                }
-                Ok(index::Due::At(Some(at_ms))) => {
-                    tokio::select! {
-                        () = self.shard.sleep_until(at_ms) => {}
-                        () = self.due_changed.notified() => {}
-                    }
-                }
-                Ok(index::Due::At(None)) => self.due_changed.notified().await,
-                Err(error) => {
-                    tracing::error!(%error, "the dispatcher cannot read the tasks that are due");
-                    tokio::time::sleep(WAKE_PAUSE).await;
-                }
-            }
-        }
-    }
-
-    /// Returns `false` if some tasks must be woken again.
-    async fn wake(&self, ids: &[Arc<str>]) -> bool {
-        let Ok(cluster) = self.cluster() else { return false };
-        let wake = self.wake_command();
-        let woken = join_all(ids.iter().map(|id| {
-            let woken = self.ask(&cluster, id, wake.clone(), AskOptions::default());
-            async { woken.await.is_ok() }
-        }));
-        let all = woken.await.into_iter().all(|woken| woken);
-        // A task that was not woken is due again.
-        ids.iter().for_each(|id| self.update(id));
-        all
-    }
-
-    /// Tasks whose deadline passes while they wait can be very many. They get at most half of the room for dead letters, so
-    /// that they push no other letter out.
-    fn wake_command(&self) -> tasks::Command {
-        match self.shard.has_many_dead_letters() {
-            true => tasks::Command::WakeWithoutLetter,
-            false => tasks::Command::Wake,
-        }
-    }
+/// RELEASED-IS-FOREVER: true if every member can read what protocol 3 sends and stores.
+pub fn is_upgraded(cluster: &Cluster) -> bool {
+    cluster.common_protocol() >= UPGRADED_PROTOCOL
 }
 
 /// True if a task with this policy exists for as long as an idempotency key is kept.

@@ -7,17 +7,27 @@ use std::{
 };
 
 /// The part of a lease that the index needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct SeenLease {
     /// The request that got it: see [`token`].
     request: u64,
     until_ms: u64,
+    key: Option<Arc<str>>,
+    pub worker: Arc<str>,
+    /// The time at which it began, or was last extended.
+    pub updated_at_ms: u64,
 }
 
 impl SeenLease {
     pub fn of(id: &str, state: &State) -> Option<Self> {
         match &state.phase {
-            Phase::Running(lease) => Some(Self { request: token::request_of(id, lease), until_ms: lease.until_ms }),
+            Phase::Running(lease) => Some(Self {
+                request: token::request_of(id, lease),
+                until_ms: lease.until_ms,
+                key: state.later.key.clone(),
+                worker: lease.worker.as_str().into(),
+                updated_at_ms: state.updated_at_ms,
+            }),
             _ => None,
         }
     }
@@ -28,6 +38,8 @@ pub struct Running {
     leases: HashMap<Arc<str>, SeenLease>,
     by_request: BTreeSet<(u64, Arc<str>)>,
     by_end: BTreeSet<(u64, Arc<str>)>,
+    pub by_key: Tally,
+    pub by_worker: Tally,
 }
 
 impl Running {
@@ -38,14 +50,18 @@ impl Running {
     /// Notes the lease of a task, or that it has none. Returns `true` if the task had one before.
     pub fn set(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> bool {
         let before = self.leases.remove(id);
-        if let Some(before) = before {
+        if let Some(before) = &before {
+            before.key.iter().for_each(|key| self.by_key.remove(key));
+            self.by_worker.remove(&before.worker);
             self.by_request.remove(&(before.request, id.clone()));
             self.by_end.remove(&(before.until_ms, id.clone()));
         }
         if let Some(lease) = lease {
-            self.leases.insert(id.clone(), lease);
+            lease.key.iter().for_each(|key| self.by_key.add(key));
+            self.by_worker.add(&lease.worker);
             self.by_request.insert((lease.request, id.clone()));
             self.by_end.insert((lease.until_ms, id.clone()));
+            self.leases.insert(id.clone(), lease);
         }
         before.is_some()
     }
@@ -60,5 +76,26 @@ impl Running {
     pub fn run_out(&self, now_ms: u64, limit: usize) -> Vec<Arc<str>> {
         let found = self.by_end.iter().take_while(|(until_ms, _)| *until_ms <= now_ms);
         found.take(limit).map(|(_, id)| id.clone()).collect()
+    }
+}
+
+/// A number of tasks for each name.
+#[derive(Default)]
+pub struct Tally(HashMap<Arc<str>, usize>);
+
+impl Tally {
+    pub fn get(&self, name: &str) -> usize {
+        self.0.get(name).copied().unwrap_or(0)
+    }
+
+    pub fn add(&mut self, name: &Arc<str>) {
+        *self.0.entry(name.clone()).or_default() += 1;
+    }
+
+    pub fn remove(&mut self, name: &str) {
+        match self.0.get_mut(name) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => _ = self.0.remove(name),
+        }
     }
 }

@@ -3,6 +3,7 @@
 //! An event holds the whole document, so only the latest one is kept. A deleted document leaves nothing behind; if it is
 //! created again, its versions are higher than all before.
 
+pub(crate) mod collections;
 #[cfg(test)]
 mod tests;
 
@@ -76,7 +77,7 @@ pub enum Rejection {
 impl Entity for Document {
     const TYPE: &'static str = "document";
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 1;
+    const LISTS_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
@@ -126,7 +127,10 @@ impl Entity for Document {
     }
 
     fn rows(state: &State) -> Vec<Row> {
-        vec![Row::new(COLLECTION, state.collection.clone(), 0)]
+        vec![
+            Row::new(COLLECTION, state.collection.clone(), 0),
+            Row::new(collections::SIZES, state.collection.clone(), 0),
+        ]
     }
 }
 

@@ -12,7 +12,7 @@ use super::dead_letters;
 use crate::{
     dispatcher::{Enqueue, enqueue},
     json::JsonText,
-    tasks::{End, NewTask, Phase, State, Task, id, request::JSON_BYTES_MAX},
+    tasks::{End, Extras, NewTask, Phase, State, Task, id, request::JSON_BYTES_MAX},
 };
 use quorate_entity::{Entity, TimedTask, codec};
 use quorate_runtime::cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError};
@@ -67,6 +67,7 @@ pub fn new_task(queue: &str, context: &TaskContext, timed: &TimedTask, payload: 
         unique_key: None,
         retry: timed.task.retry,
         requested_by: None,
+        extras: Extras::default(),
     }
 }
 

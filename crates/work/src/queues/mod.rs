@@ -1,11 +1,16 @@
 //! The settings of a queue. A queue exists without them, with the defaults.
 
+pub(crate) mod sweep;
+
 pub use crate::tasks::retry::RetrySettings;
 
 use crate::{duration::HumanDuration, json, tasks::Policy};
-use quorate_entity::{Codec, Context, Decision, Entity, Retry};
+use quorate_entity::{Codec, Context, Decision, Entity, Retry, Row};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+/// The list of all queues with settings, sorted by name.
+pub(crate) const ALL: &str = "all";
 
 pub struct Queue;
 
@@ -19,6 +24,11 @@ pub struct Settings {
     /// Maximum number of leased tasks, in the whole cluster; `null`: no limit.
     #[schema(minimum = 1, maximum = 100_000)]
     pub concurrency: Option<u32>,
+    /// Maximum number of leased tasks with the same `key`; `null`: no limit. It does not limit tasks without a key.
+    // Left out, because format 2 refuses unknown fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 100_000)]
+    pub concurrency_per_key: Option<u32>,
     /// Maximum number of leases that begin per second, in the whole cluster; `null`: no limit.
     #[schema(minimum = 0.001, maximum = 1_000_000)]
     pub rate_per_second: Option<f64>,
@@ -79,6 +89,7 @@ pub enum Never {}
 impl Entity for Queue {
     const TYPE: &'static str = "queue";
     const CODEC: Codec = Codec::MessagePack;
+    const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = Settings;
@@ -101,5 +112,9 @@ impl Entity for Queue {
 
     fn evolve(state: &mut Settings, event: &Settings) {
         state.clone_from(event);
+    }
+
+    fn rows(_: &Settings) -> Vec<Row> {
+        vec![Row::new(ALL, "", 0)]
     }
 }

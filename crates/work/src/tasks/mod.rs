@@ -13,163 +13,37 @@
 
 pub(crate) mod dead_letter;
 pub(crate) mod id;
+mod messages;
 mod new_task;
 mod overdue;
 pub(crate) mod request;
 pub(crate) mod retry;
+pub(crate) mod rows;
 pub(crate) mod state;
 #[cfg(test)]
 mod tests;
 pub(crate) mod token;
 pub(crate) mod view;
 
-pub(crate) use new_task::NewTask;
-pub use state::{End, Lease, Phase, Policy, Spec, State, Status};
+pub use messages::{Command, Creation, Event, Fact, Holder, Rejection, Reply};
+pub(crate) use new_task::{Extras, NewTask};
+pub use state::{End, HandedBack, Later, Lease, Phase, Policy, Spec, State, Status};
 pub use view::TaskView;
 
 use crate::json::JsonText;
 use overdue::Present;
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
-use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Bounds of the pause after a hand-back. Between them, it is a tenth of the time since the first one.
+const HAND_BACK_PAUSE_MS: (u64, u64) = (500, 30_000);
 
 pub struct Task;
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Command {
-    Create(Box<Spec>),
-    /// Create nothing: another task has the same unique key and has not ended. The answer proves that this was seen by
-    /// the owner of the shard, and is kept for the idempotency key.
-    Refer {
-        to: String,
-    },
-    Lease {
-        worker: String,
-        lease_ms: u64,
-    },
-    Extend {
-        token: u64,
-        lease_ms: u64,
-    },
-    Complete {
-        token: u64,
-        result: Option<JsonText>,
-    },
-    Fail {
-        token: u64,
-        error: String,
-        retry: bool,
-        delay_ms: Option<u64>,
-    },
-    /// Undo a lease whose attempt has not started.
-    Release {
-        token: u64,
-    },
-    Cancel,
-    /// A time in the task may have come: of its start, its lease, its deadline or its deletion.
-    Wake,
-    /// Run a failed task again, with all attempts.
-    Retry,
-    /// Like [`Command::Lease`], for a request with an idempotency key. The token of the lease names that request. May be
-    /// repeated.
-    LeaseFor {
-        worker: String,
-        lease_ms: u64,
-        request: u64,
-    },
-    /// Like [`Command::Wake`], but a task whose deadline has passed while it waited leaves no dead letter.
-    WakeWithoutLetter,
-    /// Like [`Command::Refer`]. The kept answer includes the other task, which may be deleted before the key is.
-    ReferWith(Box<Holder>),
-}
-
-/// The task that had a unique key when another one asked for it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Holder {
-    pub id: String,
-    pub state: State,
-    pub version: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Event {
-    pub at_ms: u64,
-    pub fact: Fact,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fact {
-    Created(Box<Spec>),
-    /// Its delay, or the pause after a failed attempt, is over.
-    Queued,
-    Leased(Lease),
-    Extended {
-        until_ms: u64,
-    },
-    /// The attempt failed; the next one may start at `retry_at_ms`.
-    AttemptFailed {
-        error: String,
-        retry_at_ms: u64,
-    },
-    LeaseLost {
-        error: String,
-    },
-    Released,
-    Succeeded {
-        result: Option<JsonText>,
-    },
-    Failed {
-        error: String,
-    },
-    Cancelled,
-    Retried {
-        deadline_ms: Option<u64>,
-    },
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reply {
-    Created(Creation),
-    /// The same request created it before.
-    CreatedBefore(Creation),
-    /// The task that has the unique key.
-    Other {
-        id: String,
-    },
-    Leased(Lease),
-    /// The task after the change.
-    Task(Box<State>),
-    Nothing,
-    /// Like [`Reply::Other`], with the task as it was then.
-    Holder(Box<Holder>),
-}
-
-/// The values chosen at the creation of a task. With the request, they give the first answer again at any time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Creation {
-    pub at_ms: u64,
-    pub run_at_ms: u64,
-    pub deadline_ms: Option<u64>,
-    pub attempts_max: u32,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Rejection {
-    #[error("there is no such task")]
-    NotFound,
-    /// The token belongs to no lease of the task, or to one that has run out.
-    #[error("the lease is lost; the task is {status}")]
-    LeaseLost { status: Status },
-    #[error("the task is {status}")]
-    Ended { status: Status },
-    /// It cannot be leased now.
-    #[error("the task is not ready")]
-    NotReady,
-}
 
 impl Entity for Task {
     const TYPE: &'static str = "task";
     const CODEC: Codec = Codec::Bincode;
-    const LISTS_VERSION: u16 = 1;
+    const LISTS_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
 
     type State = State;
@@ -189,11 +63,14 @@ impl Entity for Task {
         let step = Step { state, present: &present, spec, context };
         match command {
             // The id belongs to this one request, which was sent again.
-            Command::Create(_) => Decision::reply(Reply::CreatedBefore(spec.creation())),
-            Command::Refer { .. } | Command::ReferWith(_) => begin(command, context),
+            Command::Create(_) | Command::CreateWith { or_claim: false, .. } => {
+                Decision::reply(Reply::CreatedBefore(spec.creation()))
+            }
+            Command::CreateWith { or_claim: true, .. } => begin(Command::Claim, context),
+            Command::Refer { .. } | Command::ReferWith(_) | Command::Claim => begin(command, context),
             Command::Wake => step.wake(true),
             Command::WakeWithoutLetter => step.wake(!present.ends_waiting),
-            _ if present.has_expired => Decision::reject(Rejection::NotFound),
+            _ if present.has_expired || state.later.is_deleted => Decision::reject(Rejection::NotFound),
             Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, context.random),
             Command::LeaseFor { worker, lease_ms, request } => match &state.phase {
                 Phase::Running(lease) if token::request_of(context.id, lease) == request => {
@@ -206,12 +83,20 @@ impl Entity for Task {
                 Phase::Ended(_) => Decision::reject(Rejection::Ended { status: present.state.status() }),
                 _ => step.change(Fact::Cancelled),
             },
-            Command::Retry => match &present.state.phase {
-                Phase::Ended(End::Failed) => {
-                    let time_ms = spec.deadline_ms.map(|deadline| deadline.saturating_sub(spec.created_at_ms));
-                    step.change(Fact::Retried { deadline_ms: time_ms.map(|time_ms| now_ms.saturating_add(time_ms)) })
-                }
-                _ => step.unchanged(),
+            Command::Retry if present.state.phase == Phase::Ended(End::Failed) => step.retry(),
+            Command::Retry => step.unchanged(),
+            Command::RetryFailed { holder } => match (present.state.status(), &spec.requested_by, holder) {
+                (Status::Failed, Some(entity), _) => Decision::reject(Rejection::OfJob { entity: entity.clone() }),
+                (Status::Failed, None, Some(by)) => Decision::reject(Rejection::KeyTaken { by }),
+                (Status::Failed, None, None) => step.retry(),
+                (status, ..) => Decision::reject(Rejection::NotFailed { status }),
+            },
+            Command::Purge { bound } if present.state.is_purged_by(bound) => step.change(Fact::Cancelled),
+            Command::Purge { .. } => Decision::reply(Reply::Nothing),
+            Command::Delete => step.delete(),
+            Command::HandBack { token, reason } => match step.lease_of(token) {
+                Some(_) => step.hand_back(reason),
+                None => step.lost(),
             },
             Command::Complete { token, result } => match step.lease_of(token) {
                 Some(_) => step.change(Fact::Succeeded { result }),
@@ -238,26 +123,37 @@ impl Entity for Task {
         state.apply(event);
     }
 
+    fn exists(state: &State, _: u64) -> bool {
+        !state.later.is_deleted
+    }
+
     fn rows(state: &State) -> Vec<Row> {
-        state.rows()
+        rows::of(state)
     }
 }
 
 /// Decides a command to a task that does not exist.
 fn begin(command: Command, context: &Context<'_>) -> Decision<Task> {
-    let at_ms = context.now_ms;
     match command {
-        Command::Create(spec) => {
-            let spec = Box::new(Spec { created_at_ms: at_ms, ..*spec });
-            let created = Reply::Created(spec.creation());
-            Decision::accept(vec![Event { at_ms, fact: Fact::Created(spec) }], created)
-        }
+        Command::Create(spec) => create(*spec, None, context.now_ms),
+        Command::CreateWith { spec, key, .. } => create(*spec, key, context.now_ms),
+        Command::Claim => Decision::reply(Reply::Claimed(context.random)),
         Command::Refer { to } => Decision::reply(Reply::Other { id: to }),
         Command::ReferWith(holder) => Decision::reply(Reply::Holder(holder)),
         // It was deleted meanwhile.
         Command::Wake | Command::WakeWithoutLetter => Decision::reply(Reply::Nothing),
         _ => Decision::reject(Rejection::NotFound),
     }
+}
+
+fn create(spec: Spec, key: Option<Arc<str>>, at_ms: u64) -> Decision<Task> {
+    let spec = Box::new(Spec { created_at_ms: at_ms, ..spec });
+    let created = Reply::Created(spec.creation());
+    let fact = match key {
+        Some(key) => Fact::CreatedWithKey { spec, key },
+        None => Fact::Created(spec),
+    };
+    Decision::accept(vec![Event { at_ms, fact }], created)
 }
 
 /// A decision on an existing task.
@@ -330,6 +226,35 @@ impl Step<'_> {
             return self.give_up(format!("not done by its deadline; the last attempt: {error}"));
         }
         self.change(Fact::AttemptFailed { error, retry_at_ms })
+    }
+
+    /// The task gets as much time as it had at first.
+    fn retry(&self) -> Decision<Task> {
+        let time_ms = self.spec.deadline_ms.map(|deadline| deadline.saturating_sub(self.spec.created_at_ms));
+        self.change(Fact::Retried { deadline_ms: time_ms.map(|time_ms| self.context.now_ms.saturating_add(time_ms)) })
+    }
+
+    fn hand_back(&self, reason: String) -> Decision<Task> {
+        let (now_ms, (pause_min_ms, pause_max_ms)) = (self.context.now_ms, HAND_BACK_PAUSE_MS);
+        let waited_ms = self.state.later.handed_back.map_or(0, |back| now_ms.saturating_sub(back.since_ms));
+        let until_ms = now_ms.saturating_add((waited_ms / 10).clamp(pause_min_ms, pause_max_ms));
+        self.change(Fact::HandedBack { reason, until_ms })
+    }
+
+    /// Drops payload, result and history. A small rest stays for the retention: a batch is recognised by the ids of its
+    /// tasks, and must not create this one again.
+    fn delete(&self) -> Decision<Task> {
+        let status = self.present.state.status();
+        if !status.has_ended() {
+            return Decision::reject(Rejection::NotEnded { status });
+        }
+        if let Some(entity) = self.spec.requested_by.clone() {
+            return Decision::reject(Rejection::OfJob { entity });
+        }
+        let spec = Box::new(Spec { payload: JsonText::from_checked("null"), unique_key: None, ..self.spec.clone() });
+        let completed_by = self.state.settled_token.filter(|_| status == Status::Succeeded);
+        let event = Event { at_ms: self.context.now_ms, fact: Fact::Deleted { spec, completed_by } };
+        Decision::accept(vec![event], Reply::Nothing).with(Effect::forget_history())
     }
 
     /// Stores the overdue events, or deletes an expired task.

@@ -3,6 +3,7 @@
 use crate::json::JsonText;
 use quorate_entity::Retry;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTask {
@@ -17,4 +18,15 @@ pub struct NewTask {
     /// A field of 0 takes the queue's value.
     pub retry: Retry,
     pub requested_by: Option<String>,
+    /// Sent beside the task, so that a task without them can go to an owner with protocol 2.
+    #[serde(skip)]
+    pub extras: Extras,
+}
+
+/// The options of a new task that need protocol 3.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Extras {
+    pub key: Option<Arc<str>>,
+    /// True if the id follows from the idempotency key alone.
+    pub is_named_by_key: bool,
 }

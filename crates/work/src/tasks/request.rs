@@ -1,6 +1,6 @@
 //! The bodies of requests about tasks, and how they are checked.
 
-use super::{NewTask, id, retry::RetrySettings, state::PRIORITY_MAX};
+use super::{Extras, NewTask, id, retry::RetrySettings, state::PRIORITY_MAX};
 use crate::{
     duration::HumanDuration,
     json::{self, JsonText},
@@ -16,7 +16,7 @@ use utoipa::ToSchema;
 pub const JSON_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of tasks in one request.
 pub const BATCH_MAX: usize = 1000;
-/// The longest unique key and the longest name of a worker, in bytes.
+/// The longest key, the longest unique key and the longest name of a worker, in bytes.
 const NAME_BYTES_MAX: usize = 255;
 /// Longer errors are cut.
 const ERROR_BYTES_MAX: usize = 8 << 10;
@@ -53,6 +53,10 @@ pub struct EnqueueTask {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 255)]
     pub unique_key: Option<String>,
+    /// Names a customer or tenant. The keys of a queue take turns, and `concurrency_per_key` limits each.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 255)]
+    pub key: Option<String>,
     #[serde(default, deserialize_with = "json::object")]
     pub retry: RetrySettings,
 }
@@ -94,8 +98,10 @@ impl EnqueueTask {
         if self.priority > PRIORITY_MAX {
             wrong("priority", format!("must be from 0 to {PRIORITY_MAX}"));
         }
-        if self.unique_key.as_ref().is_some_and(|key| key.is_empty() || key.len() > NAME_BYTES_MAX) {
-            wrong("unique_key", format!("must have 1 to {NAME_BYTES_MAX} bytes"));
+        for (field, key) in [("unique_key", &self.unique_key), ("key", &self.key)] {
+            if key.as_ref().is_some_and(|key| key.is_empty() || key.len() > NAME_BYTES_MAX) {
+                wrong(field, format!("must have 1 to {NAME_BYTES_MAX} bytes"));
+            }
         }
         errors.extend(self.retry.errors(&format!("{at}retry.")));
         Ok(NewTask {
@@ -107,6 +113,7 @@ impl EnqueueTask {
             unique_key: self.unique_key,
             retry: self.retry.rules(),
             requested_by: None,
+            extras: Extras { key: self.key.map(Into::into), is_named_by_key: false },
         })
     }
 }
@@ -229,11 +236,10 @@ fn yes() -> bool {
     true
 }
 
-impl FailTask {
-    pub fn error(&self) -> String {
-        let end = (0..=ERROR_BYTES_MAX.min(self.error.len())).rev().find(|at| self.error.is_char_boundary(*at));
-        self.error[..end.unwrap_or(0)].to_owned()
-    }
+/// The part of a worker's error that is kept.
+pub fn shorten(error: &str) -> String {
+    let end = (0..=ERROR_BYTES_MAX.min(error.len())).rev().find(|at| error.is_char_boundary(*at));
+    error[..end.unwrap_or(0)].to_owned()
 }
 
 /// A worker needs more time.
@@ -253,6 +259,10 @@ pub struct ExtendTask {
 #[schema(example = json!({"lease_token": "6b1f0f3a9c2d4e58"}))]
 pub struct ReleaseTask {
     pub lease_token: String,
+    /// Says why this worker cannot run the task, for example because it does not know it. The task then pauses and goes
+    /// to the end of its queue, which shows the reason. Only the first 8 KiB are kept.
+    #[serde(default)]
+    pub reason: Option<String>,
 }
 
 /// A lease token as clients see it.

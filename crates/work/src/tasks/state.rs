@@ -1,24 +1,11 @@
-//! The state of a task, and the lists that it is in.
+//! The state of a task.
 
 use super::{Creation, Event, Fact};
 use crate::json::JsonText;
-use quorate_entity::{Retry, Row};
+use quorate_entity::{Retry, codec::Tail};
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{fmt, sync::Arc};
 use utoipa::ToSchema;
-
-/// Lists for clients, newest task first.
-pub const ALL: &str = "all";
-pub const QUEUE: &str = "queue";
-pub const STATUS: &str = "status";
-/// Tasks that can be leased, in the order in which they are, by queue.
-pub const READY: &str = "ready";
-/// Leased tasks, by queue.
-pub const RUNNING: &str = "running";
-/// Tasks that [`super::Command::Wake`] must reach at a time: the order of the row.
-pub const DUE: &str = "due";
-/// The task that has a unique key and has not ended.
-pub const UNIQUE: &str = "unique";
 
 pub const PRIORITY_MAX: u8 = 9;
 
@@ -34,6 +21,30 @@ pub struct State {
     /// The token of the last lease that its worker ended. The worker may repeat that request.
     pub settled_token: Option<u64>,
     pub updated_at_ms: u64,
+    /// Must stay the last field, and a state the last part of whatever contains it.
+    #[serde(default)]
+    pub later: Tail<Later>,
+}
+
+/// The part of a state that format 2 does not have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Later {
+    /// Names a customer or tenant. The keys of a queue take turns.
+    pub key: Option<Arc<str>>,
+    /// Set from a hand-back until an attempt counts or the task ends.
+    pub handed_back: Option<HandedBack>,
+    /// True if a client has deleted the task. The rest of the state only recognises repeated requests.
+    pub is_deleted: bool,
+}
+
+/// Workers have handed a task back because they cannot run it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HandedBack {
+    /// The time of the first hand-back.
+    pub since_ms: u64,
+    /// The time at which the task joins the end of its queue.
+    pub until_ms: u64,
 }
 
 /// The data that a task is created with.
@@ -130,7 +141,7 @@ impl fmt::Display for Status {
 impl State {
     pub fn status(&self) -> Status {
         match &self.phase {
-            Phase::Waiting { .. } if self.attempts == 0 => Status::Scheduled,
+            Phase::Waiting { .. } if self.attempts == 0 && self.later.handed_back.is_none() => Status::Scheduled,
             Phase::Waiting { .. } | Phase::Ready => Status::Queued,
             Phase::Running(_) => Status::Running,
             Phase::Ended(End::Succeeded) => Status::Succeeded,
@@ -152,7 +163,24 @@ impl State {
 
     /// Its place among the tasks that can be leased.
     pub fn ready_place(&self) -> Option<u64> {
-        self.spec.as_ref().filter(|_| self.phase == Phase::Ready).map(Spec::place)
+        let spec = self.spec.as_ref().filter(|_| self.phase == Phase::Ready)?;
+        Some(spec.place_at(self.later.handed_back.map_or(spec.sequence, |back| back.until_ms.saturating_mul(1000))))
+    }
+
+    /// For a queued task, the time from which it waits for a worker. That is in the future during the pause of a retry.
+    pub(crate) fn queued_since_ms(&self) -> Option<u64> {
+        match (&self.phase, self.later.handed_back) {
+            _ if self.spec.is_none() || self.status() != Status::Queued => None,
+            (_, Some(back)) => Some(back.since_ms),
+            (Phase::Waiting { until_ms }, None) => Some(*until_ms),
+            (_, None) => Some(self.updated_at_ms),
+        }
+    }
+
+    /// True if the task is scheduled or queued, and was created before the sequence number `bound` was given.
+    pub(crate) fn is_purged_by(&self, bound: u64) -> bool {
+        matches!(self.phase, Phase::Waiting { .. } | Phase::Ready)
+            && self.spec.as_ref().is_some_and(|spec| spec.sequence < bound)
     }
 
     /// The time at which the task changes by itself, if nothing else changes it before.
@@ -171,12 +199,10 @@ impl State {
     pub(super) fn apply(&mut self, event: &Event) {
         self.updated_at_ms = event.at_ms;
         match &event.fact {
-            Fact::Created(spec) => {
-                self.phase = match spec.run_at_ms > event.at_ms {
-                    true => Phase::Waiting { until_ms: spec.run_at_ms },
-                    false => Phase::Ready,
-                };
-                self.spec = Some((**spec).clone());
+            Fact::Created(spec) => self.create(spec, event.at_ms),
+            Fact::CreatedWithKey { spec, key } => {
+                self.create(spec, event.at_ms);
+                self.later.key = Some(key.clone());
             }
             Fact::Queued => self.phase = Phase::Ready,
             Fact::Leased(lease) => {
@@ -221,7 +247,32 @@ impl State {
                     spec.deadline_ms = *deadline_ms;
                 }
             }
+            Fact::HandedBack { reason, until_ms } => {
+                let since_ms = self.later.handed_back.map_or(event.at_ms, |back| back.since_ms);
+                self.later.handed_back = Some(HandedBack { since_ms, until_ms: *until_ms });
+                self.attempts = self.attempts.saturating_sub(1);
+                self.last_error = Some(reason.clone());
+                self.phase = Phase::Waiting { until_ms: *until_ms };
+            }
+            Fact::Deleted { spec, completed_by } => {
+                *self = Self {
+                    spec: Some((**spec).clone()),
+                    phase: Phase::Ended(End::Cancelled),
+                    settled_token: *completed_by,
+                    updated_at_ms: event.at_ms,
+                    later: Tail(Later { is_deleted: true, ..Later::default() }),
+                    ..Self::default()
+                };
+            }
         }
+        if matches!(event.fact, Fact::AttemptFailed { .. } | Fact::LeaseLost { .. }) || self.status().has_ended() {
+            self.later.handed_back = None;
+        }
+    }
+
+    fn create(&mut self, spec: &Spec, at_ms: u64) {
+        self.phase = if spec.run_at_ms > at_ms { Phase::Waiting { until_ms: spec.run_at_ms } } else { Phase::Ready };
+        self.spec = Some(spec.clone());
     }
 
     fn settle(&mut self) {
@@ -229,34 +280,15 @@ impl State {
             self.settled_token = Some(lease.token);
         }
     }
-
-    pub(super) fn rows(&self) -> Vec<Row> {
-        let Some(spec) = &self.spec else { return Vec::new() };
-        let (queue, newest) = (|| spec.queue.clone(), u64::MAX - spec.sequence);
-        let mut rows = vec![
-            Row::new(ALL, "", newest),
-            Row::new(QUEUE, queue(), newest),
-            Row::new(STATUS, self.status().name(), newest),
-        ];
-        rows.extend(self.due_at_ms().map(|at_ms| Row::new(DUE, "", at_ms)));
-        rows.extend(self.ready_place().map(|place| Row::new(READY, queue(), place)));
-        if matches!(self.phase, Phase::Running(_)) {
-            rows.push(Row::new(RUNNING, queue(), 0));
-        }
-        if let (Some(key), false) = (&spec.unique_key, self.status().has_ended()) {
-            rows.push(Row::new(UNIQUE, unique(&spec.queue, key), 0));
-        }
-        rows
-    }
-}
-
-/// The value of a unique key's row: queues that share a shard do not share their keys.
-pub fn unique(queue: &str, key: &str) -> String {
-    format!("{queue}:{key}")
 }
 
 /// Bits of a place in a queue that hold the sequence number. It counts microseconds, and so fits for 36,000 years.
 const SEQUENCE_BITS: u32 = 60;
+
+/// The rank of a place in a queue: 0 for the highest priority.
+pub fn rank_of(place: u64) -> usize {
+    (place >> SEQUENCE_BITS) as usize
+}
 
 impl Spec {
     pub fn creation(&self) -> Creation {
@@ -270,7 +302,11 @@ impl Spec {
 
     /// The place in the queue: the highest priority first, then the oldest task.
     pub(crate) fn place(&self) -> u64 {
+        self.place_at(self.sequence)
+    }
+
+    fn place_at(&self, sequence: u64) -> u64 {
         let priority = u64::from(PRIORITY_MAX.saturating_sub(self.priority));
-        priority << SEQUENCE_BITS | (self.sequence & ((1 << SEQUENCE_BITS) - 1))
+        priority << SEQUENCE_BITS | (sequence & ((1 << SEQUENCE_BITS) - 1))
     }
 }

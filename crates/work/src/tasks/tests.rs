@@ -1,7 +1,7 @@
 //! The task as a pure state machine.
 
 use super::{
-    state::{DUE, READY, RUNNING, UNIQUE},
+    rows::{DUE, READY, RUNNING, UNIQUE},
     *,
 };
 use proptest::{collection::vec, prelude::*};
@@ -225,6 +225,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => (token(), any::<bool>()).prop_map(|(token, retry)| Command::Fail { token, error: "e".into(), retry, delay_ms: None }),
         1 => token().prop_map(|token| Command::Extend { token, lease_ms: 100 }),
         1 => token().prop_map(|token| Command::Release { token }),
+        1 => token().prop_map(|token| Command::HandBack { token, reason: "r".into() }),
+        1 => Just(Command::Delete),
         1 => Just(Command::Cancel),
         1 => Just(Command::Retry),
         4 => Just(Command::Wake),
@@ -304,4 +306,15 @@ fn a_lease_for_a_request_can_be_repeated_only_by_that_request() {
     let lease = |request| Command::LeaseFor { worker: "w".into(), lease_ms: 100, request };
     let first = task.ask(lease(7)).expect("it is ready");
     assert_eq!((task.ask(lease(7)), task.ask(lease(8))), (Ok(first), Err(Rejection::NotReady)));
+}
+
+#[test]
+fn task_without_new_features_has_the_bytes_of_format_2() {
+    let mut task = Bench::with(|_| {});
+    let token = task.lease().token;
+    task.fail(token).expect("its worker");
+    let State { spec, phase, attempts, result, last_error, settled_token, updated_at_ms, later: _ } = &task.state;
+    let released =
+        Codec::Bincode.encode("state", &(spec, phase, attempts, result, last_error, settled_token, updated_at_ms));
+    assert_eq!(Codec::Bincode.encode("state", &task.state), released);
 }

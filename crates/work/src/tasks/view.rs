@@ -32,6 +32,14 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub unique_key: Option<String>,
+    /// The customer or tenant in whose turn it runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub key: Option<String>,
+    /// True while it waits after a worker has handed it back. `last_error` has the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub handed_back: Option<bool>,
     /// Earliest time of the next attempt, if it must wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
@@ -72,7 +80,7 @@ impl TaskView {
 
     /// `None` for a task that does not exist.
     pub fn of(id: &str, state: &State, version: u64) -> Option<Self> {
-        let spec = state.spec.as_ref()?;
+        let spec = state.spec.as_ref().filter(|_| !state.later.is_deleted)?;
         let lease = match &state.phase {
             Phase::Running(lease) => Some(lease),
             _ => None,
@@ -92,6 +100,8 @@ impl TaskView {
             attempts_max: spec.policy.retry.attempts_max,
             priority: spec.priority,
             unique_key: spec.unique_key.clone(),
+            key: state.later.key.as_deref().map(str::to_owned),
+            handed_back: (state.later.handed_back.is_some() && lease.is_none()).then_some(true),
             next_attempt_at,
             deadline_at: spec.deadline_ms.map(rfc3339),
             worker: lease.map(|lease| lease.worker.clone()),
@@ -117,6 +127,8 @@ impl TaskView {
             attempts_max,
             priority: new.priority,
             unique_key: new.unique_key,
+            key: new.extras.key.as_deref().map(str::to_owned),
+            handed_back: None,
             next_attempt_at: is_scheduled.then(|| rfc3339(run_at_ms)),
             deadline_at: deadline_ms.map(rfc3339),
             worker: None,

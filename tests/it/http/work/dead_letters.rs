@@ -5,14 +5,6 @@ use std::time::Duration;
 
 const LETTERS: &str = "/admin/v1/dead-letters";
 
-/// Enqueues a task, and lets its worker give it up.
-async fn fail(shop: &Shop, task: &Value) -> String {
-    let id = enqueue(shop, task.clone()).await;
-    let leased = lease(shop, 0, "mail", json!({"wait": "20s"})).await;
-    report(shop, 0, &leased[0], "fail", json!({"error": "no", "retry": false})).await.is(200);
-    id
-}
-
 async fn retry(shop: &Shop, letter: &Value) {
     let path = format!("{LETTERS}/{}/retry", letter["id"].as_str().expect("an id"));
     shop.send("POST", &path).await_answer().await.is(200);

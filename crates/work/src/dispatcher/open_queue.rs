@@ -1,0 +1,238 @@
+//! [`OpenQueue`]: the part of the index for one queue. It chooses the tasks that are leased next.
+
+use super::{
+    rate::Rate,
+    running::{Running, SeenLease, Tally},
+    turns::Turns,
+    window::Window,
+    workers::Workers,
+};
+use crate::{
+    queues::{
+        Queue, Settings,
+        sweep::{Kind, Sweeps},
+    },
+    tasks::{
+        State, Status, Task,
+        request::JSON_BYTES_MAX,
+        rows::{QUEUE_STATUS, READY, RUNNING, queue_status},
+        state::rank_of,
+    },
+};
+use quorate_entity::Place;
+use quorate_runtime::cluster::{OwnedShard, Unavailable};
+use std::{collections::HashMap, sync::Arc};
+use tokio::{sync::Notify, time::Instant};
+
+/// Maximum number of leased tasks per queue.
+const LEASED_MAX: usize = 100_000;
+/// Maximum size of the payloads in one answer.
+const LEASE_BYTES_MAX: usize = 512 << 10;
+/// Maximum number of tasks that are skipped while the index is locked: they are purged, or past their deadline.
+const SKIP_STEP: usize = 256;
+const READ_STEP: usize = 1024;
+/// Time within which the index usually learns of a change.
+const REPORT_LAG_MS: u64 = 2000;
+
+#[derive(Default)]
+pub struct OpenQueue {
+    /// False until its rows are read, and after changes were missed.
+    is_read: bool,
+    pub settings: Settings,
+    /// The bound of the unfinished purge; 0 if there is none. Tasks below it are not leased any more.
+    pub purge_bound: u64,
+    /// The tasks without a key.
+    ready: Window,
+    turns: Turns,
+    pub running: Running,
+    /// Tasks that are being leased, with their keys. Their rows do not show that yet.
+    leasing: HashMap<Arc<str>, Option<Arc<str>>>,
+    leasing_by_key: Tally,
+    pub workers: Workers,
+    /// No task is queued since an earlier time. A read begins here, and so passes no deleted rows.
+    queued_from_ms: u64,
+    rate: Rate,
+    /// Notified once for each worker that may find a task.
+    changed: Arc<Notify>,
+}
+
+/// The part of a task's state that matters here, as in its rows.
+#[derive(Debug, Default)]
+pub struct Seen {
+    ready: Option<u64>,
+    key: Option<Arc<str>>,
+    lease: Option<SeenLease>,
+    queued_since_ms: Option<u64>,
+    pub due: Option<u64>,
+}
+
+impl Seen {
+    pub fn of(id: &str, state: &State) -> Self {
+        Self {
+            ready: state.ready_place(),
+            key: state.later.key.clone(),
+            lease: SeenLease::of(id, state),
+            queued_since_ms: state.queued_since_ms(),
+            due: state.due_at_ms(),
+        }
+    }
+}
+
+/// The result of looking for tasks to lease.
+pub enum Taken {
+    /// Empty if the first tasks of the queue were all skipped: look again.
+    Tasks(Vec<Arc<str>>),
+    /// None now. If the rate is the reason, there may be one at this time.
+    Nothing(Option<Instant>),
+}
+
+impl OpenQueue {
+    /// Reads the rows, unless they are known.
+    pub fn read(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
+        if self.is_read {
+            return Ok(());
+        }
+        self.configure(shard, name)?;
+        (self.ready, self.turns, self.running, self.queued_from_ms) = Default::default();
+        let mut after: Option<Place> = None;
+        loop {
+            let found = shard.places::<Task>((RUNNING, name), after.as_ref(), READ_STEP)?;
+            for Place { id, .. } in &found {
+                let lease = shard.look::<Task, _>(id, |state| SeenLease::of(id, state))?;
+                self.set_lease(&id.as_str().into(), lease.flatten());
+            }
+            after = found.last().cloned();
+            if found.len() < READ_STEP {
+                break;
+            }
+        }
+        self.is_read = true;
+        Ok(())
+    }
+
+    pub fn forget(&mut self) {
+        self.is_read = false;
+        self.changed.notify_one();
+    }
+
+    /// Reads the settings and the purge, and lets a worker look again.
+    pub fn configure(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
+        self.settings = shard.look::<Queue, _>(name, Settings::clone)?.unwrap_or_default();
+        let bound = shard.look::<Sweeps, _>(name, |bounds| bounds.get(&Kind::Purge).copied())?.flatten().unwrap_or(0);
+        // A task that came back from its worker during a purge may have been skipped here, and missed by the purge.
+        self.is_read &= bound >= self.purge_bound;
+        self.purge_bound = bound;
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    pub fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.changed) > 1 || !self.leasing.is_empty()
+    }
+
+    pub fn changed(&self) -> Arc<Notify> {
+        self.changed.clone()
+    }
+
+    pub fn update(&mut self, name: &str, id: &Arc<str>, seen: Seen) {
+        self.queued_from_ms = self.queued_from_ms.min(seen.queued_since_ms.unwrap_or(u64::MAX));
+        if self.leasing.contains_key(id) {
+            return;
+        }
+        let is_leased = seen.lease.is_some();
+        let has_ended = self.set_lease(id, seen.lease) && !is_leased;
+        let is_ready = match (seen.key, seen.ready) {
+            (Some(key), Some(place)) => {
+                self.turns.add(name, &key, place);
+                true
+            }
+            (_, place) => self.ready.set(id, place),
+        };
+        if is_ready || has_ended {
+            self.changed.notify_one();
+        }
+    }
+
+    /// Returns `true` if the task had a lease before.
+    fn set_lease(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> bool {
+        if let Some(lease) = &lease {
+            self.workers.see(&lease.worker, lease.updated_at_ms);
+        }
+        self.running.set(id, lease)
+    }
+
+    /// The lease of a task that was taken is committed, or refused.
+    pub fn leased(&mut self, id: &str) {
+        if let Some(Some(key)) = self.leasing.remove(id) {
+            self.leasing_by_key.remove(&key);
+            // The place of its key is free again if the lease was refused.
+            self.changed.notify_one();
+        }
+    }
+
+    /// The time since which a task waits for a worker, for the one that has waited longest.
+    pub fn oldest_queued_ms(&mut self, shard: &OwnedShard, name: &str) -> Result<Option<u64>, Unavailable> {
+        let from = Place { order: self.queued_from_ms, id: String::new() };
+        let first = shard.places::<Task>((QUEUE_STATUS, &queue_status(name, Status::Queued)), Some(&from), 1)?;
+        let since_ms = first.first().map(|place| place.order);
+        // A task that was queued just now may not have been reported yet.
+        self.queued_from_ms = since_ms.unwrap_or(u64::MAX).min(shard.now_ms().saturating_sub(REPORT_LAG_MS));
+        Ok(since_ms.filter(|since_ms| *since_ms <= shard.now_ms()))
+    }
+
+    /// Takes up to `max` tasks in the order of the queue. Call [`OpenQueue::leased`] for each afterwards.
+    pub fn take(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
+        let allowed = match self.allowed(max) {
+            Ok(allowed) => allowed,
+            Err(at) => return Ok(Taken::Nothing(at)),
+        };
+        let (mut taken, mut bytes, mut skipped) = (Vec::new(), 0, 0);
+        let (now_ms, purge_bound) = (shard.now_ms(), self.purge_bound);
+        while taken.len() < allowed && skipped < SKIP_STEP && bytes + JSON_BYTES_MAX <= LEASE_BYTES_MAX {
+            let Some(id) = self.next(shard, name)? else { break };
+            let wanted = |task: &State| {
+                let spec = task.spec.as_ref().filter(|spec| spec.deadline_ms.is_none_or(|at_ms| now_ms < at_ms))?;
+                (!task.is_purged_by(purge_bound)).then(|| (spec.payload.len(), task.later.key.clone()))
+            };
+            match shard.look::<Task, _>(&id, wanted)?.flatten() {
+                Some((payload_bytes, key)) if !self.leasing.contains_key(&id) => {
+                    key.iter().for_each(|key| self.leasing_by_key.add(key));
+                    self.leasing.insert(id.clone(), key);
+                    bytes += payload_bytes;
+                    taken.push(id);
+                }
+                _ => skipped += 1,
+            }
+        }
+        self.rate.spend(taken.len());
+        if taken.is_empty() && skipped < SKIP_STEP {
+            return Ok(Taken::Nothing(None));
+        }
+        // There may be something left for the next worker.
+        self.changed.notify_one();
+        Ok(Taken::Tasks(taken))
+    }
+
+    /// The number of leases that may begin now, up to `max`. If the rate allows none, the time of the next one.
+    fn allowed(&mut self, max: usize) -> Result<usize, Option<Instant>> {
+        let limit = self.settings.concurrency.map_or(LEASED_MAX, |limit| (limit as usize).min(LEASED_MAX));
+        let free = limit.saturating_sub(self.running.count() + self.leasing.len());
+        match self.settings.rate_per_second {
+            _ if self.settings.paused || free == 0 => Err(None),
+            Some(per_second) => self.rate.allowed(per_second, max.min(free), Instant::now()).map_err(Some),
+            None => Ok(max.min(free)),
+        }
+    }
+
+    /// Removes the task whose turn it is from the ready ones.
+    fn next(&mut self, shard: &OwnedShard, name: &str) -> Result<Option<Arc<str>>, Unavailable> {
+        let without_key = self.ready.first(|after, limit| shard.places::<Task>((READY, name), Some(after), limit))?;
+        let limit = self.settings.concurrency_per_key.map_or(usize::MAX, |limit| limit as usize);
+        let has_room = |key: &str| self.running.by_key.get(key) + self.leasing_by_key.get(key) < limit;
+        let rank = without_key.as_ref().map(|(place, _)| rank_of(*place));
+        if let Some(id) = self.turns.next(shard, name, rank, &has_room)? {
+            return Ok(Some(id));
+        }
+        Ok(without_key.map(|(_, id)| id).inspect(|id| _ = self.ready.remove(id)))
+    }
+}

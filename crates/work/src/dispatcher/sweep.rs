@@ -1,0 +1,143 @@
+//! Runs the sweeps of the shard's queues: purges, and retries of all failed tasks.
+//!
+//! A sweep reads a list of tasks in steps, and sends a command to each that is below its bound. It stores no position:
+//! a task that is done has left the list, so the next owner begins again with those that are left.
+
+use super::{Dispatcher, Refused, Reply, Request};
+use crate::{
+    queues::sweep::{Command, Kind, Sweeps, UNFINISHED},
+    tasks::{
+        self, State, Status, Task,
+        id::queue_of,
+        rows::{QUEUE_STATUS, queue_status},
+    },
+};
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use quorate_runtime::cluster::{AskError, AskOptions, ChangesOf, Cluster, Idempotency, Receipt, Unavailable};
+use serde::{Deserialize, Serialize};
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+/// Number of tasks that a sweep changes at once. It leaves half of the dispatcher's commands to workers.
+const STEP: usize = 512;
+/// Maximum number of sweeps of one kind that run at once in a shard. Others wait.
+const RUNNING_MAX: usize = 4;
+/// Pause before a sweep that has failed begins again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BeginSweep {
+    pub queue: String,
+    pub kind: Kind,
+    pub idempotency: Option<Idempotency>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Begun {
+    pub at_ms: u64,
+    pub replayed: bool,
+    pub receipt: Option<Receipt>,
+}
+
+/// Returns when the sweep is stored.
+pub async fn begin_sweep(cluster: &Cluster, request: BeginSweep, timeout: Duration) -> Result<Begun, Refused> {
+    let queue = request.queue.clone();
+    match cluster.ask_owner::<Dispatcher>(&queue, &Request::BeginSweep(request), timeout).await? {
+        Reply::SweepBegun(answer) => answer,
+        _ => Err(Unavailable::mixed_up().into()),
+    }
+}
+
+impl Dispatcher {
+    pub(super) async fn begin_sweep(&self, request: BeginSweep) -> Result<Begun, Refused> {
+        let BeginSweep { queue, kind, idempotency } = request;
+        let begin = Command::Begin { kind, bound: self.sequences(1) };
+        let options = AskOptions { idempotency, ..AskOptions::default() };
+        let answer = self.cluster()?.entity::<Sweeps>(queue.as_str()).ask_with(begin, options).await?;
+        // No purged task is leased after the answer.
+        self.index.lock().configure(&self.shard, &queue)?;
+        Ok(Begun { at_ms: answer.reply, replayed: answer.replayed, receipt: answer.receipt })
+    }
+
+    pub(super) async fn run_sweeps(self: Arc<Self>, mut changes: ChangesOf) {
+        let (mut names, mut running) = (HashSet::<(Kind, String)>::new(), FuturesUnordered::new());
+        loop {
+            for kind in Kind::ALL {
+                // If the shard cannot be read, the node fails.
+                for place in
+                    self.shard.places::<Sweeps>((UNFINISHED, kind.name()), None, RUNNING_MAX).unwrap_or_default()
+                {
+                    let has_room = names.iter().filter(|(of, _)| *of == kind).count() < RUNNING_MAX;
+                    if has_room && names.insert((kind, place.id.clone())) {
+                        running.push(self.clone().try_sweep(kind, place.id));
+                    }
+                }
+            }
+            tokio::select! {
+                Some(ended) = running.next() => { names.remove(&ended); }
+                _ = changes.next() => {}
+            }
+        }
+    }
+
+    /// Returns its arguments, whether the sweep has finished or must begin again.
+    async fn try_sweep(self: Arc<Self>, kind: Kind, queue: String) -> (Kind, String) {
+        if let Err(error) = self.sweep(kind, &queue).await {
+            tracing::debug!(%queue, kind = kind.name(), %error, "a sweep is interrupted, and will begin again");
+            tokio::time::sleep(PAUSE).await;
+        }
+        (kind, queue)
+    }
+
+    async fn sweep(self: &Arc<Self>, kind: Kind, queue: &str) -> Result<(), Refused> {
+        let cluster = self.cluster()?;
+        let bound = self.shard.look::<Sweeps, _>(queue, |bounds| bounds.get(&kind).copied())?;
+        let Some(bound) = bound.flatten() else { return Ok(()) };
+        // Scheduled tasks become queued, so they come first.
+        let statuses: &[Status] =
+            if kind == Kind::Purge { &[Status::Scheduled, Status::Queued] } else { &[Status::Failed] };
+        for status in statuses {
+            let (list, mut after) = (queue_status(queue, *status), None);
+            loop {
+                let mut found = self.shard.places::<Task>((QUEUE_STATUS, &list), after.as_ref(), STEP)?;
+                let swept = join_all(found.iter().map(|place| self.sweep_task(&cluster, kind, bound, &place.id))).await;
+                swept.into_iter().collect::<Result<(), Refused>>()?;
+                if found.len() < STEP {
+                    break;
+                }
+                after = found.pop();
+                tokio::task::yield_now().await;
+            }
+        }
+        if kind == Kind::RetryFailed {
+            self.discard_outdated_letters(&cluster, |id| queue_of(id) == Some(queue)).await?;
+        }
+        cluster.entity::<Sweeps>(queue).ask(Command::Finish { kind, bound }).await?;
+        Ok(())
+    }
+
+    async fn sweep_task(self: &Arc<Self>, cluster: &Cluster, kind: Kind, bound: u64, id: &str) -> Result<(), Refused> {
+        let is_below = |task: &State| match kind {
+            Kind::Purge => task.is_purged_by(bound),
+            // The task of a job runs again only through the job's dead letter.
+            Kind::RetryFailed => {
+                task.updated_at_ms.saturating_mul(1000) < bound
+                    && task.spec.as_ref().is_some_and(|spec| spec.requested_by.is_none())
+            }
+        };
+        if self.shard.look::<Task, _>(id, is_below)? != Some(true) {
+            return Ok(());
+        }
+        let swept = match kind {
+            Kind::Purge => match self.ask(cluster, id, tasks::Command::Purge { bound }, AskOptions::default()).await {
+                Ok(_) | Err(AskError::Rejected(_)) => Ok(()),
+                Err(error) => Err(Refused::from(error)),
+            },
+            Kind::RetryFailed => self.clone().retry(id.to_owned()).await.map(drop),
+        };
+        match swept {
+            // One task that takes no commands must not hold up the others.
+            Err(Refused::Unavailable(Unavailable::Stopped { .. } | Unavailable::Frozen { .. })) => Ok(()),
+            swept => swept,
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! The names and sizes of the collections.
+
+use super::Document;
+use quorate_runtime::cluster::{Cluster, OwnedShard, OwnerService, Unavailable};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// The counted list of the documents, by collection.
+pub(super) const SIZES: &str = "#collection";
+
+/// Counts the documents of one shard.
+pub struct Collections(pub OwnedShard);
+
+impl OwnerService for Collections {
+    const NAME: &'static str = "collections";
+    /// The name after which the answer begins, and its maximum length.
+    type Request = (Option<String>, usize);
+    type Reply = Result<Vec<(String, u64)>, Unavailable>;
+
+    async fn answer(self: Arc<Self>, (after, limit): Self::Request) -> Self::Reply {
+        self.0.counts::<Document>((SIZES, ""), after.as_deref(), limit)
+    }
+}
+
+/// Up to `limit` collections after `after`, sorted by name, each with its number of documents.
+pub async fn list(
+    cluster: &Cluster,
+    after: Option<String>,
+    limit: usize,
+    timeout: Duration,
+) -> Result<Vec<(String, u64)>, Unavailable> {
+    let mut sizes = BTreeMap::<String, u64>::new();
+    for of_shard in cluster.ask_owners::<Collections>(&(after, limit), timeout).await? {
+        of_shard?.into_iter().for_each(|(name, documents)| *sizes.entry(name).or_default() += documents);
+    }
+    Ok(sizes.into_iter().take(limit).collect())
+}
