@@ -46,6 +46,8 @@ pub(super) enum Command {
     Entity(Entity),
     /// List the entities' jobs that have not ended (not the tasks of queues)
     Tasks(List),
+    /// List the queues with their tasks and workers, purge one, or retry its failed tasks
+    Queues(Queues),
     /// List the orders, payments and reservations in progress, and what each waits for
     Sagas(Sagas),
     /// List, show, retry or discard dead letters: jobs, tasks and messages that were given up
@@ -274,6 +276,25 @@ pub(super) struct List {
     pub starting_after: Option<String>,
     #[command(flatten)]
     pub operator: Operator,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Queues {
+    /// Change the tasks of a queue; without it, the queues are listed
+    #[arg(value_enum, requires = "queue")]
+    pub action: Option<QueueAction>,
+    /// Name of the queue
+    pub queue: Option<String>,
+    #[command(flatten)]
+    pub list: List,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(super) enum QueueAction {
+    /// Cancel its scheduled and queued tasks
+    Purge,
+    /// Run its failed tasks again
+    RetryFailed,
 }
 
 #[derive(Debug, clap::Args)]

@@ -4,7 +4,7 @@
 //! ```text
 //! main ─▶ args (clap) ─┬─ node ──▶ config ─▶ cluster + HTTP interface, until a signal
 //!                      ├─ dev ───▶ N × `quorate node`, watched
-//!                      ├─ status, ready, members, leave, remove, shards, entity, tasks, sagas, dead-letters
+//!                      ├─ status, ready, members, leave, remove, shards, entity, tasks, queues, sagas, dead-letters
 //!                      │     └─▶ http ─▶ a running node
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
 //!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
@@ -36,6 +36,7 @@ mod operator;
 #[cfg(feature = "otlp")]
 mod otlp;
 mod output;
+mod queues;
 mod serve;
 mod signals;
 mod table;
@@ -83,6 +84,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Shards(args) => single_threaded()?.block_on(operator::shards(&args)),
         Command::Entity(args) => single_threaded()?.block_on(operator::entity(&args)),
         Command::Tasks(args) => single_threaded()?.block_on(tasks::tasks(&args)),
+        Command::Queues(args) => single_threaded()?.block_on(queues::run(&args)),
         Command::Sagas(args) => single_threaded()?.block_on(tasks::sagas(&args)),
         Command::DeadLetters(args) => single_threaded()?.block_on(tasks::dead_letters(&args.command)),
         Command::Backup(args) => single_threaded()?.block_on(backup::backup(&args)),

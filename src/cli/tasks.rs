@@ -36,7 +36,12 @@ pub(super) async fn dead_letters(command: &DeadLettersCommand) -> Result<(), Fai
 }
 
 /// Prints one page of a list. `only` is an additional filter for the query and begins with `&`.
-async fn show_page(args: &List, path: &str, only: &str, render: fn(&Value) -> String) -> Result<(), Failure> {
+pub(super) async fn show_page(
+    args: &List,
+    path: &str,
+    only: &str,
+    render: fn(&Value) -> String,
+) -> Result<(), Failure> {
     let after = args.starting_after.as_ref().map(|id| format!("&starting_after={}", http::segment(id)));
     let path = format!("{path}?limit={}{only}{}", args.limit, after.unwrap_or_default());
     let answer = ask(&args.operator.target, &path).await?;
@@ -85,7 +90,7 @@ fn render_tasks(tasks: &Value) -> String {
             shortened(&task["last_error"]),
         ]);
     }
-    with_more(table, tasks)
+    with_more(table, tasks, "id")
 }
 
 fn render_sagas(sagas: &Value) -> String {
@@ -102,7 +107,7 @@ fn render_sagas(sagas: &Value) -> String {
             shortened(&saga["reason"]),
         ]);
     }
-    with_more(table, sagas)
+    with_more(table, sagas, "id")
 }
 
 fn render_letters(letters: &Value) -> String {
@@ -123,16 +128,16 @@ fn render_letters(letters: &Value) -> String {
             shortened(&letter["error"]),
         ]);
     }
-    with_more(table, letters)
+    with_more(table, letters, "id")
 }
 
-/// The table, and the command for the next page.
-fn with_more(table: Table, answer: &Value) -> String {
+/// The table, and the command for the next page. The member `id` names an entry.
+pub(super) fn with_more(table: Table, answer: &Value, id: &str) -> String {
     let mut shown = table.render();
     if answer["has_more"] == true
         && let Some(last) = list(answer).last()
     {
-        shown.push_str(&format!("there are more: --starting-after {}\n", text(&last["id"])));
+        shown.push_str(&format!("there are more: --starting-after {}\n", text(&last[id])));
     }
     shown
 }
