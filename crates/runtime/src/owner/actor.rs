@@ -8,7 +8,7 @@
 mod next_state;
 
 use super::{
-    local_tells,
+    local_tells, outbox,
     proposer::{Answer, Encoded, ITEM_BYTES_MAX, PendingReply, Sender},
     session::Session,
 };
@@ -160,7 +160,7 @@ impl EntityActor {
                     if let Some(trace) = trace {
                         session.outbox.traces.add(last_effect, effects.len(), trace);
                     }
-                    local_tells::deliver(session, last_effect, chain, trace, effects);
+                    local_tells::deliver(session, &key, last_effect, chain, trace, effects);
                 }
             }
         }
@@ -329,6 +329,9 @@ impl EntityActor {
     /// Answers a rejection. With an idempotency key, the rejection is stored like any other answer: a repeated command
     /// must not take effect after the client was told that it was refused.
     fn reject(&mut self, request: CommandRequest, at_ms: u64, reason: Vec<u8>) -> Result<Step, Unavailable> {
+        if matches!(request.cause, Cause::Effect { .. }) {
+            return self.reject_tell(request, reason);
+        }
         let Some(given) = request.idempotency.clone() else {
             return Ok(Step::AfterPending(CommandReply::Rejected(reason)));
         };
@@ -337,6 +340,24 @@ impl EntityActor {
         let item = Item::Rejected { key: self.key.clone(), base_version: self.version, answer };
         let (item, pending_reply) = (self.encode(&item)?, PendingReply::Rejected(reason));
         Ok(Step::Propose { item, effects: Vec::new(), pending_reply, marks })
+    }
+
+    /// TELLS-IN-ORDER: records a rejected tell as an empty change. Otherwise a repetition could be accepted after later
+    /// tells of its sender.
+    fn reject_tell(&mut self, request: CommandRequest, reason: Vec<u8>) -> Result<Step, Unavailable> {
+        let marks = self.mark(&request, 0);
+        let change = Change {
+            key: self.key.clone(),
+            base_version: self.version,
+            at_ms: self.at_ms,
+            events: Vec::new(),
+            effects: Vec::new(),
+            cause: request.cause,
+            chain: request.chain,
+            answer: None,
+        };
+        let item = self.encode(&Item::Change(change))?;
+        Ok(Step::Propose { item, effects: Vec::new(), pending_reply: PendingReply::Rejected(reason), marks })
     }
 
     fn keyed(&self, given: Idempotency, reply: Vec<u8>, version: u64, at_ms: u64) -> KeyedAnswer {
@@ -382,7 +403,7 @@ fn has_room(session: &Session, in_flight: &Mutex<InFlight>, root: u32, effects: 
         return true;
     }
     let under_way = in_flight.lock().effects.get(&root).copied().unwrap_or_default();
-    session.machine.look(|state| state.waiting_of(root)) + under_way < session.options.outbox_per_cause
+    outbox::waiting_of(session, root) + under_way < session.options.outbox_per_cause
 }
 
 /// Number of effects for the outbox.

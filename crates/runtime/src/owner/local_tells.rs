@@ -120,6 +120,7 @@ impl Drop for LocalTell {
 /// the change, and `cause` the causal chain of its command, which belongs to `trace`.
 pub fn deliver(
     session: &Arc<Session>,
+    _from: &EntityKey,
     last_effect: u64,
     cause: CausalChain,
     trace: Option<Traceparent>,

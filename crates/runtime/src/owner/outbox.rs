@@ -111,6 +111,11 @@ pub async fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) {
     }
 }
 
+/// Number of effects with this root that count against `shard.outbox_per_cause`.
+pub fn waiting_of(session: &Session, root: u32) -> usize {
+    session.machine.look(|state| state.waiting_of(root))
+}
+
 /// Waits for the next effect to send. `seen` is the last number that was added to `turns`.
 async fn next(session: &Session, seen: &mut u64) -> (u64, Outgoing, Turn) {
     let Outbox { turns, local, .. } = &session.outbox;
