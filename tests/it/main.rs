@@ -15,6 +15,7 @@ mod partitions;
 mod patches;
 mod scheduler;
 mod tasks;
+mod tell_order;
 mod traces;
 
 /// Enables node logs, for example with `RUST_LOG=quorate=debug cargo test …`.

@@ -13,117 +13,68 @@
 //! - If this delivery fails for any reason, the effect is still in the outbox when its cause is committed. Then
 //!   [`super::outbox`] delivers it, here or at the next owner.
 //!
-//! BOUNDED-CAUSES holds as for other effects: they share the limits and the turns of [`super::outbox`].
+//! BOUNDED-CAUSES and TELLS-IN-ORDER hold as for other tells: they share the limits, the turns and the lanes of
+//! [`super::outbox`].
 
-use super::{session::Session, turns::Turn};
-use crate::request::{CausalChain, Cause, CommandReply, CommandRequest};
-use parking_lot::Mutex;
+use super::{
+    outbox::{Pair, Permit, Pipeline},
+    session::Session,
+};
+use crate::request::{CausalChain, CommandReply, Tell};
 use quorate_entity::{Effect, EntityKey};
 use quorate_telemetry::Traceparent;
-use std::{
-    collections::HashSet,
-    sync::{Arc, Weak},
-};
-use tokio::sync::OwnedSemaphorePermit;
+use std::sync::{Arc, Weak};
 
-/// The tells that are delivered before their cause is known to be committed.
-#[derive(Default)]
-pub struct LocalTells(Mutex<State>);
-
-#[derive(Default)]
-struct State {
-    /// Also those that were rejected, until their removal from the outbox is committed.
-    under_way: HashSet<u64>,
-    /// Those that were not delivered, and are left to the outbox.
-    returned: Vec<u64>,
-}
-
-/// One of them. It is returned to the outbox if it is dropped without an answer.
+/// A tell in the pipeline of its lane. It is left to the outbox if it is dropped before it is settled.
 pub struct LocalTell {
     /// Weak, because a tell can remain in a queue of the session when that closes.
     session: Weak<Session>,
+    pair: Pair,
     number: u64,
-    outcome: Outcome,
-    _turn: Turn,
-    _place: OwnedSemaphorePermit,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Outcome {
-    NotDelivered,
-    /// The item of the consequence has removed the effect from the outbox.
-    TookEffect,
-    /// [`super::outbox`] removes the effect.
-    Rejected,
-}
-
-impl LocalTells {
-    /// These effects have left the outbox.
-    pub fn removed(&self, numbers: &[u64]) {
-        let mut state = self.0.lock();
-        numbers.iter().for_each(|number| _ = state.under_way.remove(number));
-    }
-
-    /// The numbers from `found` that the outbox must deliver: those that are not under way here, and those up to `seen`
-    /// that were returned.
-    pub fn left_to_outbox(&self, found: impl Iterator<Item = u64>, seen: u64) -> Vec<u64> {
-        let mut state = self.0.lock();
-        // Those above `seen` are found again.
-        let mut left: Vec<u64> = state.returned.drain(..).filter(|number| *number <= seen).collect();
-        left.extend(found.filter(|number| !state.under_way.contains(number)));
-        left
-    }
+    pipeline: Pipeline,
+    is_settled: bool,
+    permit: Option<Permit>,
 }
 
 impl LocalTell {
-    /// `None` if the effect must wait for its turn.
-    fn begin(session: &Arc<Session>, number: u64, root: u32) -> Option<Self> {
-        let place = session.outbox.window.clone().try_acquire_owned().ok()?;
-        let turn = session.outbox.turns.at_once(root)?;
-        session.outbox.local.0.lock().under_way.insert(number);
-        Some(Self {
-            session: Arc::downgrade(session),
-            number,
-            outcome: Outcome::NotDelivered,
-            _turn: turn,
-            _place: place,
-        })
+    /// Passes a tell that has entered `pipeline` to its receiver.
+    pub fn send(session: &Arc<Session>, pair: Pair, tell: Tell, pipeline: Pipeline, permit: Permit) {
+        let (number, permit) = (tell.number, Some(permit));
+        let request = tell.into_request(pair.to.clone(), session.group_id, 0);
+        session.tell(
+            request,
+            Self { session: Arc::downgrade(session), pair, number, pipeline, is_settled: false, permit },
+        );
     }
 
     pub fn answer(mut self, reply: &CommandReply) {
-        let Some(session) = self.session.upgrade() else { return };
-        self.outcome = match reply {
-            CommandReply::Done { .. } | CommandReply::Duplicate => Outcome::TookEffect,
-            // Nothing was committed, so the effect is still in the outbox.
-            CommandReply::Rejected(_) if session.outbox.done.try_send(self.number).is_ok() => Outcome::Rejected,
-            _ => Outcome::NotDelivered,
-        };
+        self.is_settled = reply.settles_tell();
+    }
+
+    /// True if an earlier tell of its pair has failed.
+    pub fn is_cancelled(&self) -> bool {
+        self.pipeline.cancels(self.number)
     }
 }
 
 impl Drop for LocalTell {
     fn drop(&mut self) {
-        if self.outcome == Outcome::Rejected {
-            return;
-        }
-        let Some(session) = self.session.upgrade() else { return };
-        let mut state = session.outbox.local.0.lock();
-        state.under_way.remove(&self.number);
-        if self.outcome == Outcome::NotDelivered {
-            state.returned.push(self.number);
-            session.machine.outbox_grew().notify_one();
+        // The next delivery of the lane can use the permit.
+        drop(self.permit.take());
+        if let Some(session) = self.session.upgrade() {
+            session.outbox.lanes.leave_pipeline(&self.pair, self.number, self.is_settled);
         }
     }
 }
 
-/// Delivers the tells among the effects of a change that was just proposed. `last_effect` is the last effect number before
-/// the change, and `cause` the causal chain of its command, which belongs to `trace`.
+/// Delivers the tells among the effects of a change of `from` that was just proposed. `last_effect` is the last effect
+/// number before the change, and `cause` the causal chain of its command, which belongs to `traceparent`.
 pub fn deliver(
     session: &Arc<Session>,
-    _from: &EntityKey,
+    from: &EntityKey,
     last_effect: u64,
     cause: CausalChain,
-    trace: Option<Traceparent>,
+    traceparent: Option<Traceparent>,
     effects: Vec<Effect>,
 ) {
     let chain = cause.next(session.group_id, last_effect);
@@ -132,12 +83,15 @@ pub fn deliver(
     }
     for (number, effect) in (last_effect + 1..).zip(effects) {
         let Effect::Tell { entity_type, id, command } = effect else { continue };
-        let Ok(key) = EntityKey::new(entity_type, id) else { continue };
-        if session.others.group_of(&key) != session.group_id {
+        let Ok(to) = EntityKey::new(entity_type, id) else { continue };
+        if session.others.group_of(&to) != session.group_id {
             continue;
         }
-        let Some(tell) = LocalTell::begin(session, number, chain.root) else { return };
-        let cause = Cause::Effect { source: session.group_id, number, done_below: 0 };
-        session.tell(CommandRequest { traceparent: trace, ..CommandRequest::new(key, command, cause, chain) }, tell);
+        // A tell without a permit joins its lane, too, so that later ones wait for it.
+        let (pair, permit) = (Pair { from: from.clone(), to }, session.outbox.try_permit(chain.root));
+        let pipeline = session.outbox.lanes.add_proposed(&pair, number, chain.root, permit.is_some());
+        if let Some((pipeline, permit)) = pipeline.zip(permit) {
+            LocalTell::send(session, pair, Tell { number, command, chain, traceparent }, pipeline, permit);
+        }
     }
 }

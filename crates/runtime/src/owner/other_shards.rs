@@ -1,6 +1,6 @@
 //! [`OtherShards`]: the access of a shard's owner to the rest of the cluster.
 
-use crate::request::{CommandReply, CommandRequest};
+use crate::request::{CommandReply, CommandRequest, TellBatch};
 use futures::future::BoxFuture;
 use quorate_entity::{ClusterId, EntityKey, GroupId};
 use std::time::Duration;
@@ -17,4 +17,8 @@ pub trait OtherShards: Send + Sync {
 
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;
+
+    /// Sends tells to their receiver once. Returns the number of leading ones that are known to be settled within
+    /// `timeout`.
+    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, usize>;
 }

@@ -1,32 +1,37 @@
 //! Delivers a shard's effects while this node owns it.
 //!
+//! ```text
+//! outbox ─▶ tell ─▶ lane of its pair ─▶ turns ─▶ delivery ─▶ pipeline here, or batch to another shard
+//!        ─▶ task ────────────────────▶ turns ─▶ tasks
+//! ```
+//!
 //! EFFECTS-WITH-EVENTS: an effect stays in the outbox until it is in its receiver's log. It may be sent more than once;
 //! the receiver recognises it by (source, number).
 //!
+//! TELLS-IN-ORDER: a tell is decided only after all earlier tells of its pair are settled or proposed.
+//!
 //! BOUNDED-CAUSES: the effects of different commands are sent in turn, and the length of a chain of tells is limited.
 
+mod batch;
+mod delivery;
+mod lanes;
+mod pipeline;
+
+pub use batch::BatchedTell;
+pub use lanes::Pair;
+pub use pipeline::Pipeline;
+
 use super::{
-    local_tells::LocalTells,
-    retry_limit::{RetryLimit, refusal},
     session::Session,
     tasks,
     turns::{Turn, Turns},
 };
-use crate::{
-    replica::{
-        applied::{Delivery, Outgoing},
-        entry::Item,
-    },
-    request::{CausalChain, Cause, CommandReply, CommandRequest, Unavailable},
-};
+use crate::replica::{applied::Delivery, entry::Item};
+use lanes::Lanes;
 use parking_lot::Mutex;
-use quorate_entity::{EntityKey, Versioned};
 use quorate_telemetry::Traceparent;
-use std::{collections::BTreeMap, iter, sync::Arc, time::Duration};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
-    time::Instant,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// Number of effects read from the outbox at once.
 const STEP: usize = 256;
@@ -37,20 +42,23 @@ const DONE_MAX: usize = 512;
 /// Time for which deliveries are collected before they are recorded. Nothing waits for the record. If it is lost, the
 /// effects are sent again and recognised.
 const NOTE_AFTER: Duration = Duration::from_millis(200);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const BACKOFF_MIN: Duration = Duration::from_millis(5);
-const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const TRACES_MAX: usize = 4096;
 
 /// The limits and the bookkeeping of deliveries.
 pub struct Outbox {
     /// One permit for each tell in progress.
-    pub window: Arc<Semaphore>,
-    pub turns: Turns,
-    pub local: LocalTells,
+    window: Arc<Semaphore>,
+    turns: Turns,
+    pub lanes: Lanes,
     pub traces: Traces,
     /// Takes the numbers of effects that need no further delivery.
-    pub done: mpsc::Sender<u64>,
+    done: mpsc::Sender<u64>,
+}
+
+/// Counts a tell in progress against the limits of its shard and of its root.
+pub struct Permit {
+    window: OwnedSemaphorePermit,
+    turn: Turn,
 }
 
 impl Outbox {
@@ -59,7 +67,13 @@ impl Outbox {
         let (done, delivered) = mpsc::channel(DONE_MAX * 4);
         let window = Arc::new(Semaphore::new(tells_in_flight));
         let turns = Turns::new(tells_in_flight / ROOT_SHARE);
-        (Self { window, turns, local: LocalTells::default(), traces: Traces::default(), done }, delivered)
+        (Self { window, lanes: Lanes::new(turns.clone()), turns, traces: Traces::default(), done }, delivered)
+    }
+
+    /// `None` if a tell with this root must wait for its turn.
+    pub fn try_permit(&self, root: u32) -> Option<Permit> {
+        let window = self.window.clone().try_acquire_owned().ok()?;
+        Some(Permit { window, turn: self.turns.at_once(root)? })
     }
 }
 
@@ -81,142 +95,81 @@ impl Traces {
     pub fn take(&self, number: u64) -> Option<Traceparent> {
         self.0.lock().remove(&number)
     }
+
+    fn get(&self, number: u64) -> Option<Traceparent> {
+        self.0.lock().get(&number).copied()
+    }
 }
 
-pub async fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) {
-    session.spawn(note_deliveries(session.clone(), delivered));
-    let (window, done) = (&session.outbox.window, &session.outbox.done);
+/// Reads the outbox, and returns the task that delivers it. Call it before the session takes commands, or their tells
+/// could overtake those of earlier sessions.
+pub fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) -> impl Future<Output = ()> + Send + 'static {
     let mut seen = 0;
-    loop {
-        let (number, outgoing, turn) = next(&session, &mut seen).await;
-        match outgoing.delivery {
-            Delivery::Tell { .. } if outgoing.chain.length > session.options.chain_max => {
-                session.spawn(end_chain(session.clone(), number));
+    while read_new(&session, &mut seen) {}
+    async move {
+        session.spawn(note_deliveries(session.clone(), delivered));
+        let outbox = &session.outbox;
+        loop {
+            let (number, turn) = next(&session, &mut seen).await;
+            if let Some(pair) = outbox.lanes.begin_delivery(number) {
+                let Ok(window) = outbox.window.clone().acquire_owned().await else { return };
+                session.spawn(delivery::run(session.clone(), pair, Permit { window, turn }));
+            } else if let Some(task) = session.machine.outgoing(number) {
+                tasks::start(&session, number, task, outbox.done.clone());
             }
-            Delivery::Tell { to, command } => {
-                let Ok(place) = window.clone().acquire_owned().await else { return };
-                let (session_, done, window) = (session.clone(), done.clone(), window.clone());
-                let span = tracing::debug_span!("tell", entity = %to);
-                session.spawn(Traceparent::run(session.outbox.traces.take(number), span, async move {
-                    let tell = Tell { session: &session_, number, to, command, chain: outgoing.chain };
-                    match tell.until_taken(&window, place, turn).await {
-                        // The receiver lives as long as the session.
-                        Ok(()) => _ = done.send(number).await,
-                        Err(why) => give_up(&session_, number, why).await,
-                    }
-                }));
-            }
-            Delivery::Task(_) => tasks::start(&session, number, outgoing, done.clone()),
         }
     }
 }
 
 /// Number of effects with this root that count against `shard.outbox_per_cause`.
+///
+/// Tells behind a held-back tell of another root do not count, while the outbox is less than half full. Otherwise two
+/// entities with many requests for each other would deadlock: the answers of each wait behind its own requests.
 pub fn waiting_of(session: &Session, root: u32) -> usize {
-    session.machine.look(|state| state.waiting_of(root))
+    let (waiting, all) = session.machine.look(|state| (state.waiting_of(root), state.outbox.len()));
+    if all >= session.options.outbox / 2 {
+        return waiting;
+    }
+    waiting.saturating_sub(session.outbox.lanes.blocked_of(root))
 }
 
-/// Waits for the next effect to send. `seen` is the last number that was added to `turns`.
-async fn next(session: &Session, seen: &mut u64) -> (u64, Outgoing, Turn) {
-    let Outbox { turns, local, .. } = &session.outbox;
+/// Waits for the turn of a task or of a lane. `seen` is the number of the last effect that was read.
+async fn next(session: &Session, seen: &mut u64) -> (u64, Turn) {
+    let Outbox { turns, lanes, .. } = &session.outbox;
     loop {
-        let (found, has_read) = session.machine.look(|state| {
-            let before = *seen;
-            let new = state.outbox.range(before + 1..).take(STEP).map(|(number, _)| *number);
-            for number in local.left_to_outbox(new.inspect(|number| *seen = *number), before) {
-                if let Some(outgoing) = state.outbox.get(&number) {
-                    turns.add(number, outgoing.chain.root);
-                }
-            }
-            // Some effects may have left the outbox meanwhile.
-            let found = iter::from_fn(|| turns.next())
-                .find_map(|(number, turn)| state.outbox.get(&number).map(|outgoing| (number, outgoing.clone(), turn)));
-            (found, *seen != before)
-        });
-        if let Some(found) = found {
-            return found;
+        let has_more = read_new(session, seen);
+        if let Some(next) = turns.next() {
+            return next;
         }
-        if has_read {
+        if has_more {
             continue;
         }
         tokio::select! {
             () = session.machine.outbox_grew().notified() => {}
             () = turns.freed() => {}
+            () = lanes.scheduled() => {}
         }
     }
 }
 
-/// BOUNDED-CAUSES: a chain of effects without an end is a defect of the entities.
-async fn end_chain(session: Arc<Session>, number: u64) {
-    let why = format!(
-        "it follows {} effects in a row that one command has led to (`shard.chain_max`)",
-        session.options.chain_max
-    );
-    give_up(&session, number, why).await;
-}
-
-async fn give_up(session: &Session, number: u64, why: String) {
-    tasks::give_up(session, number, why).await;
-    tasks::count_given_up("tell", "");
-}
-
-struct Tell<'a> {
-    session: &'a Arc<Session>,
-    number: u64,
-    to: EntityKey,
-    command: Versioned,
-    chain: CausalChain,
-}
-
-impl Tell<'_> {
-    /// Sends the effect until its receiver has it. Returns an error if the receiver refused it too often for too long.
-    async fn until_taken(
-        &self,
-        window: &Arc<Semaphore>,
-        place: OwnedSemaphorePermit,
-        turn: Turn,
-    ) -> Result<(), String> {
-        let (mut place, mut turn, mut backoff) = (Some(place), Some(turn), BACKOFF_MIN);
-        let mut retry_limit = RetryLimit::new(&self.session.options);
-        loop {
-            if place.is_none() {
-                place = window.clone().acquire_owned().await.ok();
-            }
-            let reply = self.send().await;
-            match &reply {
-                CommandReply::Done { .. } | CommandReply::Duplicate => return Ok(()),
-                CommandReply::Rejected(_) => {
-                    tracing::debug!(to = %self.to, "a tell was rejected");
-                    return Ok(());
+/// Adds the effects after `seen` to the lanes and the turns. Returns `true` if there may be more.
+fn read_new(session: &Session, seen: &mut u64) -> bool {
+    let Outbox { turns, lanes, .. } = &session.outbox;
+    session.machine.look(|state| {
+        let mut count = 0;
+        for (&number, outgoing) in state.outbox.range(*seen + 1..).take(STEP) {
+            let root = outgoing.chain.root;
+            match &outgoing.delivery {
+                Delivery::Tell { to, .. } => {
+                    lanes.add_committed(&Pair { from: outgoing.from.clone(), to: to.clone() }, number, root);
                 }
-                other => tracing::debug!(to = %self.to, ?other, "a tell is not delivered yet"),
+                Delivery::Task(_) => turns.add(number, root),
             }
-            if let Some((reason, why)) = refusal(&reply) {
-                metrics::counter!("quorate_tells_refused_total", "reason" => reason).increment(1);
-                if retry_limit.ends_at(Instant::now()) {
-                    return Err(why);
-                }
-                // Other effects need not wait for this one.
-                drop((place.take(), turn.take()));
-                tokio::time::sleep(retry_limit.pause()).await;
-            } else {
-                if matches!(reply, CommandReply::Unavailable(Unavailable::Overloaded { .. })) {
-                    // Other effects with the same root keep waiting, because they would be held back as well.
-                    drop(place.take());
-                }
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
-            }
+            *seen = number;
+            count += 1;
         }
-    }
-
-    async fn send(&self) -> CommandReply {
-        let session = self.session;
-        let done_below = session.machine.outbox_first();
-        let cause = Cause::Effect { source: session.group_id, number: self.number, done_below };
-        let request = CommandRequest::new(self.to.clone(), self.command.clone(), cause, self.chain);
-        session.others.command(request, ATTEMPT_TIMEOUT).await
-    }
+        count == STEP
+    })
 }
 
 /// Removes delivered effects from the outbox, many at a time.
@@ -242,7 +195,6 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         if !left.is_empty() {
             session.submitter.upkeep(&Item::EffectsDone(left)).await;
         }
-        session.outbox.local.removed(&numbers);
         numbers.clear();
     }
 }

@@ -8,6 +8,7 @@ use super::{
     cut::Pause,
     host::OwnerLost,
     local_tells::LocalTell,
+    outbox::BatchedTell,
 };
 use crate::{
     replica::{
@@ -43,6 +44,7 @@ pub struct Answer {
 pub enum Sender {
     Caller(oneshot::Sender<CommandReply>),
     Outbox(LocalTell),
+    Batch(BatchedTell),
 }
 
 impl Answer {
@@ -57,12 +59,17 @@ impl Sender {
             // The caller may have given up waiting.
             Self::Caller(caller) => _ = caller.send(reply),
             Self::Outbox(tell) => tell.answer(&reply),
+            Self::Batch(tell) => tell.answer(&reply),
         }
     }
 
-    /// True if nobody waits for the answer any more.
+    /// True if the command must not be decided: nobody waits for the answer, or it would overtake an earlier tell.
     pub fn is_gone(&self) -> bool {
-        matches!(self, Self::Caller(caller) if caller.is_closed())
+        match self {
+            Self::Caller(caller) => caller.is_closed(),
+            Self::Outbox(tell) => tell.is_cancelled(),
+            Self::Batch(tell) => tell.is_cancelled(),
+        }
     }
 }
 

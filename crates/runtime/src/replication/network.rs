@@ -64,6 +64,8 @@ pub enum Service {
     Owners = 6,
     /// The node's system clock, in milliseconds since the epoch.
     Time = 7,
+    /// A batch of tells.
+    Tells = 8,
 }
 
 impl PeerClient {
@@ -110,6 +112,7 @@ impl PeerClient {
             5 => Service::List,
             6 => Service::Owners,
             7 => Service::Time,
+            8 => Service::Tells,
             other => return Err(format!("unknown service {other}")),
         };
         Ok((service, body))

@@ -38,7 +38,7 @@ impl CommandRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
     Client,
-    /// Effect `number` of the shard `source`. That shard has delivered all effects below `done_below`.
+    /// Effect `number` of the shard `source`. That shard has settled all tells below `done_below`.
     Effect {
         source: GroupId,
         number: u64,
@@ -83,6 +83,13 @@ pub enum CommandReply {
     Unavailable(Unavailable),
     /// The first answer under this idempotency key was a rejection. The command has no effect.
     RejectedBefore(Vec<u8>),
+}
+
+impl CommandReply {
+    /// True if the tell with this reply needs no further delivery.
+    pub(crate) fn settles_tell(&self) -> bool {
+        matches!(self, Self::Done { .. } | Self::Rejected(_) | Self::Duplicate)
+    }
 }
 
 /// A question about one entity.

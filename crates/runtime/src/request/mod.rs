@@ -3,6 +3,7 @@
 mod answer;
 mod causal_chain;
 mod command;
+mod tell_batch;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
 pub use causal_chain::CausalChain;
@@ -10,3 +11,4 @@ pub use command::{
     Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,
     QueryReply, QueryRequest, StoredEvent, StoredState,
 };
+pub use tell_batch::{Tell, TellBatch};

@@ -4,5 +4,6 @@ mod backup;
 mod inspection;
 mod lists;
 mod router;
+mod tells;
 
 pub use router::{Router, Routes};

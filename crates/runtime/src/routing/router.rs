@@ -9,7 +9,7 @@ use crate::{
     owner::{OtherShards, ShardHost},
     replica::Registry,
     replication::{PeerClient, Service},
-    request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, Unavailable},
+    request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, TellBatch, Unavailable},
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -395,6 +395,10 @@ impl OtherShards for Router {
 
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {
         Box::pin(self.command(request, timeout))
+    }
+
+    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, usize> {
+        Box::pin(self.send_tells(batch, timeout))
     }
 }
 

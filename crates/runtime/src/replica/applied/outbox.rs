@@ -98,11 +98,15 @@ impl AppliedState {
 
     fn insert_outgoing(&mut self, number: u64, outgoing: Outgoing) {
         *self.by_root.entry(outgoing.chain.root).or_default() += 1;
+        if matches!(outgoing.delivery, Delivery::Tell { .. }) {
+            self.waiting_tells.insert(number);
+        }
         self.outbox.insert(number, outgoing);
     }
 
     pub fn drop_outgoing(&mut self, number: u64) {
         let Some(outgoing) = self.outbox.remove(&number) else { return };
+        self.waiting_tells.remove(&number);
         if number <= self.written_effects {
             self.overlay.replicated().delete(keys::outbox(number));
         }
@@ -113,6 +117,12 @@ impl AppliedState {
                 self.by_root.remove(&root);
             }
         }
+    }
+
+    /// The lowest number of a tell in the outbox, or the next number if there is none. Receivers ignore lower numbers, so
+    /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
+    pub fn first_waiting_tell(&self) -> u64 {
+        self.waiting_tells.first().copied().unwrap_or(self.meta.next_effect + 1)
     }
 
     /// Number of effects in the outbox with this root.

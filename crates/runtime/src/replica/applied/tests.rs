@@ -170,6 +170,17 @@ fn a_dead_letter_can_no_longer_take_effect() {
     assert!(state.has_received(GroupId(3), 1) && !state.has_received(GroupId(3), 2), "the next number is not used yet");
 }
 
+#[test]
+fn late_copy_of_a_dead_letter_has_no_effect_after_the_next_tell_although_a_task_waits() {
+    let mut sender = state();
+    entry(&mut sender, 1, vec![change(Cause::Client, vec![Effect::task("mail", "tag", ()), tell(), tell()])]);
+    assert_eq!(sender.first_waiting_tell(), 2);
+    entry(&mut sender, 2, vec![Item::GiveUp { number: 2, at_ms: 1, error: "no".into() }]);
+    let received = |number, done_below| change(Cause::Effect { source: GroupId(0), number, done_below }, vec![]);
+    let outcomes = entry(&mut state(), 1, vec![received(3, sender.first_waiting_tell()), received(2, 2)]);
+    assert_eq!(outcomes, [Outcome::Changed { version: 0 }, Outcome::Duplicate]);
+}
+
 /// The owner counts the effects of an item when it proposes it, before it knows the outcome.
 #[test]
 fn an_item_uses_up_its_effect_numbers_whatever_its_outcome() {

@@ -1,0 +1,161 @@
+//! Delivers the committed tells at the front of a lane.
+//!
+//! Several tells go together: within the shard through the lane's pipeline, and to another shard as a batch. A tell that
+//! is not settled that way is sent alone, until it is settled.
+
+use super::{
+    Permit,
+    batch::{COMMAND_BYTES_MAX, TELLS_MAX},
+    lanes::Pair,
+};
+use crate::{
+    owner::{local_tells::LocalTell, retry_limit::refusal, session::Session, tasks},
+    replica::{
+        applied::{Delivery, Outgoing},
+        entry::Item,
+    },
+    request::{CommandReply, Tell, TellBatch, Unavailable},
+};
+use quorate_telemetry::Traceparent;
+use std::{sync::Arc, time::Duration};
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const BACKOFF_MIN: Duration = Duration::from_millis(5);
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
+
+pub async fn run(session: Arc<Session>, pair: Pair, permit: Permit) {
+    let outbox = &session.outbox;
+    let mut numbers = outbox.lanes.front(&pair, TELLS_MAX);
+    let tells = read(&session, &numbers, permit);
+    let Some(settled) = deliver(&session, &pair, tells).await else { return };
+    numbers.truncate(settled);
+    outbox.lanes.end_delivery(&pair, &numbers);
+    for number in numbers {
+        // The receiver lives as long as the session.
+        let _ = outbox.done.send(number).await;
+    }
+}
+
+/// Reads as many of these tells as may go together. Returns none if the first one has left the outbox.
+fn read(session: &Session, numbers: &[u64], permit: Permit) -> Vec<(Tell, Permit)> {
+    let (mut tells, mut bytes, mut first_permit) = (Vec::new(), 0, Some(permit));
+    session.machine.look(|state| {
+        for &number in numbers {
+            let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) = state.outbox.get(&number)
+            else {
+                break;
+            };
+            bytes += command.bytes.len();
+            if !tells.is_empty() && (bytes > COMMAND_BYTES_MAX || chain.length > session.options.chain_max) {
+                break;
+            }
+            let Some(permit) = first_permit.take().or_else(|| session.outbox.try_permit(chain.root)) else { break };
+            let traceparent = session.outbox.traces.get(number);
+            tells.push((Tell { number, command: command.clone(), chain: *chain, traceparent }, permit));
+        }
+    });
+    tells
+}
+
+/// Returns the number of settled tells; `None` if the session is ending, and later tells must not be sent.
+async fn deliver(session: &Arc<Session>, pair: &Pair, mut tells: Vec<(Tell, Permit)>) -> Option<usize> {
+    let Some((number, chain)) = tells.first().map(|(tell, _)| (tell.number, tell.chain)) else { return Some(1) };
+    let chain_max = session.options.chain_max;
+    if chain.length > chain_max {
+        // BOUNDED-CAUSES: a chain of effects without an end is a defect of the entities.
+        drop(tells);
+        let why = format!("it follows {chain_max} effects in a row that one command has led to (`shard.chain_max`)");
+        return give_up(session, number, why).await.then_some(1);
+    }
+    if session.others.group_of(&pair.to) == session.group_id {
+        if let Some(pipeline) = session.outbox.lanes.enter_pipeline(pair, tells.len()) {
+            for (tell, permit) in tells {
+                LocalTell::send(session, pair.clone(), tell, pipeline.clone(), permit);
+            }
+            return Some(0);
+        }
+    } else if tells.len() > 1 {
+        let batch = TellBatch {
+            to: pair.to.clone(),
+            source: session.group_id,
+            done_below: done_below(session),
+            tells: tells.iter().map(|(tell, _)| tell.clone()).collect(),
+        };
+        let settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await;
+        if settled > 0 {
+            return Some(settled.min(tells.len()));
+        }
+    }
+    tells.truncate(1);
+    let (tell, permit) = tells.pop()?;
+    let span = tracing::debug_span!("tell", entity = %pair.to);
+    Traceparent::run(tell.traceparent, span, deliver_alone(session, pair, tell, permit)).await.then_some(1)
+}
+
+/// Sends a tell until it is settled. Returns `false` if the session is ending.
+async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permit) -> bool {
+    let (outbox, number) = (&session.outbox, tell.number);
+    let (mut window, mut turn, mut backoff) = (Some(permit.window), Some(permit.turn), BACKOFF_MIN);
+    loop {
+        if window.is_none() {
+            window = outbox.window.clone().acquire_owned().await.ok();
+        }
+        let request = tell.clone().into_request(pair.to.clone(), session.group_id, done_below(session));
+        let reply = session.others.command(request, ATTEMPT_TIMEOUT).await;
+        match &reply {
+            CommandReply::Done { .. } | CommandReply::Duplicate => return true,
+            CommandReply::Rejected(_) => {
+                tracing::debug!(to = %pair.to, "a tell was rejected");
+                // An owner of protocol 2 does not record a rejection, so the next owner here must not repeat the tell.
+                return !is_in_outbox(session, number)
+                    || session.submitter.upkeep(&Item::EffectsDone(vec![number])).await;
+            }
+            other => tracing::debug!(to = %pair.to, ?other, "a tell is not delivered yet"),
+        }
+        if let Some((reason, why)) = refusal(&reply) {
+            metrics::counter!("quorate_tells_refused_total", "reason" => reason).increment(1);
+            // The effects of other pairs need not wait for this one.
+            drop((window.take(), turn.take()));
+            let refused = outbox.lanes.count_refusal(pair, number, refuses_all(&reply), &session.options);
+            let Some(refused) = refused else { return false };
+            if refused.is_given_up {
+                let is_settled = give_up(session, number, why).await;
+                if matches!(reply, CommandReply::Unavailable(Unavailable::EntityFailed { .. })) {
+                    // The receiver refuses everything until its restart. That must not count against the next tell.
+                    tokio::time::sleep(refused.pause * 2).await;
+                }
+                return is_settled;
+            }
+            tokio::time::sleep(refused.pause).await;
+        } else {
+            if matches!(reply, CommandReply::Unavailable(Unavailable::Overloaded { .. })) {
+                // Other effects with the same root keep waiting, because they would be held back as well.
+                drop(window.take());
+                outbox.lanes.block(pair, tell.chain.root);
+            }
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(BACKOFF_MAX);
+        }
+    }
+}
+
+/// True for a refusal that does not depend on the command.
+fn refuses_all(reply: &CommandReply) -> bool {
+    use Unavailable::{Frozen, Stopped, UnknownType};
+    matches!(reply, CommandReply::Unavailable(Frozen { .. } | Stopped { .. } | UnknownType { .. }))
+}
+
+/// Makes a tell a dead letter. Returns `false` if that was not committed.
+async fn give_up(session: &Session, number: u64, why: String) -> bool {
+    tasks::give_up(session, number, why).await;
+    tasks::count_given_up("tell", "");
+    !is_in_outbox(session, number)
+}
+
+fn is_in_outbox(session: &Session, number: u64) -> bool {
+    session.machine.look(|state| state.outbox.contains_key(&number))
+}
+
+fn done_below(session: &Session) -> u64 {
+    session.machine.look(|state| state.first_waiting_tell())
+}
