@@ -66,6 +66,8 @@ pub enum Service {
     Time = 7,
     /// A batch of tells.
     Tells = 8,
+    /// The version of the app that the node runs. Since protocol 3.
+    AppVersion = 9,
 }
 
 impl PeerClient {
@@ -113,6 +115,7 @@ impl PeerClient {
             6 => Service::Owners,
             7 => Service::Time,
             8 => Service::Tells,
+            9 => Service::AppVersion,
             other => return Err(format!("unknown service {other}")),
         };
         Ok((service, body))
