@@ -2,7 +2,9 @@
 
 mod dead_ends;
 mod large_events;
+mod latch;
 mod nodes;
+mod slow_code;
 
 use quorate::{
     Cluster, Context, Decision, Effect, Entity,

@@ -7,5 +7,6 @@ pub mod impairment;
 mod invalid;
 pub mod membership;
 pub mod transport;
+pub mod yielding;
 
 pub use invalid::Invalid;

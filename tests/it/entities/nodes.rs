@@ -1,9 +1,11 @@
 //! Nodes in this process that can be restarted with another build of the app. They have one shard.
 
-use quorate::{Builder, Cluster, Config, cluster::Environment};
+use quorate::{Builder, Cluster, Config, cluster::Environment, entity::GroupId};
 use quorate_net::transport::memory::Network;
-use quorate_storage::MemoryStorage;
+use quorate_runtime::replica::checkpointed_index;
+use quorate_storage::{MemoryStorage, Storage};
 use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Long enough for a busy test machine.
@@ -29,6 +31,15 @@ impl Nodes {
 
     pub fn node(&self, node: usize) -> &Cluster {
         self.running[node].as_ref().expect("the node runs")
+    }
+
+    pub fn owner(&self) -> Option<usize> {
+        (0..self.running.len()).find(|node| self.node(*node).status().shards_owned == 1)
+    }
+
+    /// The term of the shard on each node.
+    pub fn terms(&self) -> Vec<u64> {
+        self.running.iter().flatten().map(|node| node.shards()[0].term).collect()
     }
 
     pub async fn start_node(&mut self, node: usize, app: impl FnOnce(Builder) -> Builder) {
@@ -61,7 +72,23 @@ impl Nodes {
         }
     }
 
+    /// Waits until every replica has stored the states at this index of the log.
+    pub async fn checkpointed(&self, index: u64) {
+        for disk in &self.disks {
+            let disk: Arc<dyn Storage> = disk.clone();
+            until("a checkpoint", async || checkpointed_index(&disk, GroupId(0)).expect("readable") >= index).await;
+        }
+    }
+
     pub async fn shutdown(self) {
         futures::future::join_all(self.running.iter().flatten().map(|node| node.shutdown())).await;
+    }
+}
+
+pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

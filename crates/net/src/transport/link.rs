@@ -173,7 +173,7 @@ impl Link {
                     break;
                 }
                 self.room.notify_waiters();
-                tokio::task::yield_now().await;
+                crate::yielding::yield_now().await;
             }
         }
     }

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     replica::{
         entry::{self, Change, Item, Kept, KeyedAnswer},
-        registry::{Accepted, Decided, EntityType, State},
+        registry::{Accepted, Decided, EntityType, State, app_code::Code},
     },
     replication::Capacity,
     request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
@@ -125,11 +125,12 @@ enum Step {
 
 impl EntityActor {
     /// Handles one command. Starts the actor first if there is none. After an error the actor is gone, because a panic
-    /// may have left its state half changed.
+    /// may have left its state half changed. `may_have_woken` is false if the caller has woken no task since it last waited.
     pub async fn run(
         actor: Option<Box<Self>>,
         session: &Arc<Session>,
         delivery: Delivery,
+        may_have_woken: bool,
     ) -> Result<Box<Self>, String> {
         let Delivery { request, sender, ticket } = delivery;
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
@@ -137,12 +138,20 @@ impl EntityActor {
         // Not a part of the worker's own span, which lasts as long as the session.
         let span = tracing::info_span!(parent: None, "command", entity = %key, trace_id);
         let trace = Traceparent::join(cause, &span);
-        let decided = catch_unwind(AssertUnwindSafe(|| {
-            let _entered = span.enter();
-            let mut actor = actor.map_or_else(|| Self::start(session, &key), Ok)?;
-            let step = if sender.is_gone() { Step::Now(CommandReply::TryAgain) } else { actor.decide(request) };
-            Ok((actor, step))
-        }));
+        let code = Code::Decide(key.entity_type.clone());
+        let call = session.machine.app_code().begin(&code, &key).await;
+        if may_have_woken {
+            call.release_woken_task();
+        }
+        let decided = call.run(|| {
+            catch_unwind(AssertUnwindSafe(|| {
+                let _entered = span.enter();
+                let mut actor = actor.map_or_else(|| Self::start(session, &key), Ok)?;
+                let step = if sender.is_gone() { Step::Now(CommandReply::TryAgain) } else { actor.decide(request) };
+                Ok((actor, step))
+            }))
+        });
+        drop(call);
         let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket };
         let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic_message(&*panic)))) {
             Ok(decided) => decided,

@@ -94,6 +94,7 @@ impl ShardHost {
         });
         host.spawn(host.clone().follow_leadership(others));
         host.spawn(host.clone().take_checkpoints());
+        host.spawn(host.clone().run_rebuilds());
         host
     }
 
@@ -288,6 +289,24 @@ impl ShardHost {
         }
     }
 
+    async fn run_rebuilds(self: Arc<Self>) {
+        loop {
+            let rebuild = self.machine.next_rebuild().await;
+            self.spawn(rebuild);
+        }
+    }
+
+    /// Waits until the states of these entities are there. Gives up shortly before the caller of a read does.
+    pub(super) async fn rebuilt(&self, keys: &[EntityKey]) -> Result<(), Unavailable> {
+        let pending: Vec<_> = keys.iter().filter(|key| self.machine.needs_rebuild(key)).collect();
+        let deadline = tokio::time::Instant::now() + self.options.command_timeout * 4 / 5;
+        for key in pending {
+            let waited = tokio::time::timeout_at(deadline, self.machine.rebuilt(key)).await;
+            waited.map_err(|_| Unavailable::Overloaded { limit: format!("the wait for the rebuild of {key}") })?;
+        }
+        Ok(())
+    }
+
     async fn checkpoint_and_purge(&self, is_due: bool, outdated: Option<u64>) -> Result<(), String> {
         if is_due {
             self.group.checkpoint().await?;
@@ -349,11 +368,11 @@ impl ShardHost {
             return QueryReply::NotOwner { hint: self.not_owner() };
         }
         let answer = match request.query {
-            Query::State => self.machine.read(&request.key).map(QueryReply::State),
+            Query::State => self.state(&request.key).await,
             Query::History { after, limit } => self.history(&request.key, after, limit),
             Query::Changed { after, timeout_ms } => {
                 self.until_changed(&request.key, after, timeout_ms).await;
-                self.machine.read(&request.key).map(QueryReply::State)
+                self.state(&request.key).await
             }
             Query::NewEvents { after, limit, timeout_ms } => {
                 self.until_changed(&request.key, after, timeout_ms).await;
@@ -364,6 +383,13 @@ impl ShardHost {
             tracing::error!(shard = %self.shard(), %error, "a query failed");
             QueryReply::Unavailable(Unavailable::NoQuorum { shard: self.shard() })
         })
+    }
+
+    async fn state(&self, key: &EntityKey) -> Result<QueryReply, quorate_storage::Error> {
+        match self.rebuilt(std::slice::from_ref(key)).await {
+            Ok(()) => self.machine.read(key).map(QueryReply::State),
+            Err(waiting) => Ok(QueryReply::Unavailable(waiting)),
+        }
     }
 
     fn history(&self, key: &EntityKey, after: u64, limit: u32) -> Result<QueryReply, quorate_storage::Error> {

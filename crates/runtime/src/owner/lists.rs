@@ -5,6 +5,7 @@ use crate::{
     replica::lists::{ENTRIES_MAX, ListPart, ListQuery, ListReply, Room},
     request::{Consistency, Unavailable},
 };
+use quorate_entity::EntityKey;
 use quorate_storage::Error;
 
 /// Maximum size of the states in one answer, in bytes. The first entry may be larger.
@@ -26,13 +27,29 @@ impl ShardHost {
             let entity_type = asked.entity_type.clone();
             return ListReply::Unavailable(Unavailable::UnknownType { entity_type });
         }
-        self.walk(asked).await.map_or_else(
-            |error| {
-                tracing::error!(shard = %self.shard(), %error, "a list cannot be read");
-                ListReply::Unavailable(Unavailable::NoQuorum { shard: self.shard() })
-            },
-            ListReply::Part,
-        )
+        self.walk_rebuilt(asked).await.map_or_else(ListReply::Unavailable, ListReply::Part)
+    }
+
+    /// Walks the list after the rebuilds that its rows wait for, and once more if its entries have waited for some.
+    async fn walk_rebuilt(&self, asked: &ListQuery) -> Result<ListPart, Unavailable> {
+        let unreadable = |error: Error| {
+            tracing::error!(shard = %self.shard(), %error, "a list cannot be read");
+            Unavailable::NoQuorum { shard: self.shard() }
+        };
+        let outdated = self.machine().look(|state| state.rebuilds_before_lists(&asked.entity_type));
+        self.rebuilt(&outdated).await?;
+        let part = self.walk(asked).await.map_err(unreadable)?;
+        let without_state: Vec<EntityKey> = part
+            .entries
+            .iter()
+            .filter(|entry| entry.state.state.is_none())
+            .filter_map(|entry| EntityKey::new(asked.entity_type.as_str(), entry.place.id.as_str()).ok())
+            .collect();
+        if without_state.is_empty() {
+            return Ok(part);
+        }
+        self.rebuilt(&without_state).await?;
+        self.walk(asked).await.map_err(unreadable)
     }
 
     /// Reads a few rows at a time until the answer is full.
@@ -52,7 +69,7 @@ impl ShardHost {
             if is_full || asked.after.is_none() {
                 break;
             }
-            tokio::task::yield_now().await;
+            quorate_net::yielding::yield_now().await;
         }
         Ok(whole)
     }

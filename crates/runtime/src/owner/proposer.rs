@@ -219,7 +219,7 @@ impl Proposer {
             let Ok(slot) = slots.clone().acquire_owned().await else { return };
             // Let other tasks that are ready submit their items first. Under load, that makes entries larger. Otherwise
             // it costs nothing.
-            tokio::task::yield_now().await;
+            quorate_net::yielding::yield_now().await;
             let (mut pack, works) = proposer.gather(first, &mut queue, &mut held_over);
             let (done, next_tail) = watch::channel(None);
             let before = std::mem::replace(&mut tail, next_tail);

@@ -7,6 +7,9 @@
 //! An entity runs on one worker at a time, and gets its commands in the order of their arrival. It is not bound to
 //! a worker. The workers are ractor actors. An entity is only a state and a mailbox, because most entities
 //! get too few commands to be worth a task of their own.
+//!
+//! APP-CODE-NEVER-STALLS-RAFT: a shard gets more workers while entities block some of them. An entity whose state is
+//! being rebuilt waits without a worker.
 
 use super::{
     actor::{Delivery, EntityActor, Ticket},
@@ -24,13 +27,16 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
+    thread::{self, ThreadId},
     time::{Duration, Instant},
 };
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-/// Maximum number of workers per shard. There are never more than the runtime has threads.
-const WORKERS_MAX: usize = 16;
+/// Maximum number of idle workers per shard. There are never more than the runtime has threads.
+const IDLE_WORKERS_MAX: usize = 16;
+/// Maximum number of workers per shard, with those that entities block.
+const WORKERS_MAX: usize = 512;
 /// A busy worker lets other tasks run after this time, so that slow entities do not delay heartbeats.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 const RESTART_BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -41,6 +47,8 @@ const FAILURES_FORGOTTEN: Duration = Duration::from_secs(60);
 pub struct Scheduler {
     state: Mutex<State>,
     supervisor: ActorRef<Never>,
+    /// Further workers stop when they become idle.
+    idle_workers_max: usize,
 }
 
 #[derive(Default)]
@@ -49,6 +57,8 @@ struct State {
     /// The entities that have commands and wait for a worker, each once.
     ready: VecDeque<EntityKey>,
     idle_workers: Vec<ActorRef<Run>>,
+    /// Number of workers, idle or not.
+    workers: usize,
 }
 
 /// One entity on this shard.
@@ -56,7 +66,7 @@ struct Slot {
     /// `None` before the first command, after a failure, and while a worker runs it.
     actor: Option<Box<EntityActor>>,
     mailbox: VecDeque<Box<Delivery>>,
-    /// True while the entity waits for a worker or runs on one.
+    /// True while the entity waits for a worker or for its rebuild, or runs on a worker.
     is_scheduled: bool,
     /// Number of commands that are not answered yet.
     in_flight: Arc<AtomicUsize>,
@@ -69,11 +79,35 @@ impl Scheduler {
     /// `lost` is told if a worker fails.
     pub async fn start(lost: OwnerLost) -> Result<Self, ractor::SpawnErr> {
         let (supervisor, _) = Actor::spawn(None, Supervisor(lost), ()).await?;
-        let mut state = State::default();
-        for _ in 0..tokio::runtime::Handle::current().metrics().num_workers().min(WORKERS_MAX) {
+        let workers = tokio::runtime::Handle::current().metrics().num_workers().min(IDLE_WORKERS_MAX);
+        let mut state = State { workers, ..State::default() };
+        for _ in 0..workers {
             state.idle_workers.push(Actor::spawn_linked(None, Worker, (), supervisor.get_cell()).await?.0);
         }
-        Ok(Self { state: Mutex::new(state), supervisor })
+        Ok(Self { state: Mutex::new(state), supervisor, idle_workers_max: workers })
+    }
+
+    /// Adds workers while code blocks and entities wait. Each round at most doubles their number.
+    pub async fn replace_blocked_workers(session: Arc<Session>) {
+        let scheduler = &session.scheduler;
+        loop {
+            session.machine.app_code().blocked().await;
+            let missing = {
+                let mut state = scheduler.state.lock();
+                let unserved = (0..state.ready.len()).filter(|_| !state.wake_worker(&session)).count();
+                unserved.min(state.workers).min(WORKERS_MAX - state.workers)
+            };
+            for _ in 0..missing {
+                // This fails only when the session has ended.
+                let Ok((worker, _)) = Actor::spawn_linked(None, Worker, (), scheduler.supervisor.get_cell()).await else {
+                    return;
+                };
+                let mut state = scheduler.state.lock();
+                state.workers += 1;
+                state.idle_workers.push(worker);
+                state.wake_worker(&session);
+            }
+        }
     }
 
     /// Drops all actors and their waiting commands, whose senders then try again. Call it after the session's `stop`.
@@ -123,14 +157,12 @@ impl Scheduler {
             return Err(overloaded("shard.commands_per_entity"));
         }
         slot.last_used = now;
-        if !std::mem::replace(&mut slot.is_scheduled, true) {
-            state.ready.push_back(key.clone());
-            if let Some(worker) = state.idle_workers.pop() {
-                // A worker stops only with its session.
-                let _ = worker.cast(Run { session: session.clone(), _running: session.running.token() });
-            }
-        }
+        let unscheduled = (!std::mem::replace(&mut slot.is_scheduled, true)).then(|| key.clone());
         slot.mailbox.push_back(Box::new(Delivery { request, sender, ticket }));
+        if let Some(key) = unscheduled {
+            state.ready.push_back(key);
+            state.wake_worker(session);
+        }
         Ok(())
     }
 
@@ -144,11 +176,33 @@ impl Scheduler {
     fn take(&self, worker: &ActorRef<Run>) -> Option<(EntityKey, Option<Box<EntityActor>>, Box<Delivery>)> {
         let mut state = self.state.lock();
         let Some(key) = state.ready.pop_front() else {
-            state.idle_workers.push(worker.clone());
+            if state.idle_workers.len() < self.idle_workers_max {
+                state.idle_workers.push(worker.clone());
+            } else {
+                state.workers = state.workers.saturating_sub(1);
+                worker.stop(None);
+            }
             return None;
         };
         let slot = state.slots.get_mut(&key).expect("a scheduled entity is not passivated");
         Some((key, slot.actor.take(), slot.mailbox.pop_front().expect("a ready entity has a command")))
+    }
+
+    /// Returns a command to its mailbox, and makes the entity ready when its state is rebuilt.
+    fn wait_for_rebuild(&self, session: &Arc<Session>, key: EntityKey, delivery: Box<Delivery>) {
+        match self.state.lock().slots.get_mut(&key) {
+            Some(slot) => slot.mailbox.push_front(delivery),
+            None => return,
+        }
+        let waiting = session.clone();
+        session.spawn(async move {
+            waiting.machine.rebuilt(&key).await;
+            let mut state = waiting.scheduler.state.lock();
+            if state.slots.contains_key(&key) {
+                state.ready.push_back(key);
+                state.wake_worker(&waiting);
+            }
+        });
     }
 
     /// Returns an actor after a command. If it has failed, the first command after a backoff starts a new one from the
@@ -172,6 +226,15 @@ impl Scheduler {
 }
 
 impl State {
+    /// Returns `false` if no worker is idle.
+    fn wake_worker(&mut self, session: &Arc<Session>) -> bool {
+        let Some(worker) = self.idle_workers.pop() else { return false };
+        let run = Run { session: session.clone(), sent_on: thread::current().id(), _running: session.running.token() };
+        // An idle worker stops only with its session.
+        let _ = worker.cast(run);
+        true
+    }
+
     /// Drops idle actors, least recently used first, until about `keep` are left.
     fn passivate_oldest(&mut self, keep: usize) {
         let mut used: Vec<_> = self.slots.values().filter(|slot| slot.is_idle()).map(|slot| slot.last_used).collect();
@@ -213,6 +276,8 @@ struct Worker;
 /// Makes a worker run entities until none is ready.
 struct Run {
     session: Arc<Session>,
+    /// A worker that gets the message on this thread has waited for it.
+    sent_on: ThreadId,
     /// A stopping node waits for this, because the session uses the storage.
     _running: TaskTrackerToken,
 }
@@ -231,10 +296,16 @@ impl Actor for Worker {
     async fn handle(&self, me: ActorRef<Run>, run: Run, (): &mut ()) -> Result<(), ActorProcessingErr> {
         let scheduler = &run.session.scheduler;
         let mut yielded_at = Instant::now();
+        let mut may_have_woken = run.sent_on != thread::current().id();
         while let Some((key, actor, delivery)) = scheduler.take(&me) {
-            scheduler.put_back(key, EntityActor::run(actor, &run.session, *delivery).await);
+            if actor.is_none() && run.session.machine.needs_rebuild(&key) {
+                scheduler.wait_for_rebuild(&run.session, key, delivery);
+            } else {
+                scheduler.put_back(key, EntityActor::run(actor, &run.session, *delivery, may_have_woken).await);
+            }
+            may_have_woken = true;
             if yielded_at.elapsed() >= TIME_SLICE {
-                tokio::task::yield_now().await;
+                quorate_net::yielding::yield_now().await;
                 yielded_at = Instant::now();
             }
         }

@@ -118,6 +118,7 @@ impl Session {
             *session.services.lock() = open;
         }
         session.spawn(session.clone().sweep_forever());
+        session.spawn(Scheduler::replace_blocked_workers(session.clone()));
         session.spawn(outbox::run(session.clone(), delivered));
         session.spawn(timers::run(session.clone()));
         session.spawn(timers::forget_answers(session.clone()));

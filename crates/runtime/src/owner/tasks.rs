@@ -21,7 +21,7 @@ use crate::{
         applied::{Delivery, Outgoing, QueuedTask},
         dead_letters::shorten,
         entry::Item,
-        registry::TaskFallback,
+        registry::{TaskFallback, app_code::Code},
     },
     request::{CausalChain, Cause, CommandReply, CommandRequest},
 };
@@ -146,10 +146,10 @@ impl Attempts {
             };
             match attempt {
                 Ok(output) => return Ok(output),
-                Err(TaskError::Retry(error)) => self.note_failure(shorten(error)).await,
+                Err(TaskError::Retry(error)) => self.note_failure(shorten(error), false).await,
                 Err(TaskError::Fatal(error)) => {
                     let error = shorten(error);
-                    self.note_failure(error.clone()).await;
+                    self.note_failure(error.clone(), true).await;
                     return Err(error);
                 }
             }
@@ -183,7 +183,7 @@ impl Attempts {
         match ended {
             Ok(Ok(output)) => Ok(output),
             Ok(Err(error)) => {
-                self.note_failure(error.clone()).await;
+                self.note_failure(error.clone(), true).await;
                 Err(error)
             }
             Err(_) => Err("not done by its deadline".into()),
@@ -223,9 +223,11 @@ impl Attempts {
         // The handler runs in its own tokio task, so that a panic counts as a failed attempt. The attempt keeps its
         // permit until that task has ended.
         let span = tracing::debug_span!("attempt", number = context.attempt);
+        let app_code = self.session.machine.app_code().clone();
+        let (code, entity) = (Code::Handler(task.handler.as_str().into()), self.from.clone());
         let running = tokio::spawn(Traceparent::run(None, span, async move {
             let _turn = turn;
-            handler(context, payload).await
+            app_code.drive(&code, &entity, async move { handler(context, payload).await }).await
         }));
         // The attempt ends with its session. The next owner starts another one.
         let running = AbortOnDropHandle::new(running);
@@ -254,12 +256,12 @@ impl Attempts {
         }
     }
 
-    /// Records the failed attempt and the time of the next one.
-    async fn note_failure(&mut self, error: String) {
+    /// Records the failed attempt and the time of the next one. A fatal error has no backoff.
+    async fn note_failure(&mut self, error: String, is_fatal: bool) {
         self.queued.attempts += 1;
         let (number, attempts, handler) = (self.number, self.queued.attempts, self.queued.task.handler.clone());
         tracing::debug!(entity = %self.from, handler, attempts, error, "a task attempt failed");
-        let backoff = self.policy.backoff(attempts + 1).as_millis();
+        let backoff = if is_fatal { 0 } else { self.policy.backoff(attempts + 1).as_millis() };
         let jitter = 0.5 + rand::random::<f64>();
         let retry_at_ms = self.session.clock.now_ms() + (backoff as f64 * jitter) as u64;
         (self.queued.next_at_ms, self.queued.last_error) = (retry_at_ms, Some(error.clone()));

@@ -5,11 +5,16 @@ use crate::{
     replica::{applied::Timer, entry::Item},
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
-use futures::future::join_all;
-use std::{sync::Arc, time::Duration};
+use futures::{StreamExt, stream::FuturesUnordered};
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// Maximum number of timers fired at once.
 const STEP: usize = 128;
+/// Later timers wait no longer than this for those of a slow entity,
+const STEP_WAIT_MAX: Duration = Duration::from_millis(250);
+/// unless this many are in progress.
+const FIRING_MAX: usize = 1024;
 const FIRE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Wait before timers that could not be fired are tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -22,13 +27,17 @@ const FORGET_SLACK_MS: u64 = 60_000;
 /// Interval between checks for a new checkpoint.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(50);
 
+/// The numbers of the timers in progress.
+type Firing = Arc<Mutex<BTreeSet<u64>>>;
+
 pub async fn run(session: Arc<Session>) {
+    let firing = Firing::default();
     loop {
         let changed = session.machine.timers_changed().notified();
         let now_ms = session.clock.now_ms();
         match session.machine.next_timer_at_ms() {
             Some(due_ms) if due_ms <= now_ms => {
-                if !fire_due(&session, now_ms).await {
+                if !fire_due(&session, &firing, now_ms).await {
                     tokio::time::sleep(RETRY_AFTER).await;
                 }
             }
@@ -43,17 +52,41 @@ pub async fn run(session: Arc<Session>) {
     }
 }
 
-/// Fires all due timers. Returns `false` if some of them must be tried again.
-async fn fire_due(session: &Arc<Session>, now_ms: u64) -> bool {
-    let due = match session.machine.due_timers(now_ms, STEP) {
+/// Fires the next due timers. Returns `false` if some of them must be tried again, or if all are in progress.
+async fn fire_due(session: &Arc<Session>, firing: &Firing, now_ms: u64) -> bool {
+    let in_progress = firing.lock().clone();
+    let mut due = match session.machine.due_timers(now_ms, (in_progress.len() + STEP).min(FIRING_MAX)) {
         Ok(due) => due,
         Err(error) => {
             tracing::error!(%error, "timers cannot be read");
             return false;
         }
     };
-    let fired = due.into_iter().map(|(at_ms, number, timer)| fire(session, at_ms, number, timer));
-    join_all(fired).await.into_iter().all(|fired| fired)
+    due.retain(|(_, number, _)| !in_progress.contains(number));
+    due.truncate(STEP.min(FIRING_MAX - in_progress.len()));
+    if due.is_empty() {
+        return in_progress.is_empty();
+    }
+    let mut fired = FuturesUnordered::new();
+    for (at_ms, number, timer) in due {
+        let (session, firing) = (session.clone(), firing.clone());
+        firing.lock().insert(number);
+        fired.push(async move {
+            let is_fired = fire(&session, at_ms, number, timer).await;
+            firing.lock().remove(&number);
+            is_fired
+        });
+    }
+    let mut are_fired = true;
+    let all = async {
+        while let Some(is_fired) = fired.next().await {
+            are_fired &= is_fired;
+        }
+    };
+    if tokio::time::timeout(STEP_WAIT_MAX, all).await.is_err() {
+        session.spawn(async move { while fired.next().await.is_some() {} });
+    }
+    are_fired
 }
 
 async fn fire(session: &Arc<Session>, at_ms: u64, number: u64, timer: Timer) -> bool {

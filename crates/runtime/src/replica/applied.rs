@@ -9,7 +9,7 @@ mod history;
 mod outbox;
 mod timers;
 
-pub use entities::{Entity, EntityRecord, EventRecord, changed_at_ms, without_state};
+pub use entities::{Entity, EntityRecord, EventRecord, Rebuild, changed_at_ms, without_state};
 pub use outbox::{Delivery, Outgoing, QueuedTask};
 pub use timers::Timer;
 
@@ -85,6 +85,7 @@ pub struct AppliedState {
     pub registry: Arc<Registry>,
     pub restores: Restores,
     pub entities: HashMap<EntityKey, Entity>,
+    rebuilds: entities::PendingRebuilds,
     received: HashMap<GroupId, ReceivedEffects>,
 }
 
@@ -118,6 +119,7 @@ impl AppliedState {
             current_entry: LogPlace::default(),
             restores: Restores::default(),
             entities: HashMap::default(),
+            rebuilds: entities::PendingRebuilds::default(),
             received: HashMap::default(),
         };
         state.load_restores()?;
@@ -228,7 +230,7 @@ impl AppliedState {
         if self.has_happened(&change)? {
             return Ok(Outcome::Duplicate);
         }
-        let actual = self.entity(&change.key)?.version;
+        let actual = self.entity_without_rebuild(&change.key)?.version;
         if actual != change.base_version {
             return Ok(Outcome::Refused { actual });
         }
@@ -256,7 +258,7 @@ impl AppliedState {
         if self.answer(key, &answer.idempotency_key)?.is_some() {
             return Ok(Outcome::Duplicate);
         }
-        let version = self.entity(key)?.version;
+        let version = self.entity_without_rebuild(key)?.version;
         if version != base_version {
             return Ok(Outcome::Refused { actual: version });
         }
@@ -348,7 +350,8 @@ impl AppliedState {
         self.update_rows();
         self.write_entities()?;
         if std::mem::take(&mut self.lists_changed) {
-            self.overlay.local().put(keys::LISTS.to_vec(), encode(&self.lists)?);
+            let lists = encode(&self.complete_lists())?;
+            self.overlay.local().put(keys::LISTS.to_vec(), lists);
         }
         Ok(())
     }

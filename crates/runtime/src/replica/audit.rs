@@ -5,7 +5,7 @@
 //! new owner does too: it checks an entity before the entity decides anything.
 //!
 //! Changed entities are checked soon. A sweep checks all stored entities again and again, a bounded number at a time.
-//! This module writes nothing.
+//! This module writes nothing. A state that must be rebuilt is checked after its rebuild.
 
 use super::{
     applied::AppliedState,
@@ -161,7 +161,16 @@ impl ShardMachine {
 
     fn audit(&self, key: &EntityKey) -> Result<(), Error> {
         let Some(entity_type) = self.registry().entity_type(&key.entity_type).cloned() else { return Ok(()) };
-        let outcome = self.look(|state: &AppliedState| state.with_state(key, |state| check(&*entity_type, state)))?;
+        let (needs_rebuild, outcome) = self.look(|state: &AppliedState| {
+            state.with_entity_without_rebuild(key, |entity| {
+                let state = entity.state.as_ref().filter(|_| entity.version > 0);
+                Ok((entity.needs_rebuild(), state.map(|state| (entity.version, check(&*entity_type, state)))))
+            })
+        })?;
+        if needs_rebuild {
+            // Begins the rebuild, after which the entity is checked again.
+            self.needs_rebuild(key);
+        }
         if let Some((version, outcome)) = outcome {
             self.auditor().settle(self.shard(), key, version, outcome);
         }

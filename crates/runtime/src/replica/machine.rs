@@ -1,6 +1,8 @@
 //! The replicated state machine of a shard: applies packed entries, writes checkpoints, and sends and receives
 //! snapshots.
 
+mod rebuilds;
+
 use super::{
     applied::{AppliedState, Outgoing, Timer},
     applied_entries::LogPlace,
@@ -11,7 +13,7 @@ use super::{
     entry::{self, Kept, KeyedAnswer, Outcome, Proposal},
     keys,
     options::Options,
-    registry::{Registry, State},
+    registry::{Registry, State, app_code::AppCode},
     running_hash::StateHash,
     snapshot::{Sink, Source, delete_generation},
 };
@@ -42,6 +44,7 @@ struct Inner {
     group: GroupId,
     storage: Arc<dyn Storage>,
     registry: Arc<Registry>,
+    app_code: AppCode,
     entities_cached: usize,
     /// Number of entries in the index of applied entries.
     receipts_kept: AtomicU64,
@@ -59,6 +62,7 @@ struct Inner {
     progress: watch::Sender<(u64, u64)>,
     outbox_grew: Notify,
     timers_changed: Notify,
+    rebuild_wanted: Notify,
     /// True while a backup is being restored into the shard.
     restoring: watch::Sender<bool>,
     /// Notified when a checkpoint is durable.
@@ -95,6 +99,7 @@ impl ShardMachine {
             group,
             storage,
             registry,
+            app_code: AppCode::current(),
             entities_cached,
             receipts_kept: AtomicU64::new(Options::default().receipts_kept),
             state: Mutex::new(state),
@@ -107,6 +112,7 @@ impl ShardMachine {
             progress: watch::Sender::new(at),
             outbox_grew: Notify::new(),
             timers_changed: Notify::new(),
+            rebuild_wanted: Notify::new(),
             restoring: watch::Sender::new(restoring),
             flushed: Notify::new(),
             commits: Mutex::default(),
@@ -160,6 +166,10 @@ impl ShardMachine {
         &self.0.registry
     }
 
+    pub(crate) fn app_code(&self) -> &AppCode {
+        &self.0.app_code
+    }
+
     /// A watch on the term and index of the last applied entry.
     pub fn progress(&self) -> watch::Receiver<(u64, u64)> {
         self.0.progress.subscribe()
@@ -172,7 +182,7 @@ impl ShardMachine {
     }
 
     pub fn version(&self, key: &EntityKey) -> Result<u64, Error> {
-        self.0.state.lock().entity(key).map(|entity| entity.version)
+        self.0.state.lock().entity_without_rebuild(key).map(|entity| entity.version)
     }
 
     pub fn read(&self, key: &EntityKey) -> Result<StoredState, Error> {
@@ -446,6 +456,9 @@ impl Machine for ShardMachine {
             let (effects, next_timer) = (state.meta.next_effect, state.next_timer_at_ms());
             for committed in entries {
                 replies.push(apply_entry(&mut state, committed, &mut changed, &self.0.commits)?);
+            }
+            if state.has_waiting_rebuilds() {
+                self.0.rebuild_wanted.notify_one();
             }
             let restoring = state.restores.under_way();
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);

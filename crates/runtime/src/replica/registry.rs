@@ -3,6 +3,7 @@
 //! READ-BACK: an entity's decision is encoded and decoded again before it is proposed. An event that no node can read
 //! would make its entity unusable forever.
 
+pub mod app_code;
 mod same_state;
 
 use super::{

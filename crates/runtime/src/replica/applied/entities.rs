@@ -1,5 +1,9 @@
 //! The applied entities: their events, their cached states, and their rows in checkpoints.
 
+mod rebuild;
+
+pub use rebuild::{PendingRebuilds, Rebuild};
+
 use super::{AppliedState, decode, encode};
 use crate::replica::{
     entry::{self, Change},
@@ -9,11 +13,12 @@ use crate::replica::{
 use bytes::Bytes;
 use quorate_entity::{EntityKey, Row, Versioned};
 use quorate_storage::Error;
+use rebuild::Pending;
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// An entity's applied state. `state` is `None` if its type is not registered, or if this build cannot read its
-/// history.
+/// An entity's applied state. `state` is `None` if its type is not registered, if this build cannot read its history,
+/// or while its rebuild is pending.
 pub struct Entity {
     pub version: u64,
     pub(super) forgotten: u64,
@@ -21,11 +26,25 @@ pub struct Entity {
     pub state: Option<State>,
     /// The list rows that were written last, if the entity has changed since. Such an entity is dirty and stays cached.
     pub(in crate::replica) outdated_rows: Option<Vec<Row>>,
+    /// True if it has no state because this build cannot decode one of its events.
+    pub has_unknown_event: bool,
+    /// An entity with a pending rebuild stays cached.
+    pending: Option<Pending>,
     dirty: bool,
     used: bool,
 }
 
 impl Entity {
+    fn new(version: u64, forgotten: u64, at_ms: u64, state: Option<State>) -> Self {
+        let (outdated_rows, pending) = (None, None);
+        Self { version, forgotten, at_ms, state, outdated_rows, has_unknown_event: false, pending, dirty: false, used: true }
+    }
+
+    /// True if its state is not there yet.
+    pub fn needs_rebuild(&self) -> bool {
+        self.pending.is_some()
+    }
+
     /// Includes the entity in the next checkpoint.
     pub fn touch(&mut self) {
         self.dirty = true;
@@ -63,10 +82,21 @@ impl EventRecord {
 }
 
 impl AppliedState {
-    /// The applied entity. Version 0 and an empty state if it has no events.
+    /// The applied entity. Version 0 and an empty state if it has no events. Does a pending rebuild at once.
     pub fn entity(&mut self, key: &EntityKey) -> Result<&mut Entity, Error> {
+        if self.entity_without_rebuild(key)?.needs_rebuild() {
+            self.rebuild_now(key)?;
+        }
+        self.entity_without_rebuild(key)
+    }
+
+    /// Like [`AppliedState::entity`], but leaves a rebuild pending.
+    pub fn entity_without_rebuild(&mut self, key: &EntityKey) -> Result<&mut Entity, Error> {
         if !self.entities.contains_key(key) {
             let loaded = self.load_entity(key)?;
+            if loaded.needs_rebuild() {
+                self.rebuilds.waiting.insert(key.clone());
+            }
             self.entities.insert(key.clone(), loaded);
         }
         match self.entities.get_mut(key) {
@@ -80,6 +110,18 @@ impl AppliedState {
 
     /// Passes the applied entity to `show`. Does not add it to the cache.
     pub fn with_entity<R>(&self, key: &EntityKey, show: impl FnOnce(&Entity) -> Result<R, Error>) -> Result<R, Error> {
+        self.with_entity_without_rebuild(key, |entity| match entity.needs_rebuild() {
+            true => show(&self.rebuilt_copy(key, entity)?),
+            false => show(entity),
+        })
+    }
+
+    /// Like [`AppliedState::with_entity`], but an entity that needs a rebuild has no state.
+    pub fn with_entity_without_rebuild<R>(
+        &self,
+        key: &EntityKey,
+        show: impl FnOnce(&Entity) -> Result<R, Error>,
+    ) -> Result<R, Error> {
         match self.entities.get(key) {
             Some(entity) => show(entity),
             None => show(&self.load_entity(key)?),
@@ -91,40 +133,19 @@ impl AppliedState {
             self.overlay.get(&keys::entity(key))?.map(|bytes| decode(&bytes)).transpose()?;
         let (version, forgotten, at_ms, stored) =
             record.map_or((0, 0, 0, None), |r| (r.version, r.forgotten, r.at_ms, r.state));
-        let state = match (self.registry.entity_type(&key.entity_type), stored) {
-            (None, _) => None,
-            (Some(entity_type), _) if version == 0 => Some(entity_type.empty()),
-            (Some(entity_type), Some(stored)) => match entity_type.load(&stored) {
-                Ok(Some(state)) => Some(state),
-                Ok(None) => self.refold(key, version)?,
-                Err(error) => {
-                    tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
-                    self.refold(key, version)?
-                }
-            },
-            (_, None) => self.refold(key, version)?,
+        let Some(entity_type) = self.registry.entity_type(&key.entity_type) else {
+            return Ok(Entity::new(version, forgotten, at_ms, None));
         };
-        Ok(Entity { version, forgotten, at_ms, state, outdated_rows: None, dirty: false, used: true })
-    }
-
-    /// Folds the whole history again, after a change of the state's encoding.
-    fn refold(&self, key: &EntityKey, version: u64) -> Result<Option<State>, Error> {
-        const STEP: usize = 256;
-        let Some(entity_type) = self.registry.entity_type(&key.entity_type) else { return Ok(None) };
-        let (mut state, mut after) = (entity_type.empty(), 0);
-        while after < version {
-            let events = self.history(key, after, STEP)?;
-            let Some(last) = events.last().map(|e| e.sequence) else { return Ok(None) };
-            for stored in &events {
-                let folded = catch_unwind(AssertUnwindSafe(|| entity_type.evolve(&mut state, &stored.event)));
-                if !matches!(folded, Ok(Ok(()))) {
-                    tracing::error!(entity = %key, sequence = stored.sequence, "an event cannot be folded");
-                    return Ok(None);
-                }
-            }
-            after = last;
-        }
-        Ok(Some(state))
+        let state = match stored {
+            _ if version == 0 => Some(entity_type.empty()),
+            Some(stored) => entity_type.load(&stored).unwrap_or_else(|error| {
+                tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
+                None
+            }),
+            None => None,
+        };
+        let pending = state.is_none().then(|| Pending::new(version));
+        Ok(Entity { pending, ..Entity::new(version, forgotten, at_ms, state) })
     }
 
     /// The entity's version, the time of its last change, and a copy of its state.
@@ -183,7 +204,7 @@ impl AppliedState {
             };
             if !matches!(folded, Ok(Ok(()))) {
                 tracing::error!(entity = %change.key, version, "an event cannot be folded; the entity is closed");
-                entity.state = None;
+                (entity.state, entity.has_unknown_event) = (None, folded.is_ok());
             }
         }
         entity.version = version;
@@ -196,7 +217,10 @@ impl AppliedState {
             entity.dirty = true;
         }
         if entity.state.is_none() && !change.events.is_empty() {
-            self.rows_are_lost(&change.key.entity_type);
+            match entity.needs_rebuild() {
+                true => self.rows_wait_for_rebuild(&change.key),
+                false => self.rows_are_lost(&change.key.entity_type),
+            }
         }
         Ok(version)
     }
@@ -245,10 +269,10 @@ impl AppliedState {
     /// Drops clean entities that were not used since the last call, if there are more than `max`.
     pub fn shrink_cache(&mut self, max: usize) {
         if self.entities.len() > max {
-            self.entities.retain(|_, e| e.dirty || std::mem::take(&mut e.used));
+            self.entities.retain(|_, e| e.dirty || e.needs_rebuild() || std::mem::take(&mut e.used));
         }
         if self.entities.len() > max {
-            self.entities.retain(|_, e| e.dirty);
+            self.entities.retain(|_, e| e.dirty || e.needs_rebuild());
         }
     }
 }

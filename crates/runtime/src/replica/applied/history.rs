@@ -57,7 +57,7 @@ impl AppliedState {
 
     /// Deletes an entity's events up to this number.
     pub(super) fn forget_history(&mut self, key: &EntityKey, upto: u64) -> Result<(), Error> {
-        let entity = self.entity(key)?;
+        let entity = self.entity_before_deletion(key)?;
         let (forgotten, upto) = (entity.forgotten, upto.min(entity.version));
         entity.forgotten = forgotten.max(upto);
         if upto.saturating_sub(forgotten) <= DELETE_STEP {

@@ -6,7 +6,7 @@ use crate::{
     replica::{
         applied::{AppliedState, decode, encode},
         keys,
-        registry::{EntityType, State},
+        registry::{EntityType, State, app_code::hand_off},
     },
     request::StoredState,
 };
@@ -58,6 +58,7 @@ impl AppliedState {
 
     /// Up to `limit` list rows with `start <= key < end`. They show all applied changes.
     pub fn scan_rows(&mut self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
+        self.rebuild_for_rows(start)?;
         self.update_rows();
         self.overlay.scan(start, end, limit)
     }
@@ -120,12 +121,12 @@ impl AppliedState {
     }
 
     /// The listed part of an entity's state. Reads the cache but adds nothing to it, so that reading a long list does
-    /// not evict entities in use.
+    /// not evict entities in use. An entity that needs a rebuild has no state.
     fn listed_state(&self, entity_type: &str, id: &str) -> Result<(u64, Option<Versioned>), Error> {
         let damaged = |detail: String| Error::Corrupt { place: "a list".into(), detail };
         let key = EntityKey::new(entity_type, id).map_err(|e| damaged(e.to_string()))?;
         let registered = self.registry.entity_type(entity_type).cloned();
-        self.with_entity(&key, |entity| match (&registered, &entity.state) {
+        self.with_entity_without_rebuild(&key, |entity| match (&registered, &entity.state) {
             (Some(registered), Some(state)) => Ok((entity.version, registered.save_listed(state).ok())),
             _ => Ok((entity.version, None)),
         })
@@ -165,9 +166,11 @@ impl AppliedState {
         // Forget the version first, so that an interrupted rebuild does not look complete.
         self.lists.remove(name);
         self.overlay.local().put(keys::LISTS.to_vec(), encode(&self.lists)?);
-        self.write_now()?;
-        self.drop_rows(rows)?;
-        self.add_rows(entity_type, entities)
+        hand_off(|| {
+            self.write_now()?;
+            self.drop_rows(rows)?;
+            self.add_rows(entity_type, entities)
+        })
     }
 
     fn drop_rows(&mut self, (start, end): (Vec<u8>, Vec<u8>)) -> Result<(), Error> {

@@ -1,0 +1,253 @@
+//! Rebuilds the state of an entity from its events, if no stored state can be read: after a new `STATE_VERSION`, or if
+//! the state is too large to be stored.
+//!
+//! APP-CODE-NEVER-STALLS-RAFT: apply needs no state. It stores the events of such an entity and leaves the rebuild
+//! *pending*. A background task folds the events without the lock of the applied state (`machine::rebuilds`). Code that
+//! needs the state should wait for that task; otherwise it does the rebuild itself, under the lock.
+//!
+//! The list rows of a pending entity show the version at which it was loaded. They are updated when its rebuild ends.
+
+use super::{AppliedState, Entity, EntityRecord, encode};
+use crate::{
+    replica::{
+        keys, lists,
+        registry::{EntityType, State},
+    },
+    request::StoredEvent,
+};
+use quorate_entity::{EntityKey, Row};
+use quorate_storage::Error;
+use std::{
+    collections::BTreeSet,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
+use tokio::sync::watch;
+
+/// Number of events that are read at once.
+const PAGE_EVENTS: usize = 256;
+
+/// The pending rebuilds of a replica.
+#[derive(Default)]
+pub struct PendingRebuilds {
+    /// The entities whose rebuild has not begun.
+    pub(super) waiting: BTreeSet<EntityKey>,
+    /// The entities that have list rows and have changed since they were loaded.
+    pub(super) with_outdated_rows: BTreeSet<EntityKey>,
+}
+
+/// Marks an entity whose state must be rebuilt.
+pub(super) struct Pending {
+    /// The version that its list rows show.
+    rows_version: u64,
+    /// Never sends. Receivers see that it is dropped.
+    alive: watch::Sender<()>,
+}
+
+impl Pending {
+    pub fn new(rows_version: u64) -> Self {
+        Self { rows_version, alive: watch::Sender::new(()) }
+    }
+}
+
+/// A rebuild in progress.
+pub struct Rebuild {
+    key: EntityKey,
+    entity_type: Arc<dyn EntityType>,
+    /// Closed if the rebuild is no longer needed.
+    needed: watch::Receiver<()>,
+    /// `None` after a failure.
+    state: Option<State>,
+    has_unknown_event: bool,
+    /// The last event that was folded.
+    after: u64,
+    rows_version: u64,
+    /// The list rows at `rows_version`.
+    rows: Vec<Row>,
+}
+
+impl Rebuild {
+    /// Folds the result of [`AppliedState::continue_rebuild`].
+    pub fn fold(&mut self, events: &[StoredEvent]) {
+        for StoredEvent { sequence, event, .. } in events {
+            let Some(state) = &mut self.state else { return };
+            let folded = catch_unwind(AssertUnwindSafe(|| self.entity_type.evolve(state, event)));
+            if !matches!(folded, Ok(Ok(()))) {
+                tracing::error!(entity = %self.key, sequence, "an event cannot be folded");
+                (self.state, self.has_unknown_event) = (None, folded.is_ok());
+                return;
+            }
+            if *sequence == self.rows_version {
+                self.rows = lists::of(&self.entity_type, &self.key, *sequence, state);
+            }
+            self.after = *sequence;
+        }
+    }
+
+    /// Makes the rebuild end without a state.
+    pub fn fail(&mut self) {
+        self.state = None;
+    }
+}
+
+impl AppliedState {
+    /// A receiver that is closed when the entity's pending rebuild has ended or must begin again. `None` if there is
+    /// none.
+    pub fn pending_rebuild(&mut self, key: &EntityKey) -> Result<Option<watch::Receiver<()>>, Error> {
+        Ok(self.entity_without_rebuild(key)?.pending.as_ref().map(|pending| pending.alive.subscribe()))
+    }
+
+    pub fn has_waiting_rebuilds(&self) -> bool {
+        !self.rebuilds.waiting.is_empty()
+    }
+
+    /// Begins the next pending rebuild.
+    pub fn begin_rebuild(&mut self) -> Option<(EntityKey, Rebuild)> {
+        while let Some(key) = self.rebuilds.waiting.pop_first() {
+            if let Some(rebuild) = self.entities.get(&key).and_then(|entity| self.rebuild_of(&key, entity)) {
+                return Some((key, rebuild));
+            }
+        }
+        None
+    }
+
+    /// The next events of a rebuild. If there are none, the entity gets its state, and the rebuild has ended.
+    pub fn continue_rebuild(&mut self, rebuild: &mut Rebuild) -> Result<Option<Vec<StoredEvent>>, Error> {
+        let is_needed = rebuild.needed.has_changed().is_ok();
+        let Some(entity) = self.entities.get(&rebuild.key).filter(|_| is_needed) else { return Ok(None) };
+        let events = self.next_events(rebuild, entity.version)?;
+        if events.is_none() {
+            self.end_rebuild(rebuild);
+            self.store_rebuilt(rebuild)?;
+        }
+        Ok(events)
+    }
+
+    /// The entities of a type whose list rows wait for their rebuild.
+    pub fn rebuilds_before_lists(&self, entity_type: &str) -> Vec<EntityKey> {
+        self.rebuilds.with_outdated_rows.iter().filter(|key| &*key.entity_type == entity_type).cloned().collect()
+    }
+
+    /// Does the rebuilds for which the lists of one type wait. `row` is a key in one of these lists.
+    pub fn rebuild_for_rows(&mut self, row: &[u8]) -> Result<(), Error> {
+        let is_read = |key: &&EntityKey| row.starts_with(&keys::rows_of(&key.entity_type).0);
+        let outdated: Vec<EntityKey> = self.rebuilds.with_outdated_rows.iter().filter(is_read).cloned().collect();
+        outdated.iter().try_for_each(|key| self.rebuild_now(key))
+    }
+
+    /// The versions of the list rows for a checkpoint. A type is missing while some of its rows wait for a rebuild, so
+    /// that a restart writes them again.
+    pub fn complete_lists(&self) -> lists::Versions {
+        let mut complete = self.lists.clone();
+        for key in &self.rebuilds.with_outdated_rows {
+            complete.remove(&*key.entity_type);
+        }
+        complete
+    }
+
+    /// The applied entity, before some of its events are deleted.
+    pub(in crate::replica::applied) fn entity_before_deletion(&mut self, key: &EntityKey) -> Result<&mut Entity, Error> {
+        if let Some(rows_version) = self.entity_without_rebuild(key)?.pending.as_ref().map(|pending| pending.rows_version) {
+            if self.has_lists(key) {
+                // Only these events tell which rows it has.
+                return self.entity(key);
+            }
+            self.entity_without_rebuild(key)?.pending = Some(Pending::new(rows_version));
+            self.rebuilds.waiting.insert(key.clone());
+        }
+        self.entity_without_rebuild(key)
+    }
+
+    /// Records that an entity with a pending rebuild has changed.
+    pub(super) fn rows_wait_for_rebuild(&mut self, key: &EntityKey) {
+        if self.has_lists(key) {
+            self.lists_changed |= self.rebuilds.with_outdated_rows.insert(key.clone());
+        }
+    }
+
+    /// Does the pending rebuild of a cached entity at once.
+    pub(super) fn rebuild_now(&mut self, key: &EntityKey) -> Result<(), Error> {
+        let Some(entity) = self.entities.get(key) else { return Ok(()) };
+        if let Some(mut rebuild) = self.fold_history(key, entity)? {
+            self.end_rebuild(&mut rebuild);
+        }
+        Ok(())
+    }
+
+    /// A copy of an entity with a pending rebuild, with its state.
+    pub(super) fn rebuilt_copy(&self, key: &EntityKey, entity: &Entity) -> Result<Entity, Error> {
+        let state = self.fold_history(key, entity)?.and_then(|rebuild| rebuild.state);
+        Ok(Entity::new(entity.version, entity.forgotten, entity.at_ms, state))
+    }
+
+    fn has_lists(&self, key: &EntityKey) -> bool {
+        self.registry.entity_type(&key.entity_type).is_some_and(|known| known.lists_version() > 0)
+    }
+
+    fn rebuild_of(&self, key: &EntityKey, entity: &Entity) -> Option<Rebuild> {
+        let (pending, entity_type) = (entity.pending.as_ref()?, self.registry.entity_type(&key.entity_type)?);
+        Some(Rebuild {
+            key: key.clone(),
+            entity_type: entity_type.clone(),
+            needed: pending.alive.subscribe(),
+            state: Some(entity_type.empty()),
+            has_unknown_event: false,
+            after: 0,
+            rows_version: pending.rows_version,
+            rows: Vec::new(),
+        })
+    }
+
+    fn fold_history(&self, key: &EntityKey, entity: &Entity) -> Result<Option<Rebuild>, Error> {
+        let Some(mut rebuild) = self.rebuild_of(key, entity) else { return Ok(None) };
+        while let Some(events) = self.next_events(&mut rebuild, entity.version)? {
+            rebuild.fold(&events);
+        }
+        Ok(Some(rebuild))
+    }
+
+    /// `None` if the rebuild has reached `version`, or has failed.
+    fn next_events(&self, rebuild: &mut Rebuild, version: u64) -> Result<Option<Vec<StoredEvent>>, Error> {
+        if rebuild.state.is_none() || rebuild.after >= version {
+            return Ok(None);
+        }
+        let events = self.history(&rebuild.key, rebuild.after, PAGE_EVENTS)?;
+        if events.is_empty() {
+            rebuild.fail();
+            return Ok(None);
+        }
+        Ok(Some(events))
+    }
+
+    fn end_rebuild(&mut self, rebuild: &mut Rebuild) {
+        let key = &rebuild.key;
+        let Some(entity) = self.entities.get_mut(key) else { return };
+        (entity.state, entity.has_unknown_event) = (rebuild.state.take(), rebuild.has_unknown_event);
+        (entity.pending, entity.used) = (None, true);
+        self.rebuilds.waiting.remove(key);
+        if !self.rebuilds.with_outdated_rows.remove(key) {
+            return;
+        }
+        self.lists_changed = true;
+        if entity.state.is_some() {
+            (entity.outdated_rows, entity.dirty) = (Some(std::mem::take(&mut rebuild.rows)), true);
+            self.with_outdated_rows.push(key.clone());
+        } else {
+            self.rows_are_lost(&key.entity_type);
+        }
+    }
+
+    /// Writes a rebuilt state, so that the entity needs no further rebuild after it has left the cache.
+    fn store_rebuilt(&mut self, rebuild: &Rebuild) -> Result<(), Error> {
+        if let Some(&Entity { version, forgotten, at_ms, state: Some(ref state), .. }) = self.entities.get(&rebuild.key)
+            && let Ok(state) = rebuild.entity_type.save(state)
+        {
+            let record = EntityRecord { version, forgotten, at_ms, state: Some(state) };
+            self.overlay.local().put(keys::entity(&rebuild.key), encode(&record)?);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

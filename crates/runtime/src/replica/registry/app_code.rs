@@ -1,0 +1,303 @@
+//! Runs an app's code so that it may block.
+//!
+//! APP-CODE-NEVER-STALLS-RAFT: a call runs on its task's own thread, in one of two ways.
+//!
+//! | way | cost | used |
+//! |---|---|---|
+//! | in place: the thread stays a worker of the runtime | none | for code that was fast, on at most half of the workers |
+//! | handed off: another thread takes over the worker's tasks | one wake-up | for rebuilds, for code that is new or was slow, and when that half is busy |
+//!
+//! So some workers are always free. If a call blocks in place, a watchdog thread wakes them, and they take the tasks of
+//! the blocked worker. The watchdog also reports slow calls.
+//!
+//! A current-thread runtime has no other worker. Calls run in place there, and slow ones are reported when they end.
+
+use parking_lot::Mutex;
+use quorate_entity::EntityKey;
+use quorate_telemetry::names;
+use std::{
+    pin::pin,
+    sync::{Arc, Weak},
+    task::Poll,
+    time::{Duration, Instant},
+};
+use tokio::{
+    runtime::{self, Handle, RuntimeFlavor},
+    sync::{Notify, OwnedSemaphorePermit, Semaphore},
+};
+
+/// Interval of the watchdog.
+const TICK: Duration = Duration::from_millis(50);
+/// A call that the watchdog has seen this often blocks its thread.
+const BLOCKING_TICKS: u32 = 2;
+/// A call is reported after this number of further ticks: 250 ms.
+const SLOW_TICKS: u32 = 5;
+/// Number of calls that are handed off before code runs in place.
+const TRIAL_CALLS: u32 = 100;
+/// Number of calls that are handed off after code has blocked.
+const CALLS_AFTER_BLOCKING: u32 = 10_000;
+/// Maximum number of calls of the same code that are handed off at once. Each needs one of tokio's 512 blocking threads.
+const HANDED_OFF_MAX: usize = 128;
+/// Maximum number of log lines at once. One more is allowed each second.
+const LINES_MAX: u32 = 32;
+const TICKS_PER_LINE: u64 = 20;
+
+/// Runs the code of apps on one tokio runtime. Cheap to clone.
+#[derive(Clone)]
+pub struct AppCode(Option<Arc<Shared>>);
+
+/// A piece of an app's code, with the name of its entity type or handler.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Code {
+    Decide(Arc<str>),
+    Rebuild(Arc<str>),
+    Handler(Arc<str>),
+}
+
+/// A call in progress.
+pub struct Call<'a>(Way<'a>);
+
+enum Way<'a> {
+    InPlace(&'a Shared, u64),
+    HandedOff { shared: &'a Shared, number: u64, _thread: OwnedSemaphorePermit },
+    OnlyThread { code: &'a Code, entity: &'a EntityKey, began: Instant },
+}
+
+/// Shared by all nodes on a multi-thread runtime.
+struct Shared {
+    runtime: Handle,
+    state: Mutex<State>,
+    blocked: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// Number of further calls that may run in place.
+    free_workers: usize,
+    last_number: u64,
+    running: foldhash::HashMap<u64, Running>,
+    records: foldhash::HashMap<Code, Record>,
+}
+
+struct Running {
+    code: Code,
+    entity: EntityKey,
+    /// The number of times that the watchdog has seen the call.
+    ticks: u32,
+}
+
+/// The past behaviour of a piece of code.
+struct Record {
+    calls_to_hand_off: u32,
+    threads: Arc<Semaphore>,
+}
+
+impl AppCode {
+    /// The runner for the runtime of the caller.
+    pub fn current() -> Self {
+        static ALL: Mutex<Vec<(runtime::Id, Weak<Shared>)>> = Mutex::new(Vec::new());
+        let Some(runtime) = multi_thread_runtime() else { return Self(None) };
+        let mut all = ALL.lock();
+        all.retain(|(_, shared)| shared.strong_count() > 0);
+        let known = all.iter().filter(|(id, _)| *id == runtime.id()).find_map(|(_, shared)| shared.upgrade());
+        Self(Some(known.unwrap_or_else(|| {
+            let shared = Shared::start(runtime);
+            all.push((shared.runtime.id(), Arc::downgrade(&shared)));
+            shared
+        })))
+    }
+
+    /// Begins a call for an entity. Use it only in spawned tasks, and await nothing else before [`Call::run`].
+    pub async fn begin<'a>(&'a self, code: &'a Code, entity: &'a EntityKey) -> Call<'a> {
+        let Some(shared) = self.0.as_deref() else {
+            return Call(Way::OnlyThread { code, entity, began: Instant::now() });
+        };
+        let threads = {
+            let mut state = shared.state.lock();
+            match state.threads_for(code) {
+                Some(threads) => threads,
+                None => return Call(Way::InPlace(shared, state.add(code, entity))),
+            }
+        };
+        let thread = threads.acquire_owned().await.expect("the semaphore is never closed");
+        let number = shared.state.lock().add(code, entity);
+        Call(Way::HandedOff { shared, number, _thread: thread })
+    }
+
+    /// Awaits a future whose polls may block. It must be all that its task does.
+    pub async fn drive<T>(&self, code: &Code, entity: &EntityKey, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        loop {
+            let call = self.begin(code, entity).await;
+            let polled = std::future::poll_fn(|context| Poll::Ready(call.run(|| future.as_mut().poll(context)))).await;
+            drop(call);
+            match polled {
+                Poll::Ready(output) => return output,
+                Poll::Pending => futures::pending!(),
+            }
+        }
+    }
+
+    /// Resolves at the watchdog's next tick at which a call blocks.
+    pub async fn blocked(&self) {
+        match &self.0 {
+            Some(shared) => shared.blocked.notified().await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+impl Call<'_> {
+    /// Lets other workers take a task that the caller has woken. Call it before [`Call::run`], unless the caller has
+    /// woken no task since it last waited.
+    pub fn release_woken_task(&self) {
+        // Tokio keeps the task that was woken last in a slot from which no other worker can take it. An empty task
+        // displaces it.
+        if let Way::InPlace(shared, _) = &self.0 {
+            shared.runtime.spawn(async {});
+        }
+    }
+
+    pub fn run<R>(&self, code: impl FnOnce() -> R) -> R {
+        match self.0 {
+            Way::HandedOff { .. } => tokio::task::block_in_place(code),
+            Way::InPlace(..) | Way::OnlyThread { .. } => code(),
+        }
+    }
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        match &self.0 {
+            Way::InPlace(shared, number) => {
+                let mut state = shared.state.lock();
+                state.running.remove(number);
+                state.free_workers += 1;
+            }
+            Way::HandedOff { shared, number, .. } => drop(shared.state.lock().running.remove(number)),
+            Way::OnlyThread { code, entity, began } if began.elapsed() >= TICK * SLOW_TICKS => {
+                code.count_slow(entity);
+                code.log_slow(entity);
+            }
+            Way::OnlyThread { .. } => {}
+        }
+    }
+}
+
+impl Code {
+    fn kind_and_name(&self) -> (&'static str, &str) {
+        match self {
+            Self::Decide(name) => ("decide", name),
+            Self::Rebuild(name) => ("rebuild", name),
+            Self::Handler(name) => ("job", name),
+        }
+    }
+
+    fn count_slow(&self, entity: &EntityKey) {
+        let (kind, entity_type) = (self.kind_and_name().0, entity.entity_type.to_string());
+        metrics::counter!(names::SLOW_CALLS, "kind" => kind, "type" => entity_type).increment(1);
+    }
+
+    fn log_slow(&self, entity: &EntityKey) {
+        let (kind, name) = self.kind_and_name();
+        let advice = match self {
+            Self::Decide(_) => "`decide` and `evolve` must not wait; move slow work into a job",
+            Self::Rebuild(_) => "its commands and reads wait until its state is rebuilt from its events",
+            Self::Handler(_) => "the handler blocks its thread; use `tokio::task::spawn_blocking` in it",
+        };
+        tracing::warn!(%entity, kind, name, "an entity is slow: {advice}");
+    }
+}
+
+impl Shared {
+    fn start(runtime: Handle) -> Arc<Self> {
+        let state = State { free_workers: runtime.metrics().num_workers() / 2, ..State::default() };
+        let shared = Arc::new(Self { runtime, state: Mutex::new(state), blocked: Notify::new() });
+        let watched = Arc::downgrade(&shared);
+        if let Err(error) = std::thread::Builder::new().name("app-code-watch".into()).spawn(move || watch(&watched)) {
+            tracing::error!(%error, "cannot start the thread that watches for slow entities");
+        }
+        shared
+    }
+
+    /// Lets the free workers continue the work of a blocked one.
+    fn wake_others(&self) {
+        // They may all sleep without waiting for sockets and timers, if the blocked one did that last.
+        self.runtime.spawn(async {});
+        quorate_net::yielding::wake_all();
+        self.blocked.notify_waiters();
+    }
+}
+
+impl State {
+    /// The limit of threads, if the next call of this code must be handed off. Otherwise the call gets a worker.
+    fn threads_for(&mut self, code: &Code) -> Option<Arc<Semaphore>> {
+        let new = || Record { calls_to_hand_off: TRIAL_CALLS, threads: Arc::new(Semaphore::new(HANDED_OFF_MAX)) };
+        let record = self.records.entry(code.clone()).or_insert_with(new);
+        if record.calls_to_hand_off == 0 && self.free_workers > 0 && !matches!(code, Code::Rebuild(_)) {
+            self.free_workers -= 1;
+            return None;
+        }
+        record.calls_to_hand_off = record.calls_to_hand_off.saturating_sub(1);
+        Some(record.threads.clone())
+    }
+
+    fn add(&mut self, code: &Code, entity: &EntityKey) -> u64 {
+        self.last_number += 1;
+        self.running.insert(self.last_number, Running { code: code.clone(), entity: entity.clone(), ticks: 0 });
+        self.last_number
+    }
+
+    /// Counts a tick. Returns `true` if a call blocks, and the calls that have become slow.
+    fn tick(&mut self) -> (bool, Vec<(Code, EntityKey)>) {
+        let (mut is_blocked, mut slow) = (false, Vec::new());
+        for call in self.running.values_mut() {
+            call.ticks = call.ticks.saturating_add(1);
+            if call.ticks >= BLOCKING_TICKS
+                && let Some(record) = self.records.get_mut(&call.code)
+            {
+                (is_blocked, record.calls_to_hand_off) = (true, CALLS_AFTER_BLOCKING);
+            }
+            if call.ticks == 1 + SLOW_TICKS {
+                slow.push((call.code.clone(), call.entity.clone()));
+            }
+        }
+        (is_blocked, slow)
+    }
+}
+
+/// Runs long work of a task that cannot await. Another thread takes over the worker's tasks, if the runtime allows that.
+pub fn hand_off<R>(work: impl FnOnce() -> R) -> R {
+    match multi_thread_runtime() {
+        Some(_) => tokio::task::block_in_place(work),
+        None => work(),
+    }
+}
+
+fn multi_thread_runtime() -> Option<Handle> {
+    Handle::try_current().ok().filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+/// The watchdog. It counts ticks instead of time, so a process that was suspended has no slow calls.
+fn watch(shared: &Weak<Shared>) {
+    let mut lines_left = LINES_MAX;
+    for tick in 0_u64.. {
+        std::thread::sleep(TICK);
+        let Some(shared) = shared.upgrade() else { return };
+        let (is_blocked, slow) = shared.state.lock().tick();
+        if is_blocked {
+            shared.wake_others();
+        }
+        lines_left = (lines_left + u32::from(tick.is_multiple_of(TICKS_PER_LINE))).min(LINES_MAX);
+        for (code, entity) in slow {
+            code.count_slow(&entity);
+            if let Some(left) = lines_left.checked_sub(1) {
+                lines_left = left;
+                code.log_slow(&entity);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,89 @@
+use super::*;
+use futures::FutureExt as _;
+use std::sync::mpsc;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn entity() -> EntityKey {
+    EntityKey::new("probe", "a").expect("a valid id")
+}
+
+fn is_in_place(call: &Call<'_>) -> bool {
+    matches!(call.0, Way::InPlace(..))
+}
+
+/// A runner without a watchdog, whose code has passed its trial.
+async fn trusting(code: &Code) -> AppCode {
+    let state = Mutex::new(State { free_workers: 1, ..State::default() });
+    let app_code = AppCode(Some(Arc::new(Shared { runtime: Handle::current(), state, blocked: Notify::new() })));
+    for _ in 0..TRIAL_CALLS {
+        assert!(!is_in_place(&app_code.begin(code, &entity()).await));
+    }
+    app_code
+}
+
+fn shared(app_code: &AppCode) -> &Shared {
+    app_code.0.as_deref().expect("a multi-thread runner")
+}
+
+#[tokio::test]
+async fn fast_code_runs_in_place_while_a_worker_stays_free() {
+    let (code, entity) = (Code::Decide("probe".into()), entity());
+    let app_code = trusting(&code).await;
+    let first = app_code.begin(&code, &entity).await;
+    assert!(is_in_place(&first));
+    assert!(!is_in_place(&app_code.begin(&code, &entity).await));
+    drop(first);
+    assert!(is_in_place(&app_code.begin(&code, &entity).await));
+}
+
+#[tokio::test]
+async fn code_that_has_blocked_is_reported_once_and_handed_off() {
+    let (code, entity) = (Code::Decide("probe".into()), entity());
+    let app_code = trusting(&code).await;
+    let call = app_code.begin(&code, &entity).await;
+    let ticks: Vec<_> = (0..8).map(|_| shared(&app_code).state.lock().tick()).collect();
+    assert!(!ticks[0].0 && ticks[1..].iter().all(|(is_blocked, _)| *is_blocked));
+    assert_eq!(ticks.iter().map(|(_, slow)| slow.len()).collect::<Vec<_>>(), [0, 0, 0, 0, 0, 1, 0, 0]);
+    drop(call);
+    assert!(!is_in_place(&app_code.begin(&code, &entity).await));
+}
+
+#[tokio::test]
+async fn blocked_code_takes_a_limited_number_of_threads() {
+    let (code, other, entity) = (Code::Rebuild("probe".into()), Code::Handler("mail".into()), entity());
+    let app_code = trusting(&code).await;
+    let mut calls = Vec::new();
+    for _ in 0..HANDED_OFF_MAX {
+        calls.push(app_code.begin(&code, &entity).await);
+    }
+    tokio::task::yield_now().await;
+    assert!(app_code.begin(&code, &entity).now_or_never().is_none());
+    assert!(app_code.begin(&other, &entity).now_or_never().is_some());
+    calls.pop();
+    assert!(app_code.begin(&code, &entity).now_or_never().is_some());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn call_that_blocks_in_place_traps_neither_a_woken_task_nor_one_that_has_yielded() {
+    let (code, app_code) = (Code::Decide("probe".into()), AppCode::current());
+    let record = Record { calls_to_hand_off: 0, threads: Arc::new(Semaphore::new(1)) };
+    shared(&app_code).state.lock().records.insert(code.clone(), record);
+    let (woken, yielded) = (mpsc::channel(), mpsc::channel());
+    let ((send_woken, woken), (send_yielded, yielded)) = (woken, yielded);
+    let blocking = async move {
+        let entity = entity();
+        tokio::spawn(async move { send_woken.send(()) });
+        let call = app_code.begin(&code, &entity).await;
+        call.release_woken_task();
+        (is_in_place(&call), call.run(move || (woken.recv_timeout(PATIENCE), yielded.recv_timeout(PATIENCE))))
+    };
+    let yielding = tokio::spawn(async move {
+        // It runs next, on this thread.
+        let blocking = tokio::spawn(blocking);
+        quorate_net::yielding::yield_now().await;
+        send_yielded.send(()).expect("the call waits");
+        blocking.await.expect("no panic")
+    });
+    assert_eq!(yielding.await.expect("no panic"), (true, (Ok(()), Ok(()))));
+}
