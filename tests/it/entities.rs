@@ -5,6 +5,7 @@ mod large_events;
 mod latch;
 mod nodes;
 mod slow_code;
+mod upgrades;
 
 use quorate::{
     Cluster, Context, Decision, Effect, Entity,

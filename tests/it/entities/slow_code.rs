@@ -221,6 +221,9 @@ async fn log_names_the_slow_entity() {
     let cluster = app(Cluster::in_memory(1)).start().await.expect("it starts");
     reply(ask(&cluster, "sleepy", Command::Sleep(Duration::from_millis(260)))).await;
     let text = String::from_utf8_lossy(&log.0.lock()).into_owned();
-    assert!(text.lines().any(|line| line.contains("an entity is slow") && line.contains("entity=probe/sleepy")), "{text}");
+    assert!(
+        text.lines().any(|line| line.contains("an entity is slow") && line.contains("entity=probe/sleepy")),
+        "{text}"
+    );
     cluster.shutdown().await;
 }

@@ -104,6 +104,8 @@ pub struct EntityActor {
     size: StateSize,
     /// True if the initial state violates its invariants.
     broken: bool,
+    /// True if this build cannot decode one of the entity's events. The actor then decides nothing.
+    has_unknown_event: bool,
     /// True once the log reports that commands of this entity are held back.
     held_back: bool,
 }
@@ -179,7 +181,9 @@ impl EntityActor {
     fn start(session: &Arc<Session>, key: &EntityKey) -> Result<Box<Self>, String> {
         let entity_type = session.machine.registry().entity_type(&key.entity_type).ok_or("its type is unknown")?;
         let (version, at_ms, state) = session.machine.entity(key).map_err(|error| error.to_string())?;
-        let state = state.ok_or("its state cannot be read")?;
+        let has_unknown_event = state.is_none() && session.machine.has_unknown_event(key);
+        let state =
+            state.or_else(|| has_unknown_event.then(|| entity_type.empty())).ok_or("its state cannot be read")?;
         let broken = !session.machine.examine(key, version, &state);
         Ok(Box::new(Self {
             key: key.clone(),
@@ -192,6 +196,7 @@ impl EntityActor {
             at_ms,
             size: StateSize::default(),
             broken,
+            has_unknown_event,
             held_back: false,
         }))
     }
@@ -218,6 +223,10 @@ impl EntityActor {
             Capacity::Enough => {}
             Capacity::Elsewhere => return Ok(Step::Now(CommandReply::TryAgain)),
             Capacity::None => return Err(Unavailable::DiskFull { shard: ShardId(self.session.group.id().0) }),
+        }
+        if self.has_unknown_event {
+            let detail = "it cannot read one of the entity's events".into();
+            return Err(Unavailable::OwnerTooOld { key: self.key.to_string(), detail });
         }
         if self.broken || self.session.machine.is_frozen(&self.key) {
             return Err(Unavailable::Frozen { key: self.key.to_string() });

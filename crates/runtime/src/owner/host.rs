@@ -34,6 +34,8 @@ const CHECKPOINT_TICK: Duration = Duration::from_millis(250);
 const CHECKPOINT_PHASES: u16 = 16;
 /// Maximum lag of a replica that can take over leadership, in log entries.
 const TRANSFER_LAG_MAX: u64 = 64;
+/// The first protocol version whose nodes can decode [`Unavailable::OwnerTooOld`].
+const OWNER_TOO_OLD_PROTOCOL: u16 = 3;
 
 /// Notified when a session must end.
 #[derive(Clone, Default)]
@@ -323,7 +325,14 @@ impl ShardHost {
             Some(_) if request.cause == Cause::Client && !self.group.hears_quorum() => {
                 CommandReply::NotOwner { hint: None }
             }
-            Some(session) => session.command(request).await,
+            Some(session) => match session.command(request).await {
+                CommandReply::Unavailable(Unavailable::OwnerTooOld { key, .. })
+                    if self.common_protocol() < OWNER_TOO_OLD_PROTOCOL =>
+                {
+                    CommandReply::Unavailable(Unavailable::EntityFailed { key })
+                }
+                reply => reply,
+            },
             // Commands from other shards wait.
             None if self.machine.is_restoring() && request.cause == Cause::Client => {
                 CommandReply::Unavailable(self.restoring())

@@ -99,7 +99,8 @@ impl Scheduler {
             };
             for _ in 0..missing {
                 // This fails only when the session has ended.
-                let Ok((worker, _)) = Actor::spawn_linked(None, Worker, (), scheduler.supervisor.get_cell()).await else {
+                let Ok((worker, _)) = Actor::spawn_linked(None, Worker, (), scheduler.supervisor.get_cell()).await
+                else {
                     return;
                 };
                 let mut state = scheduler.state.lock();

@@ -181,6 +181,11 @@ impl ShardMachine {
         self.0.state.lock().copy_of(key)
     }
 
+    /// True if the entity has no state because this build cannot decode one of its events.
+    pub fn has_unknown_event(&self, key: &EntityKey) -> bool {
+        self.0.state.lock().entity(key).is_ok_and(|entity| entity.has_unknown_event)
+    }
+
     pub fn version(&self, key: &EntityKey) -> Result<u64, Error> {
         self.0.state.lock().entity_without_rebuild(key).map(|entity| entity.version)
     }

@@ -376,6 +376,20 @@ impl Registry {
         }
     }
 
+    /// Turns an owner's refusal into [`Unavailable::OwnerTooOld`], if this build knows the type or the command that the
+    /// owner does not.
+    pub fn explain_refusal(&self, key: &EntityKey, command: &Versioned, refusal: Unavailable) -> Unavailable {
+        let Some(known) = self.entity_type(&key.entity_type) else { return refusal };
+        let detail = match &refusal {
+            Unavailable::UnknownType { .. } => refusal.to_string(),
+            Unavailable::Invalid { detail } if is_too_new(command, detail) && known.check_command(command).is_ok() => {
+                detail.clone()
+            }
+            _ => return refusal,
+        };
+        Unavailable::OwnerTooOld { key: key.to_string(), detail }
+    }
+
     fn check_command(&self, entity_type: &str, command: &Versioned) -> Result<(), codec::Error> {
         self.entity_type(entity_type).map_or(Ok(()), |known| known.check_command(command))
     }
@@ -431,6 +445,14 @@ impl Registry {
     pub fn queues(&self) -> impl Iterator<Item = (&str, &TaskQueue)> {
         self.queues.iter().map(|(name, queue)| (name.as_str(), queue))
     }
+}
+
+/// True if an owner's error says that it does not know the command's shape, or only earlier versions. Owners of every
+/// release send these errors only as the text of a [`codec::Error`].
+fn is_too_new(command: &Versioned, error: &str) -> bool {
+    let unknown_version = format!("command is written in version {}; this build reads up to version ", command.version);
+    let known = error.strip_prefix(&unknown_version).and_then(|known| known.parse::<u16>().ok());
+    error.starts_with("malformed command: ") || known.is_some_and(|known| known < command.version)
 }
 
 /// Maximum length of a schedule's name, in bytes.

@@ -37,7 +37,17 @@ pub struct Entity {
 impl Entity {
     fn new(version: u64, forgotten: u64, at_ms: u64, state: Option<State>) -> Self {
         let (outdated_rows, pending) = (None, None);
-        Self { version, forgotten, at_ms, state, outdated_rows, has_unknown_event: false, pending, dirty: false, used: true }
+        Self {
+            version,
+            forgotten,
+            at_ms,
+            state,
+            outdated_rows,
+            has_unknown_event: false,
+            pending,
+            dirty: false,
+            used: true,
+        }
     }
 
     /// True if its state is not there yet.

@@ -146,8 +146,13 @@ impl AppliedState {
     }
 
     /// The applied entity, before some of its events are deleted.
-    pub(in crate::replica::applied) fn entity_before_deletion(&mut self, key: &EntityKey) -> Result<&mut Entity, Error> {
-        if let Some(rows_version) = self.entity_without_rebuild(key)?.pending.as_ref().map(|pending| pending.rows_version) {
+    pub(in crate::replica::applied) fn entity_before_deletion(
+        &mut self,
+        key: &EntityKey,
+    ) -> Result<&mut Entity, Error> {
+        if let Some(rows_version) =
+            self.entity_without_rebuild(key)?.pending.as_ref().map(|pending| pending.rows_version)
+        {
             if self.has_lists(key) {
                 // Only these events tell which rows it has.
                 return self.entity(key);

@@ -1,0 +1,117 @@
+//! Rolling upgrades of an app.
+
+use super::nodes::{Nodes, until};
+use quorate::{
+    Builder, Context, Decision, Entity,
+    cluster::{AskError, Unavailable},
+};
+use serde::{Deserialize, Serialize};
+use std::fmt::Debug;
+
+/// The first build of a number.
+struct Old;
+
+#[derive(Clone, Serialize, Deserialize)]
+enum OldStep {
+    Add,
+}
+
+impl Entity for Old {
+    const TYPE: &'static str = "number";
+    type State = u64;
+    type Command = OldStep;
+    type Event = OldStep;
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(_: &u64, step: OldStep, _: &Context<'_>) -> Decision<Self> {
+        Decision::accept(vec![step], ())
+    }
+
+    fn evolve(number: &mut u64, OldStep::Add: &OldStep) {
+        *number += 1;
+    }
+}
+
+/// A later build of a number, or a new type.
+struct New<const COMMANDS: u16 = 1, const IS_NUMBER: bool = true>;
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Step {
+    Add,
+    Double,
+}
+
+impl<const COMMANDS: u16, const IS_NUMBER: bool> Entity for New<COMMANDS, IS_NUMBER> {
+    const TYPE: &'static str = if IS_NUMBER { "number" } else { "other_number" };
+    const COMMAND_VERSION: u16 = COMMANDS;
+    const STATE_VERSION: u16 = 2;
+    type State = u64;
+    type Command = Step;
+    type Event = Step;
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(_: &u64, step: Step, _: &Context<'_>) -> Decision<Self> {
+        Decision::accept(vec![step], ())
+    }
+
+    fn evolve(number: &mut u64, step: &Step) {
+        match step {
+            Step::Add => *number += 1,
+            Step::Double => *number *= 2,
+        }
+    }
+}
+
+type NewType = New<1, false>;
+
+fn old(builder: Builder) -> Builder {
+    builder.entity::<Old>()
+}
+
+fn new(builder: Builder) -> Builder {
+    builder.entity::<New>().entity::<NewType>()
+}
+
+#[track_caller]
+fn assert_too_old<T: Debug>(answer: Result<T, AskError<String>>) {
+    let is_too_old = |why: &Unavailable| matches!(why, Unavailable::OwnerTooOld { .. }) && why.is_retryable();
+    assert!(matches!(&answer, Err(AskError::Unavailable(why)) if is_too_old(why)), "{answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_owner_refuses_new_commands_until_it_is_upgraded() {
+    let mut nodes = Nodes::start(3, old).await;
+    nodes.node(0).entity::<Old>("a").ask(OldStep::Add).await.expect("it adds");
+    let owner = nodes.owner().expect("an owner");
+    let [first, second] = [(owner + 1) % 3, (owner + 2) % 3];
+
+    nodes.restart(first, new).await;
+    assert_too_old(nodes.node(first).entity::<New>("a").ask(Step::Double).await);
+    assert_too_old(nodes.node(first).entity::<NewType>("a").ask(Step::Add).await);
+    let unknown = nodes.node(second).entity::<NewType>("a").ask(Step::Add).await;
+    assert!(matches!(unknown, Err(AskError::Unavailable(Unavailable::UnknownType { .. }))), "{unknown:?}");
+
+    nodes.restart(second, |builder| builder.entity::<New<2>>()).await;
+    assert_too_old(nodes.node(second).entity::<New<2>>("a").ask(Step::Add).await);
+
+    nodes.restart(second, new).await;
+    nodes.restart(owner, new).await;
+    let number = nodes.node(first).entity::<New>("a");
+    until("the command to succeed", async || number.ask(Step::Double).await.is_ok()).await;
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn owner_that_cannot_read_an_event_is_too_old_for_its_entity() {
+    let mut nodes = Nodes::start(1, new).await;
+    nodes.node(0).entity::<New>("a").ask(Step::Double).await.expect("it doubles");
+    nodes.restart(0, old).await;
+    for _ in 0..2 {
+        assert_too_old(nodes.node(0).entity::<Old>("a").ask(OldStep::Add).await);
+    }
+    nodes.restart(0, new).await;
+    nodes.node(0).entity::<New>("a").ask(Step::Add).await.expect("it adds");
+    nodes.shutdown().await;
+}
