@@ -3,7 +3,7 @@
 import asyncio
 import os
 import signal
-import time
+import threading
 import uuid
 
 import pytest
@@ -108,6 +108,17 @@ def test_tasks_that_wait_behind_a_crash_lose_nothing(lab):
     first, *others = lab.app.sync.enqueue_all([crash.s("segfault"), *(healthy.s() for _ in range(20))])
     assert "SIGSEGV" in lab.error(first)
     lab.assert_first_attempts_succeed(others)
+
+
+def test_a_task_with_one_attempt_is_not_leased_in_advance(lab, start_worker):
+    start_worker("--queues=once", "--concurrency=1", module="faulty")
+    once = on(lab.app, faulty.healthy_once)
+    lab.assert_first_attempts_succeed(lab.app.sync.enqueue_all([once.s() for _ in range(10)]))
+    sent = lab.app.sync.enqueue_all([once.s("gate") for _ in range(3)])
+    lab.started("healthy_once", 11)
+    assert [lab.info(result)["version"] for result in sent].count(1) == 2, "two were never leased"
+    lab.open("gate")
+    lab.assert_first_attempts_succeed(sent)
 
 
 def test_a_blocked_event_loop_holds_up_neither_leases_nor_new_tasks(lab):
@@ -235,7 +246,7 @@ async def test_a_worker_in_the_programs_process_keeps_leases_while_its_loop_is_b
 
     @app.task(queue=queue)
     async def block():
-        runs.append(time.monotonic())
+        runs.append(1)
         first_end = app.sync.tasks.list(queue=queue)["data"][0]["lease_until"]
         wait_until(lambda: app.sync.tasks.list(queue=queue)["data"][0]["lease_until"] > first_end, "it is extended")
 
@@ -245,3 +256,30 @@ async def test_a_worker_in_the_programs_process_keeps_leases_while_its_loop_is_b
     worker.stop()
     await running
     assert (len(runs), worker.done) == (1, 1)
+
+
+async def test_a_worker_whose_threads_hang_leaves_tasks_to_others(app):
+    queue, hanging, gate = f"lab-{uuid.uuid4().hex[:8]}", threading.Event(), threading.Event()
+
+    @app.task(queue=queue)
+    def work(hangs):
+        if hangs:
+            hanging.set()
+            gate.wait()
+
+    stuck, idle = Worker(app, concurrency=1, lease=2.0), Worker(app)
+    running = [asyncio.create_task(stuck.run())]
+    try:
+        first = await work.delay(True)
+        assert await asyncio.to_thread(hanging.wait, 30)
+        await app.tasks.cancel(first.id)
+        await asyncio.to_thread(wait_until, lambda: not stuck._holdings, "the worker knows of the cancellation")
+        second = await work.delay(False)
+        running.append(asyncio.create_task(idle.run()))
+        await second.get(timeout=30)
+        assert (await app.tasks.get(second.id))["version"] == 3, "it was created, leased once and completed"
+    finally:
+        gate.set()
+        stuck.stop()
+        idle.stop()
+        await asyncio.gather(*running)

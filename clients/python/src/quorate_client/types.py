@@ -267,6 +267,8 @@ class TaskInfo(TypedDict):
     attempts_max: int
     priority: int
     unique_key: NotRequired[str]
+    key: NotRequired[str]
+    handed_back: NotRequired[bool]
     next_attempt_at: NotRequired[str]
     deadline_at: NotRequired[str]
     worker: NotRequired[str]
@@ -290,6 +292,19 @@ class RetryRules(TypedDict, total=False):
     backoff_max: str | None
 
 
+class QueueCounts(TypedDict):
+    scheduled: int
+    queued: int
+    running: int
+    failed: int
+
+
+class QueueWorker(TypedDict):
+    name: str
+    last_seen: str
+    running: int
+
+
 class QueueInfo(TypedDict):
     name: str
     paused: bool
@@ -298,6 +313,14 @@ class QueueInfo(TypedDict):
     lease: NotRequired[str | None]
     retry: RetryRules
     retention: NotRequired[str | None]
+    concurrency_per_key: NotRequired[int | None]
+    counts: NotRequired[QueueCounts]
+    oldest_queued_at: NotRequired[str | None]
+    workers: NotRequired[list[QueueWorker]]
+    handed_back: NotRequired[int]
+    handed_back_reason: NotRequired[str | None]
+    purging: NotRequired[bool]
+    retrying_failed: NotRequired[bool]
     version: int
 
 
