@@ -1,6 +1,6 @@
 //! Takes backups during fault injection. At the end, restores complete backups into separate worlds and checks them.
 
-use crate::{check, world::World};
+use crate::{check, tell_order, world::World};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
     Cluster,
@@ -74,7 +74,10 @@ impl Backups {
             let restored = world.beside(1, seed);
             restored.start(0).await;
             match put(&restored, &kept.file).await {
-                Ok(_) => found.extend(check::check_restored(&restored, kept.history(history)).await),
+                Ok(_) => {
+                    found.extend(check::check_restored(&restored, kept.history(history)).await);
+                    found.extend(tell_order::check(&restored).await);
+                }
                 Err(wrong) => found.push(format!("RESTORE: {wrong}")),
             }
             restored.crash(0);

@@ -19,6 +19,7 @@ mod limits;
 mod load;
 mod many;
 mod summary;
+mod tell_order;
 mod trace;
 mod transport;
 mod world;
@@ -154,9 +155,11 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let started = Instant::now();
     let load = load::start(&world, args.customers, seed, started);
     let taken = backups::Backups::start(&world, started, seed);
+    let notes = tell_order::Senders::start(&world, seed);
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
     let faults = faults::trouble(&world, end, seed).await;
     let (history, mut found) = check::check(&world, load.stop().await).await;
+    found.extend(notes.check(&world).await);
     let (backups, wrong) = taken.check(&world, &history, seed).await;
     found.extend(wrong);
     (Summary { faults: u64::from(faults), backups, ..Summary::of(&history) }, found)

@@ -82,7 +82,7 @@ impl World {
         let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
         let builder = Cluster::simulated(self.config(i), Environment { storage, network, gossip });
         let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
-        match builder.start().await {
+        match builder.entity::<crate::tell_order::Notebook>().start().await {
             Ok(cluster) => {
                 let router = cluster.node_router(&quorate::http::Options::default());
                 tracing::info!(node = i, "up");
