@@ -17,7 +17,7 @@ use tokio::sync::watch;
 #[derive(Debug, Clone)]
 pub struct Clock {
     started: Instant,
-    moved: Option<watch::Receiver<Moved>>,
+    moved: Option<watch::Sender<Moved>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -41,8 +41,22 @@ impl Clock {
     /// The clocks of this machine, and a hand that can move them. For tests of long time spans, and for fault
     /// injection.
     pub fn movable() -> (Self, ClockHand) {
-        let (hand, moved) = watch::channel(Moved::default());
-        (Self { moved: Some(moved), ..Self::default() }, ClockHand(hand))
+        let moved = watch::Sender::new(Moved::default());
+        (Self { moved: Some(moved.clone()), ..Self::default() }, ClockHand(moved))
+    }
+
+    pub(crate) fn is_movable(&self) -> bool {
+        self.moved.is_some()
+    }
+
+    /// Moves each movable clock forward once, even if several nodes share it.
+    pub(crate) fn advance_all(clocks: &[Self], by_ms: u64) {
+        let hands: Vec<_> = clocks.iter().filter_map(|clock| clock.moved.as_ref()).collect();
+        for (at, hand) in hands.iter().enumerate() {
+            if !hands[..at].iter().any(|earlier| earlier.same_channel(hand)) {
+                hand.send_modify(|moved| moved.passed_ms = moved.passed_ms.saturating_add(by_ms));
+            }
+        }
     }
 
     /// The system clock, in milliseconds since the Unix epoch. It can jump.
@@ -69,7 +83,8 @@ impl Clock {
 }
 
 impl ClockHand {
-    /// Moves both clocks forward, and wakes sleepers whose time has come.
+    /// Moves both clocks forward, and wakes sleepers whose time has come. It does not wait for them;
+    /// [`Cluster::advance`](crate::Cluster::advance) does.
     pub fn advance(&self, by: Duration) {
         self.0.send_modify(|moved| moved.passed_ms = moved.passed_ms.saturating_add(millis(by)));
     }
@@ -130,7 +145,8 @@ impl ClusterClock {
 
     /// Sleeps until `at_ms`, also if the time is corrected meanwhile.
     pub async fn sleep_until(&self, at_ms: u64) {
-        let (mut offset_ms, mut moved) = (self.0.offset_ms.subscribe(), self.0.machine.moved.clone());
+        let mut offset_ms = self.0.offset_ms.subscribe();
+        let mut moved = self.0.machine.moved.as_ref().map(watch::Sender::subscribe);
         while let wait_ms @ 1.. = at_ms.saturating_sub(self.now_ms()) {
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_millis(wait_ms)) => {}
@@ -155,7 +171,7 @@ pub(crate) fn difference_ms(a_ms: u64, b_ms: u64) -> i64 {
     i64::try_from(i128::from(a_ms) - i128::from(b_ms)).unwrap_or(i64::MAX)
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -2,6 +2,7 @@
 //!
 //! This module holds only what an app calls. The daemon behind the handle is in `node`.
 
+mod advance;
 pub mod backup;
 pub(crate) mod builder;
 mod entity_ref;

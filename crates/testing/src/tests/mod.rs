@@ -1,6 +1,7 @@
 //! Tests of the kit, through its public interface.
 
 mod checks;
+mod cluster;
 mod effects;
 mod fixtures;
 mod reports;
