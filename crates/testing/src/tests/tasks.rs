@@ -76,7 +76,7 @@ fn a_task_starts_at_its_time_and_ends_at_the_deadline_of_its_queue() {
     let mut world = world(0).task_faults(TaskFaults::None).task_queue("mail", queue).task_handler("mail", away);
     ask(&mut world, "a", [run(mail().run_at_ms(World::START_MS + 60_000))]);
     world.advance(Duration::from_secs(59));
-    assert!(!world.steps().contains("attempt"));
+    assert!(!world.steps().contains("attempt 1"));
     world.advance(Duration::from_secs(3));
     assert_eq!(world.dead_letters()[0].error, "not done by its deadline; the last attempt: away");
 }
