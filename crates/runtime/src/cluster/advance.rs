@@ -72,7 +72,8 @@ async fn settle(nodes: &[Cluster], at_ms: u64) -> Option<u64> {
         }
     };
     let settled = tokio::time::timeout(SETTLE_TIMEOUT, Box::pin(settled)).await;
-    settled.unwrap_or_else(|_| panic!("the cluster has not settled within {SETTLE_TIMEOUT:?}: it waits for {waits_for}"))
+    settled
+        .unwrap_or_else(|_| panic!("the cluster has not settled within {SETTLE_TIMEOUT:?}: it waits for {waits_for}"))
 }
 
 /// The backlog of each shard, as its owner has applied it. `None` if a shard has no owner.
