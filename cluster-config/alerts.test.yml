@@ -166,6 +166,18 @@ tests:
       - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateDeadLetters"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
+  - name: QuorateQueueStuck
+    interval: 1m
+    input_series:
+      # The queue moves to another owner during the incident. The other queue is busy, but its tasks do not wait long.
+      - { series: 'quorate_queue_oldest_seconds{job="quorate", instance="a", queue="mail"}', values: "0+60x19 0x20" }
+      - { series: 'quorate_queue_oldest_seconds{job="quorate", instance="b", queue="mail"}', values: "0x19 1200+60x9 0x10" }
+      - { series: 'quorate_queue_oldest_seconds{job="quorate", instance="a", queue="reports"}', values: "600x40" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 15m, exp_samples: [] }
+      - { expr: *firing, eval_time: 20m, exp_samples: [{ labels: '{alertname="QuorateQueueStuck"}', value: 1 }] }
+      - { expr: *firing, eval_time: 31m, exp_samples: [] }
+
   - name: QuorateDiskSpace
     interval: 1m
     input_series:

@@ -127,8 +127,16 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} tasks or commands were given up"
+          summary: "{{ $value }} jobs or commands were given up"
           runbook: docs/operations.md#quoratedeadletters
+
+      - alert: QuorateQueueStuck
+        expr: max by (job, queue) (quorate_queue_oldest_seconds) > 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A task of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#quoratequeuestuck
 
       - alert: QuorateDiskSpace
         expr: quorate_disk_free_ratio < 0.1

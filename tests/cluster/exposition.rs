@@ -1,12 +1,24 @@
-//! The metrics of a cluster that has used certificates, orders and backups.
+//! The metrics of a cluster that has used certificates, orders, queues and backups.
 
-use crate::certified::{cluster, confirm, metric};
+use crate::{
+    certified::{cluster, confirm, metric},
+    harness::{PATIENCE, wait_until},
+};
 use serde_json::json;
 
 /// The answer of each node to `GET /metrics`.
 pub async fn expositions() -> Vec<String> {
     let cluster = cluster(3).await;
     cluster.node(0).put("/v1/inventory/mug", &json!({ "on_hand": 100 })).await;
+    assert_eq!(cluster.node(0).post("/v1/tasks", &json!({"queue": "mail", "payload": 1}), &[]).await.status, 201);
+    wait_until("the owner of the queue has measured it", PATIENCE, || async {
+        let mut is_measured = false;
+        for node in cluster.nodes() {
+            is_measured |= node.http_get("/metrics").await.text().contains("quorate_queue_oldest_seconds{");
+        }
+        is_measured
+    })
+    .await;
     let mut texts = Vec::new();
     for node in cluster.nodes() {
         confirm(node, &format!("through-{}", node.name)).await;
