@@ -2,6 +2,7 @@
 
 mod orders;
 mod stock;
+mod work;
 
 use crate::{
     browser::Browser,
@@ -21,7 +22,8 @@ async fn place(node: &Node, customer: &str) -> String {
 
 /// Checks that no page shows an undefined value.
 async fn look_at_every_page(browser: &mut Browser) {
-    for page in ["attention", "orders", "payments", "stock", "webhooks", "cluster", "tasks"] {
+    let work = ["queues", "tasks", "workers", "schedules", "documents"];
+    for page in ["attention", "orders", "payments", "stock", "webhooks", "cluster", "jobs"].into_iter().chain(work) {
         browser.evaluate(&format!("location.hash = '#/{page}'")).await;
         browser.wait(&format!("frame.page.path === '{page}' && frame.data !== null")).await;
         let text = browser.evaluate("document.body.innerText").await;

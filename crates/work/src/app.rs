@@ -2,6 +2,7 @@
 
 use crate::{
     api::{self, keys::RequestKey},
+    console,
     dispatcher::Dispatcher,
     documents::{Document, collections::Collections},
     jobs::{effects, occurrences},
@@ -36,5 +37,5 @@ pub fn register(builder: Builder) -> Builder {
 
 /// This app's part of the HTTP interface.
 pub fn app() -> App {
-    api::routes().into_app(api::openapi::Description::openapi())
+    App { console: console::scripts(), ..api::routes().into_app(api::openapi::Description::openapi()) }
 }

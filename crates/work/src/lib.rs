@@ -3,7 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`mod@app`] | registers this app with a cluster |
-//! | `api` | all routes |
+//! | `api`, `console` | all routes; the console's pages |
 //! | `jobs` | turns the jobs of entities and schedules into tasks |
 //! | `dispatcher` | gives the tasks of a shard to workers |
 //! | [`queues`] | the settings of queues |
@@ -16,6 +16,7 @@
 
 mod api;
 pub mod app;
+mod console;
 mod dispatcher;
 pub mod documents;
 mod duration;

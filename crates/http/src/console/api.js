@@ -54,7 +54,14 @@ async function exchange(route, request) {
   const response = await send(route, { ...request, signal: AbortSignal.timeout(hasFile ? FILE_TIMEOUT_MS : TIMEOUT_MS) });
   if (request.isDownload && response.ok) return [response, await response.blob()];
   const isJson = (response.headers.get("content-type") ?? "").includes("json");
-  return [response, isJson ? await response.json() : await response.text()];
+  const text = await response.text();
+  return [response, isJson ? JSON.parse(text, request.isExact ? exactNumbers : undefined) : text];
+}
+
+/** Keeps the text of a number that JavaScript would round, for `JSON.stringify`. Old browsers do not give that text. */
+function exactNumbers(key, value, context) {
+  const isRounded = typeof value === "number" && context !== undefined && Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return isRounded ? JSON.rawJSON(context.source) : value;
 }
 
 /** Saves an answer as a file, once all of it has arrived. A link could not send the token. */

@@ -12,7 +12,7 @@ const COUNT_MS = 15_000;
  */
 const concerns = [
   { name: "Cluster", none: "All nodes are up, and all shards take writes.", load: clusterCases },
-  { name: "Failing jobs", none: "No job fails.", load: taskCases },
+  { name: "Failing jobs", none: "No job fails.", load: jobCases },
   { name: "Dead letters", none: "Nothing was given up.", load: letterCases },
 ];
 const OWN = concerns.length;
@@ -87,13 +87,13 @@ const isUp = (member) => member.is_self || (member.gossip === "alive" && member.
 const openLink = (...path) => h("a", { href: link(path) }, "Open");
 
 /** One case for all jobs of a handler: they usually fail for the same reason. */
-async function taskCases() {
+async function jobCases() {
   const tasks = await call("GET /admin/v1/tasks", { query: { limit: LIST_MAX } });
   const failing = tasks.data.filter((task) => task.attempts > 0 && isUnclaimed(task));
   return [...new Set(failing.map((task) => task.handler))].map((handler) => {
     const all = failing.filter((task) => task.handler === handler);
     const { last_error: why } = all[0];
-    return { key: handler, what: [handler, h("small", {}, count(all.length, "job"))], why, since: oldest(all.map((task) => task.queued_at)), actions: openLink("tasks") };
+    return { key: handler, what: [handler, h("small", {}, count(all.length, "job"))], why, since: oldest(all.map((task) => task.queued_at)), actions: openLink("jobs") };
   });
 }
 
@@ -105,7 +105,7 @@ async function letterCases() {
   return letters.data.filter(isUnclaimed).map((letter) => ({
     key: letter.id, since: letter.given_up_at,
     what: [letter.kind === "task" ? letter.handler : `Message to ${subject(letter.to)}`, h("small", {}, `${letter.id} of ${subject(letter.entity)}`)],
-    why: letter.error, actions: letterActions(letter) }));
+    why: h("span", { title: letter.error }, letter.error.split("\n")[0]), actions: letterActions(letter) }));
 }
 
 function letterActions({ id }) {

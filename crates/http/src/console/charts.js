@@ -34,7 +34,7 @@ const charts = [
 ];
 const isOfApp = (labels) => labels.route.startsWith(APP);
 
-/** An app adds its own charts before those of the node. */
+/** An app adds its own charts before those of the node. A chart with `page` is not on the page of the cluster. */
 function addChart(chart) {
   charts.unshift(chart);
 }

@@ -24,7 +24,7 @@ addPage({
       : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn") : badge("All nodes up", "good") };
   },
   show: ({ node, members, shards, news }) => [
-    h("div", { class: "charts", "data-key": "charts" }, charts.map(showChart)),
+    h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
     h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards))),
     h("p", { class: "quiet", "data-key": "keys" }, h("span", { class: "key owned" }), "Owner of the shard: it takes the writes", h("span", { class: "key" }),
       "Copy. If a node fails, nodes with a copy take over."),
@@ -102,7 +102,7 @@ function sentence(type, data) {
 const QUEUE_COLUMNS = ["quorate_task_queue_depth", "quorate_tasks_running", "quorate_tasks_total", "quorate_task_retries_total"];
 
 addPage({
-  path: "tasks", group: "Operations", name: "Jobs",
+  path: "jobs", group: "Operations", name: "Jobs",
   icon: "M2.4 4.4l1.2 1.2L6 3.2M2.4 11.2l1.2 1.2L6 10M8.6 4.6h5M8.6 11.4h5",
   load: async () => {
     const [tasks, metrics] = await Promise.all([attempt(call("GET /admin/v1/tasks", { query: { limit: LIST_MAX } })), call("GET /metrics")]);

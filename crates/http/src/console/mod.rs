@@ -9,7 +9,7 @@
 //! functions of the scripts here. Each has a scope of its own, so their names do not collide:
 //!
 //! ```text
-//! dom ─ api ─ app ─ charts ─ attention ─ { … } ─ { … } ─ cluster ─ start()
+//! dom ─ api ─ app ─ lists ─ charts ─ attention ─ { … } ─ { … } ─ cluster ─ start()
 //! ```
 
 use crate::{
@@ -27,10 +27,11 @@ use axum::{
 const PAGE: &str = include_str!("page.html");
 const STYLE: &str = include_str!("style.css");
 /// The scripts before those of an app.
-const FRAME: [&str; 5] = [
+const FRAME: [&str; 6] = [
     include_str!("dom.js"),
     include_str!("api.js"),
     include_str!("app.js"),
+    include_str!("lists.js"),
     include_str!("charts.js"),
     include_str!("attention.js"),
 ];

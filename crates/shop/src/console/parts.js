@@ -1,9 +1,7 @@
 // Parts that several of the shop's pages use.
 
-/* global ask, badge, download, h, link, words */
-/* exported askToExport, checkbox, choice, filters, itemList, PAGE, pager, statusBadge, statusChoice */
-
-const PAGE = 25;
+/* global ask, badge, choice, download, h, words */
+/* exported askToExport, checkbox, itemList, statusBadge, statusChoice */
 
 const TONES = {
   confirmed: "accent", partially_fulfilled: "accent", authorized: "accent",
@@ -17,34 +15,11 @@ const statusBadge = (status) => badge(words(status), TONES[status]);
 
 const itemList = (items) => items.map((item) => `${item.quantity} × ${item.name ?? item.sku}`).join(", ");
 
-/** A labelled list to choose from. `options` holds pairs of value and name. */
-function choice(label, name, options, chosen) {
-  return h("label", { class: "field" }, h("span", {}, label),
-    h("select", { name }, options.map(([value, text]) => h("option", { value, selected: value === chosen }, text))));
-}
-
 const statusChoice = (statuses, chosen) =>
   choice("Status", "status", [["", "Any"], ...statuses.map((status) => [status, words(status)])], chosen);
 
 function checkbox(label, name, props = {}) {
   return h("label", { class: "check" }, h("input", { type: "checkbox", name, ...props }), h("span", {}, label));
-}
-
-/** The form above a list. `apply` gets its values after each change. */
-function filters(apply, ...children) {
-  const changed = (event) => {
-    event.preventDefault();
-    apply(Object.fromEntries(new FormData(event.currentTarget)));
-  };
-  return h("form", { class: "filters", role: "search", "data-key": "filters", onsubmit: changed, onchange: changed },
-    children, h("button", { class: "unseen", tabindex: -1 }, "Find"));
-}
-
-/** Links to the first page of a list and to the next one. `next` is the last entry of this page, if more follow. */
-function pager(path, query, next, [firstName, nextName]) {
-  return h("p", { class: "actions", "data-key": "more" },
-    query.after && h("a", { href: link([path], { ...query, after: "" }) }, firstName),
-    next && h("a", { href: link([path], { ...query, after: next }) }, nextName));
 }
 
 /** Asks for the format, and saves a table. `queryOf(form)` returns the filters. */

@@ -1,0 +1,48 @@
+// Parts that several pages of tasks, queues, schedules and documents use.
+
+/* global badge, call, change, h, link, notify, refresh, words */
+/* exported act, callExactly, callOf, json, queueLink, readQueues, taskBadge, taskLink, waited */
+
+const TASK_TONES = { running: "accent", succeeded: "good", failed: "bad" };
+/** Maximum number of queues that are read for one page. */
+const QUEUES_MAX = 1000;
+
+/** The status of a task. One that waits again says why. */
+function taskBadge({ status, attempts, handed_back }) {
+  if (handed_back) return badge("Handed back", "warn");
+  const isRetrying = attempts > 0 && ["scheduled", "queued"].includes(status);
+  return isRetrying ? badge("Retrying", "warn") : badge(words(status), TASK_TONES[status]);
+}
+
+const queueLink = (name) => h("a", { href: link(["queues", name]) }, name);
+const taskLink = (id) => h("a", { href: link(["tasks", id]), class: "code" }, id);
+const waited = (since) => Math.max(0, Date.now() - Date.parse(since)) / 1000;
+
+/** Reads users' JSON. Its numbers keep all their digits. */
+const callExactly = (route, request) => call(route, { ...request, isExact: true });
+const json = (value) => h("pre", { class: "text", tabindex: 0 }, JSON.stringify(value, null, 2));
+
+/** The function and its arguments, if the payload is one of the Python client. Otherwise the payload is the argument. */
+function callOf(payload) {
+  const { task: name, args = [], kwargs = {} } = payload ?? {};
+  const isCall = typeof name === "string" && Array.isArray(args) && kwargs?.constructor === Object;
+  if (!isCall) return { name: null, text: JSON.stringify(payload) };
+  const named = Object.entries(kwargs).map(([key, value]) => `${key}=${JSON.stringify(value)}`);
+  return { name, text: [...args.map((value) => JSON.stringify(value)), ...named].join(", ") };
+}
+
+/** The queues by name, up to `QUEUES_MAX`. */
+async function readQueues() {
+  const data = [];
+  for (;;) {
+    const page = await call("GET /v1/queues", { query: { limit: 100, starting_after: data.at(-1)?.name } });
+    data.push(...page.data);
+    if (!page.has_more || data.length >= QUEUES_MAX) return { data, has_more: page.has_more };
+  }
+}
+
+/** Makes a change that needs no question, and says how it went. */
+async function act(route, id, done) {
+  await change(route, { id }).then(() => notify(done), (error) => notify(error.message));
+  await refresh();
+}

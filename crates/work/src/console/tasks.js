@@ -1,0 +1,149 @@
+// Tasks: their list, and one task with its arguments, its result and its error.
+
+/* global act, addPage, ask, attempt, button, callExactly, callOf, card, change, choice, duration, empty, facts */
+/* global field, filters, h, json, link, millis, PAGE, pager, queueLink, readQueues, showError, table, taskBadge, time */
+/* global errorSummary, words, workerLink */
+/* exported taskTable */
+
+const TASK_STATUSES = ["scheduled", "queued", "running", "succeeded", "failed", "cancelled"];
+/** Maximum number of tasks that one search reads. The API filters only by queue and status. */
+const SEARCHED_MAX = 1000;
+/** Maximum number of characters of a value in a list. */
+const PREVIEW_MAX = 200;
+
+addPage({
+  path: "tasks", group: "Work", name: "Tasks", icon: "M3.5 2.5h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.5 8.2l1.8 1.8 3.2-3.8",
+  load: async ([id], query) => {
+    if (id !== undefined) return callExactly("GET /v1/tasks/{id}", { id });
+    const [found, queues] = await Promise.all([findTasks(query), attempt(readQueues())]);
+    // During an upgrade there is no list of queues.
+    return { ...found, queues: queues.value?.data.map((queue) => queue.name) ?? [] };
+  },
+  head: (task, [id]) => id !== undefined && {
+    above: h("a", { href: link(["tasks"]) }, "Tasks"), title: callOf(task.payload).name ?? `Task in ${task.queue}`,
+    beside: taskBadge(task), below: h("span", { class: "code" }, task.id), actions: taskActions(task),
+  },
+  show: (data, [id], query) => (id === undefined ? showTasks(data, query) : showTask(data)),
+});
+
+/** A page of tasks. `next` is the task after which the following page begins. */
+async function findTasks({ queue, status, after, find = "" }) {
+  if (/^tsk_[\w.-]+$/.test(find)) {
+    const task = await callExactly("GET /v1/tasks/{id}", { id: find }).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+    if (task !== null) return { data: [task], next: null };
+  }
+  const data = [];
+  let next = after;
+  for (let searched = 0; searched < SEARCHED_MAX && data.length < PAGE; searched += 100) {
+    const page = await callExactly("GET /v1/tasks", { query: { queue, status, limit: find ? 100 : PAGE, starting_after: next } });
+    data.push(...page.data.filter((task) => mentions(task, find)));
+    next = page.has_more ? page.data.at(-1).id : null;
+    if (next === null) break;
+  }
+  return { data, next };
+}
+
+function mentions({ id, payload, result, last_error, worker, key, unique_key }, text) {
+  const parts = [id, JSON.stringify(payload), JSON.stringify(result), last_error, worker, key, unique_key];
+  return parts.some((part) => part?.toLowerCase().includes(text.toLowerCase()));
+}
+
+function showTasks({ data, next, queues }, query) {
+  const { queue = "", status = "", find = "", after } = query;
+  const search = (asked) => {
+    location.hash = link(["tasks"], { ...asked, find: asked.find.trim(), status });
+  };
+  const tab = (value) => h("a", { href: link(["tasks"], { ...query, status: value, after: "" }), "aria-current": value === status ? "page" : null }, words(value || "all"));
+  const nothing = [queue, status, find, after].some(Boolean)
+    ? empty("No task matches.", next && `The search has read ${SEARCHED_MAX.toLocaleString()} tasks. "Older tasks" continues it.`)
+    : empty("No tasks yet.", "New tasks appear here by themselves.");
+  return [
+    h("nav", { class: "tabs", "aria-label": "Lists", "data-key": "tabs" }, ["", ...TASK_STATUSES].map(tab)),
+    filters(search,
+      field("Search", "find", { type: "search", value: find, placeholder: "Id, name, argument, result, error or worker" }),
+      choice("Queue", "queue", [...new Set(["", ...queues, queue])].map((name) => [name, name || "Any"]), queue),
+      (queue || find) !== "" && h("a", { href: link(["tasks"], { status }) }, "Clear")),
+    h("div", { "data-key": "tasks" }, data.length === 0 ? nothing : taskTable(data)),
+    pager("tasks", query, next, ["Newest tasks", "Older tasks"]),
+  ];
+}
+
+const preview = (text, style = "") => h("span", { class: `line code ${style}` }, text.slice(0, PREVIEW_MAX));
+
+function taskTable(tasks) {
+  const title = (task) => {
+    const { name, text } = callOf(task.payload);
+    return [h("a", { href: link(["tasks", task.id]) }, h("span", { class: "line" }, name ?? task.id)), preview(text, "quiet")];
+  };
+  return table("Tasks, newest first", tasks, (task) => task.id, [
+    ["Task", title, "lead"],
+    ["Queue", (task) => h("span", { class: "name" }, task.queue)],
+    ["Status", taskBadge, "short"],
+    ["Outcome", outcomeOf, "medium"],
+    ["Attempts", (task) => task.attempts, "number labelled"],
+    ["Created", (task) => time(task.created_at, true), "number end"],
+  ], "linked");
+}
+
+function outcomeOf({ status, result, last_error: error, worker, next_attempt_at: next }) {
+  if (status === "succeeded") return result !== undefined && preview(JSON.stringify(result));
+  if (status === "running") return h("span", { class: "line quiet" }, worker && `On ${worker}`);
+  if (error !== undefined) return preview(errorSummary(error), "bad");
+  return next && h("span", { class: "quiet" }, "Starts ", time(next, true));
+}
+
+// ---- one task
+
+const hasEnded = ({ status }) => ["succeeded", "failed", "cancelled"].includes(status);
+
+function showTask(task) {
+  const { name, text } = callOf(task.payload);
+  return [
+    task.last_error !== undefined && card(task.status === "failed" ? "Error" : "Last error", showError(task.last_error)),
+    task.result !== undefined && card("Result", json(task.result)),
+    name === null ? card("Payload", json(task.payload)) : card("Arguments", h("div", { class: "stack tight" },
+      h("pre", { class: "text", tabindex: 0 }, `${name}(${text})`),
+      h("details", {}, h("summary", { class: "quiet" }, "Payload"), json(task.payload)))),
+    card("Details", taskFacts(task)),
+  ];
+}
+
+function taskFacts(task) {
+  const seconds = (Date.parse(task.updated_at) - Date.parse(task.created_at)) / 1000;
+  const at = (label, value) => value && [label, time(value, true)];
+  return facts([
+    ["Queue", queueLink(task.queue)],
+    ["Attempts", `${task.attempts} of ${task.attempts_max}`],
+    ["Priority", task.priority],
+    task.key && ["Key", task.key],
+    task.unique_key && ["Unique key", task.unique_key],
+    task.worker && ["Worker", workerLink(task.worker)],
+    at("Created", task.created_at),
+    at(hasEnded(task) ? "Ended" : "Last change", task.updated_at),
+    hasEnded(task) && ["From creation to end", seconds < 60 ? millis(seconds) : duration(seconds)],
+    at("Next attempt", task.next_attempt_at),
+    at("Lease ends", task.lease_until),
+    at("Deadline", task.deadline_at),
+  ]);
+}
+
+function taskActions(task) {
+  const { id, status } = task;
+  const cancel = () => ask({
+    title: "Cancel this task?", confirm: "Cancel task", isDanger: true,
+    content: h("p", {}, status === "running" ? "Its worker is told to stop. Work that it has already done stays done." : "It will not run."),
+    act: () => change("POST /v1/tasks/{id}/cancel", { id }),
+  });
+  const remove = () => ask({
+    title: "Delete this task?", confirm: "Delete", isDanger: true,
+    content: h("p", {}, "Its result and its error are lost. This cannot be undone."),
+    act: async () => {
+      await change("DELETE /v1/tasks/{id}", { id });
+      location.hash = link(["tasks"]);
+    },
+  });
+  return [
+    status === "failed" && button("Retry", () => act("POST /v1/tasks/{id}/retry", id, "The task is queued again."), { style: "main" }),
+    hasEnded(task) ? button("Delete", remove) : button("Cancel task", cancel),
+  ];
+}
