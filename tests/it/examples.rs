@@ -91,6 +91,15 @@ async fn an_app_serves_its_own_entity_beside_the_shop_and_keeps_it() {
     again.stop().await;
 }
 
+#[tokio::test]
+async fn ractor_actors_and_entities_call_each_other() {
+    let run = Command::new(example("ractor_actors").await).kill_on_drop(true).output();
+    let output = timeout(PATIENCE, run).await.expect("it ends by itself").expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let expected = "Ada is admitted: badge 1 for Ada\nGrace is admitted: badge 2 for Grace\nAlan is turned away\n";
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+}
+
 /// A running `embed_axum`, killed when it is dropped.
 struct App {
     process: Child,
