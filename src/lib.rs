@@ -1,12 +1,7 @@
 //! Quorate: an actor-based clustered runtime.
 //!
-//! A cluster of equal nodes runs *entities*: supervised, event-sourced actors. Each entity runs on exactly one node
-//! at a time. Its events are replicated to a quorum of peers and stored on local disks.
-//!
-//! An entity is two pure functions: `decide` turns a command into events, and `evolve` applies an event to the state.
-//!
 //! ```
-//! use quorate::{Cluster, Config, Context, Decision, Entity};
+//! use quorate::prelude::*;
 //! use serde::{Deserialize, Serialize};
 //!
 //! struct Counter;
@@ -34,15 +29,23 @@
 //!     }
 //! }
 //!
-//! async fn count() -> Result<(), Box<dyn std::error::Error>> {
-//!     let config = Config::for_node("till-1", "/var/lib/till"); // a cluster of one; set `node.seeds` for more
-//!     let cluster = Cluster::builder(config).entity::<Counter>().start().await?;
-//!     let visits = cluster.entity::<Counter>("visits").ask(1u64).await?;
-//!     println!("{visits} visits, durably");
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // For a real node: `Cluster::builder(Config::from_file_and_env("node.toml")?)`.
+//!     let cluster = Cluster::in_memory(3).entity::<Counter>().start().await?;
+//!     let visits = cluster.entity::<Counter>("visits");
+//!     assert_eq!(visits.ask_once("request-17", 1u64).await?, 1);
+//!     assert_eq!(visits.ask_once("request-17", 1u64).await?, 1, "it counts once");
 //!     cluster.shutdown().await;
 //!     Ok(())
 //! }
 //! ```
+//!
+//! A cluster of equal nodes runs *entities*: supervised, event-sourced actors. Each entity runs on exactly one node
+//! at a time. Its events are replicated to a quorum of peers and stored on local disks.
+//!
+//! An entity is two pure functions: `decide` turns a command into events, and `evolve` applies an event to the state.
+//! docs/library.md is the guide, and examples/booking is a whole app.
 //!
 //! This package is the public API, the whole configuration, and the command `quorate`. The parts are in crates/:
 //!
@@ -62,7 +65,7 @@
 //!
 //! | feature | adds |
 //! |---|---|
-//! | `http` | `Cluster::http_router` |
+//! | `http` | `Cluster::serve`, `Cluster::http_router` |
 //! | `work` | [`work`], with its routes |
 //! | `shop` | [`shop`], with its routes |
 //! | `grpc` | gRPC for tasks, documents and orders, on the port of the HTTP interface |
@@ -96,3 +99,13 @@ pub use quorate_entity as entity;
 pub use quorate_http as http;
 pub use quorate_telemetry::Traceparent;
 pub use quorate_testing as testing;
+
+/// Compiles the Rust blocks of the guide.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/library.md")]
+struct Guide;
+
+/// Compiles the Rust blocks of the page about tests.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/testing-entities.md")]
+struct TestingEntities;
