@@ -143,6 +143,12 @@ impl Builder {
         })
     }
 
+    /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
+    /// [`Cluster::all_members_run`].
+    pub fn app_version(self, version: impl Into<String>) -> Self {
+        self.map(|runtime| runtime.app_version(version))
+    }
+
     /// Sets the clock of the owners, for tests of long time spans: see [`Clock::movable`].
     pub fn clock(self, clock: Clock) -> Self {
         self.map(|runtime| runtime.clock(clock))

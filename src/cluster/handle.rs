@@ -11,7 +11,7 @@ use crate::config::Config;
 use bytes::Bytes;
 use futures::Stream;
 use quorate_entity::{Entity, NodeId};
-use std::{convert::Infallible, fmt::Display, ops::Deref, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, fmt::Display, ops::Deref, path::PathBuf, time::Duration};
 use tokio::sync::watch;
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
@@ -154,6 +154,17 @@ impl Cluster {
     /// The members, as this node knows them.
     pub fn members(&self) -> Vec<MemberStatus> {
         self.0.members()
+    }
+
+    /// The app version of each member, by name: see [`Builder::app_version`]. `None` if the member gives none, or if
+    /// this node has not reached it yet. A member that is down has the version that it had last.
+    pub fn app_versions(&self) -> BTreeMap<String, Option<String>> {
+        self.0.app_versions()
+    }
+
+    /// True if every member runs this version of the app. Send a new kind of command only then.
+    pub fn all_members_run(&self, version: &str) -> bool {
+        self.0.all_members_run(version)
     }
 
     /// Every shard, as seen from this node.

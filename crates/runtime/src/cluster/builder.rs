@@ -190,6 +190,13 @@ impl Builder {
         self
     }
 
+    /// Sets the version of the app, such as `env!("CARGO_PKG_VERSION")`. Versions are compared only for equality: see
+    /// [`Cluster::all_members_run`].
+    pub fn app_version(mut self, version: impl Into<String>) -> Self {
+        self.registry.set_app_version(version.into());
+        self
+    }
+
     /// Sets the clock of the owners, for tests of long time spans: see [`Clock::movable`].
     pub fn clock(mut self, clock: Clock) -> Self {
         self.clock = clock;

@@ -18,7 +18,7 @@ use crate::{
 };
 use quorate_entity::{Entity, EntityKey, NodeId, ShardId};
 use quorate_net::transport;
-use std::{any::Any, path::PathBuf, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
@@ -135,6 +135,18 @@ impl Cluster {
     /// The newest protocol version that every member speaks. During a rolling upgrade, it is that of the older build.
     pub fn common_protocol(&self) -> u16 {
         self.node().common_protocol()
+    }
+
+    /// The app version of each member, by name: see [`Builder::app_version`]. `None` if the member gives none, or if
+    /// this node has not reached it yet. A member that is down has the version that it had last.
+    pub fn app_versions(&self) -> BTreeMap<String, Option<String>> {
+        self.node().app_versions()
+    }
+
+    /// True if every member runs this version of the app. Send a new kind of command only then.
+    pub fn all_members_run(&self, version: &str) -> bool {
+        let versions = self.app_versions();
+        !versions.is_empty() && versions.values().all(|theirs| theirs.as_deref() == Some(version))
     }
 
     /// Every shard, as seen from this node.

@@ -9,6 +9,7 @@
 //! needs: see `parts`.
 
 mod addresses;
+mod app_versions;
 pub mod audit;
 mod clocks;
 mod closable_storage;
@@ -30,6 +31,7 @@ pub mod types;
 
 use self::{
     addresses::Addresses,
+    app_versions::AppVersions,
     audit::Differences,
     clocks::Comparison,
     closable_storage::ClosableStorage,
@@ -106,6 +108,7 @@ pub struct Node {
     /// The last comparison of the members' clocks.
     clocks: Arc<RwLock<Comparison>>,
     health: Health,
+    app_versions: AppVersions,
     queues: Queues,
     quiet: Quiet,
     /// The services and tasks that apps run at the owner of each shard.
@@ -177,6 +180,7 @@ impl Node {
             clock: ClusterClock::new(clock),
             clocks: Arc::default(),
             health: Health::default(),
+            app_versions: AppVersions::default(),
             queues,
             quiet: Quiet::for_node(),
             services,
@@ -342,6 +346,7 @@ impl Node {
         self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone()));
         self.spawn(health::watch(member.clone(), self.health.clone()));
         self.spawn(common_protocol::remember(members.clone(), self.storage.clone()));
+        self.spawn(app_versions::learn(member.clone(), self.app_versions.clone()));
         self.spawn(leadership::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
         self.spawn(leadership::balance(member.clone(), self.clocks.clone()));
         self.spawn(leadership::learn_owners(member.clone()));

@@ -32,13 +32,19 @@ impl Node {
         let shards = self.shards();
         let without_owner = shards.iter().filter(|s| s.owner.is_none()).map(|s| s.shard);
         let me = member.as_ref().map(|m| m.node);
+        let runs_other = |member: &MemberStatus| is_other(member) || self.runs_other_app(member.node);
         NodeStatus {
             cluster: member.as_ref().map(|m| m.peers.cluster),
             node: me,
             name: self.config().node.name.clone(),
             version: VERSION.into(),
             format: self.format(),
-            members_of_other_versions: self.members().into_iter().filter(is_other).map(|member| member.name).collect(),
+            members_of_other_versions: self
+                .members()
+                .into_iter()
+                .filter(runs_other)
+                .map(|member| member.name)
+                .collect(),
             uptime_ms: u64::try_from(self.uptime().as_millis()).unwrap_or(u64::MAX),
             phase: if self.has_left() { Phase::Left } else { *self.phase().borrow() },
             shards_without_owner: without_owner.collect(),
