@@ -85,6 +85,15 @@ impl Cluster {
         self.0.ask_owner::<S>(placement, request, timeout).await
     }
 
+    /// Like [`Cluster::ask_owner`], for the owners of all shards. The replies are in the order of the shards.
+    pub async fn ask_owners<S: OwnerService>(
+        &self,
+        request: &S::Request,
+        timeout: Duration,
+    ) -> Result<Vec<S::Reply>, Unavailable> {
+        self.0.ask_owners::<S>(request, timeout).await
+    }
+
     /// The cluster's time, which entities see, in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
         self.0.now_ms()

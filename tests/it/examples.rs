@@ -1,7 +1,5 @@
 //! Runs the programs in examples/ and checks their output.
 
-mod embedding;
-
 use axum::http::Method;
 use quorate_client::node::Client;
 use serde_json::json;

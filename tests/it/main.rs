@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 mod causes;
 mod codecs;
+mod embedding;
 mod entities;
 mod examples;
 mod format_1;
