@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 from urllib.parse import quote
 
 import httpx
@@ -83,7 +83,7 @@ class Queues:
         await self._caller.write(object, "POST", f"/v1/queues/{quote(queue, safe='')}/retry-failed")
 
     async def configure(self, queue: str, **changes: Unpack[QueueSettings]) -> QueueInfo:
-        """Changes some settings, and keeps the others."""
+        """Changes some settings, and keeps the others. The answer has no counts."""
         wanted: dict[str, Any] = dict(changes)
         for name in ("lease", "retention"):
             if wanted.get(name) is not None:
@@ -92,7 +92,7 @@ class Queues:
             present = await self.get(queue)
             settings = {name: value for name, value in present.items() if name in _QUEUE_SETTINGS}
             if all(settings.get(name) == value for name, value in wanted.items()):
-                return present
+                return cast(QueueInfo, {"name": present["name"], **settings, "version": present["version"]})
             path, body = f"/v1/queues/{quote(queue, safe='')}", {**settings, **wanted}
             try:
                 return await self._caller.write(QueueInfo, "PUT", path, body, if_version=present["version"])
