@@ -1,0 +1,91 @@
+"""The fixture `quorate_test`, as users get it from the installed package."""
+
+import asyncio
+from datetime import timedelta
+from decimal import Decimal
+
+import httpx
+import pytest
+
+from quorate_client import Quorate, Retry, TaskFailedError, current_task
+
+
+@pytest.fixture
+def app():
+    """Nothing listens at its address."""
+    return Quorate("http://127.0.0.1:1", timeout=10)
+
+
+async def test_days_pass_at_once_and_cost_no_lease(quorate_test, app):
+    events = []
+
+    @app.task(retries=1)
+    async def remind(total: Decimal) -> Decimal:
+        events.append(f"attempt {current_task().attempt}")
+        if current_task().attempt == 1:
+            raise Retry(after=timedelta(days=1))
+        await follow_up.delay()
+        return total * 2
+
+    @app.task
+    def follow_up():
+        events.append("follow-up")
+
+    async with quorate_test(app) as env:
+        began = await env.now()
+        result = await remind.apply_async(Decimal("1.10"), countdown="3d")
+        await env.advance("2d")
+        assert (events, await result.status()) == ([], "scheduled")
+        await env.advance("5d")
+        assert events == ["attempt 1", "attempt 2", "follow-up"]
+        assert await result.get() == Decimal("2.20")
+        assert await env.now() - began >= timedelta(days=7)
+    assert app.nodes == ["http://127.0.0.1:1"]
+
+
+async def test_a_schedule_runs_at_each_of_its_times(quorate_test, app):
+    runs = []
+    app.every("1h", name="hourly")(lambda: runs.append(1))
+    async with quorate_test(app) as env:
+        await env.advance("3h 30m")
+    assert len(runs) == 3
+
+
+async def test_settling_names_a_task_that_does_not_end(quorate_test, app):
+    @app.task
+    async def forever():
+        await asyncio.Event().wait()
+
+    async with quorate_test(app) as env:
+        result = await forever.delay()
+        with pytest.raises(TimeoutError, match=result.id):
+            await env.settle(timeout=0.0)
+
+
+def test_a_test_without_an_event_loop_has_the_same(quorate_test, app):
+    @app.task(retries=0)
+    def divide(by):
+        return 6 // by
+
+    with quorate_test(app) as env:
+        good, bad = divide.apply_async(2, countdown="1h"), divide.delay(0)
+        env.settle()
+        assert (good.ready(), bad.ready()) == (False, True)
+        env.advance("1h")
+        assert good.get() == 3
+        with pytest.raises(TaskFailedError, match="ZeroDivisionError"):
+            bad.get()
+        for wrong in ({"advance": "soon"}, {"advance": "100y"}, {}):
+            assert httpx.post(f"{env.url}/admin/v1/test/clock", json=wrong).json()["code"] == "validation-failed"
+    with pytest.raises(httpx.ConnectError):
+        httpx.get(env.url)
+
+
+def test_other_nodes_have_no_clock_to_move(cluster):
+    assert httpx.post(f"{cluster.urls[0]}/admin/v1/test/clock", json={"advance": "1d"}).status_code == 404
+
+
+def test_a_node_that_does_not_start_is_an_error(quorate_test, app, monkeypatch):
+    monkeypatch.setenv("QUORATE_BIN", "false")
+    with pytest.raises(RuntimeError, match="did not start"), quorate_test(app):
+        pass
