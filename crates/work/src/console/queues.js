@@ -25,6 +25,7 @@ addPage({
   load: ([id]) => (id === undefined ? readQueues() : readQueue(id)),
   head: (queue, [id]) => id !== undefined && {
     above: h("a", { href: link(["queues"]) }, "Queues"), title: queue.name, beside: queueBadge(queue), actions: queueActions(queue),
+    below: queue.oldest_queued_at && `The oldest queued task has waited for ${oldestOf(queue)}.`,
   },
   show: (data, [id]) => (id === undefined ? showQueues(data) : showQueue(data)),
 });
@@ -42,7 +43,7 @@ function queueBadge(queue) {
 }
 
 function countLink({ name, counts }, status) {
-  if (counts[status] === 0) return h("span", { class: "quiet" }, "0");
+  if (counts[status] === 0) return "0";
   return h("a", { href: link(["tasks"], { queue: name, status }), class: status === "failed" ? "bad" : null }, counts[status].toLocaleString());
 }
 
@@ -76,10 +77,7 @@ function showQueue(queue) {
   const { name, workers, lease, retry, retention } = queue;
   return [
     queue.handed_back > 0 && h("p", { class: "notice warn", "data-key": "handed back" }, handedBack(queue)),
-    card("Tasks", facts([
-      ...COUNTED.map((status) => [words(status), countLink(queue, status)]),
-      ["Longest wait", oldestOf(queue)],
-    ])),
+    card("Tasks", facts(COUNTED.map((status) => [words(status), countLink(queue, status)]))),
     card("Workers", workers.length === 0 ? empty("No worker has asked for tasks lately.") : workerTable(workers)),
     card("Settings", facts([
       ...LIMITS.map(([key, label]) => [label, queue[key]?.toLocaleString() ?? "No limit"]),
