@@ -9,6 +9,7 @@ use super::{
     sled_state::{self, SledEngine, SledState},
     space::DiskSpace,
     state::{Nothing, RunsEngine, StateStore},
+    state_engine,
 };
 use bytes::Bytes;
 use quorate_entity::GroupId;
@@ -21,8 +22,7 @@ use std::{
 /// Beside runs, sled holds only their lists, some kilobytes.
 const LISTS_SEGMENT_BYTES: usize = 512 << 10;
 const LISTS_CACHE_BYTES: u64 = 8 << 20;
-/// Disk space that sled may take when it is opened: it fills up its last segment and writes a snapshot.
-pub(super) const SLED_OPEN_BYTES: u64 = LISTS_SEGMENT_BYTES as u64 + (1 << 20);
+const SNAPSHOT_BYTES: u64 = 1 << 20;
 
 /// A state store that is open and checked, but has no writer thread yet.
 pub(super) enum OpenedState {
@@ -40,6 +40,13 @@ pub(super) enum OpenedState {
 pub(super) enum AnyState {
     Runs(StateStore),
     Sled(SledState),
+}
+
+/// Disk space that sled may take when the store in `dir` is opened: it fills up its last segment and writes a snapshot.
+/// The engine `sled` may also have to complete a write.
+pub(super) fn open_bytes(dir: &Path, options: &Options) -> u64 {
+    let may_be_sled = options.state_engine == StateEngine::Sled || state_engine::is_sled(dir).unwrap_or(false);
+    SNAPSHOT_BYTES + if may_be_sled { sled_state::GROWTH_BYTES } else { LISTS_SEGMENT_BYTES as u64 }
 }
 
 impl OpenedState {

@@ -11,7 +11,7 @@
 //! is still space for those that it cannot refuse: votes, and entries in progress. For the same reason, a node that has
 //! ended can start again.
 
-use super::{Options, access, any_state::SLED_OPEN_BYTES, faults::Faults};
+use super::{Options, access, any_state::open_bytes, faults::Faults};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::{
     fs::{self, File, OpenOptions},
@@ -69,7 +69,8 @@ impl DiskSpace {
     /// The space of a data directory. If little is free, the reserve is deleted now, so that the store can be opened.
     pub(super) fn open(dir: &Path, options: &Options, faults: Faults) -> io::Result<Self> {
         let size = measure(dir)?.1;
-        let least = options.segment_bytes.as_u64().saturating_mul(SEGMENTS_MIN).saturating_add(SLED_OPEN_BYTES);
+        let least =
+            options.segment_bytes.as_u64().saturating_mul(SEGMENTS_MIN).saturating_add(open_bytes(dir, options));
         let reserve_bytes = options.reserve_bytes.as_u64().min(least.max(size / SIZE_SHARE));
         let space = Self::new(Some(dir.to_owned()), size, reserve_bytes, faults);
         let path = dir.join(FILE);

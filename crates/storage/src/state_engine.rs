@@ -39,8 +39,7 @@ impl fmt::Display for StateEngine {
 /// Returns the engine of `dir`, which this process has locked. A new store gets the `wanted` one.
 pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::Result<StateEngine> {
     let sled_dir = dir.join(SLED_DIR);
-    let mark = sled_dir.join(SLED_MARK);
-    let is_marked = mark.try_exists()?;
+    let is_marked = is_sled(dir)?;
     let is_new = !has_journal && fs::read_dir(&sled_dir)?.next().is_none();
     let engine = match (is_new, is_marked) {
         (true, _) => wanted,
@@ -51,7 +50,7 @@ pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::
         // Builds of format 2 know only runs. The format stays, because it tells what the cluster has stored.
         format::lock_out_format_2(dir)?;
         if !is_marked {
-            File::options().write(true).create_new(true).mode(access::FILE_MODE).open(mark)?;
+            File::options().write(true).create_new(true).mode(access::FILE_MODE).open(sled_dir.join(SLED_MARK))?;
             File::open(sled_dir)?.sync_all()?;
         }
     }
@@ -63,6 +62,11 @@ pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::
         );
     }
     Ok(engine)
+}
+
+/// Returns `true` if `dir` has a store with the engine `sled`.
+pub(super) fn is_sled(dir: &Path) -> io::Result<bool> {
+    dir.join(SLED_DIR).join(SLED_MARK).try_exists()
 }
 
 #[cfg(test)]
@@ -107,6 +111,16 @@ mod tests {
         assert!(matches!(open(dir.path(), Sled), Err(Error::InUse { .. })));
         let refused = File::options().write(true).open(dir.path().join(LOCK_FILE)).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::IsADirectory);
+    }
+
+    #[test]
+    fn smallest_reserve_holds_a_segment_of_a_sled_directory_whatever_the_setting() {
+        let dir = tempfile::tempdir().unwrap();
+        create(dir.path(), Sled);
+        // Opening fills up the first segment.
+        drop(open(dir.path(), Sled).unwrap());
+        let taken = fs::metadata(dir.path().join("sled/db")).unwrap().len();
+        assert!(taken > 1 << 20 && taken < crate::any_state::open_bytes(dir.path(), &Options::default()), "{taken}");
     }
 
     #[test]

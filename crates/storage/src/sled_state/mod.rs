@@ -21,7 +21,7 @@ mod redo;
 mod tests;
 mod writer;
 
-pub(super) use writer::{SledEngine, Writer};
+pub(super) use writer::{GROWTH_BYTES, SledEngine, Writer};
 
 use crate::Error;
 use bytes::Bytes;

@@ -23,7 +23,7 @@ use std::{fs::File, path::Path, sync::Arc};
 /// A quarter of it holds sled's largest page: an index of 256 of the longest keys.
 const SEGMENT_BYTES: usize = 4 << 20;
 /// Disk space that sled may take before the writer looks again: the present segment and the next one.
-const GROWTH_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
+pub(crate) const GROWTH_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
 /// sled panics if its cache is tiny.
 const CACHE_BYTES_MIN: u64 = 64 << 10;
 

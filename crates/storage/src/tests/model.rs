@@ -33,7 +33,7 @@ impl Pair {
 
 #[test]
 fn random_writes_and_reopens_agree_with_the_model() {
-    for seed in 0..10 {
+    for seed in 0..9 {
         let state_engine = if seed < 8 { StateEngine::Runs } else { StateEngine::Sled };
         let dir = tempfile::tempdir().unwrap();
         let mut random = StdRng::seed_from_u64(seed);

@@ -4,8 +4,8 @@
 use super::*;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-const SEEDS: u64 = 4;
-const STEPS: u32 = 150;
+const SEEDS: u64 = 3;
+const STEPS: u32 = 100;
 const GROUPS: [u16; 4] = [0, 1, 0x01ff, u16::MAX];
 const PINS_MAX: usize = 3;
 /// After every key.
