@@ -99,6 +99,20 @@ impl Cluster {
         self.0.now_ms()
     }
 
+    /// Lets time pass in a [`Cluster::in_memory`], and returns when all that was due has settled: timers, tells,
+    /// attempts of tasks, and the effects that they lead to. The clock stops at each timer on its way, so a timer that
+    /// sets the next one fires for each period. It does not wait for tasks that workers outside the cluster do.
+    ///
+    /// Real time passes as well. With [`Duration::ZERO`], it only waits, for example after
+    /// [`ClockHand::advance`](super::ClockHand::advance).
+    ///
+    /// # Panics
+    /// If the clock cannot be moved: other kinds of cluster need a [`Clock::movable`](super::Clock::movable), and all nodes in this process.
+    /// Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
+    pub async fn advance(&self, by: Duration) {
+        self.0.advance(by).await;
+    }
+
     /// Waits until this node is [`Phase::Ready`].
     pub async fn ready(&self, timeout: Duration) -> Result<(), Unavailable> {
         self.0.ready(timeout).await
