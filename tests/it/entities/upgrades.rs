@@ -81,13 +81,19 @@ fn assert_too_old<T: Debug>(answer: Result<T, AskError<String>>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_owner_refuses_new_commands_until_it_is_upgraded() {
-    let mut nodes = Nodes::start(3, old).await;
+async fn old_owner_refuses_new_commands_until_all_members_run_the_new_version() {
+    let mut nodes = Nodes::start(3, |builder| old(builder).app_version("1")).await;
+    until("all to run version 1", async || nodes.node(0).all_members_run("1")).await;
     nodes.node(0).entity::<Old>("a").ask(OldStep::Add).await.expect("it adds");
     let owner = nodes.owner().expect("an owner");
     let [first, second] = [(owner + 1) % 3, (owner + 2) % 3];
+    let upgraded = |builder: Builder| new(builder).app_version("2");
 
-    nodes.restart(first, new).await;
+    nodes.restart(first, upgraded).await;
+    let name = nodes.node(first).name().to_owned();
+    until("the new version to be seen", async || nodes.node(owner).app_versions()[&name].as_deref() == Some("2")).await;
+    assert_eq!(nodes.node(owner).status().members_of_other_versions, [name]);
+    assert!(!nodes.node(owner).all_members_run("1") && !nodes.node(first).all_members_run("2"));
     assert_too_old(nodes.node(first).entity::<New>("a").ask(Step::Double).await);
     assert_too_old(nodes.node(first).entity::<NewType>("a").ask(Step::Add).await);
     let unknown = nodes.node(second).entity::<NewType>("a").ask(Step::Add).await;
@@ -96,8 +102,9 @@ async fn old_owner_refuses_new_commands_until_it_is_upgraded() {
     nodes.restart(second, |builder| builder.entity::<New<2>>()).await;
     assert_too_old(nodes.node(second).entity::<New<2>>("a").ask(Step::Add).await);
 
-    nodes.restart(second, new).await;
-    nodes.restart(owner, new).await;
+    nodes.restart(second, upgraded).await;
+    nodes.restart(owner, upgraded).await;
+    until("all to run version 2", async || (0..3).all(|node| nodes.node(node).all_members_run("2"))).await;
     let number = nodes.node(first).entity::<New>("a");
     until("the command to succeed", async || number.ask(Step::Double).await.is_ok()).await;
     nodes.shutdown().await;
