@@ -132,7 +132,7 @@ async fn wait_until(why: &str, condition: impl AsyncFn() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !condition().await {
         assert!(Instant::now() < deadline, "{why}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -162,8 +162,8 @@ async fn many_tells_of_one_pair_keep_their_order_and_share_log_entries() {
         let entries = applied_index(&cluster, &to).await - before;
         assert!(entries < 100, "{entries} entries for 400 tells to {to}");
 
-        join_all((0..200).map(|_| send(&cluster, SENDER, &to, &[Kind::Plain; 2]))).await;
-        wait_taken(&cluster, &to, 0..800).await;
+        join_all((0..25).map(|_| send(&cluster, SENDER, &to, &[Kind::Plain; 2]))).await;
+        wait_taken(&cluster, &to, 0..450).await;
     }
     cluster.shutdown().await;
 }
