@@ -20,9 +20,10 @@ async def in_thread(function: Callable[[], Any], threads: futures.Executor) -> A
     job = _Job(function)
     try:
         result, error = await asyncio.get_running_loop().run_in_executor(threads, contextvars.copy_context().run, job)
-    except asyncio.CancelledError:
+    except asyncio.CancelledError as cancelled:
         job.interrupt()
-        raise
+        # A signal may have interrupted the function already. Its error shows where it was.
+        raise cancelled from job.error
     if error is not None:
         raise error
     return result
@@ -30,6 +31,7 @@ async def in_thread(function: Callable[[], Any], threads: futures.Executor) -> A
 
 class _Job:
     def __init__(self, function: Callable[[], Any]) -> None:
+        self.error: BaseException | None = None
         self._function = function
         self._lock = threading.Lock()
         self._thread: int | None = None
@@ -48,6 +50,7 @@ class _Job:
                 with self._lock:
                     self._thread = None
         except BaseException as error:
+            self.error = error
             return None, error
 
     def interrupt(self) -> None:
