@@ -159,6 +159,18 @@ def test_slow_tasks_are_not_leased_in_advance():
     assert holdings.room() == 9
 
 
+def test_quick_tasks_are_leased_only_as_fast_as_the_cluster_takes_their_results(monkeypatch):
+    monkeypatch.setattr("quorate_client.worker.leased.SETTLED_SECONDS", 3600.0)
+    holdings, task = Holdings(concurrency=10), leased(None)
+    holdings.took(0.001)
+    holdings.add(task)
+    assert holdings.room_at_pace_of_cluster() == 9
+    holdings.remove(task)
+    assert holdings.room_at_pace_of_cluster() == 11
+    monkeypatch.setattr("quorate_client.worker.leased.SETTLED_SECONDS", -1.0)
+    assert holdings.room_at_pace_of_cluster() == 10
+
+
 def test_nothing_is_leased_in_advance_while_tasks_wait_in_vain():
     holdings = Holdings(concurrency=10)
     holdings.took(0.001)

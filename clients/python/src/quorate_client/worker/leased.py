@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextlib
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -12,6 +14,9 @@ AHEAD_SECONDS = 0.25
 """The worker leases as many tasks in advance as it finishes in this time."""
 
 HELD_MAX = 2000
+
+SETTLED_SECONDS = 1.0
+"""The worker holds in advance at most as many tasks as the cluster has taken back in this time."""
 
 
 @dataclass(eq=False)
@@ -51,6 +56,7 @@ class Holdings:
         self._changed = asyncio.Event()
         self._mean_seconds = float("inf")
         self._is_stalled = False
+        self._removed_at: collections.deque[float] = collections.deque(maxlen=HELD_MAX)
 
     def __len__(self) -> int:
         return len(self._tasks)
@@ -62,7 +68,8 @@ class Holdings:
         self._tasks[task.token] = task
 
     def remove(self, task: Leased) -> None:
-        self._tasks.pop(task.token, None)
+        if self._tasks.pop(task.token, None):
+            self._removed_at.append(time.monotonic())
         self._changed.set()
 
     def took(self, seconds: float) -> None:
@@ -80,6 +87,13 @@ class Holdings:
         """The number of further tasks to lease. Slow tasks are not leased before they can start."""
         ahead = 0 if self._is_stalled else int(self.concurrency * AHEAD_SECONDS / max(self._mean_seconds, 1e-6))
         return min(self.concurrency + ahead, HELD_MAX) - len(self._tasks)
+
+    def room_at_pace_of_cluster(self) -> int:
+        """Like `room`, but a slow cluster gets no more results than it takes before their leases end."""
+        since = time.monotonic() - SETTLED_SECONDS
+        while self._removed_at and self._removed_at[0] < since:
+            self._removed_at.popleft()
+        return min(self.room(), self.concurrency + len(self._removed_at) - len(self._tasks))
 
     async def wait_for_room(self) -> int:
         while (room := self.room()) <= 0:

@@ -179,7 +179,8 @@ class Worker:
         lost = sum(task.is_done or task.is_given_back for task in self._running.values())
         self._holdings.concurrency = self.concurrency - lost
         free = self.concurrency - len(self._running) - len(self._waiting)
-        return self._holdings.room() if in_advance else min(self._holdings.room(), free)
+        room = self._holdings.room_at_pace_of_cluster()
+        return room if in_advance else min(room, free)
 
     def _admit(self, task: Leased) -> bool:
         if task.names_a_function and find(self.app.functions, task.name) is None:
