@@ -71,6 +71,8 @@
 //! | `grpc` | gRPC for tasks, documents and orders, on the port of the HTTP interface |
 //! | `cli` | the command |
 
+#![warn(missing_docs)]
+
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod cluster;

@@ -21,22 +21,27 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// An `Operation` failure, with the text joined into one line.
     pub fn operation(text: impl Into<String>) -> Self {
         Self::Operation(one_line(&text.into()))
     }
 
+    /// A `Refused` failure, with the text joined into one line.
     pub fn refused(text: impl Into<String>) -> Self {
         Self::Refused(one_line(&text.into()))
     }
 
+    /// A `Usage` failure, with the text joined into one line.
     pub fn usage(text: impl Into<String>) -> Self {
         Self::Usage(one_line(&text.into()))
     }
 
+    /// An `Unavailable` failure, with the text joined into one line.
     pub fn unavailable(text: impl Into<String>) -> Self {
         Self::Unavailable(one_line(&text.into()))
     }
 
+    /// 2 for bad usage, 3 for an unavailable cluster, and 1 for all other failures.
     #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {

@@ -9,10 +9,24 @@ pub(super) const UNSET: &str = "unset";
 /// The reason why a configuration was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
+    /// The configuration file cannot be read.
     #[error("cannot read {}: {reason}; check the path given with --config", path.display())]
-    Unreadable { path: PathBuf, reason: String },
+    Unreadable {
+        /// The path of the file.
+        path: PathBuf,
+        /// The error from reading it.
+        reason: String,
+    },
+    /// The configuration file is not valid TOML.
     #[error("{}:{line}: not valid TOML: {reason}", path.display())]
-    Syntax { path: PathBuf, line: usize, reason: String },
+    Syntax {
+        /// The path of the file.
+        path: PathBuf,
+        /// The line of the error, from 1.
+        line: usize,
+        /// The message of the parser.
+        reason: String,
+    },
     /// Never empty. The message shows the first problem; [`Error::problems`] returns all of them.
     #[error("{}{}", .0[0], more(.0.len()))]
     Invalid(Vec<Problem>),

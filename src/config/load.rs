@@ -28,6 +28,7 @@ pub struct Override {
 }
 
 impl Override {
+    /// Sets `key` (`section.key`) to `value`. Messages name `flag` as the source.
     pub fn new(key: impl Into<String>, value: impl Into<String>, flag: impl Into<String>) -> Self {
         Self { key: key.into(), value: value.into(), flag: flag.into() }
     }
@@ -36,7 +37,9 @@ impl Override {
 /// A configuration with the source of every value.
 #[derive(Debug, Clone)]
 pub struct Loaded {
+    /// The defaults, overridden by the file, the environment and the flags, in this order.
     pub config: Config,
+    /// The source of every value that is not a default.
     pub sources: Sources,
 }
 

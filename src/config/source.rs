@@ -6,12 +6,15 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 /// The source of a value, in order of increasing precedence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
+    /// The built-in value.
     Default,
     /// Set by the program that embeds the node.
     Code,
     /// A line (1-based) of a file.
     File {
+        /// The path of the configuration file.
         path: PathBuf,
+        /// The line that sets the value, from 1.
         line: usize,
     },
     /// An environment variable, by its name.

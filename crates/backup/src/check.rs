@@ -2,6 +2,7 @@
 
 use quorate_runtime::cluster::backup::{BackupHeader, BackupReader, DamagedBackup, Section};
 
+/// Checks a backup as its bytes arrive.
 #[derive(Debug, Default)]
 pub struct Check {
     reader: BackupReader,
@@ -12,13 +13,16 @@ pub struct Check {
 /// The contents of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contents {
+    /// The first section, which names the backup and its cluster.
     pub header: BackupHeader,
+    /// Number of key-value pairs in all shards.
     pub pairs: u64,
     /// The size of its file.
     pub bytes: u64,
 }
 
 impl Check {
+    /// Checks the next bytes of the file. An error if they show that the backup is damaged or has a newer format.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<(), DamagedBackup> {
         self.reader.feed(bytes);
         while let Some(section) = self.reader.next_section()? {

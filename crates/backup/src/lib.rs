@@ -9,6 +9,8 @@
 //! Invariant: a backup is written after its blocks, so what is listed is whole. [`Store::read`] gives the file that a node
 //! has sent. A cluster adds to and prunes only its own [`Series`].
 
+#![warn(missing_docs)]
+
 mod check;
 mod place;
 mod schedule;

@@ -22,6 +22,7 @@ const KEPT_MIN: usize = 2;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
+    /// The name and the time of the backup.
     pub stored: Stored,
     /// `None` if the header is damaged or has a newer format.
     pub lineage: Option<Lineage>,
@@ -31,7 +32,9 @@ pub struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Series {
+    /// The cluster, and the clusters that it was restored from.
     pub lineage: Lineage,
+    /// The newest backup of the series.
     pub latest: Stored,
     /// The number of its backups.
     pub backups: usize,

@@ -29,14 +29,32 @@ const AT_ONCE: usize = 8;
 /// A younger block may belong to a backup that is being added.
 const BLOCK_AGE_MIN: Duration = Duration::from_secs(24 * 3600);
 
+/// The reason why an operation on a store failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The store cannot be opened, read or written, or a file in it is missing or damaged.
     #[error("{store}: {why}")]
-    Unusable { store: String, why: String },
+    Unusable {
+        /// The directory or S3 URL of the store.
+        store: String,
+        /// The cause, for people.
+        why: String,
+    },
+    /// The store has no backup at all.
     #[error("{store} has no backup")]
-    Empty { store: String },
+    Empty {
+        /// The directory or S3 URL of the store.
+        store: String,
+    },
+    /// The store has no backup of this name.
     #[error("{store} has no backup {name}")]
-    NotFound { store: String, name: String },
+    NotFound {
+        /// The directory or S3 URL of the store.
+        store: String,
+        /// The name that was asked for.
+        name: String,
+    },
+    /// The backup is incomplete or fails its checks.
     #[error("the backup is damaged: {0}")]
     Damaged(#[from] DamagedBackup),
     /// The backup has a format that is newer than this build's.
@@ -50,28 +68,45 @@ pub enum Error {
         "{store} has the backups of cluster {owner}, and cluster {cluster} was not restored from them; nothing was \
          added or deleted: restore one with `quorate restore {store}`, or give this cluster another directory or prefix"
     )]
-    OtherCluster { store: String, owner: String, cluster: String },
+    OtherCluster {
+        /// The directory or S3 URL of the store.
+        store: String,
+        /// The id of the cluster whose backups the store has.
+        owner: String,
+        /// The id of the cluster that was refused.
+        cluster: String,
+    },
     /// The store has no single latest backup: see [`Store::series`].
     #[error("{store} has the backups of several clusters: {clusters}")]
-    SeveralClusters { store: String, clusters: String },
+    SeveralClusters {
+        /// The directory or S3 URL of the store.
+        store: String,
+        /// A description of each series, with semicolons between them.
+        clusters: String,
+    },
 }
 
 /// A backup in a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
+    /// The time of the backup and the start of its id. Names sort by time.
     pub name: String,
+    /// The time of the backup. Only whole seconds if it was read from the name.
     pub taken_at: SystemTime,
 }
 
 /// A new backup in a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Added {
+    /// The name under which the store lists it.
     pub name: String,
+    /// Its header and its size.
     pub contents: Contents,
     /// The size of the blocks that the store did not have.
     pub new_bytes: u64,
 }
 
+/// A directory or an S3 prefix with backups that share their blocks. Cheap to clone.
 #[derive(Clone)]
 pub struct Store {
     place: Arc<Place>,

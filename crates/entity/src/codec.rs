@@ -41,18 +41,42 @@ pub enum Codec {
 /// An encoding or decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
+    /// The value cannot be encoded, or the bytes cannot be decoded.
     #[error("malformed {what}: {detail}")]
-    Malformed { what: &'static str, detail: String },
+    Malformed {
+        /// The kind of value, such as `event`.
+        what: &'static str,
+        /// The reason for the failure.
+        detail: String,
+    },
+    /// This build cannot read the version of the value.
     #[error("{what} is written in version {found}; this build reads up to version {known}")]
-    UnknownVersion { what: &'static str, found: u16, known: u16 },
+    UnknownVersion {
+        /// The kind of value, such as `event`.
+        what: &'static str,
+        /// The version in which the value is written.
+        found: u16,
+        /// The newest version that this build reads.
+        known: u16,
+    },
+    /// The encoded value exceeds a size limit.
     #[error("{what} takes {bytes} bytes; the limit is {limit}")]
-    TooLarge { what: &'static str, bytes: usize, limit: usize },
+    TooLarge {
+        /// The kind of value, such as `event`.
+        what: &'static str,
+        /// Size of the encoded value.
+        bytes: usize,
+        /// Maximum size, in bytes.
+        limit: usize,
+    },
 }
 
 /// Bytes and the version of the encoding they are written in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versioned {
+    /// The version at the time of encoding, such as `Entity::EVENT_VERSION`.
     pub version: u16,
+    /// The encoded value.
     #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }

@@ -14,6 +14,7 @@ pub struct Condition {
 pub enum Versions {
     /// Every version of an entity that exists.
     Any,
+    /// Exactly these versions.
     Listed(Vec<u64>),
 }
 
@@ -56,6 +57,7 @@ impl Condition {
 }
 
 impl Versions {
+    /// True if the version is in the set. `Any` does not contain 0.
     pub fn contains(&self, version: u64) -> bool {
         match self {
             Self::Any => version > 0,

@@ -29,7 +29,14 @@ impl Context<'_> {
 #[derive(Debug, Clone)]
 pub enum Decision<E: Entity> {
     /// Commits the events and the effects, then sends the reply to the caller.
-    Accept { events: Vec<E::Event>, effects: Vec<Effect>, reply: E::Reply },
+    Accept {
+        /// The events, in the order in which they are applied.
+        events: Vec<E::Event>,
+        /// The effects, committed in the same log entry as the events.
+        effects: Vec<Effect>,
+        /// The answer to the caller.
+        reply: E::Reply,
+    },
     /// Changes nothing and sends the reason to the caller.
     Reject(E::Rejection),
 }
@@ -45,6 +52,7 @@ impl<E: Entity> Decision<E> {
         Self::accept(Vec::new(), reply)
     }
 
+    /// Refuses the command and changes nothing.
     pub fn reject(rejection: impl Into<E::Rejection>) -> Self {
         Self::Reject(rejection.into())
     }

@@ -10,11 +10,28 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
     /// Send a command to another entity, or to this one. Effects can arrive in any order.
-    Tell { entity_type: String, id: String, command: Versioned },
+    Tell {
+        /// The `Entity::TYPE` of the receiver.
+        entity_type: String,
+        /// The id of the receiver.
+        id: String,
+        /// The encoded command.
+        command: Versioned,
+    },
     /// Send a command to this entity at a given time. A second schedule of the same name replaces the first.
-    Schedule { name: String, at_ms: u64, command: Versioned },
+    Schedule {
+        /// Identifies the schedule within this entity.
+        name: String,
+        /// The due time, in milliseconds since the epoch.
+        at_ms: u64,
+        /// The encoded command.
+        command: Versioned,
+    },
     /// Cancel a schedule. Does nothing if it has fired or does not exist.
-    CancelSchedule { name: String },
+    CancelSchedule {
+        /// The name under which the command was scheduled.
+        name: String,
+    },
     /// Run a registered handler until it succeeds or its retries are used up.
     Task(Task),
     /// Like `Task`, with an earliest start, a deadline, or both.
@@ -26,7 +43,14 @@ pub enum Effect {
     /// Count the versions of this entity from this number. Only with its first events, or its first after a restore.
     StartVersion(u64),
     /// Add a task to the dead letters, after `attempts` attempts that the runtime did not make.
-    DeadLetter { task: Task, attempts: u32, error: String },
+    DeadLetter {
+        /// The job that runs if an operator retries the dead letter.
+        task: Task,
+        /// Number of failed attempts.
+        attempts: u32,
+        /// The reason why the job was given up.
+        error: String,
+    },
 }
 
 impl Effect {
@@ -48,6 +72,7 @@ impl Effect {
         Self::Schedule { name: name.into(), at_ms, command: encode_command::<E>(command) }
     }
 
+    /// Cancels this entity's schedule `name`. Does nothing if it has fired or does not exist.
     pub fn cancel_schedule(name: impl Into<String>) -> Self {
         Self::CancelSchedule { name: name.into() }
     }

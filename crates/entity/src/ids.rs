@@ -29,6 +29,7 @@ impl ShardId {
 pub struct GroupId(pub u16);
 
 impl GroupId {
+    /// The group that stores the cluster's members and the placement of its shards.
     pub const CATALOG: GroupId = GroupId(u16::MAX);
 }
 
@@ -70,6 +71,7 @@ impl fmt::Display for InstanceId {
 pub mod bits128 {
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
+    /// Writes 32 hexadecimal digits in a text format, and a number in a binary format.
     pub fn serialize<S: Serializer>(bits: &u128, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
             serializer.collect_str(&format_args!("{bits:032x}"))
@@ -78,6 +80,7 @@ pub mod bits128 {
         }
     }
 
+    /// Reads exactly 32 hexadecimal digits in a text format, and a number in a binary format.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u128, D::Error> {
         if !deserializer.is_human_readable() {
             return u128::deserialize(deserializer);

@@ -13,9 +13,11 @@ const SHARED_TYPES_MAX: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct EntityKey {
+    /// The name of the entity's type.
     #[serde(deserialize_with = "read_type")]
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub entity_type: Arc<str>,
+    /// Identifies the entity within its type: visible ASCII characters, without `/`.
     #[serde(deserialize_with = "read_id")]
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub id: Arc<str>,
@@ -27,6 +29,7 @@ pub struct EntityKey {
 pub struct InvalidId;
 
 impl EntityKey {
+    /// Creates a key. Checks the id, but not the name of the type.
     pub fn new(entity_type: impl AsRef<str>, id: impl Into<Arc<str>>) -> Result<Self, InvalidId> {
         let id = id.into();
         Self::check_id(&id)?;

@@ -12,6 +12,8 @@
 //! Both functions are pure: no clock, no randomness, no I/O. Time and randomness come in [`Context`], chosen once by
 //! the owner. This crate never waits, stores or sends anything.
 
+#![warn(missing_docs)]
+
 pub mod codec;
 mod condition;
 mod decision;
@@ -47,8 +49,11 @@ pub trait Entity: Sized + Send + Sync + 'static {
     const TYPE: &'static str;
     /// The encoding of all types below. To change it, raise every version and read the old ones with the old codec.
     const CODEC: Codec = Codec::MessagePack;
+    /// The version in which this build writes events. `upcast_event` reads older ones.
     const EVENT_VERSION: u16 = 1;
+    /// The version in which this build writes commands. `upcast_command` reads older ones.
     const COMMAND_VERSION: u16 = 1;
+    /// The version in which this build writes states. A state of another version is rebuilt from its events.
     const STATE_VERSION: u16 = 1;
     /// Version of the lists; 0 means that the type has none. Raise it whenever [`Entity::rows`] or the fields that it
     /// reads change. Each node then writes all rows again when it opens its replicas.
@@ -59,9 +64,13 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// above 0 even for a new entity.
     const SKIPS_UNDONE_VERSIONS: bool = false;
 
+    /// The result of applying all events. The default value is the state before the first event.
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;
+    /// A request to the entity, the input of `decide`.
     type Command: Serialize + DeserializeOwned + Send + 'static;
+    /// A stored fact, which `evolve` applies to the state.
     type Event: Serialize + DeserializeOwned + Clone + Send + Sync + 'static;
+    /// The answer to an accepted command.
     type Reply: Serialize + DeserializeOwned + Clone + Send + 'static;
     /// A refusal that the caller is expected to handle. Outages are not rejections.
     type Rejection: fmt::Display + fmt::Debug + Serialize + DeserializeOwned + Clone + Send + 'static;

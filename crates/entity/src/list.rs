@@ -21,10 +21,12 @@ pub struct Row {
 pub struct Place {
     /// The `order` of the entity's [`Row`].
     pub order: u64,
+    /// The entity's id. It sorts entities with the same `order`.
     pub id: String,
 }
 
 impl Row {
+    /// Creates a row at `order` in the list `list` for the value `of`.
     pub fn new(list: &'static str, of: impl Into<Cow<'static, str>>, order: u64) -> Self {
         Self { list, of: of.into(), order }
     }

@@ -19,6 +19,7 @@ pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Ve
     check_size(VALUE_BYTES_MAX, what, encode_any_size(what, value)?)
 }
 
+/// Like `encode`, without the size limit.
 pub fn encode_any_size<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
     let write = |buffer: &mut Vec<u8>| bincode::serde::encode_into_std_write(value, buffer, CONFIG).map(drop);
     collect(write).map_err(|error| Error::Malformed { what, detail: explain_encode(error) })

@@ -10,6 +10,8 @@
 //! and the same errors. `proto/` defines the messages; docs/http.md describes the use.
 //! `health` and `reflection` are the standard services of gRPC.
 
+#![warn(missing_docs)]
+
 mod documents;
 mod gateway;
 mod health;

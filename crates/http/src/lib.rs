@@ -20,6 +20,8 @@
 //!
 //! This crate keeps no state except counters and limits: any node answers any request.
 
+#![warn(missing_docs)]
+
 mod admin;
 mod api;
 pub mod auth;
@@ -61,6 +63,7 @@ pub enum RouteGroup {
 }
 
 impl RouteGroup {
+    /// Every group of routes.
     pub const ALL: [Self; 5] = [Self::App, Self::Probes, Self::Metrics, Self::Admin, Self::Docs];
 }
 
@@ -74,6 +77,7 @@ pub struct Interface {
 }
 
 impl Interface {
+    /// An interface without the routes of an app.
     pub fn new(cluster: Cluster, options: Options) -> Self {
         let body_memory = body::Memory::new(options.body_memory_max.as_u64());
         Self { cluster, options, config: Value::Null, app: App::default(), body_memory }

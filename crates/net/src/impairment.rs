@@ -21,8 +21,11 @@ const OVERTAKEN_BY: Duration = Duration::from_millis(50);
 /// The direction of traffic, seen from the node that impairs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
+    /// From this node to its peers.
     Outgoing,
+    /// From the peers to this node.
     Incoming,
+    /// Outgoing and incoming.
     Both,
 }
 
@@ -37,6 +40,7 @@ pub struct Condition {
     pub loss: f64,
     /// Probability that a datagram is overtaken. Streams ignore this field and `duplicate`.
     pub reorder: f64,
+    /// Probability that a datagram arrives twice.
     pub duplicate: f64,
 }
 
@@ -45,15 +49,19 @@ pub struct Condition {
 pub struct Impairment {
     /// Names of the peers; `None` means all peers.
     pub peers: Option<Vec<String>>,
+    /// The direction of the affected traffic.
     pub direction: Direction,
+    /// The disturbances of that traffic.
     pub condition: Condition,
 }
 
 impl Condition {
+    /// A condition under which nothing passes.
     pub fn cut() -> Self {
         Self { cut: true, ..Self::default() }
     }
 
+    /// True if nothing disturbs the traffic.
     pub fn is_clear(&self) -> bool {
         *self == Self::default()
     }
@@ -165,6 +173,7 @@ pub struct Path {
 }
 
 impl Path {
+    /// The combined condition of all impairments that apply to this path now.
     pub fn condition(&self) -> Condition {
         combined(&self.all.borrow(), Some(&self.peer), self.direction)
     }

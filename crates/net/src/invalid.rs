@@ -6,11 +6,14 @@
 pub struct Invalid {
     /// The affected options, as `section.key`.
     pub keys: Vec<String>,
+    /// A description of the problem.
     pub what: String,
+    /// The change that the operator should make.
     pub fix: String,
 }
 
 impl Invalid {
+    /// Creates a problem of the options `keys`, each written as `section.key`.
     pub fn new(keys: &[&str], what: impl Into<String>, fix: impl Into<String>) -> Self {
         Self { keys: keys.iter().map(|key| (*key).to_owned()).collect(), what: what.into(), fix: fix.into() }
     }

@@ -2,6 +2,8 @@
 //!
 //! Both have an in-memory version for tests and simulations. [`impairment`] disturbs them on purpose.
 
+#![warn(missing_docs)]
+
 pub mod files;
 pub mod impairment;
 mod invalid;

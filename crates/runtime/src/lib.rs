@@ -18,6 +18,8 @@
 //!
 //! Imports go up this list, never down.
 
+#![warn(missing_docs)]
+
 mod catalog;
 mod clock;
 pub mod cluster;

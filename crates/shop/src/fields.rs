@@ -19,6 +19,7 @@ pub const PAYMENT_METHOD_CHARS_MAX: usize = 128;
 pub struct FieldError {
     /// JSON path in the request body, for instance `items[0].quantity`.
     pub field: String,
+    /// Says what is wrong with the field, for people.
     pub detail: String,
 }
 

@@ -40,6 +40,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Number of inputs that one cluster serves. It keeps all its data in memory.
 const INPUTS_PER_CLUSTER: u32 = 2_000;
 
+/// Sends the requests of one input to the shop, and panics if a check fails.
 pub fn http(data: &[u8]) {
     static SHOP: Mutex<Option<Shop>> = Mutex::new(None);
     let requests: Vec<Sent> = data.split(|byte| *byte == BETWEEN).take(REQUESTS_MAX).filter_map(Sent::read).collect();
@@ -251,6 +252,7 @@ impl Answer {
     }
 }
 
+/// The fuzz target `http`, with its seeds.
 pub const TARGET: quorate_fuzzing::Target = quorate_fuzzing::Target { name: "http", run: http, seeds };
 
 #[cfg(test)]

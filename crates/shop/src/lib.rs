@@ -26,6 +26,8 @@
 //! `refunded ≤ captured ≤ authorized`.
 //! docs/shop.md draws the state machines.
 
+#![warn(missing_docs)]
+
 pub mod app;
 mod console;
 mod currencies;

@@ -30,10 +30,13 @@ pub struct Money {
 /// The reason why an amount is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
+    /// The code is not in the table of currencies. Holds its first 16 characters.
     #[error("`{0}` is not an ISO 4217 currency in circulation (three capital letters)")]
     UnknownCurrency(String),
+    /// The amount is negative or above `AMOUNT_MAX`.
     #[error("an amount is from 0 to {AMOUNT_MAX} minor units")]
     OutOfRange,
+    /// The operands have different currencies.
     #[error("{0} and {1} cannot be mixed")]
     MixedCurrencies(Currency, Currency),
 }
@@ -50,6 +53,7 @@ impl Currency {
         currencies::TABLE.iter().filter_map(|(code, _)| std::str::from_utf8(code).ok())
     }
 
+    /// The three capital letters, such as `USD`.
     pub fn code(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or("???")
     }
@@ -61,6 +65,7 @@ impl Currency {
 }
 
 impl Money {
+    /// Takes `amount` in minor units. An error if it is negative or above `AMOUNT_MAX`.
     pub fn new(amount: i64, currency: Currency) -> Result<Self, Error> {
         if !(0..=AMOUNT_MAX).contains(&amount) {
             return Err(Error::OutOfRange);
@@ -73,10 +78,12 @@ impl Money {
         self.amount
     }
 
+    /// The currency whose minor units the amount counts.
     pub fn currency(&self) -> Currency {
         self.currency
     }
 
+    /// The sum. An error if the currencies differ, or if the sum is above `AMOUNT_MAX`.
     pub fn checked_add(self, other: Self) -> Result<Self, Error> {
         let sum = self.amount.checked_add(self.same(other)?);
         Self::new(sum.ok_or(Error::OutOfRange)?, self.currency)
@@ -88,6 +95,7 @@ impl Money {
         Self::new(rest.ok_or(Error::OutOfRange)?, self.currency)
     }
 
+    /// The product. An error if it is above `AMOUNT_MAX`.
     pub fn checked_mul(self, times: u32) -> Result<Self, Error> {
         let product = self.amount.checked_mul(i64::from(times));
         Self::new(product.ok_or(Error::OutOfRange)?, self.currency)

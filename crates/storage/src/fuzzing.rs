@@ -41,6 +41,7 @@ const GROUPS: u8 = 3;
 const WRITES_MAX: u32 = 48;
 const KINDS: [Kind; 6] = [Kind::Append, Kind::Part, Kind::Truncate, Kind::Vote, Kind::Purge, Kind::State];
 
+/// Runs one fuzz input, whose beginning selects the mode. Panics if a check fails.
 pub fn journal(data: &[u8]) {
     let mut input = Input::new(data);
     let scratch = Scratch::new();
@@ -347,6 +348,7 @@ impl Opened {
     }
 }
 
+/// The fuzz target `journal`, with its initial inputs.
 pub const TARGET: Target = Target { name: "journal", run: journal, seeds };
 
 #[cfg(test)]

@@ -36,6 +36,8 @@
 //!
 //! docs/storage-format.md has the bytes and the recovery rules.
 
+#![warn(missing_docs)]
+
 mod access;
 mod admission;
 mod any_state;
@@ -81,8 +83,11 @@ use std::{ops::Range, sync::Arc};
 /// One log entry. `term` is a separate field, so that it can be read without decoding the payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EntryRecord {
+    /// The entry's index in its group's log.
     pub index: u64,
+    /// The Raft term in which the entry was created.
     pub term: u64,
+    /// The entry's contents, which this crate does not decode.
     pub payload: Bytes,
 }
 
@@ -95,16 +100,38 @@ pub enum Write {
     /// Append entries of consecutive indexes after the group's last entry. A group without entries and without a purge
     /// mark accepts any first index. Existing entries at or above the first index are replaced, as if truncated before.
     /// An append without entries is a barrier.
-    Append { group: GroupId, entries: Vec<EntryRecord> },
+    Append {
+        /// The group whose log gets the entries.
+        group: GroupId,
+        /// The entries, in the order of their indexes.
+        entries: Vec<EntryRecord>,
+    },
     /// Remove every entry with an index of `from` or above. It is no error if there is none.
-    Truncate { group: GroupId, from: u64 },
+    Truncate {
+        /// The group whose log loses the entries.
+        group: GroupId,
+        /// The first index to remove.
+        from: u64,
+    },
     /// Replace the group's vote.
-    Vote { group: GroupId, vote: Bytes },
+    Vote {
+        /// The group that the vote belongs to.
+        group: GroupId,
+        /// The encoded vote.
+        vote: Bytes,
+    },
     /// Remove every entry with an index of `upto` or below. `mark` is the log id of `upto`, kept for
     /// [`GroupState::purged`]. `upto` may be past the last entry, after a snapshot was installed; the group's next
     /// entry is then `upto + 1`. A purge below the present mark changes nothing. If there is no mark yet, the purge
     /// must leave no gap before the first entry.
-    Purge { group: GroupId, upto: u64, mark: Bytes },
+    Purge {
+        /// The group whose log loses the entries.
+        group: GroupId,
+        /// The last index to remove.
+        upto: u64,
+        /// The encoded log id of the entry at `upto`.
+        mark: Bytes,
+    },
     /// Change the state store. The change is atomic once it is durable; until then, a reader may see a part of it. Of
     /// two changes to one key, the later one counts.
     State(Vec<StateChange>),
@@ -113,7 +140,9 @@ pub enum Write {
 /// The state of one group in the journal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupState {
+    /// The last vote that was written; `None` if there was none.
     pub vote: Option<Bytes>,
+    /// The last purged index and its mark; `None` if nothing was purged.
     pub purged: Option<(u64, Bytes)>,
     /// Index range of the entries present. Without entries, it is empty and starts at the next index: after the purge
     /// mark, or at 0 if any index may come next.
@@ -126,18 +155,41 @@ pub type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;
 /// A storage error. Every variant except [`Error::Refused`] is final for this process.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
+    /// The store cannot be used, for example because its directory is not writable or has another format.
     #[error("{path}: {detail}")]
-    Unusable { path: String, detail: String },
+    Unusable {
+        /// The affected file or directory, or the name of a thread that could not start.
+        path: String,
+        /// The cause, for the operator.
+        detail: String,
+    },
+    /// Another process has the store open.
     #[error("{path} is in use by another process")]
-    InUse { path: String },
+    InUse {
+        /// The locked path.
+        path: String,
+    },
+    /// Stored data is damaged.
     #[error("{place} is corrupt: {detail}")]
-    Corrupt { place: String, detail: String },
+    Corrupt {
+        /// The location of the damage.
+        place: String,
+        /// A description of the damage.
+        detail: String,
+    },
+    /// A failure has closed the store. All later writes fail, too.
     #[error("storage failed and is closed: {detail}")]
-    Poisoned { detail: String },
+    Poisoned {
+        /// The failure that closed the store.
+        detail: String,
+    },
     /// The write violates the contract of [`Write`] (a gap, a value over its limit). Nothing of it was stored, and the
     /// store continues to work.
     #[error("write refused: {detail}")]
-    Refused { detail: String },
+    Refused {
+        /// The rule that the request violates.
+        detail: String,
+    },
 }
 
 /// Reads the state store: its present state, or a pinned one ([`Storage::pin`]).

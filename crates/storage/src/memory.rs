@@ -119,6 +119,7 @@ impl Steps {
         self.0.step()
     }
 
+    /// Returns `true` if a write waits for `step`.
     pub fn is_waiting(&self) -> bool {
         self.0.is_waiting()
     }

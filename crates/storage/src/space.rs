@@ -50,11 +50,14 @@ struct Inner {
 pub struct DiskUsage {
     /// Bytes that this process can still write, without the reserve file.
     pub free_bytes: u64,
+    /// Total size of the file system.
     pub size_bytes: u64,
+    /// True if too little space is free to accept new writes.
     pub is_read_only: bool,
 }
 
 impl DiskUsage {
+    /// The free share of the disk, from 0 to 1.
     pub fn free_ratio(&self) -> f64 {
         self.free_bytes as f64 / self.size_bytes.max(1) as f64
     }

@@ -9,6 +9,8 @@
 //! The feature `log` adds the subscriber, `prometheus` the recorder, and `otlp` the ids of exported spans. This crate never
 //! listens on a port and makes no decisions.
 
+#![warn(missing_docs)]
+
 #[cfg(feature = "prometheus")]
 mod exporter;
 pub mod limited;

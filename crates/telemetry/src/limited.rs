@@ -26,6 +26,7 @@ struct State {
 }
 
 impl Limited {
+    /// Admits one line per second.
     pub const fn new() -> Self {
         Self::every(PERIOD)
     }

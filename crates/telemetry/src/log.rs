@@ -16,6 +16,7 @@ use tracing_subscriber::{
 /// The environment variable that overrides [`Options::filter`].
 const FILTER_VARIABLE: &str = "RUST_LOG";
 
+/// The settings of logs and traces.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -51,8 +52,16 @@ impl Default for Options {
 /// An error while setting up logging.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The log filter cannot be parsed.
     #[error("{origin} is no log filter: `{text}`: {detail}")]
-    Filter { origin: &'static str, text: String, detail: String },
+    Filter {
+        /// The setting or the environment variable that the filter came from.
+        origin: &'static str,
+        /// The filter as it was written.
+        text: String,
+        /// The message of the parser.
+        detail: String,
+    },
     /// Another subscriber is in place; it stays.
     #[error("logging is already set up in this process")]
     AlreadySet,

@@ -110,9 +110,13 @@ pub const BUILD_INFO: &str = "quorate_build_info";
 
 /// Added when the text is rendered. These are the names that every Prometheus client uses.
 pub const PROCESS_RSS: &str = "process_resident_memory_bytes";
+/// Counter: the CPU time that the process has used, in seconds.
 pub const PROCESS_CPU: &str = "process_cpu_seconds_total";
+/// Gauge: the start of the process, in seconds since 1970.
 pub const PROCESS_START_TIME: &str = "process_start_time_seconds";
+/// Gauge: the number of open file descriptors.
 pub const PROCESS_OPEN_FDS: &str = "process_open_fds";
+/// Gauge: the limit of open file descriptors.
 pub const PROCESS_MAX_FDS: &str = "process_max_fds";
 
 /// Registers the description of each metric with the recorder.

@@ -24,6 +24,7 @@ pub struct TraceId(pub(crate) u128);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Traceparent {
+    /// The trace that the work belongs to, the same on every node.
     pub trace_id: TraceId,
     /// The caller's span; never zero.
     pub parent: u64,

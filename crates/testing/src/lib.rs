@@ -12,6 +12,8 @@
 //!
 //! A world never waits, and reads neither a clock nor a file. Its checks fail with a panic, like assertions.
 
+#![warn(missing_docs)]
+
 mod compare;
 mod entities;
 mod explore;

@@ -17,6 +17,7 @@ const DEPTH_MAX: usize = 128;
 pub struct JsonText(Arc<str>);
 
 impl JsonText {
+    /// The JSON as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -87,10 +88,12 @@ pub mod text {
         Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned, de::Error as _, ser::Error as _,
     };
 
+    /// Writes the value as a string that contains its JSON.
     pub fn serialize<T: Serialize, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&serde_json::to_string(value).map_err(S::Error::custom)?)
     }
 
+    /// Reads a string, and parses the JSON in it.
     pub fn deserialize<'de, T: DeserializeOwned, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
         serde_json::from_str(&String::deserialize(deserializer)?).map_err(D::Error::custom)
     }

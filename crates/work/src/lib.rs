@@ -14,6 +14,8 @@
 //! A module imports only those below it. Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md
 //! describes the routes.
 
+#![warn(missing_docs)]
+
 mod api;
 pub mod app;
 mod console;

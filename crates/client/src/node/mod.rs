@@ -33,20 +33,41 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// The reason why a request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
+    /// The text is not the URL of a node.
     #[error("`{url}` is not a node's address: {reason}; write it as http://127.0.0.1:8080")]
-    BadUrl { url: String, reason: String },
+    BadUrl {
+        /// The text as it was given.
+        url: String,
+        /// Says what is wrong with it.
+        reason: String,
+    },
     /// A path or header that cannot be sent, or a body that cannot be read.
     #[error("the request cannot be sent: {0}")]
     BadRequest(String),
     /// Nothing was sent.
     #[error("cannot reach {url}: {reason}")]
-    Unreachable { url: String, reason: String },
+    Unreachable {
+        /// The base URL of the node.
+        url: String,
+        /// The error from connecting, TLS included.
+        reason: String,
+    },
     /// The request may have been carried out.
     #[error("{url} did not answer within {}", humantime(*.after))]
-    TimedOut { url: String, after: Duration },
+    TimedOut {
+        /// The base URL of the node.
+        url: String,
+        /// The timeout that ran out.
+        after: Duration,
+    },
     /// The request may have been carried out.
     #[error("the connection to {url} broke: {reason}")]
-    Broken { url: String, reason: String },
+    Broken {
+        /// The base URL of the node.
+        url: String,
+        /// The error from sending the request or reading the response.
+        reason: String,
+    },
 }
 
 fn humantime(duration: Duration) -> String {
@@ -56,8 +77,11 @@ fn humantime(duration: Duration) -> String {
 /// The response of a node, with its whole body.
 #[derive(Debug, Clone)]
 pub struct Response {
+    /// The HTTP status code. It can be that of an error.
     pub status: u16,
+    /// The headers as the node sent them.
     pub headers: HeaderMap,
+    /// The whole body; at most 64 MiB.
     pub body: Bytes,
 }
 
@@ -68,16 +92,19 @@ impl Response {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
 
+    /// The body as text. Invalid UTF-8 becomes U+FFFD.
     #[must_use]
     pub fn text(&self) -> std::borrow::Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
     }
 
+    /// The first value of a header; `None` if it is absent or not visible ASCII.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 
+    /// True for a status from 200 to 299.
     #[must_use]
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)

@@ -37,6 +37,7 @@ const CONNECT_MAX: Duration = TIMEOUT_DEFAULT;
 /// The response to a download request.
 #[derive(Debug)]
 pub enum Answer {
+    /// A successful status. The body is still to be read.
     Download(Download),
     /// Any status other than success, with the body.
     Refusal(Response),
@@ -45,7 +46,9 @@ pub enum Answer {
 /// A body that is being received.
 #[derive(Debug)]
 pub struct Download {
+    /// The HTTP status code, which is one of success.
     pub status: u16,
+    /// The headers of the response.
     pub headers: HeaderMap,
     body: Incoming,
     url: String,

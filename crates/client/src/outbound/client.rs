@@ -19,6 +19,7 @@ const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 /// The longest response that is read, in bytes.
 pub const ANSWER_BYTES_MAX: usize = 64 << 10;
 
+/// An HTTP client for servers outside the cluster, such as card gateways and webhook receivers.
 pub struct Client {
     trust: Trust,
     /// Timeout for connecting, TLS included.
@@ -30,6 +31,7 @@ pub struct Client {
 }
 
 impl Client {
+    /// Creates a client without connecting. `connect_timeout` includes TLS.
     pub fn new(trust: Trust, connect_timeout: Duration) -> Self {
         let (http, https) = (OnceCell::new(), OnceCell::new());
         Self { trust, connect_timeout, idle_time_max: IDLE_TIME_MAX, http, https }

@@ -9,15 +9,18 @@ use std::fmt;
 /// The server that a URL names.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Origin {
+    /// True for `https://`, false for `http://`.
     pub is_https: bool,
     /// Written as in the URL, with an IPv6 address in brackets.
     pub host: String,
+    /// The port in the URL, or else 80 or 443.
     pub port: u16,
 }
 
 /// A parsed URL to send requests to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpUrl {
+    /// The scheme, host and port.
     pub origin: Origin,
     /// Begins with a slash.
     pub path_and_query: String,
@@ -26,17 +29,24 @@ pub struct HttpUrl {
 /// The reason why requests cannot be sent to a URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadUrl {
+    /// The text cannot be parsed as a URL.
     Malformed,
+    /// The scheme is missing, or is neither `http` nor `https`.
     NotHttp,
+    /// The host is missing or empty.
     NoHost,
+    /// The port is not a number from 1 to 65535.
     Port,
     /// No certificate can be issued for this host.
     Unnamed,
+    /// The URL has a user name or a password.
     Credentials,
+    /// The URL has a `#`.
     Fragment,
 }
 
 impl HttpUrl {
+    /// Parses an absolute `http://` or `https://` URL. Keeps its path as it is written.
     pub fn parse(url: &str) -> Result<Self, BadUrl> {
         let uri: hyper::Uri = url.parse().map_err(|_| BadUrl::Malformed)?;
         let is_https = match uri.scheme_str() {

@@ -25,12 +25,16 @@ const PART_BYTES: usize = 16 * 1024;
 /// Bounds of request bodies.
 #[derive(Debug, Clone)]
 pub struct Limits {
+    /// Maximum size of one body, in bytes, both before and after decompression.
     pub body_bytes_max: usize,
+    /// Maximum time for receiving one whole body.
     pub body_read_timeout: Duration,
+    /// The memory that the bodies share.
     pub memory: Memory,
 }
 
 impl Limits {
+    /// The limits that the options set for ordinary requests.
     pub fn of(options: &Options, memory: Memory) -> Self {
         let body_bytes_max = usize::try_from(options.body_bytes_max.as_u64()).unwrap_or(usize::MAX);
         Self { body_bytes_max, body_read_timeout: options.body_read_timeout, memory }
@@ -157,6 +161,7 @@ impl AsRef<[u8]> for Collected {
 pub struct Memory(Arc<Semaphore>);
 
 impl Memory {
+    /// Creates a budget of `bytes_max` bytes. It does not allocate them.
     pub fn new(bytes_max: u64) -> Self {
         let bytes = usize::try_from(bytes_max).unwrap_or(usize::MAX);
         Self(Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS))))

@@ -16,8 +16,11 @@ use serde::de::DeserializeOwned;
 
 /// A change that a client requests. The request has a JSON body and no query parameters.
 pub struct Change<T> {
+    /// The state of the handlers, with the cluster.
     pub api: Api,
+    /// The headers of the request.
     pub headers: HeaderMap,
+    /// The idempotency key and the expected version.
     pub conditions: Conditions,
     /// The body, or what a handler has made of it.
     pub value: T,
@@ -35,6 +38,7 @@ pub struct Form<T> {
 }
 
 impl<T> Form<T> {
+    /// The idempotency key and the expected version, available before the body is checked.
     pub fn conditions(&self) -> &Conditions {
         &self.change.conditions
     }

@@ -13,6 +13,7 @@ use serde_json::Value;
 /// The conditions in the head of a write.
 #[derive(Debug, Clone)]
 pub struct Conditions {
+    /// The `Idempotency-Key`, without quotes; `None` if the request has none.
     pub key: Option<String>,
     /// Refuse unless the entity is at this version; 0 means that it must not exist. It can be stricter than
     /// [`Conditions::condition`].

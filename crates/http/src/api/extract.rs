@@ -20,7 +20,9 @@ use utoipa::ToSchema;
 /// A JSON body, read as `T`, and its bytes.
 #[derive(Debug)]
 pub struct Json<T> {
+    /// The parsed body.
     pub value: T,
+    /// The body before parsing.
     pub bytes: Bytes,
 }
 
@@ -295,6 +297,7 @@ pub struct Params {
 }
 
 impl Params {
+    /// Parses the query string. A 400 problem if it is malformed.
     pub fn of(uri: &Uri) -> Result<Self, Problem> {
         let Query(left) = Query::try_from_uri(uri)
             .map_err(|_| Problem::new(Code::InvalidParameter, "the query string is not well-formed"))?;
@@ -348,6 +351,7 @@ impl Params {
         Ok(self.choice(name, &words)?.unwrap_or(false))
     }
 
+    /// Returns a 400 problem if a parameter is left that the route has not taken.
     pub fn finish(self) -> Result<(), Problem> {
         let Some((name, _)) = self.left.first() else { return Ok(()) };
         let detail = match &self.known[..] {

@@ -15,13 +15,21 @@ use quorate_entity::{Condition, Versions};
 use quorate_telemetry::Traceparent;
 use std::{sync::Arc, time::Duration};
 
+/// Request header: requests with the same key make their change only once.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// Response header: `true` if the response repeats the first one to its idempotency key.
 pub const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+/// Request header: `wait=N` asks to wait up to N seconds for the result (RFC 7240).
 pub const PREFER: HeaderName = HeaderName::from_static("prefer");
+/// Response header: the part of `Prefer` that the server has followed.
 pub const PREFERENCE_APPLIED: HeaderName = HeaderName::from_static("preference-applied");
+/// Request and response header: the id of the request. The node creates one if the client sends no valid one.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+/// Response header: the trace id, which identifies the request in the nodes' logs.
 pub const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
+/// Response header: the receipt that proves a write.
 pub const RECEIPT: HeaderName = HeaderName::from_static("x-receipt");
+/// Response header of a local read: the index of the last log entry that the replica has applied.
 pub const APPLIED_INDEX: HeaderName = HeaderName::from_static("x-applied-index");
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 
@@ -135,6 +143,7 @@ pub fn prefer_wait(headers: &HeaderMap, longest: Duration) -> Option<Duration> {
 pub struct Trace {
     /// 32 lower-case hexadecimal digits.
     pub trace_id: Arc<str>,
+    /// The client's `x-request-id` if it is valid, or else a new id that begins with `req_`.
     pub request_id: HeaderValue,
 }
 

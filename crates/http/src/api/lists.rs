@@ -17,12 +17,16 @@ const LIMIT_DEFAULT: u64 = 20;
 
 /// The parameters that all lists accept.
 pub struct Asked {
+    /// Maximum number of entries: 1 to 100, by default 20.
     pub limit: usize,
+    /// The id of the last entry that the client has seen; `None` for the first page.
     pub starting_after: Option<String>,
+    /// Linearizable, unless the client asks for `local`.
     pub consistency: Consistency,
 }
 
 impl Asked {
+    /// Takes `limit`, `starting_after` and `consistency` from the query parameters.
     pub fn of(params: &mut Params) -> Result<Self, Problem> {
         let limit = params.number("limit", 1..=100)?.unwrap_or(LIMIT_DEFAULT);
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
@@ -36,13 +40,19 @@ impl Asked {
 
 /// Entries that were read from a list, in its order.
 pub struct Part<V> {
+    /// The entries, in the order of the list.
     pub found: Vec<Entry<V>>,
+    /// True if the list may go on after these entries.
     pub has_more: bool,
 }
 
+/// One entity in a list.
 pub struct Entry<V> {
+    /// Its position in the list, which includes its id.
     pub place: Place,
+    /// The version of the entity when it was read.
     pub version: u64,
+    /// The entity as the API shows it.
     pub view: V,
 }
 
@@ -120,6 +130,7 @@ pub async fn place_by<E: Entity>(
     Ok(created.map(|at_ms| Place { order: newest_first(at_ms), id: id.to_owned() }))
 }
 
+/// A 400 problem for a `starting_after` that names no entry of the list. `named` is the name of the entity type.
 pub fn no_place(id: &str, named: &str) -> Problem {
     let shown: String = id.chars().take(64).collect();
     invalid("starting_after", format!("`{shown}` is no {named} of this list; send the last one seen"))

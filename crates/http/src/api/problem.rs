@@ -23,9 +23,10 @@ macro_rules! codes {
     ($($variant:ident $code:literal $status:ident $title:literal $fix:literal;)*) => {
         /// A stable error code. Each has a section in docs/errors.md, and is explained at `/problems/<code>`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-        pub enum Code { $($variant),* }
+        pub enum Code { $(#[doc = $title] $variant),* }
 
         impl Code {
+            /// Every code, in the order of declaration.
             pub const ALL: &'static [Code] = &[$(Code::$variant),*];
 
             fn entry(self) -> (&'static str, StatusCode, &'static str, &'static str) {
@@ -129,14 +130,17 @@ codes! {
 }
 
 impl Code {
+    /// The code as clients see it, such as `not-found`.
     pub fn as_str(self) -> &'static str {
         self.entry().0
     }
 
+    /// The HTTP status of every response with this code.
     pub fn status(self) -> StatusCode {
         self.entry().1
     }
 
+    /// A short summary, the same for every problem with this code.
     pub fn title(self) -> &'static str {
         self.entry().2
     }
@@ -151,6 +155,7 @@ impl Code {
         format!("/problems/{}", self.as_str())
     }
 
+    /// The inverse of `as_str`; `None` for an unknown code.
     pub fn parse(code: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|known| known.as_str() == code)
     }
@@ -174,15 +179,20 @@ pub struct FieldError {
     /// Path of the field in the body, or the parameter's or header's name.
     #[schema(example = "items[0].quantity")]
     pub field: String,
+    /// Says what is wrong with the field, for people.
     pub detail: String,
 }
 
 /// An error response before it is rendered.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Problem {
+    /// The kind of problem. It determines the status and the title.
     pub code: Code,
+    /// Says what went wrong in this request. The client sees it.
     pub detail: String,
+    /// The fields, parameters or headers that are wrong; can be empty.
     pub errors: Vec<FieldError>,
+    /// The value of the header `Retry-After`, in seconds; `None` sends no such header.
     pub retry_after_s: Option<u32>,
     /// Members in addition to the standard ones.
     pub extra: Vec<(&'static str, Value)>,
@@ -193,6 +203,7 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// A problem without field errors, extra members or `Retry-After`.
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Self {
             code,
@@ -246,12 +257,14 @@ impl Problem {
         Self::new(Code::IllegalTransition, detail).with("state", json!(state)).with("allowed", json!(allowed))
     }
 
+    /// Adds a member to the JSON body.
     #[must_use]
     pub fn with(mut self, member: &'static str, value: Value) -> Self {
         self.extra.push((member, value));
         self
     }
 
+    /// Sets the header `Retry-After`.
     #[must_use]
     pub fn retry_after(mut self, seconds: u32) -> Self {
         self.retry_after_s = Some(seconds);

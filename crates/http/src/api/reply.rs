@@ -19,7 +19,9 @@ use utoipa::ToSchema;
 /// A page of a list.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct List<T> {
+    /// The entries of this page.
     pub data: Vec<T>,
+    /// True if more entries may follow this page.
     pub has_more: bool,
 }
 
@@ -61,9 +63,13 @@ pub fn with_receipt(mut response: Response, receipt: Option<Receipt>) -> Respons
 
 /// A read and its result.
 pub struct Read<'a> {
+    /// The headers of the request, for `If-Match` and `If-None-Match`.
     pub request: &'a HeaderMap,
+    /// The consistency that the client asked for.
     pub consistency: Consistency,
+    /// The version that was read. It becomes the `ETag`.
     pub version: u64,
+    /// The index of the last log entry that the replica had applied. A local read sends it as `x-applied-index`.
     pub applied_index: u64,
 }
 

@@ -26,6 +26,7 @@ const EVENTS_READ: usize = 100;
 
 /// An entity that the API shows to clients.
 pub trait Shown: Entity {
+    /// The entity's JSON in responses.
     type View: Serialize + Send + Sync;
     /// The name of the entity type in messages to clients.
     const NAMED: &'static str;
@@ -46,7 +47,9 @@ pub trait Shown: Entity {
 
 /// A GET of one entity, with the parameter `consistency`.
 pub struct Get {
+    /// The state of the handlers, with the cluster.
     pub api: Api,
+    /// Linearizable, unless the client asks for `local`.
     pub consistency: Consistency,
     request: HeaderMap,
 }
@@ -63,6 +66,7 @@ impl FromRequestParts<Api> for Get {
 }
 
 impl Get {
+    /// Reads the entity and responds with its view. A 404 problem if it does not exist.
     pub async fn entity<E: Shown>(&self, id: String) -> Result<Response, Problem> {
         let id = entity_id(E::NAMED, id)?;
         let found = self.api.cluster.entity::<E>(id.as_str()).state(self.consistency).await?;

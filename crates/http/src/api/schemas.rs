@@ -65,6 +65,7 @@ pub struct ProblemResponse {
     checks: Option<Value>,
 }
 
+/// The query parameter `consistency` of a read.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct ConsistencyParam {
@@ -74,13 +75,17 @@ pub struct ConsistencyParam {
     consistency: Option<ConsistencyWord>,
 }
 
+/// The consistency of a read: `linearizable` includes every acknowledged write, and `local` may be stale.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ConsistencyWord {
+    /// Includes every write that was acknowledged before.
     Linearizable,
+    /// Reads this node's replica. It may be stale, and works without a quorum.
     Local,
 }
 
+/// Headers of a change to a resource that has a version.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 pub struct WriteHeaders {
@@ -101,6 +106,7 @@ pub struct KeyHeader {
     idempotency_key: Option<String>,
 }
 
+/// Query parameters that select a page of a list.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct PageParams {
@@ -117,6 +123,7 @@ pub struct PageParams {
 #[schema(value_type = String, format = Binary)]
 pub struct Binary(Vec<u8>);
 
+/// Headers that request the cluster's events as a live stream.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 pub struct ClusterStreamHeaders {
@@ -128,11 +135,15 @@ pub struct ClusterStreamHeaders {
     last_event_id: Option<String>,
 }
 
+/// The subject of a cluster event: a member, the owner of a shard, or an injected fault.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterEventType {
+    /// A change to a member of the cluster.
     Membership,
+    /// A change in the ownership of a shard.
     Leadership,
+    /// A change to an injected fault.
     Fault,
 }
 

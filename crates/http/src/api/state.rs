@@ -11,10 +11,13 @@ use tokio::sync::Semaphore;
 /// The state that every handler can access. Cheap to clone.
 #[derive(Clone)]
 pub struct Api {
+    /// The handle through which handlers reach entities.
     pub cluster: Cluster,
+    /// The configuration section `[http]`.
     pub options: Arc<Options>,
     /// One permit per event stream that may still be opened.
     pub streams: Arc<Semaphore>,
+    /// The memory that the request bodies of this node share.
     pub body_memory: body::Memory,
     pub(crate) imports: table::Imports,
     pub(crate) texts: Arc<Texts>,

@@ -18,8 +18,10 @@ pub enum Role {
 }
 
 impl Role {
+    /// Every role, from the fewest rights to the most.
     pub const ALL: [Self; 4] = [Self::Metrics, Self::Read, Self::Write, Self::Admin];
 
+    /// The name in the configuration and in the API, such as `read`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Metrics => "metrics",
@@ -29,6 +31,7 @@ impl Role {
         }
     }
 
+    /// The inverse of `name`; `None` for an unknown name.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|role| role.name() == name)
     }

@@ -32,6 +32,7 @@ pub(crate) type Digest = [u8; digest::SHA256_OUTPUT_LEN];
 pub struct TokenOptions {
     /// Unique. Logs show this name instead of the token.
     pub name: String,
+    /// The rights of requests with this token.
     pub role: Role,
     /// The token itself: at least 16 characters of `A-Z a-z 0-9 - . _ ~ + /`, optionally followed by `=`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -20,7 +20,9 @@ const WARN_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// A PEM file and the configuration key that names it. Every error contains both.
 #[derive(Debug, Clone)]
 pub struct PemFile {
+    /// The configuration key, such as `transport.tls.ca_file`.
     pub key: &'static str,
+    /// The value of that key.
     pub path: PathBuf,
 }
 
@@ -65,6 +67,7 @@ pub struct Leaf {
     pub not_before: i64,
     /// Seconds since 1970.
     pub not_after: i64,
+    /// `not_after` as a date and time, for messages.
     pub not_after_text: String,
 }
 
@@ -100,6 +103,8 @@ pub struct ExpiryReport {
 }
 
 impl ExpiryReport {
+    /// Creates a report. `port` is the label of the metric, and `fix` tells the operator how to replace the
+    /// certificate.
     pub fn new(port: &'static str, fix: String) -> Self {
         Self { port, fix, warning: Limited::every(WARN_INTERVAL) }
     }

@@ -36,6 +36,7 @@ pub struct Packet {
     pub to: Arc<str>,
     /// Send it to every address of the name. Used to announce this node to a seed.
     pub to_all: bool,
+    /// The encoded message.
     pub bytes: Vec<u8>,
 }
 
@@ -175,6 +176,7 @@ impl Engine {
         mem::take(&mut self.view_changed).then(|| self.view.clone())
     }
 
+    /// The present view, changed or not.
     pub fn view(&self) -> &View {
         &self.view
     }
@@ -229,6 +231,7 @@ impl Engine {
         self.foca.identity().generation
     }
 
+    /// The counters since the engine was created.
     pub fn counts(&self) -> Counts {
         Counts { stalls: self.timers.stalls, ..self.counts }
     }

@@ -28,6 +28,7 @@ const STEPS_MAX: usize = 64;
 /// Size of the receiver's replay window, in packets.
 const WINDOW: usize = 64;
 
+/// Runs one fuzz input, whose beginning selects the mode. Panics if a check fails.
 pub fn gossip(data: &[u8]) {
     let mut input = Input::new(data);
     match input.below(8) {
@@ -259,6 +260,7 @@ fn record_of(node: NodeId, generation: u64, sequence: u64) -> Record {
     Record { sequence, ..Record::new(local, generation).expect("it is short") }
 }
 
+/// The fuzz target `gossip`, with its initial inputs.
 pub const TARGET: Target = Target { name: "gossip", run: gossip, seeds };
 
 #[cfg(test)]

@@ -18,18 +18,28 @@ use tokio::sync::watch;
 /// An error while starting gossip.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The options are invalid. The text describes the problem.
     #[error("{0}")]
     Options(String),
+    /// The cluster secret is empty.
     #[error("the cluster secret is empty")]
     NoSecret,
+    /// This node's record exceeds `RECORD_BYTES_MAX`.
     #[error("the name and addresses of this node take {bytes} bytes of gossip; the limit is {RECORD_BYTES_MAX}")]
-    RecordTooLarge { bytes: usize },
+    RecordTooLarge {
+        /// Size of the encoded record.
+        bytes: usize,
+    },
+    /// This node's record cannot be encoded.
     #[error("the record of this node cannot be encoded: {0}")]
     Record(String),
+    /// The system provides no random numbers or no keys.
     #[error("the system provides no random numbers or no keys")]
     Cryptography,
+    /// The UDP socket cannot be set up.
     #[error("the gossip socket: {0}")]
     Socket(#[from] io::Error),
+    /// The caller is not inside a tokio runtime.
     #[error("gossip must be started inside a tokio runtime")]
     NoRuntime,
 }

@@ -78,6 +78,7 @@ impl Network {
         self.wires.lock().cut_off.insert(address.to_owned());
     }
 
+    /// Ends the effect of `cut_off` for an address.
     pub fn reconnect(&self, address: &str) {
         self.wires.lock().cut_off.remove(address);
     }

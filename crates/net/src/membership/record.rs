@@ -18,7 +18,9 @@ const FORMAT: u8 = 1;
 /// The data that the owner of a [`super::Membership`] publishes about its node. It does not change while gossip runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LocalRecord {
+    /// This node's id in the cluster.
     pub node: NodeId,
+    /// This node's configured name.
     pub name: String,
     /// `host:port` of the gossip port, as others reach it.
     pub address: String,
@@ -31,21 +33,27 @@ pub struct LocalRecord {
 /// The load of a node, as a hint for placement and display.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
+    /// Number of shards that the node owns.
     pub shards_owned: u32,
+    /// Number of entity actors on the node.
     pub entities_active: u32,
+    /// The request rate that the node reports.
     pub requests_per_second: u32,
 }
 
 /// The data that a node has published about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
+    /// The node that published the record.
     pub node: NodeId,
     /// The generation of the node that wrote this (see docs/protocol.md). Together with `sequence`, it tells which of
     /// two records is newer.
     pub generation: u64,
+    /// Starts with 1 and rises with each update of the record.
     pub sequence: u64,
     /// Random number of the process. A new number means that the node restarted.
     pub boot_id: u64,
+    /// The node's configured name.
     pub name: String,
     /// `host:port` of the gossip and link port.
     pub address: String,
@@ -53,6 +61,7 @@ pub struct Record {
     pub http: String,
     /// The version of the software, for instance `0.1.0`.
     pub version: String,
+    /// The load that the node last published.
     pub load: Load,
 }
 

@@ -8,15 +8,19 @@ use std::collections::BTreeMap;
 /// one stays listed until it is forgotten.
 pub type View = BTreeMap<NodeId, MemberView>;
 
+/// Another member, as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberView {
+    /// The data that the member has published about itself.
     pub record: Record,
+    /// The member's state according to gossip.
     pub state: State,
 }
 
 /// The state of a member, as far as gossip can tell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum State {
+    /// It is not suspected of having failed.
     Alive,
     /// It missed probes, and has `suspicion_timeout` to refute the suspicion. Members that did not probe it themselves
     /// may still list it as alive.
@@ -26,8 +30,10 @@ pub enum State {
 }
 
 impl State {
+    /// All states, from alive to down.
     pub const ALL: [Self; 3] = [Self::Alive, Self::Suspect, Self::Down];
 
+    /// The name of the state, in lower case.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Alive => "alive",

@@ -38,6 +38,7 @@ const STEPS_MAX: usize = 64;
 /// Long enough that no timeout expires.
 const PATIENCE: Duration = Duration::from_secs(600);
 
+/// Runs one fuzz input, whose beginning selects the mode. Panics if a check fails.
 pub fn links(data: &[u8]) {
     let mut input = Input::new(data);
     match input.below(8) {
@@ -340,6 +341,7 @@ impl Line for Heard {
     }
 }
 
+/// The fuzz target `wire`, with its initial inputs.
 pub const TARGET: Target = Target { name: "wire", run: links, seeds };
 
 #[cfg(test)]

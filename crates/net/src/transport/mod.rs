@@ -66,7 +66,9 @@ pub enum Class {
 /// A node to keep a link with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
+    /// The peer's id in the cluster.
     pub node: NodeId,
+    /// The peer's configured name.
     pub name: String,
     /// `host:port` of the cluster port.
     pub address: String,
@@ -95,6 +97,7 @@ pub type LinkView = BTreeMap<NodeId, LinkState>;
 pub struct CutLink {
     /// The smaller id comes first.
     pub between: [NodeId; 2],
+    /// The node that relays their requests.
     pub via: NodeId,
 }
 
@@ -103,6 +106,7 @@ pub fn is_up(links: &LinkView, peer: NodeId) -> bool {
     links.get(&peer).is_some_and(|link| link.up)
 }
 
+/// The reason why a request to a peer got no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// There is no way to the peer. The request certainly was not handled.
@@ -119,7 +123,12 @@ pub enum Error {
     Broken(NodeId),
     /// The peer answered with an error instead of a reply.
     #[error("node {node} refused: {detail}")]
-    Refused { node: NodeId, detail: String },
+    Refused {
+        /// The peer that the request was for.
+        node: NodeId,
+        /// The reason for the refusal.
+        detail: String,
+    },
 }
 
 /// The reply to an introduction, and the names that the replying node may use; or an error.

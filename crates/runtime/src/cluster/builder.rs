@@ -88,6 +88,7 @@ enum Kind {
 /// The environment of a node in this process, provided by the caller. A simulation uses it to cut links, to lose
 /// unflushed writes, and to restart the node with the remaining data.
 pub struct Environment {
+    /// The node's journal and state store.
     pub storage: Arc<dyn Storage>,
     /// Carries the node's links. The node's address in it is `node.listen`.
     pub network: transport::memory::Network,

@@ -21,6 +21,7 @@ pub(super) const OWNERS_ASKED: usize = 8;
 /// A page of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page<T> {
+    /// The entries of this page, in the order of the list.
     pub data: Vec<T>,
     /// True if there are more entries after the last one.
     pub has_more: bool,
@@ -39,8 +40,10 @@ pub enum ResolveError {
     /// It was retried or discarded before, or never existed.
     #[error("there is no dead letter {0}")]
     NotFound(EffectId),
+    /// The idempotency key was used before with another request; nothing happened.
     #[error("the idempotency key was used before with another request")]
     IdempotencyKeyReused,
+    /// The runtime could not answer.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }

@@ -18,13 +18,16 @@ const FOUNDED_TICK: Duration = Duration::from_millis(50);
 /// The reason why a member cannot be removed. Nothing happened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RemoveError {
+    /// The cluster has no such member.
     #[error("there is no member `{0}`")]
     NotFound(String),
     /// All other members have left or are leaving.
     #[error("{0} is the last member and cannot leave: all data would be lost")]
     LastMember(String),
+    /// The idempotency key was used before with another request.
     #[error("the idempotency key was used before with another request")]
     IdempotencyKeyReused,
+    /// The runtime could not answer.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }

@@ -48,6 +48,7 @@ pub struct Listed<S> {
     pub place: Place,
     /// The part of its state that is in the list ([`Entity::listed`]).
     pub state: S,
+    /// The entity's version when its state was read.
     pub version: u64,
 }
 
@@ -70,11 +71,13 @@ impl Listing {
         self
     }
 
+    /// Keeps only entries whose `order` is in this range.
     pub fn orders(mut self, orders: RangeInclusive<u64>) -> Self {
         self.orders = orders;
         self
     }
 
+    /// Starts after this position. `None` starts at the beginning.
     pub fn after(mut self, place: Option<Place>) -> Self {
         self.after = place;
         self
@@ -86,6 +89,7 @@ impl Listing {
         self
     }
 
+    /// Sets the required freshness: linearizable by default.
     pub fn consistency(mut self, consistency: Consistency) -> Self {
         self.consistency = consistency;
         self

@@ -58,7 +58,9 @@ pub enum Verdict {
 /// The verdict of one node on a receipt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceiptStatus {
+    /// The receipt that was checked.
     pub receipt: Receipt,
+    /// The result of the check.
     pub verdict: Verdict,
     /// The node that gave the verdict.
     pub node: Option<NodeId>,

@@ -10,6 +10,7 @@ use std::time::Duration;
 /// (`shard.command_timeout`).
 #[derive(Debug, Clone, Default)]
 pub struct AskOptions {
+    /// Makes the command take effect once, however often it is sent.
     pub idempotency: Option<Idempotency>,
     /// Refuse the command unless the entity is at this version.
     pub if_version: Option<u64>,
@@ -20,6 +21,7 @@ pub struct AskOptions {
 /// The answer to a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer<R> {
+    /// The reply from the entity's decision.
     pub reply: R,
     /// The entity's version after the command.
     pub version: u64,
@@ -32,6 +34,7 @@ pub struct Answer<R> {
 /// The state of an entity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot<S> {
+    /// The state at `version`.
     pub state: S,
     /// Number of events; 0 for an entity that does not exist.
     pub version: u64,
@@ -46,6 +49,7 @@ pub struct Recorded<E> {
     pub sequence: u64,
     /// The time of the owner's decision, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The decoded event.
     pub event: E,
 }
 
@@ -64,7 +68,11 @@ pub enum AskError<R> {
     IdempotencyKeyReused,
     /// The entity is not at the required version; nothing happened.
     #[error("the entity is at version {actual}")]
-    VersionMismatch { actual: u64 },
+    VersionMismatch {
+        /// The version that the entity has.
+        actual: u64,
+    },
+    /// The runtime could not answer. See `is_outcome_unknown` before a retry.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
@@ -110,10 +118,15 @@ impl Unavailable {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct EntityStatus {
+    /// The entity's type and id.
     pub key: EntityKey,
+    /// The shard that stores the entity.
     pub shard: ShardId,
+    /// The owner of that shard, if this node knows one.
     pub owner: Option<NodeId>,
+    /// The entity's version; 0 if it does not exist.
     pub version: u64,
+    /// The index of the last log entry that the answering replica had applied.
     pub applied_index: u64,
     /// True if an operator has stopped it. It then accepts no commands.
     pub stopped: bool,

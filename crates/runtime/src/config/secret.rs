@@ -12,6 +12,7 @@ pub const REDACTED: &str = "<redacted>";
 pub struct Secret(String);
 
 impl Secret {
+    /// Wraps a text, so that it is not printed.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }

@@ -154,10 +154,12 @@ fn ip_of(host: &str) -> Option<IpAddr> {
     host.trim_start_matches('[').trim_end_matches(']').parse().ok()
 }
 
+/// True if the host is the wildcard address: `0.0.0.0` or `[::]`.
 pub fn is_unspecified(host: &str) -> bool {
     ip_of(host).is_some_and(|ip| ip.is_unspecified())
 }
 
+/// True if the host is `localhost` or a loopback address. Names are not resolved.
 pub fn is_loopback(host: &str) -> bool {
     host == "localhost" || ip_of(host).is_some_and(|ip| ip.is_loopback())
 }

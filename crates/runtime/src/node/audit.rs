@@ -29,15 +29,29 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Violation {
     /// CONSERVATION: the state of an entity is inconsistent. The entity is frozen.
-    Conservation { entity: EntityKey, version: u64, detail: String },
+    Conservation {
+        /// The frozen entity.
+        entity: EntityKey,
+        /// The entity's version at the check.
+        version: u64,
+        /// The error from `Entity::check`.
+        detail: String,
+    },
     /// DETERMINISTIC-APPLY: another node's replica differs from this one's.
-    StateHash { peer: NodeId, index: u64 },
+    StateHash {
+        /// The node with the other replica.
+        peer: NodeId,
+        /// The first compared log entry after which the hashes differ.
+        index: u64,
+    },
 }
 
 /// A broken invariant that this node has found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
+    /// The shard in which the invariant is broken.
     pub shard: ShardId,
+    /// The invariant, with the details.
     pub violation: Violation,
     /// In milliseconds since the epoch.
     pub found_at_ms: u64,
@@ -46,7 +60,9 @@ pub struct Finding {
 /// The running hash of one of this node's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardHash {
+    /// The shard of the replica.
     pub shard: ShardId,
+    /// The hashes after its last applied entry and after some earlier ones.
     pub hash: StateHash,
 }
 

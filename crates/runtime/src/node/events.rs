@@ -63,28 +63,50 @@ impl FromStr for EventId {
 /// An event.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterEvent {
+    /// The event's position among the events of this process.
     pub id: EventId,
     /// The time at which this node saw it, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The change that the event reports.
     pub news: News,
 }
 
 /// The change, with the resulting state.
 #[derive(Debug, Clone, PartialEq)]
 pub enum News {
-    Membership { change: MemberChange, member: MemberSeen },
-    Leadership { change: LeaderChange, shard: ShardSeen },
-    Fault { change: FaultChange, fault: Fault },
+    /// A member has changed.
+    Membership {
+        /// The kind of change.
+        change: MemberChange,
+        /// The member after the change.
+        member: MemberSeen,
+    },
+    /// The owner of a shard has changed, or this node's replica was closed.
+    Leadership {
+        /// The kind of change.
+        change: LeaderChange,
+        /// The shard after the change.
+        shard: ShardSeen,
+    },
+    /// A fault has begun or ended.
+    Fault {
+        /// The kind of change.
+        change: FaultChange,
+        /// The fault that began or ended.
+        fault: Fault,
+    },
 }
 
 /// A member as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberSeen {
+    /// The member as `quorate members` shows it.
     pub status: MemberStatus,
     /// Random number of its process. `None` while this node does not know it.
     pub boot_id: Option<u64>,
 }
 
+/// A change of a member, as this node sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -97,10 +119,13 @@ pub enum MemberChange {
     Restarted,
     /// Its gossip state changed to `alive`.
     Alive,
+    /// Its gossip state changed to `suspect`.
     Suspect,
+    /// Its gossip state changed to `down`.
     Down,
     /// The link with it is up.
     Linked,
+    /// The link with it is down.
     Unlinked,
     /// Its addresses changed, or its process became known.
     Updated,
@@ -109,16 +134,20 @@ pub enum MemberChange {
 /// A shard of which this node holds a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardSeen {
+    /// The shard's number.
     pub shard: ShardId,
     /// Node and name.
     pub owner: Option<(NodeId, String)>,
+    /// The Raft term, as this node's replica knows it.
     pub term: u64,
 }
 
+/// A change of a shard's leader, as this node sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum LeaderChange {
+    /// It has a new leader, or the same leader in a new term.
     Elected,
     /// It has no leader, as far as this node knows.
     Lost,
@@ -137,20 +166,28 @@ pub enum Fault {
     NodeFailed(String),
 }
 
+/// The beginning or the end of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum FaultChange {
+    /// The fault is now active.
     Began,
+    /// The fault is no longer active.
     Ended,
 }
 
 /// The state after all events up to and including `id`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Snapshot {
+    /// The last event that the snapshot includes. Its number is 0 if there was none.
     pub id: EventId,
+    /// The time of the snapshot, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The members of the cluster, as this node sees them.
     pub members: Vec<MemberSeen>,
+    /// The shards of which this node holds a replica.
     pub shards: Vec<ShardSeen>,
+    /// The active faults.
     pub faults: Vec<Fault>,
 }

@@ -29,39 +29,56 @@ const KEYS_MAX: usize = 64;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum FaultKind {
     /// Every sync takes longer by this time.
-    SlowDisk { delay_ms: u64 },
+    SlowDisk {
+        /// The extra time per sync, in milliseconds.
+        delay_ms: u64,
+    },
     /// Writes fail: the node ends.
     FullDisk,
     /// The disk seems to have no more than this much free space.
-    NearlyFullDisk { free_bytes: u64 },
+    NearlyFullDisk {
+        /// The most free space that the node sees, in bytes.
+        free_bytes: u64,
+    },
     /// The next sync fails: the node ends.
     FailedFsync,
     /// The machine's system clock is wrong by this much.
-    ClockJump { offset_ms: i64 },
+    ClockJump {
+        /// The offset in milliseconds. A negative one sets the clock back.
+        offset_ms: i64,
+    },
     /// Nothing gets through between this node and the given peers.
     Cut(FaultPath),
     /// Packets are lost. For links, this is a delay until they are sent again.
     Loss {
+        /// The affected peers and direction.
         #[serde(flatten)]
         path: FaultPath,
+        /// Probability that a packet is lost, from 0 to 1.
         probability: f64,
     },
     /// Everything is delayed by this time, plus a random part of up to half of it.
     Delay {
+        /// The affected peers and direction.
         #[serde(flatten)]
         path: FaultPath,
+        /// The minimum delay, in milliseconds.
         delay_ms: u64,
     },
     /// Gossip packets arrive out of order. Links keep their order.
     Reorder {
+        /// The affected peers and direction.
         #[serde(flatten)]
         path: FaultPath,
+        /// Probability that later packets overtake a packet, from 0 to 1.
         probability: f64,
     },
     /// Gossip packets from this node arrive twice.
     Duplicate {
+        /// The affected peers and direction.
         #[serde(flatten)]
         path: FaultPath,
+        /// Probability that a packet arrives twice, from 0 to 1.
         probability: f64,
     },
 }
@@ -73,6 +90,7 @@ pub struct FaultPath {
     /// Names of other members. If absent, all others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peers: Option<Vec<String>>,
+    /// The direction of the affected traffic.
     pub direction: FaultDirection,
 }
 
@@ -81,6 +99,7 @@ pub struct FaultPath {
 #[serde(rename_all = "kebab-case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum FaultDirection {
+    /// From this node to the others, and back.
     Both,
     /// From this node to the others.
     Outgoing,
@@ -133,22 +152,35 @@ impl FaultKind {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ActiveFault))]
 pub struct FaultStatus {
+    /// Identifies the fault on this node, until the node restarts.
     pub id: u64,
+    /// The kind of the fault, with its parameters.
     #[serde(flatten)]
     pub kind: FaultKind,
+    /// The time from the fault's beginning until it ends by itself, in milliseconds.
     pub duration_ms: u64,
 }
 
+/// The reason why a fault was not injected or ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FaultError {
+    /// The node was started without `--allow-faults`.
     #[error("this node was not started with --allow-faults")]
     NotAllowed,
+    /// `FAULTS_MAX` faults are active already.
     #[error("{FAULTS_MAX} faults are in force already")]
     TooMany,
+    /// The idempotency key was used before with another request.
     #[error("the idempotency key was used before with another request")]
     IdempotencyKeyReused,
+    /// The fault names a peer that is not another member.
     #[error("`{peer}` is not another member of this cluster; there are {}", .known.join(", "))]
-    UnknownPeer { peer: String, known: Vec<String> },
+    UnknownPeer {
+        /// The name that was not found.
+        peer: String,
+        /// The names of the other members.
+        known: Vec<String>,
+    },
     /// It has ended, or never existed.
     #[error("there is no fault {0}")]
     NotFound(u64),

@@ -7,15 +7,21 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Member))]
 pub struct MemberStatus {
+    /// The member's id. The cluster never reuses it.
     pub node: NodeId,
+    /// The member's configured name.
     pub name: String,
+    /// `host:port` of its cluster port, as other nodes reach it.
     pub address: String,
+    /// `host:port` of its HTTP port, as other nodes reach it.
     pub http: String,
+    /// Its location, such as a rack or an availability zone, if one is configured.
     pub zone: Option<String>,
     /// `alive`, `suspect` or `down` as this node sees it; `alive` for itself.
     pub gossip: String,
     /// True if this node's link to it is up. True for itself. Without a link, a third node may relay the requests.
     pub linked: bool,
+    /// True for the node that answers.
     pub is_self: bool,
     /// It is leaving. It is removed once no shard depends on it.
     pub leaving: bool,
@@ -40,6 +46,7 @@ pub struct MemberStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Shard))]
 pub struct ShardStatus {
+    /// The shard's number, starting with 0.
     pub shard: ShardId,
     /// The intended replicas.
     pub replicas: Vec<NodeId>,
@@ -48,9 +55,11 @@ pub struct ShardStatus {
     pub voters: Vec<NodeId>,
     /// The owner, if this node knows one.
     pub owner: Option<NodeId>,
+    /// The Raft term of this node's replica; 0 if it holds none.
     pub term: u64,
     /// The applied index of this node's replica, if it holds one.
     pub applied_index: Option<u64>,
+    /// The index of the last log entry of this node's replica, if it holds one.
     pub last_log_index: Option<u64>,
     /// Effects waiting for delivery (exact on the owner).
     pub outbox: usize,
@@ -66,7 +75,9 @@ pub struct ShardStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ShardProblem {
+    /// The shard's number.
     pub shard: ShardId,
+    /// The time for which the problem has lasted, in milliseconds.
     pub for_ms: u64,
 }
 
@@ -85,16 +96,22 @@ pub struct CutLink {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeStatus {
+    /// The id of the node's cluster. No value until the node has joined one.
     pub cluster: Option<ClusterId>,
+    /// The node's id. No value until the node has joined a cluster.
     pub node: Option<NodeId>,
+    /// The node's configured name.
     pub name: String,
+    /// The version of the node's software.
     pub version: String,
     /// The format of the stored data. It rises when all members run a build that reads a newer one.
     #[serde(default)]
     pub format: u16,
     /// The names of members that run another version, as during an upgrade.
     pub members_of_other_versions: Vec<String>,
+    /// The time since the node started, in milliseconds.
     pub uptime_ms: u64,
+    /// The node's phase between start and stop.
     pub phase: Phase,
     /// Shards without a known owner, as seen from this node.
     pub shards_without_owner: Vec<ShardId>,
@@ -102,6 +119,7 @@ pub struct NodeStatus {
     pub shards_without_quorum: Vec<ShardProblem>,
     /// Shards with fewer running replicas than intended, as seen from this node.
     pub shards_under_replicated: Vec<ShardProblem>,
+    /// Number of shards that this node owns.
     pub shards_owned: usize,
     /// Number of broken invariants that this node has found and that still exist.
     pub violations: usize,
@@ -121,7 +139,9 @@ pub enum Phase {
     Joining,
     /// A member, but its shards are not all caught up.
     Recovering,
+    /// It has caught up and serves requests.
     Ready,
+    /// It is going to stop. `/readyz` fails, so that load balancers send requests to other nodes.
     Draining,
     /// Permanently removed from the cluster. The node still runs, but serves nothing.
     Left,

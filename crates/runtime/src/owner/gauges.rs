@@ -18,6 +18,7 @@ impl ShardGauge {
         Self(metrics::gauge!(name, "shard" => shard.to_string()))
     }
 
+    /// Replaces the value of the metric.
     pub fn set(&self, value: f64) {
         self.0.set(value);
     }

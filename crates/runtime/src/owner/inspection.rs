@@ -32,14 +32,19 @@ pub const PAGE_MAX: usize = 100;
 /// A task in the outbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskStatus {
+    /// The job's shard, and its number in the outbox.
     pub id: EffectId,
+    /// The name of the handler that runs the job.
     pub handler: String,
+    /// The entity's own label for the job.
     pub tag: String,
     /// The entity that requested the task.
     pub entity: EntityKey,
+    /// The job's state, as the shard's owner sees it.
     pub state: TaskState,
     /// Number of failed attempts.
     pub attempts: u32,
+    /// Maximum number of attempts under the job's retry policy.
     pub attempts_max: u32,
     /// Earliest time of the next attempt; `None` if it may start at once.
     pub next_attempt_at_ms: Option<u64>,
@@ -47,9 +52,11 @@ pub struct TaskStatus {
     pub deadline_at_ms: Option<u64>,
     /// The time of the request, or of the operator's retry.
     pub queued_at_ms: u64,
+    /// The error of the last failed attempt; `None` if none has failed.
     pub last_error: Option<String>,
 }
 
+/// The state of a job that has not ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -58,6 +65,7 @@ pub enum TaskState {
     Scheduled,
     /// Waits for a free place in its queue, or its result waits for delivery to the entity.
     Queued,
+    /// An attempt is in progress.
     Running,
     /// Failed, and waits for its next attempt.
     Retrying,
@@ -66,19 +74,39 @@ pub enum TaskState {
 /// An effect that was given up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetterStatus {
+    /// The effect's shard, and the number that it had in the outbox.
     pub id: EffectId,
     /// The entity whose decision had this effect.
     pub entity: EntityKey,
+    /// The job or the tell that was given up.
     pub what: DeadEffect,
+    /// The reason why it was given up.
     pub error: String,
     /// The time at which it was given up.
     pub at_ms: u64,
 }
 
+/// The effect in a dead letter, without its payload or command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeadEffect {
-    Task { handler: String, tag: String, attempts: u32, payload_bytes: usize },
-    Tell { to: EntityKey, command_bytes: usize },
+    /// A job for a handler.
+    Task {
+        /// The name of the handler.
+        handler: String,
+        /// The entity's own label for the job.
+        tag: String,
+        /// Number of failed attempts.
+        attempts: u32,
+        /// Size of the encoded payload.
+        payload_bytes: usize,
+    },
+    /// A command to an entity.
+    Tell {
+        /// The receiver.
+        to: EntityKey,
+        /// Size of the encoded command.
+        command_bytes: usize,
+    },
 }
 
 /// An operator's action on a dead letter.

@@ -31,7 +31,9 @@ use std::{collections::BTreeMap, sync::Arc};
 pub trait OwnerService: Send + Sync + 'static {
     /// Names the service in requests between nodes.
     const NAME: &'static str;
+    /// The message that a caller sends to the owner.
     type Request: Serialize + DeserializeOwned + Send + 'static;
+    /// The owner's answer to a request.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
     /// Answers a request. The future is dropped when the session ends, or when the link with the caller's node is lost.
@@ -47,6 +49,7 @@ impl OwnedShard {
         Self(session)
     }
 
+    /// The shard's number.
     pub fn id(&self) -> ShardId {
         self.0.shard
     }
@@ -66,6 +69,7 @@ impl OwnedShard {
         self.0.clock.now_ms()
     }
 
+    /// Waits until the cluster's time reaches `at_ms`, in milliseconds since the epoch.
     pub async fn sleep_until(&self, at_ms: u64) {
         self.0.clock.sleep_until(at_ms).await;
     }
@@ -180,8 +184,10 @@ impl OwnedShard {
 /// The reason why there is no kept reply to show.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeptReplyError {
+    /// The idempotency key was used before with another request.
     #[error("the idempotency key was used before with another request")]
     KeyReused,
+    /// The runtime could not answer.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }

@@ -23,7 +23,9 @@ const DROP_STEP: u64 = 4096;
 /// Position and hash of an entry in its shard's log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPlace {
+    /// The Raft term of the entry.
     pub term: u64,
+    /// The entry's index in the log.
     pub index: u64,
     /// CRC32C of the command; 0 for an entry without one.
     pub entry_hash: u32,

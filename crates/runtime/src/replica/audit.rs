@@ -32,10 +32,13 @@ const SCAN_STEP: usize = 16;
 /// An entity whose state violates its invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
+    /// The frozen entity.
     pub entity: EntityKey,
     /// The entity's version at the check.
     pub version: u64,
+    /// The error from `Entity::check`, or a note that it panicked.
     pub detail: String,
+    /// The time at which this replica first found the violation, in milliseconds since the epoch.
     pub found_at_ms: u64,
 }
 
@@ -119,6 +122,7 @@ impl ShardMachine {
         fine
     }
 
+    /// True if the entity is listed as frozen. It does not check the state again.
     pub fn is_frozen(&self, key: &EntityKey) -> bool {
         let auditor = self.auditor();
         auditor.frozen_count.load(Ordering::Acquire) > 0 && auditor.frozen.lock().contains_key(key)

@@ -29,7 +29,9 @@ pub const KEY_TYPE: &str = "dead-letter";
 /// An effect that was given up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
+    /// The effect as it was in the outbox.
     pub outgoing: Outgoing,
+    /// The reason why it was given up.
     pub error: String,
     /// When it was given up, in milliseconds since the epoch.
     pub at_ms: u64,
@@ -38,7 +40,9 @@ pub struct DeadLetter {
 /// Identifies an effect in the whole cluster. Written `3_17`, after a prefix for its kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EffectId {
+    /// The shard whose outbox got the effect.
     pub shard: ShardId,
+    /// The effect's number in that shard.
     pub number: u64,
 }
 

@@ -125,19 +125,24 @@ pub fn start_version(base_version: u64, version_floor: u64, events: &[Versioned]
 /// The answer stored under an idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedAnswer {
+    /// The key that the caller sent.
     pub idempotency_key: String,
+    /// Hash of the request. The same key with another fingerprint is refused.
     pub fingerprint: [u8; 16],
+    /// The encoded reply or rejection.
     #[serde(with = "serde_bytes")]
     pub reply: Vec<u8>,
     /// The entity's version after the change. A repeated request gets this version, even if the entity has changed
     /// since.
     pub version: u64,
+    /// The time after which the answer may be deleted, in milliseconds since the epoch.
     pub expires_at_ms: u64,
 }
 
 /// The answer that is stored under an idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kept {
+    /// The reply, with its key and its expiry time.
     pub answer: KeyedAnswer,
     /// True if the reply is a rejection.
     pub rejected: bool,

@@ -78,20 +78,24 @@ fn numbered(kind: u8, number: u64) -> Vec<u8> {
     [&[kind][..], &number.to_be_bytes()].concat()
 }
 
+/// The key of an entity's record.
 pub fn entity(entity: &EntityKey) -> Vec<u8> {
     with_entity(b'e', entity, 0)
 }
 
+/// The key of an entity's history row at `sequence`.
 pub fn history(entity: &EntityKey, sequence: u64) -> Vec<u8> {
     let mut key = with_entity(b'h', entity, 8);
     key.extend_from_slice(&sequence.to_be_bytes());
     key
 }
 
+/// The key of an effect that waits for delivery.
 pub fn outbox(number: u64) -> Vec<u8> {
     numbered(b'o', number)
 }
 
+/// The key of a dead letter, by the number that its effect had.
 pub fn dead_letter(number: u64) -> Vec<u8> {
     numbered(b'd', number)
 }
@@ -104,6 +108,7 @@ pub fn received(source: GroupId, number: u64) -> Vec<u8> {
     [&b"r"[..], &source.0.to_be_bytes(), &number.to_be_bytes()].concat()
 }
 
+/// The key of a timer. These keys sort by due time.
 pub fn timer(at_ms: u64, number: u64) -> Vec<u8> {
     [&b"t"[..], &at_ms.to_be_bytes(), &number.to_be_bytes()].concat()
 }
@@ -114,18 +119,21 @@ pub fn parse_timer(key: &[u8]) -> Option<(u64, u64)> {
     Some((u64::from_be_bytes(*due), u64::from_be_bytes(number.try_into().ok()?)))
 }
 
+/// The key of the row that gives the due time and the number of an entity's timer.
 pub fn timer_name(entity: &EntityKey, name: &str) -> Vec<u8> {
     let mut key = with_entity(b'n', entity, name.len());
     key.extend_from_slice(name.as_bytes());
     key
 }
 
+/// The key of the answer that an entity keeps under an idempotency key.
 pub fn answer(entity: &EntityKey, idempotency_key: &str) -> Vec<u8> {
     let mut key = with_entity(b'i', entity, idempotency_key.len());
     key.extend_from_slice(idempotency_key.as_bytes());
     key
 }
 
+/// The key that marks the expiry of an answer. These keys sort by expiry time.
 pub fn answer_expiry(expires_at_ms: u64, entity: &EntityKey, idempotency_key: &str) -> Vec<u8> {
     [&b"x"[..], &expires_at_ms.to_be_bytes(), &answer(entity, idempotency_key)[1..]].concat()
 }
@@ -239,6 +247,7 @@ pub fn parse_number(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?))
 }
 
+/// The source group and the effect number in the key of a received effect.
 pub fn parse_received(key: &[u8]) -> Option<(GroupId, u64)> {
     let (source, number) = key.strip_prefix(b"r")?.split_first_chunk::<2>()?;
     Some((GroupId(u16::from_be_bytes(*source)), u64::from_be_bytes(number.try_into().ok()?)))

@@ -76,13 +76,16 @@ type Commits = Mutex<HashMap<Proposal, Vec<Span>>>;
 /// The result of looking up a log entry in a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Found {
+    /// The replica has applied this entry at the index.
     Applied(LogPlace),
+    /// The replica has not reached the index yet.
     NotYet,
     /// Older than the index of applied entries.
     Forgotten,
 }
 
 impl ShardMachine {
+    /// Opens the state machine of a group at its last checkpoint, or empty if there is none.
     pub fn open(
         group: GroupId,
         storage: Arc<dyn Storage>,
@@ -154,14 +157,17 @@ impl ShardMachine {
         }
     }
 
+    /// The Raft group whose entries this machine applies.
     pub fn group(&self) -> GroupId {
         self.0.group
     }
 
+    /// The record of this replica's invariant checks.
     pub fn auditor(&self) -> &Auditor {
         &self.0.auditor
     }
 
+    /// The entity types and job handlers of this node.
     pub fn registry(&self) -> &Arc<Registry> {
         &self.0.registry
     }
@@ -186,10 +192,12 @@ impl ShardMachine {
         self.0.state.lock().entity(key).is_ok_and(|entity| entity.has_unknown_event)
     }
 
+    /// The applied version of an entity; 0 if it does not exist. Does not rebuild its state.
     pub fn version(&self, key: &EntityKey) -> Result<u64, Error> {
         self.0.state.lock().entity_without_rebuild(key).map(|entity| entity.version)
     }
 
+    /// The encoded state of an entity, as this replica has applied it.
     pub fn read(&self, key: &EntityKey) -> Result<StoredState, Error> {
         let mut state = self.0.state.lock();
         let (version, encoded) = state.encoded_state(key)?;
@@ -198,10 +206,12 @@ impl ShardMachine {
         Ok(StoredState { state: encoded, version, applied_index, stopped })
     }
 
+    /// Up to `limit` events of an entity with a sequence number above `after`, oldest first.
     pub fn history(&self, key: &EntityKey, after: u64, limit: usize) -> Result<Vec<StoredEvent>, Error> {
         self.0.state.lock().history(key, after, limit)
     }
 
+    /// The answer that an entity keeps under an idempotency key, if there is one.
     pub fn answer(&self, key: &EntityKey, idempotency_key: &str) -> Result<Option<Kept>, Error> {
         self.0.state.lock().answer(key, idempotency_key)
     }
@@ -217,6 +227,7 @@ impl ShardMachine {
         }))
     }
 
+    /// True if effect `number` of `source` has taken effect here or was given up.
     pub fn has_received(&self, source: GroupId, number: u64) -> bool {
         self.0.state.lock().has_received(source, number)
     }
@@ -233,6 +244,7 @@ impl ShardMachine {
         self.0.followers.add(entity_type)
     }
 
+    /// Number of effects that wait for delivery.
     pub fn outbox_len(&self) -> usize {
         self.0.state.lock().outbox.len()
     }
@@ -266,14 +278,17 @@ impl ShardMachine {
         with(&mut self.0.state.lock())
     }
 
+    /// A copy of the effect with this number; `None` if it is not in the outbox.
     pub fn outgoing(&self, number: u64) -> Option<Outgoing> {
         self.0.state.lock().outbox.get(&number).cloned()
     }
 
+    /// Notifies one waiter when applied entries add effects to the outbox.
     pub fn outbox_grew(&self) -> &Notify {
         &self.0.outbox_grew
     }
 
+    /// The due time of the earliest timer; `None` if there is none. It may be too early after a timer was cancelled.
     pub fn next_timer_at_ms(&self) -> Option<u64> {
         self.0.state.lock().next_timer_at_ms()
     }
@@ -285,10 +300,12 @@ impl ShardMachine {
         state.due_timers(now_ms, limit)
     }
 
+    /// Notifies a waiter that it must read the next due time again.
     pub fn timers_changed(&self) -> &Notify {
         &self.0.timers_changed
     }
 
+    /// True if a kept answer has expired at `now_ms`.
     pub fn has_expired_answers(&self, now_ms: u64) -> Result<bool, Error> {
         self.0.state.lock().has_expired_answers(now_ms)
     }
@@ -298,6 +315,7 @@ impl ShardMachine {
         self.0.storage.outdated(self.0.group)
     }
 
+    /// Size of the changes that wait for a checkpoint.
     pub fn dirty_bytes(&self) -> usize {
         self.0.state.lock().overlay.dirty_bytes()
     }
@@ -316,6 +334,7 @@ impl ShardMachine {
         }
     }
 
+    /// The position of the last applied entry; `None` before the first one.
     pub fn position(&self) -> Option<Position> {
         self.0.state.lock().meta.progress.position
     }
@@ -339,6 +358,7 @@ impl ShardMachine {
         self.0.state.lock().restores.has_past()
     }
 
+    /// True while a backup is being restored into the shard.
     pub fn is_restoring(&self) -> bool {
         *self.0.restoring.borrow()
     }

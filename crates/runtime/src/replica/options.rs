@@ -4,6 +4,7 @@ use bytesize::ByteSize;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+/// Limits and timeouts of shards: the configuration section `shard`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {

@@ -273,12 +273,14 @@ pub struct TaskContext {
     pub attempt: u32,
     /// The entity that requested the task.
     pub entity_type: String,
+    /// The id of the entity that requested the job.
     pub entity_id: String,
 }
 
 /// The reason why an attempt failed, which decides about a retry.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TaskError {
+    /// Another attempt may succeed. The job runs again if its retry policy allows it.
     #[error("{0}")]
     Retry(String),
     /// A retry cannot help, so the task fails permanently.
@@ -323,6 +325,7 @@ pub struct AmbiguousType {
 }
 
 impl Registry {
+    /// Registers an entity type under its `Entity::TYPE`.
     pub fn add_entity<E: Entity>(&mut self) {
         self.add::<E>(None);
     }
@@ -394,6 +397,7 @@ impl Registry {
         self.entity_type(entity_type).map_or(Ok(()), |known| known.check_command(command))
     }
 
+    /// Registers a job handler. It replaces an earlier one of the same name.
     pub fn add_handler(&mut self, name: &str, handler: TaskHandler) {
         self.handlers.insert(name.to_owned(), handler);
     }
@@ -409,14 +413,17 @@ impl Registry {
         self.payloads.get(handler).copied()
     }
 
+    /// Sets the function that runs the jobs without a registered handler.
     pub fn set_fallback(&mut self, fallback: TaskFallback) {
         self.fallback = Some(fallback);
     }
 
+    /// Sets the queue for the jobs of the handler `name`.
     pub fn add_queue(&mut self, name: &str, queue: TaskQueue) {
         self.queues.insert(name.to_owned(), queue);
     }
 
+    /// The entity type with this name, if it is registered.
     pub fn entity_type(&self, name: &str) -> Option<&Arc<dyn EntityType>> {
         self.types.get(name)
     }
@@ -426,22 +433,27 @@ impl Registry {
         self.entity_type(&key.entity_type).map_or(&*key.id, |known| known.placement(&key.id))
     }
 
+    /// All registered entity types.
     pub fn entity_types(&self) -> impl Iterator<Item = &Arc<dyn EntityType>> {
         self.types.values()
     }
 
+    /// The job handler with this name, if it is registered.
     pub fn handler(&self, name: &str) -> Option<&TaskHandler> {
         self.handlers.get(name)
     }
 
+    /// The function that runs the jobs without a registered handler, if one is set.
     pub fn fallback(&self) -> Option<&TaskFallback> {
         self.fallback.as_ref()
     }
 
+    /// The queue that was set for the handler `name`, if any.
     pub fn queue(&self, name: &str) -> Option<&TaskQueue> {
         self.queues.get(name)
     }
 
+    /// All queues that were set, each with the name of its handler.
     pub fn queues(&self) -> impl Iterator<Item = (&str, &TaskQueue)> {
         self.queues.iter().map(|(name, queue)| (name.as_str(), queue))
     }

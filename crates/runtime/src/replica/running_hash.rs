@@ -32,7 +32,9 @@ pub struct Saved {
 /// The hash after an entry: its first 64 bits, for comparison and display.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
+    /// The index of the last log entry that the hash covers.
     pub index: u64,
+    /// The first 64 bits of the running hash.
     pub hash: u64,
 }
 
@@ -50,6 +52,7 @@ pub struct StateHash {
 pub enum Compared {
     /// The hashes have no entry in common.
     Incomparable,
+    /// The hashes agree after all common entries.
     Same,
     /// The first common entry after which the hashes differ.
     DifferAt(u64),
@@ -61,6 +64,7 @@ impl StateHash {
         self.now == Mark { index: 0, hash: 0 }
     }
 
+    /// Compares the hashes of two replicas at the entries that both have recorded.
     pub fn compare(&self, other: &Self) -> Compared {
         let points = |hash: &Self| -> BTreeMap<u64, u64> {
             hash.marks.iter().chain([&hash.now]).map(|mark| (mark.index, mark.hash)).collect()

@@ -18,5 +18,6 @@ pub struct Tapped<'a, E: Entity> {
     pub context: &'a Context<'a>,
     /// The state before the events.
     pub state: &'a E::State,
+    /// The events of the decision, in order.
     pub events: &'a [E::Event],
 }

@@ -91,6 +91,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
+/// The fuzz target `raft`, with its initial inputs.
 pub const TARGET: quorate_fuzzing::Target = quorate_fuzzing::Target { name: "raft", run: raft, seeds };
 
 #[cfg(test)]

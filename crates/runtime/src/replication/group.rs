@@ -62,7 +62,9 @@ struct Incoming {
 /// The leader of a group, as far as this node knows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Leadership {
+    /// The current Raft term of this replica.
     pub term: u64,
+    /// `None` if this node knows no leader.
     pub leader: Option<NodeId>,
     /// This node is the leader. It may serve once it has applied an entry of `term`.
     pub is_me: bool,
@@ -71,17 +73,23 @@ pub struct Leadership {
 /// The progress of the replicas, compared with their leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lag {
+    /// The index of the last entry in this replica's log; 0 if there is none.
     pub last_log_index: u64,
+    /// The index of the last entry that this replica has applied; 0 if there is none.
     pub applied_index: u64,
     /// The highest index known to be on each other replica (on the leader only).
     pub matched: BTreeMap<NodeId, u64>,
 }
 
+/// The reason why a proposal was not confirmed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// The command is certainly not in the log.
     #[error("this node does not lead the group")]
-    NotLeader { leader: Option<NodeId> },
+    NotLeader {
+        /// The leader, if this node knows one.
+        leader: Option<NodeId>,
+    },
     /// The command may be in the log, or may still get there.
     #[error("the outcome is unknown: leadership was lost")]
     Unknown,
@@ -90,10 +98,13 @@ pub enum ProposeError {
     Stopped(String),
 }
 
+/// The reason why a replica cannot serve a linearizable read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
+    /// This node is not the leader, or cannot confirm that it is.
     #[error("this node does not lead the group")]
     NotLeader,
+    /// The replica has stopped permanently, with the reason.
     #[error("the replica has stopped: {0}")]
     Stopped(String),
 }
@@ -174,6 +185,7 @@ impl Group {
         })
     }
 
+    /// The group's number.
     pub fn id(&self) -> GroupId {
         self.id
     }
@@ -188,10 +200,12 @@ impl Group {
         }
     }
 
+    /// True if the group exists on this replica. False if the replica has stopped.
     pub async fn is_initialized(&self) -> bool {
         self.raft.is_initialized().await.unwrap_or(false)
     }
 
+    /// A watch on the term and the leader. It closes when the replica stops.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
@@ -208,6 +222,7 @@ impl Group {
         }
     }
 
+    /// The present progress of this replica and, on the leader, of the others.
     pub fn lag(&self) -> Lag {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -390,6 +405,7 @@ impl Group {
         self.quiet.run(self.raft.install_full_snapshot(end.vote, snapshot)).await.map_err(io::Error::other)
     }
 
+    /// The id of this node.
     pub fn me(&self) -> NodeId {
         self.me
     }

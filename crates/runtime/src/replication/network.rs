@@ -45,7 +45,9 @@ pub(crate) const HEADER_BYTES: usize = 17;
 /// cluster can refuse it.
 #[derive(Clone)]
 pub struct PeerClient {
+    /// The links of this node.
     pub transport: Arc<dyn Transport>,
+    /// The id with which every request begins.
     pub cluster: ClusterId,
 }
 
@@ -53,8 +55,11 @@ pub struct PeerClient {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Service {
+    /// A Raft request to one group.
     Raft = 1,
+    /// A command to an entity.
     Command = 2,
+    /// A read of an entity.
     Query = 3,
     /// Operator requests to a shard.
     Shard = 4,
@@ -82,6 +87,7 @@ impl PeerClient {
         let _ = self.transport.links().wait_for(|links| !is_up(links, peer)).await;
     }
 
+    /// Sends a request to a service of a peer, and waits for the reply. `write_body` appends the body after the header.
     pub async fn request(
         &self,
         to: NodeId,
@@ -126,11 +132,17 @@ impl PeerClient {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RpcKind {
+    /// Appends log entries. Without entries, it is a heartbeat.
     Append = 1,
+    /// Asks for a vote in an election.
     Vote = 2,
+    /// Asks if a replica would vote for the sender, without raising the term.
     PreVote = 3,
+    /// Transfers the leadership to another replica.
     Transfer = 4,
+    /// One chunk of a snapshot.
     SnapshotChunk = 5,
+    /// Ends a snapshot. The receiver then installs it.
     SnapshotEnd = 6,
     /// Asks if a replica still accepts the sender as leader; see `read_barrier`.
     Confirm = 7,

@@ -34,51 +34,99 @@ pub struct Idempotency {
 pub enum Unavailable {
     /// No majority of the shard's replicas can be reached; nothing happened.
     #[error("shard {shard} has no quorum or no owner")]
-    NoQuorum { shard: ShardId },
+    NoQuorum {
+        /// The shard that the request was for.
+        shard: ShardId,
+    },
     /// The command was sent, but not answered in time: it may have taken effect. A retry with the same key is safe.
     #[error("the outcome is unknown: the owner of shard {shard} was lost or too slow")]
-    OutcomeUnknown { shard: ShardId },
+    OutcomeUnknown {
+        /// The shard that the command was sent to.
+        shard: ShardId,
+    },
     /// A limit was reached; nothing happened. Try again later.
     #[error("overloaded: {limit} is at its limit")]
-    Overloaded { limit: String },
+    Overloaded {
+        /// The configuration key of the limit, or a description of it.
+        limit: String,
+    },
     /// `decide` or `evolve` panicked; nothing happened, and the entity was restarted.
     #[error("entity {key} failed while deciding; it was restarted")]
-    EntityFailed { key: String },
+    EntityFailed {
+        /// The entity's type and id.
+        key: String,
+    },
     /// No such entity type is registered on the owner.
     #[error("no entity type `{entity_type}` is registered")]
-    UnknownType { entity_type: String },
+    UnknownType {
+        /// The name of the type in the request.
+        entity_type: String,
+    },
     /// The id is not a valid entity id, or a value is too large or cannot be decoded.
     #[error("invalid: {detail}")]
-    Invalid { detail: String },
+    Invalid {
+        /// A description of the problem.
+        detail: String,
+    },
     /// This node is stopping; nothing happened.
     #[error("this node is shutting down")]
     ShuttingDown,
     /// The stored state of the entity violates its invariants, so it refuses commands; nothing happened.
     #[error("entity {key} is frozen: its state violates an invariant")]
-    Frozen { key: String },
+    Frozen {
+        /// The entity's type and id.
+        key: String,
+    },
     /// A backup is being restored into the shard; nothing happened.
     #[error("shard {shard} is being restored from a backup")]
-    Restoring { shard: ShardId },
+    Restoring {
+        /// The shard that the request was for.
+        shard: ShardId,
+    },
     /// An operator has stopped the entity. It refuses commands until it is resumed; nothing happened.
     #[error("entity {key} was stopped by an operator")]
-    Stopped { key: String },
+    Stopped {
+        /// The entity's type and id.
+        key: String,
+    },
     /// The entity's decision cannot be decoded again, or names an invalid entity: a defect of its type. Nothing
     /// happened.
     #[error("the decision of entity {key} cannot be committed: {detail}")]
-    InvalidDecision { key: String, detail: String },
+    InvalidDecision {
+        /// The entity's type and id.
+        key: String,
+        /// A description of the defect.
+        detail: String,
+    },
     /// The events, effects and stored reply of one command are too large; nothing happened.
     #[error("the decision of entity {key} takes {bytes} bytes; the limit is {limit}")]
-    DecisionTooLarge { key: String, bytes: usize, limit: usize },
+    DecisionTooLarge {
+        /// The entity's type and id.
+        key: String,
+        /// Size of the encoded decision.
+        bytes: usize,
+        /// Maximum size, in bytes.
+        limit: usize,
+    },
     /// Fewer than a majority of the shard's replicas have free disk space; nothing happened.
     #[error("the disks of shard {shard} are full")]
-    DiskFull { shard: ShardId },
+    DiskFull {
+        /// The shard that the request was for.
+        shard: ShardId,
+    },
     /// The owner runs a build that does not know the entity's type, the command, or one of the entity's events. Nothing
     /// happened. Try again: it succeeds when the owner is upgraded.
     #[error("the owner of entity {key} runs a build that is too old: {detail}")]
-    OwnerTooOld { key: String, detail: String },
+    OwnerTooOld {
+        /// The entity's type and id.
+        key: String,
+        /// Names the thing that the owner does not know.
+        detail: String,
+    },
 }
 
 impl Unavailable {
+    /// The error for an owner's reply that does not fit the request.
     pub fn mixed_up() -> Self {
         Self::Invalid { detail: "the owner sent an unexpected reply".into() }
     }
@@ -87,8 +135,11 @@ impl Unavailable {
 /// Proof of an acknowledged write. Written `3-2-1047-9c0b7e11`, see [`InvalidReceipt`](crate::cluster::InvalidReceipt).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
+    /// The shard whose log contains the write.
     pub shard: ShardId,
+    /// The Raft term of the committed entry.
     pub term: u64,
+    /// The index of the committed entry in the shard's log.
     pub index: u64,
     /// CRC32C of the committed entry.
     pub entry_hash: u32,

@@ -23,12 +23,15 @@ const FLAKY_FAILURES: u32 = 2;
 /// The result of an attempt. The async code around the sandbox carries it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SandboxAnswer {
+    /// Reply at once.
     Reply(GatewayResponse),
     /// The operation took place, but its answer is lost: end the attempt as a timeout.
     Lost,
     /// Reply after `ms` milliseconds.
     Slow {
+        /// The delay, in milliseconds.
         ms: u64,
+        /// The response to give after the delay.
         response: GatewayResponse,
     },
     /// Nothing took place: end the attempt as a failure that can be retried.

@@ -17,6 +17,7 @@ use utoipa::ToSchema;
 /// The name of the task handler that calls the gateway, and of its queue.
 pub const HANDLER: &str = "payment-gateway";
 
+/// An operation that a payment requests from the gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
@@ -32,12 +33,16 @@ pub enum Operation {
     Query,
 }
 
+/// A request to the gateway: the payload of a payment's job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GatewayRequest {
+    /// The operation to perform.
     pub operation: Operation,
     /// The idempotency key. For a query, the key of the operation in question.
     pub key: String,
+    /// The gateway's id of the card.
     pub payment_method: String,
+    /// The amount of this operation. It can be a part of the payment's amount.
     pub amount: Money,
     /// Only for an authorization, and a query about one: the operation also captures the amount. `Approved` then means
     /// that it is captured.
@@ -48,26 +53,47 @@ pub struct GatewayRequest {
     pub metadata: BTreeMap<String, String>,
 }
 
+/// The gateway's answer to a request: the result of a payment's job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GatewayResponse {
     /// Done, and only once even if the key is sent again. `reference` is the gateway's id for it.
-    Approved { reference: String },
+    Approved {
+        /// The gateway's id of the operation.
+        reference: String,
+    },
     /// Refused permanently; no money moved. `reason` is a stable code like `card_declined`.
-    Declined { reason: String },
+    Declined {
+        /// A stable code, such as `card_declined`.
+        reason: String,
+    },
     /// Only to a query: the gateway never saw this key. Sending the operation again is safe.
     NotFound,
     /// Only to an authorization: the customer must confirm the payment first, for example with 3-D
     /// Secure. `reference` is the gateway's id of the authorization.
-    ActionRequired { reference: String, next_action: NextAction },
+    ActionRequired {
+        /// The gateway's id of the authorization.
+        reference: String,
+        /// The data that the customer needs to confirm the payment.
+        next_action: NextAction,
+    },
     /// Only to an authorization: the gateway has created it under this id, and no money has moved. The payment stores
     /// the id and sends the operation again.
-    Prepared { reference: String },
+    Prepared {
+        /// The gateway's id of the authorization.
+        reference: String,
+    },
     /// The gateway has accepted the operation under this id, and decides later. The payment queries until it has.
-    Pending { reference: String },
+    Pending {
+        /// The gateway's id of the operation.
+        reference: String,
+    },
     /// Only to an authorization that [is unwanted](super::Progress::is_unwanted): the card was not charged, and cannot
     /// be charged any more. `reference` is the id from `Prepared`, if there was one.
-    Abandoned { reference: Option<String> },
+    Abandoned {
+        /// The gateway's id of the authorization; `None` if none was prepared.
+        reference: Option<String>,
+    },
 }
 
 /// The data that a customer needs to confirm a payment, for example with 3-D Secure.
@@ -94,6 +120,7 @@ impl GatewayRequest {
         wire::encode("gateway request", self)
     }
 
+    /// Decodes the payload of the job.
     pub fn decode(payload: &[u8]) -> Result<Self, codec::Error> {
         wire::decode("gateway request", payload)
     }
@@ -110,12 +137,14 @@ impl GatewayResponse {
         wire::encode("gateway response", self)
     }
 
+    /// Decodes the result of the job.
     pub fn decode(result: &[u8]) -> Result<Self, codec::Error> {
         wire::decode("gateway response", result)
     }
 }
 
 impl Operation {
+    /// The name in gateway keys and in JSON, such as `authorize`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Authorize => "authorize",

@@ -43,12 +43,16 @@ pub struct Options {
     pub webhook_secret: Option<Secret>,
 }
 
+/// The implementation of the card gateway.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
+    /// The embedded gateway, which moves no money.
     #[default]
     Sandbox,
+    /// A generic gateway at `base_url`.
     Http,
+    /// Stripe's API.
     Stripe,
 }
 

@@ -59,9 +59,13 @@ pub enum Step {
     StockReturn,
     /// Returned items are being put back into stock.
     Restock,
+    /// The gateway is authorizing the payment.
     Authorization,
+    /// The gateway is capturing the payment.
     Capture,
+    /// The gateway is releasing the authorized amount.
     Void,
+    /// The gateway is refunding money.
     Refund,
     /// The payment is being voided or refunded, so that no money is kept.
     Reversal,
@@ -71,11 +75,15 @@ pub enum Step {
     Customer,
 }
 
+/// The type of resource that is in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
+    /// An order, including its payment and its stock.
     Order,
+    /// A payment that belongs to no order.
     Payment,
+    /// A reservation that belongs to no order.
     Reservation,
 }
 
@@ -83,15 +91,19 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Saga)]
 pub struct SagaView {
+    /// The id of the order, payment or reservation.
     #[schema(example = "ord_6h303vaz912sekgbtnhkqjstc6")]
     pub id: String,
+    /// The type of resource that `id` names.
     #[serde(rename = "type")]
     #[schema(inline)]
     pub kind: Kind,
+    /// The status of the order, payment or reservation.
     #[schema(value_type = SagaStatus, inline)]
     pub status: String,
     /// True if it makes no progress without an operator.
     pub needs_attention: bool,
+    /// The steps that have not ended yet.
     #[schema(inline)]
     pub waits_for: Vec<Step>,
     /// The time of its last step.
@@ -101,7 +113,9 @@ pub struct SagaView {
     pub attempts: Option<u32>,
     /// Why it needs attention, is being unwound, or has an unknown outcome.
     pub reason: Option<String>,
+    /// The version of the order, payment or reservation.
     pub version: u64,
+    /// The time at which the order, payment or reservation was created.
     #[schema(format = DateTime)]
     pub created_at: String,
 }

@@ -7,6 +7,7 @@ use crate::{order::Status, payment, reservation};
 use serde::Serialize;
 use utoipa::{IntoParams, ToSchema};
 
+/// Headers of a request that creates an order or a payment.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 pub struct CreateHeaders {
@@ -18,6 +19,7 @@ pub struct CreateHeaders {
     prefer: Option<String>,
 }
 
+/// Headers of a change whose response can wait until nothing is in progress.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 pub struct SettleHeaders {
@@ -32,6 +34,7 @@ pub struct SettleHeaders {
     prefer: Option<String>,
 }
 
+/// Filters of the list and the export of orders.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct OrderFilters {
@@ -61,6 +64,7 @@ pub struct OrderFilters {
     created_before: Option<String>,
 }
 
+/// Filters of the list and the export of stock.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct StockFilters {
@@ -72,6 +76,7 @@ pub struct StockFilters {
     search: Option<String>,
 }
 
+/// Query parameters of an import of stock.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct ImportParams {
@@ -79,6 +84,7 @@ pub struct ImportParams {
     dry_run: Option<bool>,
 }
 
+/// Filters of the list of payments.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct PaymentFilters {
@@ -87,6 +93,7 @@ pub struct PaymentFilters {
     status: Option<payment::Status>,
 }
 
+/// Filters of the list of reservations.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct ReservationFilters {
@@ -95,14 +102,19 @@ pub struct ReservationFilters {
     status: Option<reservation::Status>,
 }
 
+/// The file format of an export.
 #[derive(ToSchema)]
 #[schema(rename_all = "lowercase")]
 pub enum ExportFormat {
+    /// Comma-separated values, with a header line.
     Csv,
+    /// One JSON object per line.
     Jsonl,
+    /// CSV in which Excel keeps all letters and leading zeros.
     Excel,
 }
 
+/// Query parameters of an export, besides its filters.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct ExportParams {
@@ -111,6 +123,7 @@ pub struct ExportParams {
     format: Option<ExportFormat>,
 }
 
+/// Filters of the list of work in progress.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct SagaFilters {
@@ -119,6 +132,7 @@ pub struct SagaFilters {
     status: Option<SagaStatus>,
 }
 
+/// Query parameters of the list of webhook deliveries.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct DeliveryFilters {
@@ -130,6 +144,7 @@ pub struct DeliveryFilters {
     updated_before: Option<String>,
 }
 
+/// Headers that request a history as a live stream.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 pub struct StreamHeaders {

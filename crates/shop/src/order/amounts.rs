@@ -18,8 +18,10 @@ const NAME_CHARS_MAX: usize = 100;
 /// A line of the total that is not an item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Adjustment {
+    /// Shipping and tax add to the total; a discount reduces it.
     #[serde(rename = "type")]
     pub kind: AdjustmentKind,
+    /// The label that the customer sees, for example `VAT 19 %`.
     #[serde(default)]
     pub name: Option<String>,
     /// Minor units of the order's currency. A discount is subtracted from the total.
@@ -32,6 +34,7 @@ pub struct Adjustment {
 #[serde(deny_unknown_fields)]
 #[schema(as = Adjustment, example = json!({"type": "shipping", "name": "Express", "amount": 490}))]
 pub struct AdjustmentForm {
+    /// Shipping and tax add to the total; a discount reduces it.
     #[serde(rename = "type")]
     #[schema(inline)]
     pub kind: AdjustmentKind,
@@ -52,17 +55,23 @@ pub struct AdjustmentForm {
     pub on: Option<On>,
 }
 
+/// The part of an order, other than an item, that a tax or discount belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum On {
+    /// The shipping charges.
     Shipping,
 }
 
+/// The type of an adjustment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AdjustmentKind {
+    /// A shipping charge, added to the total.
     Shipping,
+    /// A tax, added to the total.
     Tax,
+    /// A discount, subtracted from the total.
     Discount,
 }
 

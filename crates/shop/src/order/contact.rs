@@ -11,11 +11,15 @@ const CODE_CHARS_MAX: usize = 32;
 /// All of it may change until the order is erased.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contact {
+    /// The customer's e-mail address.
     pub email: Option<String>,
+    /// The address to send the items to.
     pub shipping_address: Option<Address>,
+    /// The address for the invoice.
     pub billing_address: Option<Address>,
 }
 
+/// A postal address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"name": "Ada Lovelace", "line1": "12 St James's Square", "city": "London", "postal_code": "SW1Y 4LB", "country": "GB"}))]
@@ -24,23 +28,28 @@ pub struct Address {
     #[serde(default)]
     #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub name: Option<String>,
+    /// Street and number, or post office box.
     #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub line1: String,
+    /// Apartment, suite or building.
     #[serde(default)]
     #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub line2: Option<String>,
+    /// City, town or village.
     #[schema(min_length = 1, max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub city: String,
     /// State, province or county.
     #[serde(default)]
     #[schema(max_length = 200, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub state: Option<String>,
+    /// Postal code or ZIP code.
     #[serde(default)]
     #[schema(max_length = 32, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub postal_code: Option<String>,
     /// ISO 3166-1 alpha-2 code. It is stored in capitals.
     #[schema(pattern = "^[A-Za-z]{2}$")]
     pub country: String,
+    /// Phone number, in any format.
     #[serde(default)]
     #[schema(max_length = 32, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub phone: Option<String>,

@@ -4,12 +4,14 @@ use crate::payment::Payer;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// The product names, adjustment targets and payer of an order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extras {
     /// The product name of each line of the items. Lines beyond its end have none.
     pub names: Vec<Option<String>>,
     /// What each adjustment belongs to. Adjustments beyond its end belong to the whole order.
     pub targets: Vec<Target>,
+    /// The customer's data for the gateway, sent with the charge.
     pub payer: Payer,
 }
 
@@ -17,9 +19,11 @@ pub struct Extras {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Target {
+    /// The whole order.
     Order,
     /// The lines of this SKU.
     Sku(String),
+    /// The shipping charges.
     Shipping,
 }
 

@@ -12,80 +12,105 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
 
+/// A message to an order from a client, a stock, its payment or its timer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
+    /// From a client: create the order and reserve its stock.
     Place(Box<NewOrder>),
     /// Cancel the order, or what was not shipped of it. On an order that needs attention: retry what failed.
     Cancel {
+        /// The client's reason for the cancellation.
         reason: String,
     },
     /// From stock, about the order's reservation.
     Stock(Answer),
+    /// From payment: the charge was declined.
     PaymentDeclined {
+        /// Why the charge was declined.
         reason: String,
     },
     /// From payment: the amount was authorized and captured.
     PaymentCaptured,
     /// From payment: the payment was reversed and no money is kept.
     PaymentReversed {
+        /// The way in which the payment ended.
         outcome: Reversal,
     },
     /// From payment: the outcome of a charge is unknown, or the money cannot be returned.
     PaymentUnresolved {
+        /// A description of the problem, for people.
         reason: String,
     },
     /// From the timer: the customer has not confirmed the payment in time.
     ReservationDue,
     /// From a client: these items were shipped. An empty list means all remaining items.
     Fulfill {
+        /// The shipped units of each SKU.
         items: Vec<Leg>,
+        /// The carrier's tracking number.
         tracking: Option<String>,
     },
     /// From a client: these items came back. An empty list means all items that can be returned.
     Return {
+        /// The returned units of each SKU.
         items: Vec<Leg>,
+        /// The client's reason for the return.
         reason: Option<String>,
     },
     /// From stock: every unit of a return is restocked.
     ReturnRestocked {
+        /// The id of the return or cancellation.
         return_id: String,
     },
     /// From payment: the result of the refund for a return.
     RefundSettled {
+        /// The id of the return, with the number of the attempt from the second attempt on.
         refund_id: String,
+        /// The result of this attempt.
         outcome: RefundOutcome,
     },
     /// From payment: the customer must confirm the payment.
     PaymentActionRequired,
     /// From a client: refund money without a return. No amount means all that is left.
     Refund {
+        /// The amount, in the order's currency.
         amount: Option<Money>,
+        /// The client's reason for the refund.
         reason: Option<String>,
     },
     /// From a client: change what is known of the customer, or the client's own data.
     Update(Box<Update>),
     /// From payment: a refund failed after it had succeeded. Without an id, it is the refund of a reversal.
     RefundFailedLate {
+        /// The id of the refund attempt, as in `RefundSettled`.
         refund_id: Option<String>,
+        /// Why the refund failed.
         reason: String,
     },
     /// From payment: the customer disputes the charge, or the dispute has ended.
     DisputeChanged {
+        /// False once the dispute needs no more attention.
         needs_attention: bool,
+        /// The text that the order shows while it needs attention.
         reason: String,
     },
     /// Like `Place`.
     PlaceWith(Box<NewOrder>, Box<Extras>),
     /// Like `Return`.
     ReturnWith {
+        /// The returned units of each SKU. An empty list means all that can be returned.
         items: Vec<Leg>,
+        /// The client's reason for the return.
         reason: Option<String>,
+        /// The choices about restocking and the refund of shipping.
         terms: ReturnTerms,
     },
     /// From a client: these units will not be shipped.
     CancelItems {
+        /// The units to cancel. An empty list means all that are not shipped.
         items: Vec<Leg>,
+        /// The client's reason for the cancellation.
         reason: String,
     },
 }
@@ -100,6 +125,7 @@ pub struct ReturnTerms {
 }
 
 impl ReturnTerms {
+    /// The terms of `Command::Return`: the items are restocked, and shipping is not refunded.
     pub const USUAL: Self = Self { restock: true, refund_shipping: false };
 }
 
@@ -108,8 +134,11 @@ impl ReturnTerms {
 pub struct Update {
     /// `None`: the field stays. `Some(None)`: it is removed.
     pub email: Option<Option<String>>,
+    /// `None` keeps the shipping address, and `Some(None)` removes it.
     pub shipping_address: Option<Option<super::Address>>,
+    /// `None` keeps the billing address, and `Some(None)` removes it.
     pub billing_address: Option<Option<super::Address>>,
+    /// Members to add, replace or remove. All others stay.
     pub metadata: BTreeMap<String, Option<String>>,
 }
 
@@ -117,13 +146,16 @@ pub struct Update {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefundOutcome {
+    /// The money went back to the customer.
     Succeeded,
     /// Refused permanently; no money moved.
     Declined {
+        /// Why the refund was declined.
         reason: String,
     },
     /// The gateway has not reported a result for a long time. The payment continues to query it.
     Unresolved {
+        /// Why the result is unknown.
         reason: String,
     },
 }
@@ -132,15 +164,21 @@ pub enum RefundOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
+    /// There is no stock item with this SKU.
     UnknownSku,
+    /// Too few units are available, and the order or the SKU allows no backorder.
     InsufficientStock {
+        /// The number of units that can be reserved.
         available: u64,
     },
+    /// The SKU has the maximum number of open reservations.
     TooManyReservations,
     /// The backorders would exceed the limit of the SKU.
     BackorderLimit {
+        /// The SKU's `backorder_limit`, in units.
         limit: u64,
     },
+    /// The SKU has the maximum number of waiting backorders.
     TooManyBackorders,
 }
 
@@ -148,83 +186,129 @@ pub enum Refusal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reversal {
+    /// The payment was cancelled before any money was captured.
     Voided,
+    /// The captured money was refunded.
     Refunded,
     /// The authorization was declined, so there was nothing to reverse.
     Declined,
+    /// The authorization had expired, so there was nothing to reverse.
     AuthorizationExpired,
 }
 
+/// An entry in the history of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// When it was decided, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The change to the order.
     pub fact: Fact,
 }
 
+/// A change to an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fact {
+    /// The order was created with these details.
     Placed(Arc<Details>),
+    /// The stock of every SKU is held.
     StockReserved,
+    /// A stock refused its reservation.
     StockRefused {
+        /// The number of legs that were held before the refusal.
         done: u16,
+        /// The rejection and its reason. An ending that the order already has takes precedence.
         ending: Ending,
     },
+    /// The gateway authorized the total.
     PaymentAuthorized,
+    /// The held units are sold.
     StockCommitted,
+    /// The total was captured, which confirms the order.
     PaymentCaptured,
+    /// The charge was declined.
     PaymentDeclined {
+        /// Why the charge was declined.
         reason: String,
     },
+    /// The order began to release its stock and to reverse its payment.
     CompensationStarted {
+        /// The status that the order will end in, and the reason.
         ending: Ending,
     },
+    /// The order asked the stocks to take its units back.
     UndoStarted,
+    /// The order has no held or committed units any more.
     StockUndone,
+    /// The order asked its payment to void or refund the charge.
     ReversalStarted,
+    /// The payment was reversed, and no money is kept.
     PaymentReversed {
+        /// The way in which the payment ended.
         outcome: Reversal,
     },
+    /// The reversal of the payment is unresolved and needs an operator.
     AttentionNeeded {
+        /// The text that the order shows as `attention`.
         reason: String,
     },
+    /// The compensation continues, because a client cancelled again or the payment has settled.
     CompensationResumed,
     /// Stock and money are returned. The order now has the status of its `Ending`.
     Ended,
     /// The leg after the first `done` legs waits for new stock.
     StockBackordered {
+        /// The number of legs that are held.
         done: u16,
+        /// The SKU that the order waits for.
         sku: String,
     },
     /// The waiting leg is now held.
     BackorderServed {
+        /// The number of legs before this one.
         done: u16,
+        /// The SKU that the order waited for.
         sku: String,
     },
+    /// Some or all of the items were shipped.
     Fulfilled {
+        /// The shipped units of each SKU.
         items: Vec<Leg>,
+        /// The carrier's tracking number.
         tracking: Option<String>,
     },
     /// These items came back, and their price is to be refunded.
     Returned(GivenBack),
+    /// The units of a return or cancellation are back in stock.
     ReturnRestocked {
+        /// The id of the return or cancellation.
         return_id: String,
     },
+    /// The money for a return, cancellation or refund went back to the customer.
     ReturnRefunded {
+        /// The id of the return, cancellation or refund.
         return_id: String,
     },
+    /// A refund was declined, or failed after it had succeeded.
     RefundDeclined {
+        /// The id of the return, cancellation or refund.
         return_id: String,
+        /// The text that the order shows as `attention`.
         reason: String,
     },
+    /// The outcome of a refund at the gateway is unknown.
     RefundUnresolved {
+        /// The id of the return, cancellation or refund.
         return_id: String,
+        /// The text that the order shows as `attention`.
         reason: String,
     },
+    /// A declined or unresolved refund was requested again.
     RefundRetried {
+        /// The id of the return, cancellation or refund.
         return_id: String,
     },
+    /// The customer must confirm the payment.
     PaymentActionRequired,
     /// The order costs nothing: its stock is committed without a payment.
     PaymentNotRequired,
@@ -234,7 +318,9 @@ pub enum Fact {
     RefundRequested(GivenBack),
     /// The values after the change.
     Updated {
+        /// The e-mail address and both postal addresses.
         contact: Box<Contact>,
+        /// All members, including those that did not change.
         metadata: BTreeMap<String, String>,
     },
     /// Like `Placed`.
@@ -243,22 +329,29 @@ pub enum Fact {
     ReturnedWith(GivenBack, ReturnTerms),
     /// A refund of an order that is unwound failed after it had succeeded. `refunded` minor units stay refunded.
     ReversalFailed {
+        /// The sum that the customer has still received, in minor units.
         refunded: i64,
+        /// The text that the order shows as `attention`.
         reason: String,
     },
     /// The customer disputes the charge; `None` once that needs no more attention.
     DisputeChanged {
+        /// Why the dispute needs attention.
         attention: Option<String>,
     },
     /// The gateway declined the capture. This fact and the next two are only in histories from format 1.
     CaptureDeclined {
+        /// Why the capture was declined.
         reason: String,
     },
     /// The first `done` stocks committed their units. The reservation at the next one had run out.
     CommitRefused {
+        /// The number of legs that were committed.
         done: u16,
     },
+    /// The reservation of one SKU expired.
     ReservationExpired {
+        /// The SKU whose reservation expired.
         sku: String,
     },
 }
@@ -266,11 +359,15 @@ pub enum Fact {
 /// The amount that a customer gets back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GivenBack {
+    /// The id of the new return, cancellation or refund.
     pub return_id: String,
+    /// The returned or cancelled units. Empty for a refund without a return.
     pub items: Vec<Leg>,
     /// The price of the items, before tax and discounts, in minor units.
     pub price: i64,
+    /// The money to refund: at most what earlier refunds have left.
     pub refund: Money,
+    /// The client's reason.
     pub reason: Option<String>,
 }
 
@@ -279,9 +376,11 @@ pub struct GivenBack {
 pub struct Ending {
     /// Rejected, cancelled or expired.
     pub status: Status,
+    /// Why the order ends.
     pub reason: Reason,
 }
 
+/// The reason for a rejection, a cancellation or an expiry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Reason {
     /// A stable code for programs: `insufficient-stock`, `payment-declined`, `requested`, …
@@ -291,6 +390,7 @@ pub struct Reason {
     pub detail: String,
 }
 
+/// The answer to a command that an order accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
@@ -300,30 +400,76 @@ pub enum Reply {
     Ack,
 }
 
+/// The reason why an order refuses a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Rejection {
+    /// The order was never placed.
     #[error("there is no such order")]
     NotFound,
+    /// An order with this id was placed before.
     #[error("an order with this id has been placed before")]
     AlreadyExists,
+    /// The order's status does not allow the action.
     #[error("cannot {action} an order that is {from}; from here it can become: {}", names(allowed))]
-    IllegalTransition { action: Action, from: Status, allowed: Vec<Status> },
+    IllegalTransition {
+        /// The requested action.
+        action: Action,
+        /// The order's current status.
+        from: Status,
+        /// The statuses that the order can reach next.
+        allowed: Vec<Status>,
+    },
+    /// The command has an invalid value.
     #[error("{detail}")]
-    Invalid { detail: String },
+    Invalid {
+        /// A description of the error, for people.
+        detail: String,
+    },
+    /// The command names a SKU that was not ordered.
     #[error("there is no {sku} in the order")]
-    NotInOrder { sku: String },
+    NotInOrder {
+        /// The SKU that was not ordered.
+        sku: String,
+    },
+    /// The command names more units of a SKU than are left for the action.
     #[error("{asked} of {sku} are more than the {left} that are left to {action}")]
-    MoreThanLeft { sku: String, asked: u64, left: u32, action: Action },
+    MoreThanLeft {
+        /// The SKU with too few units left.
+        sku: String,
+        /// The requested units, summed over the lines of the command.
+        asked: u64,
+        /// The units that are left for the action.
+        left: u32,
+        /// The requested action.
+        action: Action,
+    },
     /// The last fulfillment that is allowed must include everything that is left.
     #[error("an order is sent in at most {max} fulfillments; send everything that is left with this one")]
-    TooManyFulfillments { max: usize },
+    TooManyFulfillments {
+        /// Maximum number of fulfillments of one order.
+        max: usize,
+    },
+    /// The order has reached its limit of returns, and the command is not for everything that is left.
     #[error("an order takes at most {max} returns and refunds, and after them only one of everything that is left")]
-    TooManyReturns { max: usize },
+    TooManyReturns {
+        /// The limit for returns, cancellations and refunds together.
+        max: usize,
+    },
+    /// The refund is zero, or more than is left to refund.
     #[error("{asked} cannot be refunded: {left} are left")]
-    MoreThanPaid { asked: Money, left: Money },
+    MoreThanPaid {
+        /// The requested amount.
+        asked: Money,
+        /// The amount that can still be refunded.
+        left: Money,
+    },
+    /// The order's status does not allow the cancellation of single items.
     #[error("single items can be cancelled only while an order is confirmed or partially fulfilled; it is {from}")]
-    ItemsNotCancellable { from: Status },
+    ItemsNotCancellable {
+        /// The order's current status.
+        from: Status,
+    },
 }
 
 impl Rejection {

@@ -36,6 +36,7 @@ pub struct ReturnForm {
     #[serde(default)]
     #[schema(min_items = 1, max_items = 100)]
     pub items: Option<Vec<ParcelLine>>,
+    /// Why the items came back, as free text.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: Option<String>,
@@ -58,6 +59,7 @@ pub struct CancelForm {
     #[serde(default)]
     #[schema(min_items = 1, max_items = 100)]
     pub items: Option<Vec<ParcelLine>>,
+    /// The reason for the cancellation, as free text. If absent, `requested`.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: Option<String>,
@@ -68,13 +70,16 @@ pub struct CancelForm {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ParcelLine {
+    /// The SKU of an item of the order.
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
+    /// Number of units.
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
 }
 
 impl FulfillOrder {
+    /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
@@ -84,6 +89,7 @@ impl FulfillOrder {
 }
 
 impl ReturnForm {
+    /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);
@@ -98,6 +104,7 @@ impl ReturnForm {
 }
 
 impl CancelForm {
+    /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let items = check_items(&mut checks, self.items);

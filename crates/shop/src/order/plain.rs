@@ -13,29 +13,42 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlaceOrder {
+    /// The client's own id for the customer.
     pub customer_id: String,
+    /// 1 to 100 lines. A SKU may be on several of them.
     pub items: Vec<PlaceItem>,
+    /// Shipping, tax and discounts: at most 20.
     #[serde(default)]
     pub adjustments: Vec<Adjustment>,
+    /// The ISO 4217 code of the currency of all amounts.
     pub currency: String,
+    /// The gateway's id of the payment method. May be empty if the total is 0.
     #[serde(default)]
     pub payment_method: String,
+    /// If there is not enough stock, wait for it, within the SKU's `backorder_limit`.
     #[serde(default)]
     pub backorder: bool,
+    /// The customer's e-mail address.
     #[serde(default)]
     pub email: Option<String>,
+    /// The address to send the items to.
     #[serde(default)]
     pub shipping_address: Option<Address>,
+    /// The address for the invoice.
     #[serde(default)]
     pub billing_address: Option<Address>,
+    /// The client's own keys and values.
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
 }
 
+/// A line of a `PlaceOrder`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlaceItem {
+    /// The id of the stock item.
     pub sku: String,
+    /// Number of units, from 1 to 1,000,000.
     pub quantity: i64,
     /// Minor units of the order's currency.
     pub unit_price: i64,
@@ -45,6 +58,7 @@ pub struct PlaceItem {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CancelOrder {
+    /// The reason for the cancellation. If absent, `requested`.
     #[serde(default)]
     pub reason: Option<String>,
 }
@@ -53,8 +67,10 @@ pub struct CancelOrder {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReturnOrder {
+    /// The items that came back. If absent, everything that was shipped and has not come back.
     #[serde(default)]
     pub items: Option<Vec<ParcelLine>>,
+    /// Why the items came back, as free text.
     #[serde(default)]
     pub reason: Option<String>,
 }
@@ -83,12 +99,14 @@ impl PlaceOrder {
 }
 
 impl CancelOrder {
+    /// Builds the command, or reports an invalid `reason`.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         CancelForm { items: None, reason: self.reason }.validate()
     }
 }
 
 impl ReturnOrder {
+    /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         ReturnForm { items: self.items, reason: self.reason, restock: None, refund_shipping: None }.validate()
     }

@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
+/// Maximum number of lines in the `items` of a request.
 pub const LINES_MAX: usize = 100;
 /// Maximum number of units on one line.
 pub const QUANTITY_MAX: i64 = 1_000_000;
@@ -34,14 +35,17 @@ pub const RESERVATION_TTL_MS: u64 = 15 * 60 * 1000;
     "items": [{"sku": "mug-blue", "quantity": 2, "unit_price": 1999}]
 }))]
 pub struct OrderForm {
+    /// Your own id for the customer.
     #[schema(min_length = 1, max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub customer_id: String,
+    /// The lines of the order. A SKU may be on several of them.
     #[schema(min_items = 1, max_items = 100)]
     pub items: Vec<ItemForm>,
     /// Shipping, tax and discounts: at most 20, and 200 more with a `sku`.
     #[serde(default)]
     #[schema(max_items = 220)]
     pub adjustments: Vec<AdjustmentForm>,
+    /// The currency of all amounts in the order.
     #[schema(value_type = Currency)]
     pub currency: String,
     /// Required unless the total is 0. The sandbox gateway knows `pm_card_ok`, `pm_card_declined`,
@@ -53,6 +57,7 @@ pub struct OrderForm {
     #[serde(default)]
     #[schema(default = false)]
     pub backorder: bool,
+    /// The customer's e-mail address.
     #[serde(default)]
     #[schema(
         max_length = 254,
@@ -60,8 +65,10 @@ pub struct OrderForm {
         example = "ada@example.com"
     )]
     pub email: Option<String>,
+    /// The address to send the items to.
     #[serde(default)]
     pub shipping_address: Option<Address>,
+    /// The address for the invoice.
     #[serde(default)]
     pub billing_address: Option<Address>,
     /// At most 20 members, and 16 KiB of keys and values.
@@ -78,16 +85,19 @@ pub struct OrderForm {
     pub return_url: Option<String>,
 }
 
+/// A line of an order: units of one SKU at one price.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = OrderItem)]
 pub struct ItemForm {
+    /// The id of the stock item.
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
     /// The product's name, as the customer saw it.
     #[serde(default)]
     #[schema(max_length = 255, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub name: Option<String>,
+    /// Number of units.
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
     /// Minor units of the order's currency.
@@ -100,12 +110,15 @@ pub struct ItemForm {
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"email": "ada@example.com", "metadata": {"gift": "yes"}}))]
 pub struct UpdateOrder {
+    /// The customer's new e-mail address; `null` removes it.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<String>, max_length = 254, pattern = r"^([^@\u0000-\u0020\u007f-\u00a0]+@[^@\u0000-\u0020\u007f-\u00a0]+)?$")]
     pub email: Option<Option<String>>,
+    /// Replaces the whole shipping address; `null` removes it.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Address>)]
     pub shipping_address: Option<Option<Address>>,
+    /// Replaces the whole billing address; `null` removes it.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Address>)]
     pub billing_address: Option<Option<Address>>,
@@ -128,6 +141,7 @@ pub struct RefundOrder {
     /// If absent, everything that was paid and is not refunded yet.
     #[serde(default)]
     pub amount: Option<Amount>,
+    /// The reason for the refund, as free text.
     #[serde(default)]
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: Option<String>,
@@ -136,21 +150,32 @@ pub struct RefundOrder {
 /// A checked order, ready to be placed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewOrder {
+    /// The client's own id for the customer.
     pub customer_id: String,
+    /// The lines as ordered. A SKU may be on several of them.
     pub items: Vec<Item>,
+    /// Shipping, tax and discounts.
     pub adjustments: Vec<Adjustment>,
+    /// The currency of all amounts in the order.
     pub currency: Currency,
+    /// The gateway's id of the payment method. May be empty if the total is 0.
     pub payment_method: String,
+    /// True if the order may wait for stock.
     pub backorder: bool,
+    /// The customer's e-mail address and postal addresses.
     pub contact: Contact,
+    /// The client's own keys and values.
     pub metadata: BTreeMap<String, String>,
     /// [`RESERVATION_TTL_MS`] unless changed.
     pub reservation_ttl_ms: u64,
 }
 
+/// A checked line of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
+    /// The id of the stock item.
     pub sku: String,
+    /// Number of units, from 1 to `QUANTITY_MAX`.
     pub quantity: u32,
     /// Minor units of the order's currency.
     pub unit_price: i64,
@@ -202,6 +227,7 @@ impl OrderForm {
 }
 
 impl UpdateOrder {
+    /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let Self { email, shipping_address, billing_address, metadata } = self;
         let mut checks = Checks::default();
@@ -225,6 +251,7 @@ impl UpdateOrder {
 }
 
 impl RefundOrder {
+    /// Builds the command, or reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.and_then(|amount| amount.check(&mut checks));

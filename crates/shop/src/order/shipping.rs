@@ -15,6 +15,7 @@ pub const FULFILLMENTS_MAX: usize = 20;
 /// still possible for everything that is left.
 pub const RETURNS_MAX: usize = 20;
 
+/// The shipments of an order, and its returns, cancellations and refunds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shipping {
     /// Oldest first.
@@ -28,33 +29,45 @@ pub struct Shipping {
 pub struct Line {
     /// Index of the SKU among the order's reservations.
     pub leg: u16,
+    /// Number of units.
     pub quantity: u32,
 }
 
+/// One shipment of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fulfillment {
+    /// The shipped units of each SKU.
     pub lines: Vec<Line>,
+    /// The carrier's tracking number.
     pub tracking: Option<String>,
+    /// When it was recorded, in milliseconds since the epoch.
     pub at_ms: u64,
 }
 
 /// Items, money or both that a customer gets back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Return {
+    /// Tells a return of items from a cancellation and from a plain refund.
     pub kind: ReturnKind,
+    /// The returned or cancelled units. Empty for a refund without a return.
     pub lines: Vec<Line>,
     /// The price of its lines, before tax and discounts, in minor units of the order's currency.
     pub price: i64,
     /// The refund, in minor units.
     pub amount: i64,
+    /// The status of the latest refund attempt.
     pub refund: Refund,
     /// The number of the refund attempt, from 1. A refund that was declined gets a new id.
     pub tries: u16,
+    /// True once its units are back in stock, or if it has none.
     pub restocked: bool,
+    /// The client's reason.
     pub reason: Option<String>,
+    /// When it was recorded, in milliseconds since the epoch.
     pub at_ms: u64,
 }
 
+/// The cause of a `Return`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReturnKind {
@@ -70,7 +83,9 @@ pub enum ReturnKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Refund {
+    /// The refund is in progress.
     Pending,
+    /// The money went back to the customer, or the amount was 0.
     Succeeded,
     /// The gateway refused it.
     Declined,
@@ -86,10 +101,12 @@ impl Refund {
 }
 
 impl Shipping {
+    /// True if anything was shipped.
     pub fn has_begun(&self) -> bool {
         !self.fulfillments.is_empty()
     }
 
+    /// True if any items came back. Cancellations and plain refunds do not count.
     pub fn has_returns(&self) -> bool {
         self.returns.iter().any(|back| back.kind == ReturnKind::Return)
     }

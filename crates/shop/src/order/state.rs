@@ -10,12 +10,16 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
 
+/// The stored state of an order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Absent while the order is not placed. Shared, because it seldom changes after that.
     pub details: Option<Arc<Details>>,
+    /// The order's position in its state machine.
     pub status: Status,
+    /// The progress of its stock, over all SKUs.
     pub stock: StockTrack,
+    /// The status of its payment, as the order knows it.
     pub payment: PaymentTrack,
     /// One per SKU, sorted by SKU.
     pub reservations: Vec<Reservation>,
@@ -23,12 +27,14 @@ pub struct State {
     pub ending: Option<Ending>,
     /// Why it needs attention.
     pub attention: Option<String>,
+    /// The time of the latest event, in milliseconds since the epoch.
     pub updated_at_ms: u64,
     /// When a customer must have confirmed the payment at the latest, for an order that can be backordered; `None` while
     /// it waits for stock.
     pub due_ms: Option<u64>,
     /// Fulfillments and returns.
     pub shipping: Shipping,
+    /// The fields that format 3 added.
     #[serde(default)]
     pub later: Tail<Later>,
 }
@@ -37,6 +43,7 @@ pub struct State {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Later {
+    /// `None` if the order was placed without extras.
     pub extras: Option<Arc<Extras>>,
     /// The indexes of the returns whose items stay out of stock.
     pub written_off: Vec<usize>,
@@ -53,15 +60,23 @@ pub struct Later {
 pub struct Details {
     /// [`super::number`]
     pub number: String,
+    /// The client's own id for the customer.
     pub customer_id: String,
     /// As ordered; the same SKU may be on several lines.
     pub items: Vec<Item>,
+    /// Shipping, tax and discounts.
     pub adjustments: Vec<Adjustment>,
+    /// The amount to charge: items plus shipping and tax, minus discounts.
     pub total: Money,
+    /// The gateway's id of the payment method. May be empty if the total is 0.
     pub payment_method: String,
+    /// True if the order may wait for stock.
     pub backorder: bool,
+    /// The customer's e-mail address and postal addresses. An update can change them.
     pub contact: Contact,
+    /// The client's own keys and values. An update can change them.
     pub metadata: BTreeMap<String, String>,
+    /// When the order was placed, in milliseconds since the epoch.
     pub created_at_ms: u64,
     /// When a customer must have confirmed the payment at the latest. An order that can be backordered gets the same time
     /// again once all its stock is held.
@@ -72,10 +87,14 @@ pub struct Details {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StockTrack {
+    /// The order waits for the stocks to answer its reservation.
     #[default]
     Reserving,
+    /// Units are held, but not sold yet.
     Held,
+    /// The units are sold.
     Committed,
+    /// The order waits for the stocks to take its units back.
     Undoing,
     /// No stock is held or committed.
     Clear,
@@ -90,18 +109,27 @@ pub enum PaymentTrack {
     /// Not requested yet.
     #[default]
     Pending,
+    /// The charge was requested and has no result yet.
     Authorizing,
+    /// The amount is authorized, but not captured yet.
     Authorized,
+    /// The customer has paid the total.
     Captured,
+    /// The payment is being voided or refunded, because the order was cancelled or has expired.
     Reversing,
     /// The outcome is unknown, or the money cannot be returned.
     Unknown,
+    /// The charge was declined.
     Declined,
+    /// The payment was cancelled before any money was captured.
     Voided,
+    /// The whole total went back to the customer.
     Refunded,
+    /// The authorization expired before the capture.
     AuthorizationExpired,
     /// A refund for a return is in progress.
     Refunding,
+    /// A part of the total went back to the customer.
     PartiallyRefunded,
     /// The customer must confirm the payment.
     RequiresAction,
@@ -112,18 +140,27 @@ pub enum PaymentTrack {
 /// The reservation of one SKU. The stock has not granted it yet while it is `Requested`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reservation {
+    /// The id of the stock item.
     pub sku: String,
+    /// Number of units, summed over the lines of this SKU.
     pub quantity: u32,
+    /// The status of the reservation, as the order knows it.
     pub status: ReservationStatus,
 }
 
+/// The status of an order's reservation of one SKU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReservationStatus {
+    /// Not granted yet.
     Requested,
+    /// The units are set aside for the order.
     Held,
+    /// The units are sold.
     Committed,
+    /// The units went back to stock, because the order was cancelled or rejected.
     Released,
+    /// The units went back to stock, because the order was not paid in time.
     Expired,
     /// Waits for new stock.
     Backordered,

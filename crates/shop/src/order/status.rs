@@ -33,6 +33,7 @@ pub enum Status {
     Expired,
     /// Stock and money are being returned.
     Compensating,
+    /// Ended on request, or because the payment failed. Stock and money were returned.
     Cancelled,
     /// A compensation or a refund needs an operator to finish.
     NeedsAttention,
@@ -44,12 +45,16 @@ pub enum Status {
 pub enum Action {
     /// Cancel the order, or what was not shipped of it; or retry what needs attention.
     Cancel,
+    /// Record a shipment.
     Fulfill,
+    /// Take shipped items back and refund them.
     Return,
+    /// Refund money without a return.
     Refund,
 }
 
 impl Status {
+    /// Every status, in the order of declaration.
     pub const ALL: [Status; 14] = [
         Self::Pending,
         Self::Backordered,
@@ -87,6 +92,7 @@ impl Status {
         }
     }
 
+    /// True if the transition table allows `next` directly after this status.
     pub fn may_become(self, next: Status) -> bool {
         self.allowed().contains(&next)
     }
@@ -96,6 +102,7 @@ impl Status {
         !matches!(self, Self::Pending | Self::Backordered | Self::Reserved | Self::Authorized | Self::Compensating)
     }
 
+    /// The name as it appears in JSON.
     pub fn name(self) -> &'static str {
         match self {
             Self::Pending => "pending",
@@ -117,6 +124,7 @@ impl Status {
 }
 
 impl Action {
+    /// Every action, in the order of declaration.
     pub const ALL: [Action; 4] = [Self::Cancel, Self::Fulfill, Self::Return, Self::Refund];
 
     /// The statuses in which a client can request this action.
@@ -132,6 +140,7 @@ impl Action {
         }
     }
 
+    /// The verb as it appears in JSON and in error messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Cancel => "cancel",

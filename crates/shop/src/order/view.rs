@@ -16,28 +16,36 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
+/// An order, with its reservations, shipments, returns and refunds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(remote = "Self")]
 #[schema(as = Order)]
 pub struct OrderView {
+    /// The id of the order, as used in paths.
     #[schema(example = "ord_6h303vaz912sekgbtnhkqjstc6")]
     pub id: String,
     /// A short number for people. `?number=` finds the order.
     #[schema(example = "6H303-VAZ91")]
     pub number: String,
+    /// The overall status of the order.
     #[schema(inline)]
     pub status: Status,
     /// The status of its payment.
     #[schema(inline)]
     pub payment_status: PaymentTrack,
+    /// The progress of shipments and returns, even while the order needs attention.
     #[schema(inline)]
     pub fulfillment_status: FulfillmentStatus,
+    /// Your own id for the customer.
     pub customer_id: String,
+    /// The lines as they were ordered.
     #[schema(value_type = Vec<ItemForm>)]
     pub items: Vec<Item>,
+    /// The currency of all amounts in the order.
     pub currency: Currency,
     /// The price of all items.
     pub subtotal: Money,
+    /// Shipping, tax and discounts.
     #[schema(value_type = Vec<AdjustmentForm>)]
     pub adjustments: Vec<Adjustment>,
     /// `subtotal` + shipping + tax − discounts.
@@ -63,19 +71,26 @@ pub struct OrderView {
     /// Absent if there is no payment and never will be: the order is free, or it ended before its payment began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_id: Option<String>,
+    /// True if the order may wait for stock.
     pub backorder: bool,
+    /// The customer's e-mail address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
+    /// The address to send the items to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shipping_address: Option<Address>,
+    /// The address for the invoice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub billing_address: Option<Address>,
+    /// Your own keys and values.
     pub metadata: BTreeMap<String, String>,
     /// The JSON has the names of items and the targets of adjustments in their lines.
     #[serde(skip)]
     pub extras: Option<Arc<Extras>>,
+    /// The gateway's id of the customer who has saved the payment method.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_customer: Option<String>,
+    /// The page to which the bank sends the customer after 3-D Secure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub return_url: Option<String>,
     /// Why it was (or is about to be) rejected, cancelled or expired.
@@ -84,30 +99,44 @@ pub struct OrderView {
     /// Why it needs attention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attention: Option<String>,
+    /// Increases with every change of the order.
     pub version: u64,
+    /// When the order was placed.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// When the order last changed.
     #[schema(format = DateTime)]
     pub updated_at: String,
 }
 
+/// The progress of an order's shipments and returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FulfillmentStatus {
+    /// Nothing was shipped.
     Unfulfilled,
+    /// Some items were shipped, and others are left to ship.
     PartiallyFulfilled,
+    /// All items that were not cancelled were shipped.
     Fulfilled,
+    /// Some of the shipped items came back.
     PartiallyReturned,
+    /// All shipped items came back.
     Returned,
 }
 
+/// The units of one SKU that are reserved for an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Reservation)]
 pub struct ReservationView {
+    /// The id of the reservation, derived from that of the order.
     #[schema(example = "res_6h303vaz912sekgbtnhkqjstc6_1")]
     pub id: String,
+    /// The id of the stock item.
     pub sku: String,
+    /// Number of units, summed over the lines of this SKU.
     pub quantity: u32,
+    /// The status of the reserved units.
     #[schema(inline)]
     pub status: ReservationStatus,
     /// Absent while the order waits for stock.
@@ -119,29 +148,39 @@ pub struct ReservationView {
 /// A number of units of one SKU of the order, summed over its lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ParcelItem {
+    /// The SKU of an item of the order.
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
+    /// Number of units.
     #[schema(minimum = 1)]
     pub quantity: u32,
 }
 
+/// One shipment of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Fulfillment)]
 pub struct FulfillmentView {
+    /// The id of the shipment. It ends in its number within the order, from 1.
     #[schema(example = "ful_6h303vaz912sekgbtnhkqjstc6_1")]
     pub id: String,
+    /// The units that were shipped.
     pub items: Vec<ParcelItem>,
+    /// The carrier's tracking number, if one was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tracking: Option<String>,
+    /// When the shipment was recorded.
     #[schema(format = DateTime)]
     pub created_at: String,
 }
 
+/// Items that came back or were cancelled, and their refund.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Return)]
 pub struct ReturnView {
+    /// The id of the return or cancellation.
     #[schema(example = "ret_6h303vaz912sekgbtnhkqjstc6_1")]
     pub id: String,
+    /// The units that came back or were cancelled.
     pub items: Vec<ParcelItem>,
     /// What was paid for its items: their price, with their tax and discounts.
     pub refund: Money,
@@ -156,8 +195,10 @@ pub struct ReturnView {
     /// `true` if `refund` includes the shipping. Otherwise absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refund_shipping: Option<bool>,
+    /// The reason that the request gave.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// When the return or cancellation was recorded.
     #[schema(format = DateTime)]
     pub created_at: String,
 }
@@ -166,13 +207,18 @@ pub struct ReturnView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = OrderRefund)]
 pub struct RefundView {
+    /// The id of the refund. Refunds share their numbering with returns and cancellations.
     #[schema(example = "ret_6h303vaz912sekgbtnhkqjstc6_1")]
     pub id: String,
+    /// The money to give back to the customer.
     pub amount: Money,
+    /// `declined` if the gateway refused it; `unresolved` if the outcome is unknown.
     #[schema(inline)]
     pub status: Refund,
+    /// The reason that the request gave.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// When the refund was requested.
     #[schema(format = DateTime)]
     pub created_at: String,
 }

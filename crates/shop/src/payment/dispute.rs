@@ -13,11 +13,13 @@ pub const DISPUTES_MAX: usize = 8;
 pub struct Dispute {
     /// The gateway's id of the dispute.
     pub id: String,
+    /// `open` until the bank decides. `won` means that the shop keeps the money.
     #[schema(inline)]
     pub status: DisputeStatus,
     /// The gateway's code for the complaint.
     #[schema(example = "product_not_received")]
     pub reason: String,
+    /// The disputed amount; `null` if the gateway reported no valid one.
     pub amount: Option<Money>,
 }
 
@@ -25,8 +27,11 @@ pub struct Dispute {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DisputeStatus {
+    /// The bank has not decided yet.
     Open,
+    /// The customer gets the money back.
     Lost,
+    /// The shop keeps the money.
     Won,
 }
 

@@ -12,20 +12,27 @@ use serde::{Deserialize, Serialize};
 pub enum Notice {
     /// Something has changed, and only a query tells what.
     Changed,
+    /// The gateway has captured money.
     Captured {
+        /// The captured amount.
         amount: Money,
     },
     /// The authorization can no longer be confirmed or captured.
     Cancelled {
+        /// True if the authorization expired, false if somebody cancelled it.
         expired: bool,
+        /// The code of the last payment error, or `canceled` if there was none.
         reason: String,
     },
     /// The refund with this number in its key has ended: with the gateway's id of it, or the reason of its failure.
     /// A refund can fail after it has succeeded, but never the reverse.
     RefundEnded {
+        /// The number in the refund's gateway key.
         number: u16,
+        /// The gateway's id of the refund, or the reason of its failure.
         outcome: Result<String, String>,
     },
+    /// A dispute was opened or has changed.
     Disputed(Dispute),
 }
 

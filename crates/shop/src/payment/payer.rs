@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 const RETURN_URL_CHARS_MAX: usize = 2048;
 
+/// The data about the customer that the gateway needs, besides the payment method.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payer {
     /// The gateway's id of the customer who has saved the payment method.
@@ -14,6 +15,7 @@ pub struct Payer {
 }
 
 impl Payer {
+    /// True if no field is set.
     pub fn is_empty(&self) -> bool {
         self.gateway_customer.is_none() && self.return_url.is_none()
     }

@@ -14,9 +14,11 @@ use serde::{Deserialize, Serialize};
 /// One refund of a part of what was captured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refund {
+    /// Unique within the payment. An order chooses the ids of its own refunds.
     pub id: String,
     /// Minor units of the payment's currency.
     pub amount: i64,
+    /// The outcome, as far as it is known.
     pub status: RefundStatus,
     /// Part of its gateway key: `pay_1:refund-2` is number 2.
     pub number: u16,
@@ -24,16 +26,21 @@ pub struct Refund {
     pub round: u32,
     /// Why it failed, or why its outcome is unknown.
     pub reason: Option<String>,
+    /// The time at which it was opened, in milliseconds since the epoch.
     pub created_at_ms: u64,
 }
 
+/// The progress of a refund at the gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefundStatus {
+    /// The refund waits for the gateway's answer.
     Pending,
     /// The gateway has not reported the outcome. The payment continues to query it.
     Unknown,
+    /// The gateway has made the refund.
     Succeeded,
+    /// The gateway refused the refund, or reported its failure later. The amount can be refunded again.
     Failed,
 }
 

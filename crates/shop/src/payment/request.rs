@@ -21,6 +21,7 @@ const ID_CHARS_MAX: usize = 100;
     "amount": {"amount": 1999, "currency": "USD"}, "payment_method": "pm_card_ok", "capture": false
 }))]
 pub struct CreatePayment {
+    /// The amount to authorize.
     pub amount: Amount,
     /// The gateway's id of the card. The sandbox gateway knows `pm_card_ok`, `pm_card_declined`,
     /// `pm_card_timeout`, `pm_card_slow`, `pm_card_flaky`, `pm_card_3ds`.
@@ -72,8 +73,10 @@ pub(crate) struct CreatePaymentBody {
 #[serde(deny_unknown_fields)]
 #[schema(as = PositiveMoney, example = json!({"amount": 1999, "currency": "USD"}))]
 pub struct Amount {
+    /// Minor units: cents for USD, yen for JPY.
     #[schema(minimum = 1, maximum = 999_999_999_999_999_u64)]
     pub amount: i64,
+    /// An ISO 4217 code, such as `USD`.
     #[schema(value_type = Currency)]
     pub currency: String,
 }
@@ -83,6 +86,7 @@ pub struct Amount {
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"amount": {"amount": 500, "currency": "USD"}}))]
 pub struct PartOfPayment {
+    /// The part to capture or refund. If absent, all that is left.
     #[serde(default)]
     pub amount: Option<Amount>,
 }
@@ -162,6 +166,7 @@ impl CreatePayment {
 }
 
 impl PartOfPayment {
+    /// Returns the amount, or `None` for all that is left. Reports all wrong fields at once.
     pub fn validate(self) -> Result<Option<Money>, Vec<FieldError>> {
         let mut checks = Checks::default();
         let amount = self.amount.and_then(|amount| amount.check(&mut checks));

@@ -12,18 +12,22 @@ use quorate_entity::{Row, newest_first};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// The state of a payment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
+    /// The status that clients see.
     pub status: Status,
     /// The order it belongs to; `None` for a standalone payment.
     pub order_id: Option<String>,
     /// The amount to authorize; `None` if the payment was voided before it began.
     pub amount: Option<Money>,
+    /// The gateway's id of the card; empty if the payment was voided before it began.
     pub payment_method: String,
     /// The gateway's reference of the authorization.
     pub authorization: Option<String>,
     /// Minor units of the amount's currency.
     pub captured: i64,
+    /// Minor units that were refunded. Does not include pending refunds.
     pub refunded: i64,
     /// The order requested a reversal. It starts as soon as no operation is in progress.
     pub reverse_wanted: bool,
@@ -34,8 +38,11 @@ pub struct State {
     pub reversals_declined: u16,
     /// Why it was declined, or why its outcome is unknown.
     pub reason: Option<String>,
+    /// The time of its first event, in milliseconds since the epoch.
     pub created_at_ms: u64,
+    /// The time of its last event, in milliseconds since the epoch.
     pub updated_at_ms: u64,
+    /// The client's own keys and values; empty for the payment of an order.
     pub metadata: BTreeMap<String, String>,
     /// Authorize and capture in one step.
     pub capture_at_once: bool,
@@ -51,6 +58,7 @@ pub struct State {
     pub refunds: Vec<Refund>,
     /// Data that the customer needs to confirm the payment; `None` once they have.
     pub next_action: Option<NextAction>,
+    /// The fields that older formats do not have. Must stay the last field.
     pub tail: Tail<Extra>,
 }
 
@@ -58,6 +66,7 @@ pub struct State {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Extra {
+    /// The data about the customer for the gateway; empty if none was given.
     pub payer: Payer,
     /// The gateway gave the id of the authorization before its outcome. Its notices find the payment by that id.
     pub is_prepared: bool,
@@ -74,6 +83,7 @@ pub struct Extra {
 /// One gateway operation in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InFlight {
+    /// The operation whose outcome is awaited, also while the payment queries it.
     pub operation: Operation,
     /// The number of the attempt, from 1. It is part of the gateway key.
     pub number: u16,

@@ -4,17 +4,26 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
 
+/// The status of a payment. A refunded payment is still `captured`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
+    /// The authorization has not begun.
     #[default]
     Created,
+    /// The payment waits for the gateway to hold the amount.
     Authorizing,
+    /// The amount is held on the card, and can be captured or voided.
     Authorized,
+    /// The payment waits for the gateway to capture the amount.
     Capturing,
+    /// The money was taken. The status is the same after a refund.
     Captured,
+    /// The authorization failed. This status is final.
     Declined,
+    /// The payment was cancelled before a capture. This status is final.
     Voided,
+    /// The authorization ran out before a capture. This status is final.
     AuthorizationExpired,
     /// The outcome of the operation in progress is unknown.
     Unknown,
@@ -26,12 +35,16 @@ pub enum Status {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
+    /// Take the authorized amount, or a part of it.
     Capture,
+    /// Release the authorized amount.
     Void,
+    /// Pay back the captured amount, or a part of it.
     Refund,
 }
 
 impl Status {
+    /// Every status, in the order of declaration.
     pub const ALL: [Status; 10] = [
         Self::Created,
         Self::Authorizing,
@@ -62,10 +75,12 @@ impl Status {
         }
     }
 
+    /// True if `next` can directly follow this status.
     pub fn may_become(self, next: Status) -> bool {
         self.allowed().contains(&next)
     }
 
+    /// The name in the API, such as `requires_action`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Created => "created",
@@ -83,6 +98,7 @@ impl Status {
 }
 
 impl Action {
+    /// Every action, in the order of declaration.
     pub const ALL: [Action; 3] = [Self::Capture, Self::Void, Self::Refund];
 
     /// The statuses in which a client can request this action.
@@ -94,6 +110,7 @@ impl Action {
         }
     }
 
+    /// The name in the API, such as `capture`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Capture => "capture",

@@ -10,11 +10,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
+/// A card payment, standalone or of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Payment)]
 pub struct PaymentView {
+    /// Identifies the payment in `/v1/payments/{id}`.
     #[schema(example = "pay_01h2xcejqtf2nbrexx3vqjhp41")]
     pub id: String,
+    /// The progress of the payment. A refunded payment is still `captured`.
     #[schema(inline)]
     pub status: Status,
     /// Absent for a standalone payment.
@@ -22,10 +25,13 @@ pub struct PaymentView {
     pub order_id: Option<String>,
     /// Absent when the payment was voided before it began.
     pub amount: Option<Money>,
+    /// The amount that was taken from the card, before refunds; `null` if the payment has no `amount`.
     pub captured: Option<Money>,
+    /// The amount that was paid back, without pending refunds; `null` if the payment has no `amount`.
     pub refunded: Option<Money>,
     /// Oldest first.
     pub refunds: Vec<RefundView>,
+    /// The gateway's id of the card.
     #[schema(example = "pm_card_ok")]
     pub payment_method: String,
     /// The gateway's id of the customer who has saved the payment method.
@@ -40,6 +46,7 @@ pub struct PaymentView {
     /// The customer's complaint to their bank, if there is one. Of several, an open one is shown first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dispute: Option<Dispute>,
+    /// The keys and values that the payment was created with.
     pub metadata: BTreeMap<String, String>,
     /// The operation that the gateway has not answered yet: `authorize`, `capture`, `void` or `refund`. Does not
     /// include the entries of `refunds`.
@@ -56,18 +63,24 @@ pub struct PaymentView {
     /// Why it was declined, or why its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// Increases with every change. It is also the `ETag`.
     pub version: u64,
+    /// The time at which the payment was requested.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// The time of its last change.
     #[schema(format = DateTime)]
     pub updated_at: String,
 }
 
+/// A refund of all or a part of the captured amount.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Refund)]
 pub struct RefundView {
+    /// Identifies the refund within its payment.
     #[schema(example = "re_01h2xcejqtf2nbrexx3vqjhp41_1")]
     pub id: String,
+    /// The amount to pay back, in the payment's currency.
     pub amount: Option<Money>,
     /// `pending`, `unknown`, `succeeded` or `failed`.
     #[schema(value_type = String, example = "succeeded")]
@@ -75,6 +88,7 @@ pub struct RefundView {
     /// Why it failed, or why its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The time at which the refund was requested.
     #[schema(format = DateTime)]
     pub created_at: String,
 }

@@ -10,6 +10,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
+/// A command to a reservation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
@@ -20,42 +21,60 @@ pub enum Command {
     /// Release the held units.
     Release,
     /// Hold the units for `ttl_ms` from now, unless they are already held for longer.
-    Extend { ttl_ms: u64 },
+    Extend {
+        /// The time from now, in milliseconds.
+        ttl_ms: u64,
+    },
     /// From the timer.
     Due,
     /// From stock.
     Stock(Answer),
 }
 
+/// An event of a reservation: a fact and its time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// When it was decided, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The change to the reservation.
     pub fact: Fact,
 }
 
+/// A change to a reservation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fact {
     /// One leg per SKU, sorted by SKU.
     Requested {
+        /// The units to hold.
         items: Vec<Leg>,
+        /// The time for which to hold them, in milliseconds.
         ttl_ms: u64,
     },
+    /// Every stock holds its units.
     Held {
+        /// The time of expiry, in milliseconds since the epoch.
         until_ms: u64,
     },
     /// The leg after the first `done` legs was refused.
     Refused {
+        /// Number of legs that were held before, and must be released.
         done: u16,
+        /// The SKU whose stock refused.
         sku: String,
+        /// The stock's reason.
         refusal: Refusal,
     },
+    /// A client committed the held units.
     Committed,
+    /// A client released the held units. `StockUndone` follows.
     Released,
+    /// A client moved the expiry to a later time.
     Extended {
+        /// The new time of expiry, in milliseconds since the epoch.
         until_ms: u64,
     },
+    /// The time ran out while the units were held. `StockUndone` follows.
     Expired,
     /// Every stock has released its units.
     StockUndone,
@@ -63,6 +82,7 @@ pub enum Fact {
     StockCommitted,
 }
 
+/// A reservation's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
@@ -72,17 +92,30 @@ pub enum Reply {
     Ack,
 }
 
+/// The reason why a reservation refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Rejection {
+    /// No reservation was requested under this id.
     #[error("there is no such reservation")]
     NotFound,
+    /// A reservation with this id exists already.
     #[error("a reservation with this id has been made before")]
     AlreadyExists,
+    /// The status does not allow the command.
     #[error("a reservation that is {from} cannot become {to}")]
-    IllegalTransition { from: Status, to: Status },
+    IllegalTransition {
+        /// The current status.
+        from: Status,
+        /// The status that the command would lead to.
+        to: Status,
+    },
+    /// The command has an invalid value.
     #[error("{detail}")]
-    Invalid { detail: String },
+    Invalid {
+        /// Says what is wrong, for people.
+        detail: String,
+    },
 }
 
 impl Rejection {

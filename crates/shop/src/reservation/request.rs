@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// Minimum and maximum time that one request can ask for, in milliseconds.
+/// Minimum time that one request can ask for, in milliseconds.
 pub const TTL_MIN_MS: u64 = 1000;
+/// Maximum time that one request can ask for, in milliseconds.
 pub const TTL_MAX_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Body of `POST /v1/reservations`.
@@ -29,11 +30,14 @@ pub struct MakeReservation {
 }
 
 // The number is signed so that a negative one is reported as an error of its field.
+/// One line of a request for a reservation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReserveItem {
+    /// The SKU to hold units of.
     #[schema(min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$", example = "mug-blue")]
     pub sku: String,
+    /// Number of units to hold.
     #[schema(value_type = u32, minimum = 1, maximum = 1_000_000)]
     pub quantity: i64,
 }
@@ -51,7 +55,9 @@ pub struct ExtendReservation {
 /// A validated request for a reservation. The same SKU can be in it several times.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewReservation {
+    /// The units to hold, in the order of the request.
     pub items: Vec<Leg>,
+    /// The time for which to hold them, in milliseconds.
     pub ttl_ms: u64,
 }
 
@@ -74,6 +80,7 @@ impl MakeReservation {
 }
 
 impl ExtendReservation {
+    /// Returns `Command::Extend`, or the error in `ttl`.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let ttl_ms = check_ttl(&mut checks, &self.ttl);

@@ -12,24 +12,33 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use utoipa::ToSchema;
 
+/// The state of a reservation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// One per SKU, sorted by SKU. Empty until a reservation is requested.
     pub items: Vec<Leg>,
+    /// The stored status. `status_at` also considers an expiry whose timer has not fired yet.
     pub status: Status,
+    /// The progress of the stocks, which can lag behind the status.
     pub stock: StockTrack,
+    /// The time that the first request asked for, in milliseconds.
     pub ttl_ms: u64,
     /// The time until which the units are held; `None` before they are.
     pub until_ms: Option<u64>,
+    /// `None` unless the reservation was rejected.
     pub refused: Option<Refused>,
+    /// The time of the request, in milliseconds since the epoch.
     pub created_at_ms: u64,
+    /// The time of its last event, in milliseconds since the epoch.
     pub updated_at_ms: u64,
 }
 
 /// The reason for a rejection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
+    /// The SKU whose stock refused.
     pub sku: String,
+    /// The stock's reason.
     pub refusal: Refusal,
 }
 
@@ -40,9 +49,13 @@ pub enum Status {
     /// The stocks have not all answered yet.
     #[default]
     Pending,
+    /// All units are held until the reservation is committed, is released or expires.
     Held,
+    /// The units were taken out of the stock.
     Committed,
+    /// A client gave the units back.
     Released,
+    /// The time ran out before a commit, so the units go back to the stock.
     Expired,
     /// A stock refused its leg, so nothing is held.
     Rejected,
@@ -52,16 +65,21 @@ pub enum Status {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StockTrack {
+    /// The stocks have not all answered yet.
     #[default]
     Reserving,
+    /// Every stock holds its units.
     Held,
+    /// The stocks were told to commit their units. They do not answer.
     Committed,
+    /// The stocks are releasing their units.
     Undoing,
     /// No units are held or committed.
     Clear,
 }
 
 impl Status {
+    /// Every status, in the order of declaration.
     pub const ALL: [Status; 6] =
         [Self::Pending, Self::Held, Self::Committed, Self::Released, Self::Expired, Self::Rejected];
 
@@ -74,10 +92,12 @@ impl Status {
         }
     }
 
+    /// True if `next` can directly follow this status.
     pub fn may_become(self, next: Status) -> bool {
         self.allowed().contains(&next)
     }
 
+    /// The name in the API, such as `held`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Pending => "pending",

@@ -10,8 +10,11 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = OwnReservation)]
 pub struct ReservationView {
+    /// Identifies the reservation in `/v1/reservations/{id}`.
     #[schema(example = "res_6h303vaz912sekgbtnhkqjstc6")]
     pub id: String,
+    /// `pending` until the stock of every SKU has answered, then `held` or `rejected`. A held reservation becomes
+    /// `committed`, `released` or `expired`.
     #[schema(inline)]
     pub status: Status,
     /// One per SKU, sorted by SKU.
@@ -23,9 +26,12 @@ pub struct ReservationView {
     /// Why it was rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
+    /// Increases with every change. It is also the `ETag`.
     pub version: u64,
+    /// The time at which the reservation was requested.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// The time of its last change.
     #[schema(format = DateTime)]
     pub updated_at: String,
 }

@@ -14,10 +14,13 @@ use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Recei
 /// A stock after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changed {
+    /// The stock as the API shows it.
     pub view: StockView,
+    /// Says if the stock was created, changed or left as it was.
     pub outcome: Outcome,
     /// True if this is the first answer to the idempotency key again.
     pub replayed: bool,
+    /// The proof of the write; `None` if nothing was written.
     pub receipt: Option<Receipt>,
 }
 

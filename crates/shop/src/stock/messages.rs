@@ -7,15 +7,27 @@ use super::{Levels, Owner, Survey};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// A command to the stock of one SKU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
     /// Set the number of units on hand.
-    Put { on_hand: u64, backorder_limit: u64 },
+    Put {
+        /// The new number of units on hand, including reserved ones.
+        on_hand: u64,
+        /// Maximum number of units by which `available` can be negative.
+        backorder_limit: u64,
+    },
     /// Change the number of units on hand by `delta`.
-    Adjust { delta: i64, reason: String },
+    Adjust {
+        /// Units to add; negative to remove units.
+        delta: i64,
+        /// Free text for the history.
+        reason: String,
+    },
     /// Hold a leg for its owner.
     Reserve {
+        /// The owner's chain. Its first leg is for this stock.
         route: Route,
         /// If there is no stock, wait for it.
         may_wait: bool,
@@ -30,7 +42,9 @@ pub enum Command {
     Restock(Restock),
     /// Set what is given, and leave the rest.
     Update {
+        /// The new number of units on hand; `None` keeps it.
         on_hand: Option<u64>,
+        /// The new backorder limit; `None` keeps it.
         backorder_limit: Option<u64>,
         /// Create the SKU if it is new.
         create: bool,
@@ -39,27 +53,45 @@ pub enum Command {
     /// unshipped units, and its reply has them.
     Supply(Supply),
     /// From an order: sold units no longer wait for a shipment. `id` names their parcel or cancellation.
-    Clear { owner: Owner, id: String, quantity: u32 },
+    Clear {
+        /// The order that bought the units.
+        owner: Owner,
+        /// The id of the parcel or the cancellation.
+        id: String,
+        /// Number of units that were shipped or cancelled.
+        quantity: u32,
+    },
     /// Begin to keep track of the unshipped units.
     Track(Survey),
 }
 
+/// A change that people make to a stock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Supply {
+    /// Set the given levels.
     Set(Setting),
-    Adjust { delta: i64, reason: String },
+    /// Change the number of units on hand by `delta`.
+    Adjust {
+        /// Units to add; negative to remove units.
+        delta: i64,
+        /// Free text for the history.
+        reason: String,
+    },
 }
 
 /// New levels. Those that are absent stay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setting {
+    /// The new number of units; `None` keeps it.
     pub units: Option<Units>,
+    /// The new backorder limit; `None` keeps it.
     pub backorder_limit: Option<u64>,
     /// Create the SKU if it is new.
     pub create: bool,
 }
 
+/// A number of units, with or without those that are sold and not shipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Units {
@@ -73,17 +105,22 @@ pub enum Units {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
+    /// The SKU was new.
     Created,
+    /// The SKU existed, and its levels changed.
     Changed,
+    /// The levels were already as requested.
     Unchanged,
 }
 
 /// The remaining legs of an owner's chain, the current one first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
+    /// The order or reservation that gets the units and the answer.
     pub owner: Owner,
     /// Number of legs that are already done.
     pub done: u16,
+    /// The legs that are not held yet, the current one first.
     pub legs: Vec<Leg>,
 }
 
@@ -92,8 +129,10 @@ pub struct Route {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = HeldItem)]
 pub struct Leg {
+    /// The SKU that the units belong to.
     #[schema(example = "mug-blue")]
     pub sku: String,
+    /// Number of units.
     #[schema(minimum = 1)]
     pub quantity: u32,
 }
@@ -101,103 +140,145 @@ pub struct Leg {
 /// The remaining legs of a chain that undoes reservations, the current one first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Undo {
+    /// The order or reservation that gives the units back, and gets the answer.
     pub owner: Owner,
+    /// The legs that are not undone yet, the current one first.
     pub legs: Vec<UndoLeg>,
 }
 
 /// The remaining legs of a chain that restocks a return, the current one first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restock {
+    /// The order whose items were returned.
     pub order_id: String,
+    /// The id by which a stock recognises a repeated return.
     pub return_id: String,
+    /// The legs that are not restocked yet, the current one first.
     pub legs: Vec<Leg>,
 }
 
+/// The units of one SKU that an owner gives back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndoLeg {
+    /// The SKU that the units belong to.
     pub sku: String,
+    /// Number of units.
     pub quantity: u32,
     /// True if the owner has committed the leg. The commit itself may still be on its way.
     pub is_committed: bool,
 }
 
+/// A change to the stock of one SKU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Event {
+    /// The levels were set. The first one creates the SKU.
     Put {
+        /// The new number of units on hand.
         on_hand: u64,
+        /// The new backorder limit.
         backorder_limit: u64,
         /// The number of the previous `Put` or `Adjusted`, 0 if there is none. With it, the changes by
         /// people can be listed without reading the events between them.
         previous: u64,
     },
+    /// People added or removed units.
     Adjusted {
+        /// Units that were added; negative if they were removed.
         delta: i64,
+        /// The text that came with the adjustment.
         reason: String,
+        /// The number of the event of the previous change by people; 0 if there is none.
         previous: u64,
     },
+    /// Units are now held for an owner.
     Reserved {
+        /// The order or reservation that holds the units.
         owner: Owner,
+        /// Number of units that are held.
         quantity: u32,
     },
+    /// An owner's held units left the stock.
     Committed {
+        /// The order or reservation that took the units.
         owner: Owner,
     },
+    /// An owner's held units are free again.
     Released {
+        /// The order or reservation that held the units.
         owner: Owner,
     },
     /// Committed units were put back.
     Restocked {
+        /// The owner that had committed the units.
         owner: Owner,
+        /// Number of units that were put back.
         quantity: u32,
     },
     /// There was no stock: this owner waits at the end of the queue.
     Backordered {
+        /// The owner that waits.
         owner: Owner,
+        /// Number of units that it waits for.
         quantity: u32,
+        /// Number of legs in the owner's chain before this one.
         done: u16,
     },
     /// New stock arrived: the first owners in the queue now hold their units.
     Served {
+        /// The owners that were served, in the order of the queue.
         owners: Vec<Owner>,
     },
     /// An owner left the queue.
     Withdrawn {
+        /// The owner that no longer waits.
         owner: Owner,
     },
     /// A customer returned units.
     Returned {
+        /// The order whose items were returned.
         order_id: String,
+        /// The id by which the stock recognises a repeated return.
         return_id: String,
+        /// Number of units that were put back.
         quantity: u32,
     },
     /// Like `Put`. A stock that does not keep track of its unshipped units has none, and begins to.
     Set {
+        /// The new number of units on hand.
         on_hand: u64,
+        /// The new backorder limit.
         backorder_limit: u64,
+        /// The number of the event of the previous change by people; 0 if there is none.
         previous: u64,
         /// The count of the shelf from which `on_hand` was computed.
         counted: Option<u64>,
     },
     /// Sold units were shipped or cancelled.
     Cleared {
+        /// The id of the parcel or the cancellation.
         id: String,
+        /// Number of units that no longer wait for a shipment.
         quantity: u32,
     },
     /// The stock begins to keep track of its unshipped units.
     Tracked {
+        /// Number of units that are sold and not shipped at this time.
         unshipped: u64,
     },
     /// These reservations ran out. Only in histories from format 1.
     Expired {
+        /// The owners whose units were released.
         owners: Vec<Owner>,
     },
     /// The first event after a restore, with its own number.
     Renumbered {
+        /// The number of this event. Later events count on from it.
         number: u64,
     },
 }
 
+/// A stock's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
@@ -206,26 +287,62 @@ pub enum Reply {
     /// To commands from other entities. They get their answer as a separate command.
     Ack,
     /// To `Supply`: the levels after the command.
-    Supplied { levels: Levels, unshipped: Option<u64>, outcome: Outcome },
+    Supplied {
+        /// The levels after the command.
+        levels: Levels,
+        /// Units that are sold and not shipped; `None` if the stock does not know their number.
+        unshipped: Option<u64>,
+        /// Says if the stock was created, changed or left as it was.
+        outcome: Outcome,
+    },
 }
 
+/// The reason why a stock refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Rejection {
+    /// The SKU was never created.
     #[error("there is no stock item of this name")]
     NotFound,
+    /// The new number of units on hand would not cover the reserved units.
     #[error("{on_hand} on hand would be less than the {reserved} reserved")]
-    BelowReserved { on_hand: u64, reserved: u64 },
+    BelowReserved {
+        /// The number that would be on hand.
+        on_hand: u64,
+        /// Number of units that are reserved.
+        reserved: u64,
+    },
+    /// The adjustment would remove reserved units, or more units than are on hand.
     #[error("only {available} are available")]
-    InsufficientStock { available: u64 },
+    InsufficientStock {
+        /// Number of units that are available; 0 if backorders exceed the free units.
+        available: u64,
+    },
+    /// The units on hand would exceed their limit.
     #[error("at most {on_hand_max} may be on hand")]
-    TooMany { on_hand_max: u64 },
+    TooMany {
+        /// Maximum number of units on hand.
+        on_hand_max: u64,
+    },
+    /// The adjustment would leave more units owed to backorders than the limit allows.
     #[error("{short} units would be owed to backorders; the backorder limit is {limit}")]
-    BelowBackorderLimit { short: u64, limit: u64 },
+    BelowBackorderLimit {
+        /// Number of units by which `available` would be negative.
+        short: u64,
+        /// The stock's backorder limit.
+        limit: u64,
+    },
+    /// The count of the shelf is less than the units that are sold and not shipped.
     #[error(
         "a count of {counted} is less than the {unshipped} that are sold and not shipped; cancel the missing units first"
     )]
-    BelowUnshipped { counted: u64, unshipped: u64 },
+    BelowUnshipped {
+        /// The count in the command.
+        counted: u64,
+        /// Number of units that are sold and not shipped.
+        unshipped: u64,
+    },
+    /// The stock cannot use a count, because it does not keep track of its unshipped units yet.
     #[error("the stock does not know its unshipped units yet; send the count again with a new key")]
     UnshippedUnknown,
 }

@@ -17,18 +17,22 @@ struct Held {
 }
 
 impl Open {
+    /// Number of owners that hold units.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
+    /// True if no owner holds units.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
+    /// The quantity that this owner holds; `None` if it holds none.
     pub fn get(&self, owner: &Owner) -> Option<u32> {
         self.0.get(owner).copied()
     }
 
+    /// True if this owner holds units.
     pub fn contains(&self, owner: &Owner) -> bool {
         self.0.contains_key(owner)
     }

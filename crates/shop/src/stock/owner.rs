@@ -15,7 +15,9 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Owner {
+    /// An order, by its id.
     Order(Arc<str>),
+    /// A standalone reservation, by its id.
     Reservation(Arc<str>),
 }
 
@@ -26,24 +28,44 @@ pub enum Answer {
     /// Every leg is held.
     Reserved,
     /// This leg was refused.
-    Refused { done: u16, sku: String, refusal: Refusal },
+    Refused {
+        /// Number of legs before the refused one.
+        done: u16,
+        /// The SKU whose stock refused.
+        sku: String,
+        /// The stock's reason.
+        refusal: Refusal,
+    },
     /// Every leg is undone.
     Undone,
     /// This leg waits for new stock.
-    Backordered { done: u16, sku: String },
+    Backordered {
+        /// Number of legs before the one that waits.
+        done: u16,
+        /// The SKU that the owner waits for.
+        sku: String,
+    },
     /// This leg has waited and is now held. The legs after it must still be requested.
-    Served { done: u16, sku: String },
+    Served {
+        /// Number of legs before the one that was served.
+        done: u16,
+        /// The SKU whose units are now held.
+        sku: String,
+    },
 }
 
 impl Owner {
+    /// The order with this id, as an owner.
     pub fn order(id: &str) -> Self {
         Self::Order(id.into())
     }
 
+    /// The standalone reservation with this id, as an owner.
     pub fn reservation(id: &str) -> Self {
         Self::Reservation(id.into())
     }
 
+    /// The id of the order or the reservation.
     pub fn id(&self) -> &str {
         match self {
             Self::Order(id) | Self::Reservation(id) => id,

@@ -4,9 +4,12 @@ use super::Owner;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 
+/// One backorder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiting {
+    /// The owner that waits.
     pub owner: Owner,
+    /// Number of units that it waits for.
     pub quantity: u32,
     /// Number of legs in the owner's chain before this one.
     pub done: u16,
@@ -21,14 +24,17 @@ pub struct Queue {
 }
 
 impl Queue {
+    /// Number of owners that wait.
     pub fn len(&self) -> usize {
         self.by_arrival.len()
     }
 
+    /// True if no owner waits.
     pub fn is_empty(&self) -> bool {
         self.by_arrival.is_empty()
     }
 
+    /// The backorder of this owner; `None` if it does not wait.
     pub fn get(&self, owner: &Owner) -> Option<&Waiting> {
         self.by_arrival.get(self.by_owner.get(owner)?)
     }

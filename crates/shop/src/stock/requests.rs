@@ -60,6 +60,7 @@ pub(super) struct UpdateStockBody(
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"on_hand": 100}))]
 pub struct PutStock {
+    /// Units that are not sold, including reserved ones.
     #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
     pub on_hand: i64,
     /// Maximum number of units by which `available` can be negative.
@@ -73,9 +74,11 @@ pub struct PutStock {
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"on_hand": 100}))]
 pub struct UpdateStock {
+    /// Units that are not sold, including reserved ones.
     #[serde(default)]
     #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
     pub on_hand: Option<i64>,
+    /// Maximum number of units by which `available` can be negative.
     #[serde(default)]
     #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
     pub backorder_limit: Option<i64>,
@@ -85,8 +88,10 @@ pub struct UpdateStock {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StockRow {
+    /// The SKU to set. It is created if it is new.
     #[schema(min_length = 1, max_length = 64, pattern = "^[!-.0-~]+$", example = "mug-blue")]
     pub sku: String,
+    /// Units that are not sold, including reserved ones.
     #[schema(minimum = 0, maximum = 1_000_000_000_000_u64)]
     pub on_hand: i64,
     /// If absent, the limit stays.
@@ -101,6 +106,7 @@ pub struct StockRow {
 #[schema(example = json!({"items": [{"sku": "mug-blue", "on_hand": 100}]}))]
 #[allow(dead_code, reason = "it only describes")]
 pub struct ImportStock {
+    /// One row per SKU.
     #[schema(min_items = 1, max_items = 10_000)]
     pub items: Vec<StockRow>,
 }
@@ -113,6 +119,7 @@ pub struct AdjustStock {
     /// Must not be 0.
     #[schema(schema_with = delta)]
     pub delta: i64,
+    /// Free text that says why the stock changes. It is kept with the adjustment.
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub reason: String,
 }
@@ -124,8 +131,11 @@ pub struct AdjustStock {
     "backorder_limit": 0, "unshipped": 2, "version": 9
 }))]
 pub struct StockView {
+    /// The stock keeping unit: the name of the item.
     pub sku: String,
+    /// Units that are not sold, including reserved ones.
     pub on_hand: u64,
+    /// Units that are held for orders and reservations, and not committed yet.
     pub reserved: u64,
     /// `on_hand - reserved - backordered`. Negative if the backorders exceed the free units.
     pub available: i64,
@@ -143,6 +153,7 @@ pub struct StockView {
     #[serde(default, skip_serializing_if = "is_none")]
     #[schema(value_type = Option<u64>)]
     pub returned: u64,
+    /// Increases with every change. It is also the `ETag`.
     pub version: u64,
 }
 
@@ -166,6 +177,7 @@ impl SetStock {
 }
 
 impl PutStock {
+    /// Returns `Command::Put`, or all wrong fields. An absent `backorder_limit` means 0.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let on_hand = checks.range("on_hand", self.on_hand, 0, ON_HAND_MAX as i64);
@@ -176,6 +188,7 @@ impl PutStock {
 }
 
 impl UpdateStock {
+    /// Returns a `Command::Update` that does not create the SKU, or all wrong fields.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         let mut checks = Checks::default();
         let mut units = |field: &str, value: Option<i64>| {
@@ -212,6 +225,7 @@ impl StockRow {
 }
 
 impl AdjustStock {
+    /// Returns `Command::Adjust`, or all wrong fields.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
         self.check().map(|(delta, reason)| Command::Adjust { delta, reason })
     }

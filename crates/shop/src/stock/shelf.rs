@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 /// Number of parcels and cancellations that a stock remembers, for responses that wait for them.
 const RECENT_MAX: usize = 32;
 
+/// A stock's record of the units that are sold and not shipped.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Shelf {
@@ -23,6 +24,7 @@ pub struct Shelf {
 /// The unshipped units of a SKU, added up from its orders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survey {
+    /// Units that the orders have bought, and that are neither shipped nor cancelled.
     pub unshipped: u64,
     /// The stock's `committed` when the survey began. Units that were sold later are not in the survey.
     pub committed: u64,

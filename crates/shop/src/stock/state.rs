@@ -5,8 +5,10 @@ use crate::{order::Refusal, tail::Tail};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
+/// The state of the stock of one SKU.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
+    /// The counters, such as the units on hand and the reserved units.
     pub levels: Levels,
     /// Reservations that have ended are not kept.
     pub open: Open,
@@ -18,6 +20,7 @@ pub struct State {
     pub last_supply: u64,
     /// The ids of the last returns that were restocked, oldest first.
     pub returns: VecDeque<String>,
+    /// The units that are sold and not shipped. Must stay the last field.
     #[serde(default)]
     pub shelf: Tail<Shelf>,
 }
@@ -27,6 +30,7 @@ pub struct State {
 pub struct Levels {
     /// False until the first `Put`.
     pub listed: bool,
+    /// Units that are not sold, including reserved ones.
     pub on_hand: u64,
     /// Sum of the open reservations.
     pub reserved: u64,
@@ -34,6 +38,7 @@ pub struct Levels {
     pub committed: u64,
     /// The first supply and every later change by people: `on_hand + committed − returned`.
     pub supplied: i64,
+    /// Maximum number of units by which `available` can be negative.
     pub backorder_limit: u64,
     /// Sum of the backorders.
     pub backordered: u64,

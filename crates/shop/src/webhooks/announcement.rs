@@ -13,6 +13,7 @@ use quorate_runtime::cluster::{NodeHandle, TaskError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+/// The name of the handler that passes a notice on to the deliveries.
 pub const HANDLER: &str = "webhook-announce";
 
 /// An entity without state, one per subject. It turns a notice of events into a task.
@@ -21,8 +22,11 @@ pub struct Announcement;
 /// The events of a subject: their numbers and types.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
+    /// The entity type of the subject.
     pub subject_type: String,
+    /// The id of the order, payment or reservation.
     pub subject_id: String,
+    /// Each event's number in the subject's history, and its webhook event type.
     pub events: Vec<(u64, String)>,
 }
 

@@ -33,6 +33,7 @@ pub const LIST: &str = "endpoint";
 /// The entity; its id is `<endpoint>:<type>:<id>`.
 pub struct Delivery;
 
+/// The progress of one subject's events to one endpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Events up to this number are finished.
@@ -40,8 +41,11 @@ pub struct State {
     /// Wanted events from this number to `done` were sent. Earlier ones were not, because the endpoint
     /// did not exist then.
     pub sent_from: u64,
+    /// The number of the endpoint's queue.
     pub slot: u8,
+    /// The number of rounds started so far.
     pub rounds: u64,
+    /// The round that is in progress or halted; `None` while the delivery is idle.
     pub round: Option<RoundInProgress>,
     /// The lowest number poked since the round began.
     pub poked: Option<u64>,
@@ -49,12 +53,14 @@ pub struct State {
     pub last: u64,
     /// True if the round's task has failed permanently and is a dead letter.
     pub halted: bool,
+    /// The delivery's entry in the endpoint's log.
     pub latest: Latest,
 }
 
 /// The latest result, for the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latest {
+    /// The id of the endpoint. Empty before the first round.
     pub endpoint: String,
     /// The time of the latest change.
     pub at_ms: u64,
@@ -64,18 +70,25 @@ pub struct Latest {
     pub error: Option<String>,
 }
 
+/// A round that has started and not finished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundInProgress {
+    /// The number of the round, from 1. It is the tag of the round's job.
     pub number: u64,
+    /// The round starts after this event.
     pub after: u64,
+    /// Events from this number on are sent, however old they are.
     pub from: u64,
 }
 
 /// The work of one round: the payload of its task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
+    /// The id of the endpoint.
     pub endpoint: String,
+    /// The entity type of the subject, or the marker of a test event.
     pub subject_type: String,
+    /// The id of the subject; random for a test event.
     pub subject_id: String,
     /// Start after this event.
     pub after: u64,
@@ -90,7 +103,9 @@ pub struct Round {
 pub enum Progress {
     /// Finished up to `reached`. If events were left out as too old, none before `sent_from` was sent.
     Reached {
+        /// The number of the last event that the round finished.
         reached: u64,
+        /// The number from which events were sent; `None` if none was left out as too old.
         sent_from: Option<u64>,
         /// The types of the events that were sent.
         sent: Vec<String>,
@@ -98,51 +113,79 @@ pub enum Progress {
     /// The endpoint was deleted or disabled.
     Stopped,
     /// The endpoint did not accept a test event. It is not sent again.
-    TestFailed { error: String },
+    TestFailed {
+        /// Why the attempt failed.
+        error: String,
+    },
 }
 
+/// A message to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
     /// The endpoint wants the subject's events `first` and `last`, and perhaps some between them.
     Poke {
+        /// The number of the first wanted event.
         first: u64,
+        /// The number of the last wanted event.
         last: u64,
+        /// The number of the endpoint's queue.
         slot: u8,
     },
+    /// The job of a round has finished, or has failed permanently.
     RoundEnded {
+        /// The number of the round, as text.
         tag: String,
+        /// The progress of the round, or the error that halts the delivery.
         result: Result<Progress, String>,
     },
+    /// The dead letter of a round was discarded: skip the event that failed, and continue.
     RoundDiscarded {
+        /// The number of the round, as text.
         tag: String,
     },
     /// Send all events of the subject again, unless a round is in progress.
     SendAgain {
+        /// The number of the endpoint's queue.
         slot: u8,
     },
 }
 
+/// A change to a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Event {
+    /// The endpoint wants events in this range.
     Poked {
+        /// The number of the first wanted event.
         first: u64,
+        /// The number of the last wanted event.
         last: u64,
+        /// The number of the endpoint's queue.
         slot: u8,
     },
+    /// A new round began.
     RoundStarted {
+        /// The round starts after this event.
         after: u64,
+        /// Events from this number on are sent, however old they are.
         from: u64,
     },
+    /// The round finished.
     Reached {
+        /// The number of the last event that the round finished.
         reached: u64,
+        /// The new value of `State::sent_from`; `None` keeps it.
         sent_from: Option<u64>,
     },
+    /// The round ended, because the endpoint was deleted or disabled.
     Stopped,
+    /// The round failed permanently. New events wait until its dead letter is retried or discarded.
     Halted {
+        /// Why the round failed.
         error: String,
     },
+    /// The dead letter was discarded, so the next round skips the event that failed.
     Skipped,
     /// The entry of the log, after the events before it.
     Logged(Latest),

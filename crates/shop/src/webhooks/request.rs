@@ -36,6 +36,7 @@ pub struct CreateEndpoint {
     /// Event types, families (`order.*`) or `*`. If absent, all events.
     #[schema(min_items = 1, max_items = 64)]
     pub enabled_events: Option<Vec<String>>,
+    /// Your own note about the endpoint.
     #[schema(min_length = 1, max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub description: Option<String>,
     /// Register the endpoint without sending it events yet.
@@ -49,13 +50,16 @@ pub struct CreateEndpoint {
 #[serde(deny_unknown_fields)]
 #[schema(as = UpdateWebhookEndpoint, example = json!({"disabled": true}))]
 pub struct UpdateEndpoint {
+    /// The new URL: `https://` or `http://`, at most 2048 bytes.
     #[schema(max_length = 2048, pattern = "^https?://")]
     pub url: Option<String>,
+    /// Event types, families (`order.*`) or `*`. Replaces the whole list.
     #[schema(min_items = 1, max_items = 64)]
     pub enabled_events: Option<Vec<String>>,
     /// `""` removes the description.
     #[schema(max_length = 500, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub description: Option<String>,
+    /// `true` stops the events, and `false` resumes them. Events from the time in between are not sent.
     pub disabled: Option<bool>,
 }
 

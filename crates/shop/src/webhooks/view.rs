@@ -9,12 +9,17 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = WebhookEndpoint)]
 pub struct EndpointView {
+    /// The id of the endpoint, as used in paths.
     #[schema(example = "we_6h303vaz912sekgbtnhkqjstc6")]
     pub id: String,
+    /// The URL that receives the events.
     pub url: String,
+    /// The event types, families (`order.*`) or `*` that it subscribes to.
     pub enabled_events: Vec<String>,
+    /// Your own note about the endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
+    /// A `disabled` endpoint receives no events.
     #[schema(inline)]
     pub status: Status,
     /// Only in the response to the request that created the secret.
@@ -23,24 +28,33 @@ pub struct EndpointView {
     pub secret: Option<String>,
     /// The times at which earlier secrets stop signing, the latest first.
     pub old_secrets_expire_at: Vec<String>,
+    /// Starts at 1 and increases with every change of the endpoint.
     pub version: u64,
+    /// When the endpoint was registered.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// When its settings or its secret last changed.
     #[schema(format = DateTime)]
     pub updated_at: String,
 }
 
+/// Confirms that an endpoint was deleted.
 #[derive(Serialize, ToSchema)]
 #[schema(as = DeletedWebhookEndpoint)]
 pub struct DeletedEndpoint {
+    /// The id of the deleted endpoint.
     pub id: String,
+    /// Always `true`.
     pub deleted: bool,
 }
 
+/// The status of a webhook endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
+    /// The endpoint receives the events that it subscribes to.
     Enabled,
+    /// The endpoint receives no events.
     Disabled,
 }
 
@@ -55,6 +69,7 @@ pub struct DeliveryView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "ord_6h303vaz912sekgbtnhkqjstc6")]
     pub subject: Option<String>,
+    /// `sending` includes the wait for a retry; `failed` comes with an `error`.
     #[schema(inline)]
     pub status: DeliveryStatus,
     /// The types of the events that were accepted last.
@@ -64,21 +79,25 @@ pub struct DeliveryView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "the endpoint answered 500")]
     pub error: Option<String>,
+    /// When sending last started or ended.
     #[schema(format = DateTime)]
     pub updated_at: String,
 }
 
+/// The status of a webhook delivery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DeliveryStatus {
     /// Is being sent, or waits for its next attempt.
     Sending,
+    /// No event is left to send.
     Delivered,
     /// Is not sent any more. If the endpoint accepted none of the attempts, there is a dead letter that can be retried.
     Failed,
 }
 
 impl DeliveryView {
+    /// The view of the delivery with this entity id.
     pub fn of(id: String, state: &delivery::State) -> Self {
         let latest = state.latest.clone();
         let subject = id.splitn(3, ':').nth(2).filter(|_| !id.contains(&format!(":{TEST}:"))).map(str::to_owned);

@@ -26,6 +26,7 @@ pub fn description() -> utoipa::openapi::OpenApi {
     super::routes().describe(Description::openapi())
 }
 
+/// The header that asks to wait for the end of a task.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[allow(dead_code, reason = "it only describes")]
@@ -35,6 +36,7 @@ pub struct WaitHeader {
     prefer: Option<String>,
 }
 
+/// The query parameter that sets the lifetime of a document.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 #[allow(dead_code, reason = "it only describes")]
@@ -44,6 +46,7 @@ pub struct TtlParam {
     ttl: Option<crate::duration::HumanDuration>,
 }
 
+/// Filters of the list of tasks.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Query)]
 #[allow(dead_code, reason = "it only describes")]

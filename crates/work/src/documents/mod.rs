@@ -22,26 +22,37 @@ pub const DOCUMENT_BYTES_MAX: usize = 256 << 10;
 /// Its id is `<collection>:<id>`.
 pub struct Document;
 
+/// The state of a document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
+    /// The name of its collection; empty if there is no document.
     pub collection: String,
     /// `None` if there is no document.
     pub json: Option<JsonText>,
+    /// The time of its expiry, in milliseconds since the epoch; `None` if it stays.
     pub expires_at_ms: Option<u64>,
+    /// The time of its creation, in milliseconds since the epoch. Replacing the document keeps it.
     pub created_at_ms: u64,
+    /// The time of its last change, in milliseconds since the epoch.
     pub updated_at_ms: u64,
 }
 
+/// A command to a document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
+    /// Create the document, or replace it and its expiry.
     Put {
+        /// The whole new content.
         json: JsonText,
+        /// The time from now until it expires, in milliseconds; `None` if it stays.
         ttl_ms: Option<u64>,
     },
     /// A merge patch (RFC 7396). It keeps the expiry.
     Patch {
+        /// The members to change. A member that is `null` is removed.
         patch: JsonText,
     },
+    /// Erase the document and its history.
     Delete,
     /// Its time may be over.
     Expire,
@@ -50,28 +61,43 @@ pub enum Command {
 /// The whole document after a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
+    /// The time of the change, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The name of its collection.
     pub collection: String,
+    /// The whole new content.
     pub json: JsonText,
+    /// The time of its expiry, in milliseconds since the epoch; `None` if it stays.
     pub expires_at_ms: Option<u64>,
+    /// The time of its creation, in milliseconds since the epoch.
     pub created_at_ms: u64,
 }
 
+/// A document's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
+    /// To `Put`: there was no document before.
     Created,
+    /// To `Put`: the document was replaced. Also the reply to an `Expire` that does nothing.
     Changed,
     /// The whole document after the patch.
     Patched(JsonText),
+    /// To `Delete` and `Expire`: the document was erased.
     Deleted,
 }
 
+/// The reason why a document refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
+    /// The document does not exist, or has expired.
     #[error("there is no such document")]
     NotFound,
+    /// The patched document would exceed `DOCUMENT_BYTES_MAX`.
     #[error("the document would take {bytes} bytes; the limit is {DOCUMENT_BYTES_MAX}")]
-    TooLarge { bytes: usize },
+    TooLarge {
+        /// The size that it would have.
+        bytes: usize,
+    },
 }
 
 impl Entity for Document {

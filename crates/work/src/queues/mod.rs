@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 /// The list of all queues with settings, sorted by name.
 pub(crate) const ALL: &str = "all";
 
+/// The entity that holds the settings of a queue. Its id is the name of the queue.
 pub struct Queue;
 
 /// The settings of a queue.
@@ -47,6 +48,7 @@ pub const LEASE_DEFAULT: HumanDuration = HumanDuration::of_s(60);
 const RETENTION_DEFAULT: HumanDuration = HumanDuration::of_s(24 * 3600);
 
 impl Settings {
+    /// Duration of a lease for workers that do not ask for one, in milliseconds.
     pub fn lease_ms(&self) -> u64 {
         self.lease.unwrap_or(LEASE_DEFAULT).ms
     }
@@ -59,8 +61,10 @@ impl Settings {
     }
 }
 
+/// A command to a queue.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {
+    /// Replace all settings.
     Configure(Settings),
     /// Changes nothing. The idempotency key of a lease request then gets these leases as its answer.
     KeepLeases(Vec<KeptLease>),
@@ -71,14 +75,20 @@ pub enum Command {
 pub struct KeptLease {
     /// The last part of the task's id.
     pub task: String,
+    /// Number of the attempt, starting at 1.
     pub attempt: u32,
+    /// The token of the lease.
     pub token: u64,
+    /// The end of the lease, in milliseconds since the epoch.
     pub until_ms: u64,
 }
 
+/// A queue's reply to a command.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Reply {
+    /// To `Configure`: the settings after the command.
     Settings(Settings),
+    /// To `KeepLeases`: the leases of the command.
     Leases(Vec<KeptLease>),
 }
 

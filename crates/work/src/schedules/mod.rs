@@ -41,16 +41,23 @@ const KEPT_MS: u64 = 24 * 3_600_000;
 /// After this number of events, the history begins again with a snapshot.
 const EVENTS_MAX: u32 = 1000;
 
+/// The entity that enqueues a task at certain times. Its id is the name of the schedule.
 pub struct Schedule;
 
+/// The state of a schedule.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// `None` if there is no schedule.
     pub plan: Option<Plan>,
+    /// True while it enqueues no tasks by itself. `Trigger` still works.
     pub paused: bool,
+    /// The next time to run, in milliseconds since the epoch; `None` while it is paused, and after the last time.
     pub next_at_ms: Option<u64>,
+    /// `None` until it has enqueued a task.
     pub last: Option<Run>,
+    /// The time of its creation, in milliseconds since the epoch. A new plan keeps it.
     pub created_at_ms: u64,
+    /// The time of its last change or run, in milliseconds since the epoch.
     pub updated_at_ms: u64,
     /// Number of events since the last snapshot.
     events: u32,
@@ -59,8 +66,11 @@ pub struct State {
 /// The schedule as a client defined it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
+    /// The times at which it runs.
     pub timing: Timing,
+    /// The rule for times that the cluster has missed.
     pub missed: Missed,
+    /// The task to enqueue at each time.
     #[serde(with = "json::text")]
     pub task: EnqueueTask,
 }
@@ -81,15 +91,22 @@ pub enum Missed {
 /// The last task that was enqueued.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
+    /// The time for which it was scheduled, or at which it was triggered, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The id of the task.
     pub task: String,
 }
 
+/// A command to a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
+    /// Create the schedule, or replace its plan. A paused schedule stays paused.
     Put(Box<Plan>),
+    /// Erase the schedule. Tasks that it has enqueued stay.
     Delete,
+    /// Enqueue no more tasks until `Resume`.
     Pause,
+    /// Continue with the next time from now. Times during the pause get no task.
     Resume,
     /// Enqueue a task now.
     Trigger,
@@ -97,35 +114,52 @@ pub enum Command {
     Due,
 }
 
+/// A change to a schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// The whole state, after a new plan or after many events.
     Is(Box<State>),
+    /// A client paused the schedule.
     Paused {
+        /// The time of the change, in milliseconds since the epoch.
         at_ms: u64,
     },
+    /// A client resumed the schedule.
     Resumed {
+        /// The time of the change, in milliseconds since the epoch.
         at_ms: u64,
+        /// The next time to run; `None` if there is none.
         next_at_ms: Option<u64>,
     },
+    /// The schedule handled the times that were due, or a client triggered it.
     Ran {
+        /// The time of the decision, in milliseconds since the epoch.
         at_ms: u64,
+        /// The last task that this decision enqueued; `None` if it skipped all times.
         last: Option<Run>,
+        /// The next time to run; `None` if there is none, or if the schedule is paused.
         next_at_ms: Option<u64>,
     },
 }
 
+/// A schedule's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
+    /// The state of a schedule that `Put` has created.
     Created(Box<State>),
+    /// The state of an existing schedule after the command.
     Is(Box<State>),
+    /// The schedule does not exist any more.
     Deleted,
 }
 
+/// The reason why a schedule refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
+    /// The schedule does not exist, or is due for deletion.
     #[error("there is no such schedule")]
     NotFound,
+    /// The plan has no time in the future.
     #[error("its time has passed")]
     Past,
 }

@@ -26,6 +26,7 @@ pub struct Occurrence {
 }
 
 impl Occurrence {
+    /// The occurrence for the time `at_ms`. `created_at_ms` tells the schedule from earlier ones with the same name.
     pub fn at(plan: &Plan, context: &Context<'_>, created_at_ms: u64, at_ms: u64) -> Self {
         Self::named(plan, format!("{}:{created_at_ms}:{at_ms}", context.id))
     }
@@ -40,6 +41,7 @@ impl Occurrence {
         Self { key, id, task: plan.task.clone() }
     }
 
+    /// The effect that starts the job.
     pub fn effect(self) -> Effect {
         Effect::task_with_retry(HANDLER, self.key.clone(), self, RETRY)
     }

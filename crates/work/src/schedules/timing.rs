@@ -11,11 +11,24 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Timing {
     /// A cron expression, in a time zone of the IANA database.
-    Cron { expression: String, timezone: String },
+    Cron {
+        /// The cron expression, such as `0 9 * * *`.
+        expression: String,
+        /// The name of the time zone, such as `Europe/Berlin`.
+        timezone: String,
+    },
     /// An interval. It counts from `from_ms`.
-    Every { interval_ms: u64, from_ms: u64 },
+    Every {
+        /// The time between two runs, in milliseconds.
+        interval_ms: u64,
+        /// The time at which the plan was stored, in milliseconds since the epoch.
+        from_ms: u64,
+    },
     /// Once.
-    At { at_ms: u64 },
+    At {
+        /// The time of the run, in milliseconds since the epoch.
+        at_ms: u64,
+    },
 }
 
 /// The reason why a timing is wrong.

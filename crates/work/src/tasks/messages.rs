@@ -5,36 +5,55 @@ use crate::json::JsonText;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+/// A command to a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
+    /// Create the task. If it exists, change nothing and reply `CreatedBefore`.
     Create(Box<Spec>),
     /// Create nothing: another task has the same unique key and has not ended. The answer proves that this was seen by
     /// the owner of the shard, and is kept for the idempotency key.
     Refer {
+        /// The id of the task that has the unique key.
         to: String,
     },
+    /// From the dispatcher: start an attempt, if the task is ready.
     Lease {
+        /// The name of the worker that gets the task.
         worker: String,
+        /// Duration of the lease, in milliseconds. The task's deadline can shorten it.
         lease_ms: u64,
     },
+    /// From a worker: set a new end of its lease.
     Extend {
+        /// The token of the current lease.
         token: u64,
+        /// The time from now until the lease ends, in milliseconds. The task's deadline can shorten it.
         lease_ms: u64,
     },
+    /// From a worker: the attempt succeeded.
     Complete {
+        /// The token of the current lease.
         token: u64,
+        /// The value that the worker returns, if any.
         result: Option<JsonText>,
     },
+    /// From a worker: the attempt failed.
     Fail {
+        /// The token of the current lease.
         token: u64,
+        /// The worker's description of the failure.
         error: String,
+        /// False fails the task, even if it has attempts left.
         retry: bool,
+        /// The pause before the next attempt, in milliseconds; `None` uses the task's backoff.
         delay_ms: Option<u64>,
     },
     /// Undo a lease whose attempt has not started.
     Release {
+        /// The token of the lease to undo.
         token: u64,
     },
+    /// End a task that waits or runs. A running task loses its lease.
     Cancel,
     /// A time in the task may have come: of its start, its lease, its deadline or its deletion.
     Wake,
@@ -43,8 +62,11 @@ pub enum Command {
     /// Like [`Command::Lease`], for a request with an idempotency key. The token of the lease names that request. May be
     /// repeated.
     LeaseFor {
+        /// The name of the worker that gets the task.
         worker: String,
+        /// Duration of the lease, in milliseconds. The task's deadline can shorten it.
         lease_ms: u64,
+        /// The number that names the request. The same number gets the current lease again.
         request: u64,
     },
     /// Like [`Command::Wake`], but a task whose deadline has passed while it waited leaves no dead letter.
@@ -53,6 +75,7 @@ pub enum Command {
     ReferWith(Box<Holder>),
     /// Like [`Command::Create`], with more options.
     CreateWith {
+        /// The data of the new task.
         spec: Box<Spec>,
         /// See [`Later::key`](super::Later::key).
         key: Option<Arc<str>>,
@@ -65,7 +88,9 @@ pub enum Command {
     /// Like [`Command::Release`], from a worker that cannot run the task. The task pauses, and goes to the end of its
     /// queue.
     HandBack {
+        /// The token of the current lease.
         token: u64,
+        /// Says why the worker cannot run the task. It becomes `last_error`.
         reason: String,
     },
     /// Like [`Command::Retry`], but it is refused unless it takes effect.
@@ -75,6 +100,7 @@ pub enum Command {
     },
     /// Cancel the task if it waits, and has a sequence number below `bound`.
     Purge {
+        /// The lowest sequence number that the purge does not cancel.
         bound: u64,
     },
     /// Delete an ended task.
@@ -84,74 +110,108 @@ pub enum Command {
 /// The task that had a unique key when another one asked for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
+    /// The id of that task.
     pub id: String,
+    /// Its version at that time.
     pub version: u64,
+    /// Its state at that time.
     pub state: State,
 }
 
+/// An event of a task: a fact and its time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
+    /// The time of the change, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// The change to the task.
     pub fact: Fact,
 }
 
+/// A change to a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fact {
+    /// The task was enqueued.
     Created(Box<Spec>),
     /// Its delay, or the pause after a failed attempt, is over.
     Queued,
+    /// An attempt started under this lease.
     Leased(Lease),
+    /// The worker set a new end of its lease.
     Extended {
+        /// The new end of the lease, in milliseconds since the epoch.
         until_ms: u64,
     },
     /// The attempt failed; the next one may start at `retry_at_ms`.
     AttemptFailed {
+        /// The worker's description of the failure.
         error: String,
+        /// The end of the pause, in milliseconds since the epoch.
         retry_at_ms: u64,
     },
+    /// The lease ran out. The attempt counts, and the task is ready again.
     LeaseLost {
+        /// The text that becomes `last_error`.
         error: String,
     },
+    /// The lease was undone. The attempt does not count, and the task is ready again.
     Released,
+    /// The worker completed the task.
     Succeeded {
+        /// The value that the worker returned, if any.
         result: Option<JsonText>,
     },
+    /// The task was given up: no attempt or no time is left, or the worker asked for no retry.
     Failed {
+        /// The text that becomes `last_error`.
         error: String,
     },
+    /// The task was cancelled or purged before it ended.
     Cancelled,
+    /// The failed task is ready again, with all its attempts.
     Retried {
+        /// The new deadline, in milliseconds since the epoch; `None` if the task has none.
         deadline_ms: Option<u64>,
     },
     /// Like [`Fact::Created`], with [`Later::key`](super::Later::key).
     CreatedWithKey {
+        /// The data of the new task.
         spec: Box<Spec>,
+        /// The customer or tenant in whose turn the task runs.
         key: Arc<str>,
     },
     /// The attempt does not count; the next one may start at `until_ms`.
     HandedBack {
+        /// Says why the worker could not run the task.
         reason: String,
+        /// The end of the pause, in milliseconds since the epoch.
         until_ms: u64,
     },
     /// Replaces the whole state. `completed_by` is the token of the lease in which the task succeeded.
     Deleted {
+        /// The data of the task, without its payload and its unique key.
         spec: Box<Spec>,
+        /// The token of the lease in which the task succeeded; `None` if it did not succeed.
         completed_by: Option<u64>,
     },
 }
 
+/// A task's reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
+    /// This command created the task.
     Created(Creation),
     /// The same request created it before.
     CreatedBefore(Creation),
     /// The task that has the unique key.
     Other {
+        /// The id of that task.
         id: String,
     },
+    /// To `Lease` and `LeaseFor`: the lease that the worker gets.
     Leased(Lease),
     /// The task after the change.
     Task(Box<State>),
+    /// The command had nothing to do, or it deleted the task.
     Nothing,
     /// Like [`Reply::Other`], with the task as it was then.
     Holder(Box<Holder>),
@@ -162,34 +222,59 @@ pub enum Reply {
 /// The values chosen at the creation of a task. With the request, they give the first answer again at any time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Creation {
+    /// The time of the creation, in milliseconds since the epoch.
     pub at_ms: u64,
+    /// Earliest time of the first attempt, in milliseconds since the epoch.
     pub run_at_ms: u64,
+    /// The time at which the task is given up, in milliseconds since the epoch; `None` if it has no deadline.
     pub deadline_ms: Option<u64>,
+    /// Maximum number of attempts, from the task, its queue or the default.
     pub attempts_max: u32,
 }
 
+/// The reason why a task refused a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
+    /// The task was never created, was deleted, or is past its retention.
     #[error("there is no such task")]
     NotFound,
     /// The token belongs to no lease of the task, or to one that has run out.
     #[error("the lease is lost; the task is {status}")]
-    LeaseLost { status: Status },
+    LeaseLost {
+        /// The status of the task.
+        status: Status,
+    },
+    /// The task cannot be cancelled, because it has succeeded or failed.
     #[error("the task is {status}")]
-    Ended { status: Status },
+    Ended {
+        /// The status in which it ended.
+        status: Status,
+    },
     /// It cannot be leased now.
     #[error("the task is not ready")]
     NotReady,
     /// Only a failed task can be retried.
     #[error("the task is {status}; only a failed task can be retried")]
-    NotFailed { status: Status },
+    NotFailed {
+        /// The current status of the task.
+        status: Status,
+    },
     /// Only an ended task can be deleted.
     #[error("the task is {status}; cancel it before you delete it")]
-    NotEnded { status: Status },
+    NotEnded {
+        /// The current status of the task.
+        status: Status,
+    },
     /// Another task has its unique key.
     #[error("the task {by} has the same `unique_key`; retry when that one has ended")]
-    KeyTaken { by: String },
+    KeyTaken {
+        /// The id of the task that has the unique key.
+        by: String,
+    },
     /// An entity's job waits for the task, or is a dead letter because of it.
     #[error("the task belongs to a job of {entity}; if it has failed, retry or discard the job's dead letter")]
-    OfJob { entity: String },
+    OfJob {
+        /// The entity that requested the job.
+        entity: String,
+    },
 }

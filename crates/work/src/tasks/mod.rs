@@ -38,6 +38,7 @@ use std::sync::Arc;
 /// Bounds of the pause after a hand-back. Between them, it is a tenth of the time since the first one.
 const HAND_BACK_PAUSE_MS: (u64, u64) = (500, 30_000);
 
+/// The entity of one item of a queue, which a worker outside the cluster leases.
 pub struct Task;
 
 impl Entity for Task {

@@ -11,17 +11,20 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetrySettings {
+    /// Maximum number of attempts, including the first.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 1_000_000)]
     pub attempts_max: Option<u32>,
     /// Pause before the second attempt. It doubles with each further one, ±50 %.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff_min: Option<HumanDuration>,
+    /// The pause stops doubling at this duration. The ±50 % still apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff_max: Option<HumanDuration>,
 }
 
 impl RetrySettings {
+    /// The settings as a retry policy, with 0 for each one that is absent.
     pub fn rules(&self) -> Retry {
         let ms = |duration: Option<HumanDuration>| duration.map_or(0, |duration| duration.ms);
         Retry {
@@ -32,6 +35,7 @@ impl RetrySettings {
         }
     }
 
+    /// Returns all wrong fields. `at` is put before their names, such as `retry.`.
     pub fn errors(&self, at: &str) -> Vec<FieldError> {
         let mut errors = Vec::new();
         let mut wrong = |field: &str, detail: String| errors.push(FieldError { field: format!("{at}{field}"), detail });

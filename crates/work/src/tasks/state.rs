@@ -9,17 +9,22 @@ use utoipa::ToSchema;
 
 pub const PRIORITY_MAX: u8 = 9;
 
+/// The state of a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// `None` until the task is created.
     pub spec: Option<Spec>,
+    /// Says if the task waits, is ready, runs or has ended.
     pub phase: Phase,
     /// Number of attempts that have started.
     pub attempts: u32,
+    /// The value that its worker returned; `None` unless the task succeeded with one.
     pub result: Option<JsonText>,
+    /// The text of the last failure, lost lease or hand-back. A later success keeps it.
     pub last_error: Option<String>,
     /// The token of the last lease that its worker ended. The worker may repeat that request.
     pub settled_token: Option<u64>,
+    /// The time of its last event, in milliseconds since the epoch.
     pub updated_at_ms: u64,
     /// Must stay the last field, and a state the last part of whatever contains it.
     #[serde(default)]
@@ -50,53 +55,75 @@ pub struct HandedBack {
 /// The data that a task is created with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spec {
+    /// The name of its queue.
     pub queue: String,
+    /// The JSON that the worker gets.
     pub payload: JsonText,
+    /// From 0 to `PRIORITY_MAX`. Tasks with higher numbers come first.
     pub priority: u8,
     /// Sorts the tasks of a queue with the same priority, and all lists for clients.
     pub sequence: u64,
+    /// Until the task ends, its queue creates no other task with this key.
     pub unique_key: Option<String>,
+    /// Earliest time of the first attempt, in milliseconds since the epoch.
     pub run_at_ms: u64,
+    /// The time at which the task is given up, in milliseconds since the epoch; `None` if it has no deadline.
     pub deadline_ms: Option<u64>,
+    /// The rules for retries and retention, fixed at its creation.
     pub policy: Policy,
     /// The entity whose effect it is: see `crate::jobs::effects`.
     pub requested_by: Option<String>,
+    /// The time of its creation, in milliseconds since the epoch. The entity sets it.
     pub created_at_ms: u64,
 }
 
 /// The rules for retries and for the end, from the task and its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
+    /// The number of attempts, and the pauses between them.
     pub retry: Retry,
     /// Time for which an ended task is kept.
     pub retention_ms: u64,
 }
 
+/// The stage of a task's life. Clients see a `Status` that follows from it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     /// Until its start time, or until the next attempt.
     Waiting {
+        /// The time at which it becomes ready, in milliseconds since the epoch.
         until_ms: u64,
     },
+    /// A worker can lease it.
     #[default]
     Ready,
+    /// A worker has this lease.
     Running(Lease),
+    /// No further attempt starts, unless a failed task is retried.
     Ended(End),
 }
 
+/// A worker's right to run one attempt at a task, for a limited time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
+    /// Identifies the lease. The worker sends it with each command about the attempt.
     pub token: u64,
+    /// The name of the worker that has the lease.
     pub worker: String,
     /// Number of this attempt, starting at 1.
     pub attempt: u32,
+    /// The end of the lease, in milliseconds since the epoch.
     pub until_ms: u64,
 }
 
+/// The way in which a task ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum End {
+    /// A worker completed it.
     Succeeded,
+    /// It was given up.
     Failed,
+    /// It was cancelled or purged. A deleted task has this end, too.
     Cancelled,
 }
 
@@ -104,18 +131,26 @@ pub enum End {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
+    /// The task waits for its start time.
     Scheduled,
+    /// The task waits for a worker, or for the end of a pause between attempts.
     Queued,
+    /// A worker has leased the task.
     Running,
+    /// A worker has completed the task.
     Succeeded,
+    /// The task was given up: no attempt or no time is left, or its worker asked for no retry.
     Failed,
+    /// The task was cancelled or purged before it ended.
     Cancelled,
 }
 
 impl Status {
+    /// Every status, in the order of declaration.
     pub const ALL: [Self; 6] =
         [Self::Scheduled, Self::Queued, Self::Running, Self::Succeeded, Self::Failed, Self::Cancelled];
 
+    /// The name in the API, such as `queued`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Scheduled => "scheduled",
@@ -127,6 +162,7 @@ impl Status {
         }
     }
 
+    /// True for `Succeeded`, `Failed` and `Cancelled`.
     pub fn has_ended(self) -> bool {
         matches!(self, Self::Succeeded | Self::Failed | Self::Cancelled)
     }
@@ -139,6 +175,7 @@ impl fmt::Display for Status {
 }
 
 impl State {
+    /// The status that follows from the stored events. It ignores times that have passed since.
     pub fn status(&self) -> Status {
         match &self.phase {
             Phase::Waiting { .. } if self.attempts == 0 && self.later.handed_back.is_none() => Status::Scheduled,
@@ -291,6 +328,7 @@ pub fn rank_of(place: u64) -> usize {
 }
 
 impl Spec {
+    /// The values that were chosen at the creation, for the reply.
     pub fn creation(&self) -> Creation {
         Creation {
             at_ms: self.created_at_ms,

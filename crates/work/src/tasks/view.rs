@@ -10,25 +10,34 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = QueueTask)]
 pub struct TaskView {
+    /// Identifies the task. It contains the name of its queue.
     #[schema(example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6")]
     pub id: String,
+    /// The name of its queue.
     #[schema(example = "mail")]
     pub queue: String,
+    /// `scheduled` until its start time, `queued` while it waits for an attempt, and `running` while it is leased. With
+    /// any other status it has ended.
     #[schema(inline)]
     pub status: Status,
+    /// The JSON that the task was enqueued with, for its worker.
     #[schema(value_type = Value)]
     pub payload: JsonText,
     /// The value that its worker returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Value, nullable = false)]
     pub result: Option<JsonText>,
+    /// The text of the last failure, lost lease or hand-back. A later success keeps it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub last_error: Option<String>,
     /// Number of attempts that have started.
     pub attempts: u32,
+    /// Maximum number of attempts, including the first.
     pub attempts_max: u32,
+    /// From 0 to 9. Tasks with higher numbers come first.
     pub priority: u8,
+    /// Until the task ends, its queue creates no other task with this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub unique_key: Option<String>,
@@ -44,6 +53,7 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
     pub next_attempt_at: Option<String>,
+    /// The time at which the task is given up if it has not ended. Absent if it has no deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
     pub deadline_at: Option<String>,
@@ -55,9 +65,12 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
     pub lease_until: Option<String>,
+    /// Increases with every change. It is also the `ETag`.
     pub version: u64,
+    /// The time at which the task was enqueued.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// The time of its last change.
     #[schema(format = DateTime)]
     pub updated_at: String,
 }

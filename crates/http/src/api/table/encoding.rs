@@ -19,6 +19,7 @@ const SAMPLE_BYTES: usize = 512;
 /// The text of a file. Bytes that its encoding does not have are U+FFFD.
 #[derive(Debug)]
 pub struct Decoded<'a> {
+    /// The decoded content, without a byte order mark.
     pub text: Cow<'a, str>,
     /// True if the file names no encoding and is not Unicode, so that it was read as Windows-1252.
     pub is_guessed: bool,

@@ -12,9 +12,11 @@ const EXCERPT_CHARS_MAX: usize = 80;
 /// The part of a file that an error is about.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Position<'a> {
+    /// The line in the file, from 1; `None` if the error is not about one line.
     pub line: Option<usize>,
     /// As the header of the file has it.
     pub column: Option<&'a str>,
+    /// The content of the wrong cell, if the error is about one.
     pub value: Option<&'a str>,
 }
 
@@ -38,6 +40,7 @@ struct Listed {
 }
 
 impl Position<'_> {
+    /// The position of a whole line, counted from 1.
     pub fn line(line: usize) -> Self {
         Self { line: Some(line), ..Self::default() }
     }

@@ -15,13 +15,16 @@ use serde_json::Value;
 /// The form of an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
+    /// Comma-separated values, with a header line.
     Csv,
+    /// One JSON object per line.
     JsonLines,
     /// CSV with a byte order mark, in which text that looks like a number stays text.
     Excel,
 }
 
 impl Format {
+    /// Takes the query parameter `format`. The default is CSV.
     pub fn of(params: &mut Params) -> Result<Self, Problem> {
         let words = [("csv", Self::Csv), ("jsonl", Self::JsonLines), ("excel", Self::Excel)];
         Ok(params.choice("format", &words)?.unwrap_or(Self::Csv))
@@ -37,6 +40,7 @@ impl Format {
 
 /// The columns of a resource in a CSV export: their names, and the places of their values in its JSON.
 pub trait Columns: Serialize {
+    /// For each column, its name and the JSON pointer to its value.
     const COLUMNS: &'static [(&'static str, &'static str)];
     /// The names of further columns, with numbers that are computed.
     const FIGURES: &'static [&'static str] = &[];

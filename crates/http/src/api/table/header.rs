@@ -10,7 +10,9 @@ const TITLE_BYTES_MAX: usize = 256 << 10;
 /// A table's header, and the records below it.
 #[derive(Debug)]
 pub struct Table<'a> {
+    /// The row that names the columns.
     pub header: Record<'a>,
+    /// The rows below the header.
     pub records: Records<'a>,
 }
 

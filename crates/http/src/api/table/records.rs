@@ -22,7 +22,9 @@ pub struct Record<'a> {
 /// A record whose end cannot be found. No record follows it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Malformed {
+    /// The line at which reading stopped, from 1.
     pub line: usize,
+    /// Says what is wrong, for people.
     pub detail: &'static str,
 }
 
@@ -60,6 +62,7 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
+    /// Reads `text` from its first line, with `separator` between the cells.
     pub fn new(text: &'a str, separator: char) -> Self {
         Self { rest: text, line: 1, separator }
     }

@@ -15,7 +15,9 @@ use serde::{Deserialize, de::DeserializeOwned};
 
 /// Rows that a client sends: CSV with a head line, JSON Lines, or a JSON object with `items`.
 pub struct Rows<T> {
+    /// The parsed rows, in the order of the body.
     pub rows: Vec<T>,
+    /// The body before parsing.
     pub bytes: Bytes,
 }
 

@@ -51,6 +51,7 @@ pub enum Syntax {
     Delimited,
     /// One JSON value.
     Json,
+    /// One JSON value per line.
     JsonLines,
 }
 

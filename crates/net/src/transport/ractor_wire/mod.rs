@@ -60,14 +60,19 @@ const SESSION_FRAME_BYTES_MAX: u64 = (FRAME_BYTES_MAX + BATCH_BYTES_MAX) as u64;
 /// An error while starting the node links.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The options are invalid. The text describes the problem.
     #[error("node links: {0}")]
     Options(String),
+    /// The node's name is empty or too long. Contains its length in bytes.
     #[error("node links: the name must have 1 to 255 bytes, not {0}")]
     Name(usize),
+    /// The cluster secret is empty.
     #[error("node links: the cluster secret is empty")]
     NoSecret,
+    /// `ractor` cannot start an actor.
     #[error("node links: {0}")]
     Actor(#[from] ractor::SpawnErr),
+    /// The node server of `ractor_cluster` stopped while it was starting.
     #[error("node links: the node server stopped while starting")]
     Stopped,
 }

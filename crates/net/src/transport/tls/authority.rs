@@ -20,6 +20,7 @@ pub struct Authority {
 
 /// A certificate and its key, both as PEM text.
 pub struct Issued {
+    /// The X.509 certificate. It is not secret.
     pub certificate: String,
     /// PKCS #8. Anyone who has it can act as the node, or as the authority.
     pub key: String,

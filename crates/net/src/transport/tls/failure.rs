@@ -13,6 +13,7 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Explains an error of a connection. `None` if it is not a TLS error.
     pub fn of(error: &io::Error) -> Option<Self> {
         use CertificateError as Bad;
         use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage, NoCertificatesPresented};

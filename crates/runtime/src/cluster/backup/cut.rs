@@ -56,6 +56,7 @@ pub struct Backup {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the backup broke off: {detail}")]
 pub struct BrokenOff {
+    /// The cause, for the operator.
     pub detail: String,
 }
 
@@ -98,6 +99,7 @@ impl Cluster {
 }
 
 impl Backup {
+    /// The description with which the file begins.
     pub fn header(&self) -> &BackupHeader {
         &self.header
     }

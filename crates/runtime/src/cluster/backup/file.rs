@@ -52,6 +52,7 @@ const END_BYTES: usize = 2 + 8 + 8 + 32;
 /// The description of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupHeader {
+    /// The random id of this backup.
     pub backup: BackupId,
     /// The cluster from which it was taken.
     pub cluster: ClusterId,
@@ -74,6 +75,7 @@ pub struct BackupHeader {
 pub struct DamagedBackup {
     /// The start of the damaged section.
     pub at: u64,
+    /// A description of the damage.
     pub detail: String,
 }
 
@@ -145,6 +147,7 @@ fn encode_end(shard: ShardId, sum: Sum) -> Vec<u8> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RawSection {
     kind: u8,
+    /// The contents of the section, without its head.
     pub body: Bytes,
 }
 
@@ -154,14 +157,17 @@ impl RawSection {
         Self { kind: REFERENCE, body }
     }
 
+    /// A section that contains a block of chunks.
     pub fn block(body: Bytes) -> Self {
         Self { kind: BLOCK, body }
     }
 
+    /// True if the section contains a block of chunks.
     pub fn is_block(&self) -> bool {
         self.kind == BLOCK
     }
 
+    /// True if the section stands in place of a block in a store.
     pub fn is_reference(&self) -> bool {
         self.kind == REFERENCE
     }
@@ -187,6 +193,7 @@ pub struct Sections {
 }
 
 impl Sections {
+    /// Adds the next bytes of the file, in a part of any size.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.fed.extend_from_slice(bytes);
     }
@@ -264,18 +271,27 @@ pub fn magic() -> Bytes {
 /// A checked part of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Section {
+    /// The first section, which describes the backup.
     Header(BackupHeader),
+    /// Some pairs of one shard.
     Chunk {
+        /// The shard that the pairs belong to.
         shard: ShardId,
         /// Starts with 0 in each shard.
         number: u64,
+        /// The encoded pairs.
         chunk: Bytes,
+        /// The same pairs, decoded.
         pairs: Pairs,
     },
+    /// Follows the last chunk of a shard.
     End {
+        /// The shard that is complete.
         shard: ShardId,
+        /// The sum over all chunks of the shard.
         sum: Sum,
     },
+    /// The last section: the backup is complete.
     Trailer,
 }
 
@@ -322,6 +338,7 @@ impl Default for BackupReader {
 }
 
 impl BackupReader {
+    /// Adds the next bytes of the file, in a part of any size.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.sections.feed(bytes);
     }

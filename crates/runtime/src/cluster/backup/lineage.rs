@@ -15,6 +15,7 @@ const NO_SHARD: ShardId = ShardId(u16::MAX);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Lineage {
+    /// The cluster whose ancestors are listed.
     pub cluster: ClusterId,
     /// For each ancestor, the time of its backup that was restored, in milliseconds since the epoch. Builds of format 2
     /// did not record the time.

@@ -40,12 +40,17 @@ const FORMAT_1_BYTES_MAX: usize = u32::MAX as usize;
 /// A restored backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestoredBackup {
+    /// The id from the backup's header.
     pub backup: BackupId,
     /// The cluster from which it was taken.
     pub cluster: ClusterId,
+    /// The time of the backup, in milliseconds since the epoch.
     pub taken_at_ms: u64,
+    /// Number of shards of this cluster. The backup may have another number.
     pub shards: u16,
+    /// Number of key-value pairs in the backup.
     pub pairs: u64,
+    /// Size of the backup file.
     pub bytes: u64,
     /// The backup had already been restored and nothing was done now. Later writes were kept.
     pub was_before: bool,
@@ -54,6 +59,7 @@ pub struct RestoredBackup {
 /// The reason why a backup was not restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
+    /// The file is not a backup, or it is damaged or incomplete.
     #[error("the backup is damaged: {0}")]
     Damaged(#[from] DamagedBackup),
     /// The caller's source failed. Restoring the same backup again continues, however much was read.
@@ -64,10 +70,17 @@ pub enum RestoreError {
     Incompatible(String),
     /// Nothing happened.
     #[error("shard {shard} holds data: a backup is restored into a new cluster, which has taken no writes yet")]
-    NotEmpty { shard: ShardId },
+    NotEmpty {
+        /// A shard that holds data.
+        shard: ShardId,
+    },
     /// Another client has begun to restore another backup since.
     #[error("another backup is being restored into shard {shard}")]
-    Superseded { shard: ShardId },
+    Superseded {
+        /// The shard that refused the step.
+        shard: ShardId,
+    },
+    /// The runtime could not answer a step of the restore.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }

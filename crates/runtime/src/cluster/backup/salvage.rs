@@ -50,7 +50,9 @@ pub struct Salvage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SalvagedShard {
+    /// The shard's number.
     pub shard: ShardId,
+    /// The node's part in the shard, which tells how complete its data is.
     pub coverage: Coverage,
     /// The time of its latest event, in milliseconds since the epoch.
     pub last_change_ms: Option<u64>,
@@ -77,14 +79,21 @@ pub enum Coverage {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SalvageError {
+    /// The store cannot be copied, opened or read.
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    /// The node has never joined a cluster.
     #[error("the node has never joined a cluster, so it has no data")]
     NoMember,
+    /// The node has no data of any shard.
     #[error("the node has no data of any shard")]
     NoShards,
+    /// The node stopped during a restore, so its data is incomplete.
     #[error("a backup was being restored into shard {shard}: restore that backup into a new cluster")]
-    Restoring { shard: ShardId },
+    Restoring {
+        /// A shard whose restore had not ended.
+        shard: ShardId,
+    },
     /// The temporary copy or the backup cannot be written.
     #[error(transparent)]
     Io(#[from] io::Error),

@@ -72,6 +72,7 @@ impl Key {
 }
 
 impl Feed {
+    /// Creates an empty feed. `boot` is the random number of this process.
     pub fn new(boot: u64) -> Self {
         Self { boot, state: Mutex::default(), last: watch::Sender::new(0), roster: Notify::new() }
     }
@@ -167,10 +168,12 @@ impl Feed {
         }
     }
 
+    /// Records that a fault has begun.
     pub fn fault_began(&self, fault: Fault) {
         self.begin(&mut self.state.lock(), fault);
     }
 
+    /// Records that an injected fault has ended.
     pub fn fault_ended(&self, fault: &FaultStatus) {
         self.end(&mut self.state.lock(), &Key::Injected(fault.id));
     }

@@ -11,30 +11,45 @@ use std::collections::BTreeSet;
 /// An effect that waits for delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outgoing {
+    /// The entity that requested the effect.
     pub from: EntityKey,
+    /// The command or the job to deliver.
     pub delivery: Delivery,
+    /// The causal chain that the effect belongs to.
     pub chain: CausalChain,
 }
 
+/// The contents of an effect in the outbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Delivery {
-    Tell { to: EntityKey, command: Versioned },
+    /// A command to an entity.
+    Tell {
+        /// The receiver.
+        to: EntityKey,
+        /// The encoded command.
+        command: Versioned,
+    },
+    /// A job for a handler.
     Task(QueuedTask),
 }
 
 /// A task and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueuedTask {
+    /// The job as the entity requested it.
     pub task: Task,
     /// The number under which the task was first requested, if it was a dead letter since and has a new one. The
     /// handler's idempotency key contains the first number, so the key never changes.
     pub first_number: Option<u64>,
+    /// The time of the request or of the operator's retry, in milliseconds since the epoch.
     pub queued_at_ms: u64,
+    /// The time at which the job is given up, in milliseconds since the epoch; `None` if it has no deadline.
     pub deadline_ms: Option<u64>,
     /// Number of failed attempts.
     pub attempts: u32,
     /// Earliest time of the next attempt.
     pub next_at_ms: u64,
+    /// The error of the last failed attempt; `None` if none has failed.
     pub last_error: Option<String>,
 }
 

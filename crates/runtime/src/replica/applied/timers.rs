@@ -9,9 +9,13 @@ use serde::{Deserialize, Serialize};
 /// A command that an entity gets at a later time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timer {
+    /// The entity that set the timer and gets the command.
     pub entity: EntityKey,
+    /// Identifies the timer within its entity.
     pub name: String,
+    /// The encoded command.
     pub command: Versioned,
+    /// The causal chain that the command continues when the timer fires.
     pub chain: CausalChain,
 }
 

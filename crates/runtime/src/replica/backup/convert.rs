@@ -5,6 +5,7 @@ use crate::replica::Registry;
 
 /// The contents of a whole backup.
 pub struct Unpacked {
+    /// The time of the backup, in milliseconds since the epoch.
     pub taken_at_ms: u64,
     /// All shards, starting with 0.
     pub shards: Vec<(ShardHead, Pairs)>,

@@ -57,12 +57,14 @@ struct Place {
 }
 
 impl Pinned {
+    /// Pins the present state. Entries that are applied later do not change the result.
     pub fn of(state: &mut AppliedState) -> Result<Self, Error> {
         state.settle()?;
         let entities = Mutex::new(Entities { found: Vec::new(), next: Some(b"e".to_vec()) });
         Ok(Self { head: state.head(), state: state.overlay.pin(), entities })
     }
 
+    /// The shard's log position and counters at the time of the pin.
     pub fn head(&self) -> &ShardHead {
         &self.head
     }

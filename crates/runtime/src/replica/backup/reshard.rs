@@ -25,11 +25,15 @@ const MERGED_MAX: usize = 8;
 
 /// A chunk for a new shard, with its number there.
 pub struct NewChunk {
+    /// The new shard that gets the chunk.
     pub shard: ShardId,
+    /// Starts with 0 in each new shard.
     pub number: u64,
+    /// The encoded pairs.
     pub chunk: Bytes,
 }
 
+/// Converts the chunks of a backup into chunks for another number of shards.
 pub struct Reshard {
     registry: Arc<Registry>,
     old: Vec<OldShard>,

@@ -32,20 +32,39 @@ const UNWRITTEN_MAX: usize = 16 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restore {
     /// Begins the restore. The shard must be empty, and serves nothing from now on.
-    Begin { cluster: ClusterId, head: ShardHead },
+    Begin {
+        /// The cluster from which the backup was taken.
+        cluster: ClusterId,
+        /// The counters and origins with which the shard continues.
+        head: ShardHead,
+    },
     /// Adds the next pairs, as the backup contains them.
-    Chunk { number: u64, chunk: Bytes },
+    Chunk {
+        /// Starts with 0 in each shard.
+        number: u64,
+        /// The encoded pairs.
+        chunk: Bytes,
+    },
     /// Checks that all pairs have arrived: their sum must be this one.
-    End { sum: Sum },
+    End {
+        /// The expected sum over all chunks of the shard.
+        sum: Sum,
+    },
     /// Ends the restore. The shard serves again.
     Open,
     /// Cancels the restore: deletes up to `limit` rows. When none is left, the shard is empty and serves again.
-    Clear { limit: u32 },
+    Clear {
+        /// Maximum number of rows that this step deletes.
+        limit: u32,
+    },
     /// Checks if a restore could begin. Never part of a log entry.
     Probe,
     /// Like `Open`, and sets the shard's version floor. The leader proposes it in place of `Open` if every member reads
     /// format 3.
-    OpenAbove { version_floor: u64 },
+    OpenAbove {
+        /// A version above those of all undone writes: the time of the restore in microseconds.
+        version_floor: u64,
+    },
 }
 
 /// The reason why a step was refused. Nothing has changed.
@@ -76,9 +95,11 @@ impl Declined {
 /// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreAnswer {
+    /// The step succeeded.
     Done,
     /// This backup was completely restored before.
     Before,
+    /// The shard refused the step. Nothing has changed.
     Declined(Declined),
 }
 
@@ -109,6 +130,7 @@ pub struct Restores {
 }
 
 impl Restores {
+    /// True if a restore has begun and the shard does not serve yet.
     pub fn under_way(&self) -> bool {
         self.now.is_some()
     }
@@ -128,6 +150,7 @@ impl Restores {
         self.version_floor
     }
 
+    /// The shards of other clusters that assigned effect numbers. Empty if the shard was never restored.
     pub fn origins(&self) -> &[Origin] {
         self.past.as_ref().map_or(&[], |past| &past.origins)
     }

@@ -9,7 +9,9 @@ use std::fmt;
 /// A chunk of a pinned shard, and the place to continue from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
+    /// The encoded pairs.
     pub chunk: Bytes,
+    /// Number of pairs in the chunk.
     pub pairs: u32,
     /// For the reader of the pinned shard only; `None` at the end.
     pub next: Option<Vec<u8>>,
@@ -20,6 +22,7 @@ pub struct Part {
 pub struct BackupId(#[serde(with = "bits128")] pub u128);
 
 impl BackupId {
+    /// Creates the id of a new backup.
     pub fn random() -> Self {
         Self(rand::random())
     }
@@ -34,9 +37,11 @@ impl fmt::Display for BackupId {
 /// The head of a shard's part in a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardHead {
+    /// The shard's number.
     pub shard: ShardId,
     /// Term and index of the last entry in the backup.
     pub term: u64,
+    /// The index of the last log entry in the backup.
     pub index: u64,
     /// The highest number assigned to an effect,
     pub effects: u64,
@@ -56,7 +61,9 @@ pub struct ShardHead {
 pub struct Origin {
     /// The last of these numbers here.
     pub effects: u64,
+    /// The cluster that assigned the numbers.
     pub cluster: ClusterId,
+    /// The shard's number in that cluster.
     pub shard: ShardId,
     /// The offset that was added to that shard's numbers.
     pub offset: u64,
@@ -65,7 +72,9 @@ pub struct Origin {
 /// The versions in which the events and commands of an entity type are encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TypeVersions {
+    /// The type's `Entity::EVENT_VERSION`.
     pub event: u16,
+    /// The type's `Entity::COMMAND_VERSION`.
     pub command: u16,
 }
 
@@ -103,6 +112,7 @@ pub fn is_copied(key: &[u8]) -> bool {
     key.len() <= keys::BYTES_MAX && RANGES.iter().any(|(start, end)| *start <= key && key < *end)
 }
 
+/// Encodes pairs as a chunk. Fails if the result is too large.
 pub fn encode_chunk(pairs: &Pairs) -> Result<Bytes, codec::Error> {
     wire::encode("chunk of a backup", pairs).map(Bytes::from)
 }
@@ -125,13 +135,16 @@ pub fn decode_chunk(chunk: &[u8]) -> Result<Pairs, codec::Error> {
 /// The sum over a shard's chunks so far, in order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sum {
+    /// Number of chunks.
     pub chunks: u64,
+    /// Number of pairs in all chunks.
     pub pairs: u64,
     /// `BLAKE3(hash before · chunk)`
     pub hash: [u8; 32],
 }
 
 impl Sum {
+    /// Returns the sum after one more chunk, which contains `pairs` pairs.
     #[must_use]
     pub fn and(self, chunk: &[u8], pairs: usize) -> Self {
         let mut hasher = blake3::Hasher::new();

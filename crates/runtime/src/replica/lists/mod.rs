@@ -20,21 +20,29 @@ pub use rows::{Versions, of};
 
 /// Maximum number of entries in one answer.
 pub const ENTRIES_MAX: u32 = 101;
+/// A request to one shard for a part of a list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ListRequest {
+    /// The group of the shard.
     pub group: GroupId,
+    /// Selects the entries.
     pub asked: ListQuery,
+    /// The required freshness.
     pub consistency: Consistency,
 }
 
+/// Selects entries from the lists of one entity type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListQuery {
+    /// The `Entity::TYPE` of the listed entities.
     pub entity_type: String,
     /// Names and subjects of the lists. The query reads the first list, and skips entities that are not in all others.
     pub lists: Vec<(String, String)>,
     /// The lowest and the highest order.
     pub orders: (u64, u64),
+    /// The position after which to start; `None` starts at the beginning.
     pub after: Option<Place>,
+    /// Maximum number of entries in the answer.
     pub limit: u32,
 }
 
@@ -48,14 +56,18 @@ pub enum ListReply {
 /// A part of one shard's list.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ListPart {
+    /// The entries, sorted by position.
     pub entries: Vec<ListEntry>,
     /// The position to continue from. `None` at the end of the list.
     pub rest_after: Option<Place>,
 }
 
+/// An entity in one shard's list.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ListEntry {
+    /// The entity's position in the list.
     pub place: Place,
+    /// The entity's version and the listed part of its state.
     pub state: StoredState,
 }
 

@@ -13,8 +13,11 @@ use hyper::Method;
 /// One request, before headers.
 #[derive(Debug)]
 pub struct Call {
+    /// `GET` for a query, `POST` for other operations.
     pub method: Method,
+    /// The escaped path below the gateway's base URL.
     pub path: String,
+    /// The body; empty for a query.
     pub form: Form,
 }
 

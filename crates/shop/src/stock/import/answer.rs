@@ -22,7 +22,9 @@ pub struct ImportedStock {
     /// The header that was read for each of `sku`, `on_hand`, `counted`, `backorder_limit` and `location`.
     #[schema(value_type = BTreeMap<String, String>)]
     pub columns: BTreeMap<&'static str, String>,
+    /// SKUs that did not exist before.
     pub created: ImportedRows,
+    /// SKUs that existed with other levels.
     pub changed: ImportedRows,
     /// Number of SKUs that were already as the file says.
     pub unchanged: usize,
@@ -34,13 +36,16 @@ pub struct ImportedStock {
     pub warnings: NotedRows,
 }
 
+/// A row of an import that the stock refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RefusedRow {
+    /// The SKU of the row.
     #[schema(example = "mug-blue")]
     pub sku: String,
     /// For programs, as in a problem's `reason`.
     #[schema(example = "below-reserved")]
     pub reason: &'static str,
+    /// Says why the row was refused, for people.
     pub detail: String,
 }
 
