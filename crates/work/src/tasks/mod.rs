@@ -92,7 +92,10 @@ impl Entity for Task {
                 (Status::Failed, None, None) => step.retry(),
                 (status, ..) => Decision::reject(Rejection::NotFailed { status }),
             },
-            Command::Purge { bound } if present.state.is_purged_by(bound) => step.change(Fact::Cancelled),
+            Command::Purge { bound } if present.state.is_purged_by(bound) => {
+                let cancelled = Event { at_ms: now_ms, fact: Fact::Cancelled };
+                Decision::accept(present.overdue.iter().cloned().chain([cancelled]).collect(), Reply::Nothing)
+            }
             Command::Purge { .. } => Decision::reply(Reply::Nothing),
             Command::Delete => step.delete(),
             Command::HandBack { token, reason } => match step.lease_of(token) {

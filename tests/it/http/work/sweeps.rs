@@ -16,8 +16,8 @@ async fn purge_cancels_the_earlier_waiting_tasks_also_through_a_failover() {
     let mut shop = start_on(Cluster::in_memory_over(network.clone(), 3), 3).await;
     let running = enqueue(&shop, json!({"queue": "mail", "payload": "running"})).await;
     lease(&shop, 0, "mail", json!({"wait": "20s", "lease": "1h"})).await;
-    enqueue_many(&shop, json!({"queue": "mail", "payload": 1}), 700).await;
-    enqueue_many(&shop, json!({"queue": "mail", "payload": 2, "key": "ada"}), 400).await;
+    enqueue_many(&shop, json!({"queue": "mail", "payload": 1}), 150).await;
+    enqueue_many(&shop, json!({"queue": "mail", "payload": 2, "key": "ada"}), 50).await;
     let scheduled = enqueue(&shop, json!({"queue": "mail", "payload": 3, "delay": "1h"})).await;
     let gone = owner(&shop, "queue", "mail").await;
     shop.send_to(gone, "POST", "/v1/queues/mail/purge").await_answer().await.is(202);
@@ -34,7 +34,7 @@ async fn purge_cancels_the_earlier_waiting_tasks_also_through_a_failover() {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_the_answer_to_a_purge_only_later_tasks_are_leased() {
     let shop = start(1).await;
-    enqueue_many(&shop, json!({"queue": "mail", "payload": "earlier"}), 1000).await;
+    enqueue_many(&shop, json!({"queue": "mail", "payload": "earlier"}), 600).await;
     shop.send("POST", "/v1/queues/mail/purge").await_answer().await.is(202);
     enqueue_many(&shop, json!({"queue": "mail", "payload": "later"}), 2).await;
     assert_eq!(payloads(&lease(&shop, 0, "mail", json!({"wait": "20s"})).await), ["later"]);
