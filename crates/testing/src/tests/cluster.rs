@@ -41,7 +41,7 @@ fn commands() -> Vec<(&'static str, Vec<Do>)> {
         ("fatal", vec![task("mail", "", "nobody")]),
         ("unwanted", vec![task("mail", "unwanted", "nobody")]),
         ("no-handler", vec![task("fax", "", "ada")]),
-        ("late", vec![run(mail().deadline_ms(1))]),
+        ("late", vec![run(mail().run_at_ms(2).deadline_ms(1))]),
         ("no/id", vec![note("lost")]),
     ]
 }
