@@ -191,9 +191,12 @@ impl<E: Entity> Stored<E> {
             return Ok(());
         }
         let replayed = fold::<E>(self.reloaded.clone(), &encoded).map_err(Problem::Defect)?;
-        ensure_same::<E>(&key.to_string(), &state, &replayed).map_err(Problem::Defect)?;
+        let saved = codec::encode_state::<E>(&replayed);
+        if saved.is_err() || saved != codec::encode_state::<E>(&state) {
+            ensure_same::<E>(&key.to_string(), &state, &replayed).map_err(Problem::Defect)?;
+        }
         E::check(&state).map_err(|law| Problem::Defect(format!("the state of {key} fails its `check`: {law}")))?;
-        let (reloaded, bytes) = self.reload(key, replayed)?;
+        let (reloaded, bytes) = self.reload(key, replayed, saved)?;
         if effects.contains(&Effect::ForgetHistory) {
             let remaining = fold::<E>(E::State::default(), &encoded).map_err(Problem::Defect)?;
             if !same::<E, _>(&state, &remaining) {
@@ -215,10 +218,15 @@ impl<E: Entity> Stored<E> {
         Ok(())
     }
 
-    /// Encodes and decodes the next state, and returns its size, too. Refuses a state that grows past the limit.
-    fn reload(&self, key: &EntityKey, next: E::State) -> Result<(E::State, usize), Problem> {
+    /// Decodes the next state from `saved`, and returns its size, too. Refuses a state that grows past the limit.
+    fn reload(
+        &self,
+        key: &EntityKey,
+        next: E::State,
+        saved: Result<Vec<u8>, codec::Error>,
+    ) -> Result<(E::State, usize), Problem> {
         let defect = |error: codec::Error| undecodable::<E::State>(key, "state", &error);
-        let (reloaded, bytes) = match codec::encode_state::<E>(&next) {
+        let (reloaded, bytes) = match saved {
             Ok(bytes) => (codec::decode_as::<E, _>("state", &bytes).map_err(defect)?, bytes.len()),
             Err(codec::Error::TooLarge { bytes, .. }) => (next, bytes),
             Err(error) => return Err(defect(error)),
