@@ -192,7 +192,7 @@ impl Attempts {
 
     /// Waits for the task's start time, then for its queue. `None` if the deadline comes first.
     async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        if self.queued.next_at_ms >= self.deadline_ms {
+        if self.queued.next_at_ms.max(self.session.clock.now_ms()) >= self.deadline_ms {
             return None;
         }
         let waiting = async {

@@ -42,6 +42,7 @@ fn commands() -> Vec<(&'static str, Vec<Do>)> {
         ("unwanted", vec![task("mail", "unwanted", "nobody")]),
         ("no-handler", vec![task("fax", "", "ada")]),
         ("late", vec![run(mail().run_at_ms(2).deadline_ms(1))]),
+        ("overdue", vec![run(mail().deadline_ms(1))]),
         ("no/id", vec![note("lost")]),
     ]
 }
@@ -90,7 +91,7 @@ async fn a_world_ends_as_a_cluster_does() {
     cluster.advance(Duration::from_millis(2 * HOUR_MS)).await;
     let letters = cluster.dead_letters(None, 100).await.expect("readable").data;
     let letters = sorted(letters.into_iter().map(|letter| (letter.entity.to_string(), letter.error)).collect());
-    assert_eq!((letters.len(), dead_letters_of(&world)), (7, letters));
+    assert_eq!((letters.len(), dead_letters_of(&world)), (8, letters));
     for id in world.states::<Robot>().into_keys() {
         let robot = cluster.entity::<Robot>(id);
         let real = robot.state(Consistency::Linearizable).await.expect("readable");

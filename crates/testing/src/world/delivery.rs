@@ -121,7 +121,8 @@ impl World {
         match &handled {
             Handled::Rejected { reason, .. } => self.note(format!("rejected: {reason}")),
             Handled::Accepted { events, effects, at_ms, .. } => {
-                for event in events.iter().cloned() {
+                for event in events {
+                    let event = event.clone();
                     self.steps.note(move || format!("event {}", (describe.event)(&event)));
                 }
                 effects.iter().for_each(|effect| self.queue(key, effect.clone(), *at_ms, chain + 1));
