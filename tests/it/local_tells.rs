@@ -98,7 +98,8 @@ async fn applied_index(cluster: &Cluster, id: &str) -> u64 {
     cluster.entity::<Stop>(id).state(Consistency::Linearizable).await.expect("it answers").applied_index
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// Runs on one thread. Another thread would commit the tells of a cluster in memory almost as fast as they are decided.
+#[tokio::test]
 async fn a_long_chain_takes_few_log_entries() {
     const HOPS: usize = 400;
     let cluster = start(1, |_| {}).await;
