@@ -173,7 +173,7 @@ def test_a_task_may_fork(lab):
     assert worker.stop() == 0
 
 
-@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGHUP])
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGUSR2])
 def test_children_and_their_programs_end_with_the_worker(lab, number):
     worker = lab.worker("--processes=2")
     lab.send(faulty.hang)
