@@ -80,7 +80,8 @@ def leased_task(key):
 
 def failed_task(key):
     task = leased_task(key)
-    send("POST", f"/v1/tasks/{task}/fail", {"lease_token": lease_tokens[task], "error": "seed", "retry": False}, key)
+    failure = {"lease_token": lease_tokens[task], "error": "seed", "retry": False}
+    send("POST", f"/v1/tasks/{task}/fail", failure, f"{key}-fail")
     return task
 
 
