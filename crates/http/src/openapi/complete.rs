@@ -71,6 +71,7 @@ fn complete_schemas(schemas: &mut Value) {
         }
         let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
         for property in properties.into_iter().flat_map(Map::values_mut).filter_map(Value::as_object_mut) {
+            super::flatten::unwrap_enum(property);
             // Generators take a field with a default for one that is always there, or refuse it.
             if let Some(default) = property.remove("default").filter(|default| !default.is_object()) {
                 let description = property.get("description").and_then(Value::as_str).unwrap_or_default();

@@ -28,3 +28,17 @@ pub fn as_object(schema: &Value, schemas: &Value) -> Value {
     }
     object
 }
+
+/// Replaces a `oneOf` of a single enum by that enum. utoipa describes an inlined field so if it has a doc comment.
+pub fn unwrap_enum(property: &mut Map<String, Value>) {
+    let Some([Value::Object(only)]) = property.get("oneOf").and_then(Value::as_array).map(Vec::as_slice) else {
+        return;
+    };
+    if only.contains_key("enum") {
+        let mut unwrapped = only.clone();
+        property.remove("oneOf");
+        // The field's own description replaces that of its type.
+        unwrapped.append(property);
+        *property = unwrapped;
+    }
+}
