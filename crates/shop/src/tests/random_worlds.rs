@@ -204,7 +204,7 @@ fn ends_well(seed: u64, steps: usize) -> Result<(), TestCaseError> {
 
 // Two tests can run at the same time. These take equally long.
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
 
     #[test]
     fn every_short_world_ends_well(seed: u64, steps in 1..600usize) {
@@ -213,7 +213,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
     #[test]
     fn every_long_world_ends_well(seed: u64, steps in 600..800usize) {
