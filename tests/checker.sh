@@ -1,6 +1,7 @@
 # Sourced by the `run` of a checker that is written in Python, in its folder.
 
-# Installs requirements.txt, then lints, type-checks and tests the checker. Sets `python`.
+# Installs requirements.txt, then checks the format and the types of the checker, and tests it. Sets `python`.
+# tests/lint/run lints it.
 prepare_checker() {
     local work wanted venv
     work=$PWD/../../target/$(basename "$PWD")
@@ -15,7 +16,6 @@ prepare_checker() {
 
     export PYTHONDONTWRITEBYTECODE=1
     "$venv/bin/ruff" format --check --quiet --no-cache --line-length 120 .
-    "$venv/bin/ruff" check --quiet --no-cache --line-length 120 --target-version py311 .
     "$venv/bin/mypy" --strict --cache-dir "$work/mypy" --exclude '^test_' .
     "$venv/bin/pytest" --quiet -p no:cacheprovider
     python=$venv/bin/python

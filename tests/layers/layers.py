@@ -7,10 +7,10 @@ layers.toml orders the folders and files directly in each crate's `src/`. One ma
 """
 
 import sys
-import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
+import tomllib
 import tree_sitter_rust
 from tree_sitter import Language, Node, Parser
 
