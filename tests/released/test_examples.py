@@ -36,7 +36,7 @@ def test_the_counter_counts(program, release):
         "asked through node 0: 1",
         "asked through node 1: 2",
         "asked through node 2: 3",
-        "adding nothing: rejected: Nothing",
+        "adding nothing: rejected: adding 0 changes nothing",
     ]
 
 
