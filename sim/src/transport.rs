@@ -3,6 +3,7 @@
 use crate::world::{Up, World};
 use axum::{
     body::{Body, to_bytes},
+    extract::ConnectInfo,
     http,
 };
 use futures::future::BoxFuture;
@@ -10,7 +11,7 @@ use quorate_chaos::{
     history::Request,
     load::transport::{Connection, Error, Response, Transport},
 };
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 use tower::ServiceExt;
 
 const BODY_MAX: usize = 4 << 20;
@@ -63,7 +64,9 @@ fn url(index: usize) -> String {
 }
 
 fn to_http(request: &Request) -> http::Result<http::Request<Body>> {
-    let mut builder = http::Request::builder().method(request.method.name()).uri(&request.path);
+    // The checks read operators' routes, which answer only the node's own machine.
+    let client = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024)));
+    let mut builder = http::Request::builder().extension(client).method(request.method.name()).uri(&request.path);
     for (name, value) in request.headers() {
         builder = builder.header(name, value);
     }
