@@ -45,8 +45,9 @@ fn an_expected_violation_ends_the_run_and_a_run_without_one_is_a_failure() {
 fn a_world_that_is_given_up_has_left_its_trace() {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("given-up.trace");
     let name = file.to_str().expect("a path of letters");
-    let (output, said) = simulate(&["--seed", "5", "--wall-max", "0", "--trace", name]);
+    let (output, said) = simulate(&["--seed", "5", "--wall-max", "1", "--trace", name]);
     assert_eq!(output.status.code(), Some(1), "{said}");
     let trace = fs::read_to_string(&file).expect("a trace");
-    assert!(trace.len() > 10_000 && trace.ends_with('\n'), "{} bytes; {said}", trace.len());
+    // Its length depends on the machine's speed. A trace that was not flushed would be empty, or end inside a line.
+    assert!(trace.ends_with('\n'), "{} bytes; {said}", trace.len());
 }
