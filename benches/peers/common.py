@@ -5,12 +5,15 @@ import os
 import re
 import signal
 import subprocess
+import sys
 import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Callable
 
 HERE = Path(__file__).parent
+# A kind of work, and the number of clients.
+Load = tuple[str, int]
 
 
 @dataclass(frozen=True)
@@ -75,6 +78,17 @@ def output(*command: str | Path, env: dict[str, str] | None = None, cwd: Path | 
     if done.returncode != 0:
         raise RuntimeError(f"{' '.join(map(str, command))} failed:\n{done.stdout[-2000:]}")
     return done.stdout
+
+
+def environment(folder: Path, *packages: str | Path, version: str = "") -> Path:
+    """The interpreter of a virtual environment with the packages. They are installed again if `version` changes."""
+    python, installed = folder / "bin/python", folder / "installed"
+    if not installed.exists() or installed.read_text() != version:
+        if not python.exists():
+            output(sys.executable, "-m", "venv", folder)
+        output(python, "-m", "pip", "install", "-q", *packages)
+        installed.write_text(version)
+    return python
 
 
 def until(reason: str, condition: Callable[[], object], seconds: float = 60):

@@ -5,21 +5,23 @@ from pathlib import Path
 from urllib.request import urlopen
 
 import tasks_load
-from common import HERE, Figure, Servers, output, until, wrk
+from common import HERE, Figure, Load, Servers, output, until, wrk
 
+CLIENT = HERE.resolve().parent.parent / "clients/python"
 PORT = 18080
 URL = f"http://127.0.0.1:{PORT}"
 NODES = ",".join(f"http://127.0.0.1:{PORT + i}" for i in range(3))
 
 
 def start(servers: Servers, binary: Path) -> None:
-    servers.start("quorate", binary, "dev", "--data-dir", servers.folder / "data", "--http", f"127.0.0.1:{PORT}")
+    ports = ["--http", f"127.0.0.1:{PORT}", "--cluster-port", str(PORT + 100)]
+    servers.start("quorate", binary, "dev", "--data-dir", servers.folder / "data", *ports)
     for i in range(3):
         until(f"node {i + 1} is ready", lambda: urlopen(f"http://127.0.0.1:{PORT + i}/readyz").status == 200)
 
 
-def orders(folder: Path, binary: Path, seconds: int) -> list[Figure]:
-    loads = [("checkout", 1), ("checkout", 64), ("checkout", 256), ("hot-sku", 256), ("place", 64)]
+def orders(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[Figure]:
+    """The workloads of `quorate bench`."""
     with Servers(folder) as servers:
         start(servers, binary)
         return [bench(binary, workload, clients, seconds) for workload, clients in loads]
@@ -49,7 +51,7 @@ def bench(binary: Path, workload: str, clients: int, seconds: int) -> Figure:
     return Figure("quorate", workload, clients, report["per_second"], latency["p50"], latency["p99"])
 
 
-def writes(folder: Path, binary: Path, seconds: int) -> list[Figure]:
+def writes(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[Figure]:
     """Documents of 300 bytes, as the etcd measurement writes them."""
     body = json.dumps({"text": "x" * 288})
     with Servers(folder) as servers:
@@ -66,15 +68,16 @@ def writes(folder: Path, binary: Path, seconds: int) -> list[Figure]:
                 PATH_="/v1/documents/bench/KEY",
                 BODY=body,
             )
-            for clients in (1, 64, 256)
+            for _, clients in loads
         ]
 
 
-def tasks(folder: Path, binary: Path, python: Path, seconds: int) -> list[Figure]:
+def tasks(folder: Path, binary: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
     """Tasks without work, with two worker processes."""
-    env = {"QUORATE_URL": NODES, "STARTS": str(folder / "starts"), "PYTHONPATH": str(HERE)}
+    # The client of this checkout takes precedence over the installed copy, which may be older.
+    env = {"QUORATE_URL": NODES, "STARTS": str(folder / "starts"), "PYTHONPATH": f"{HERE}:{CLIENT / 'src'}"}
     with Servers(folder) as servers:
         start(servers, binary)
         for i in range(2):
             servers.start(f"worker-{i}", python.parent / "quorate-worker", "quorate_tasks:app", env=env, cwd=HERE)
-        return tasks_load.measure("quorate", python, HERE / "quorate_tasks.py", folder / "starts", env, seconds)
+        return tasks_load.measure("quorate", python, HERE / "quorate_tasks.py", env, seconds, loads)

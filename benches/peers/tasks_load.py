@@ -8,7 +8,7 @@ import struct
 import time
 from pathlib import Path
 
-from common import Figure, output, until
+from common import Figure, Load, output, until
 
 NOTE = struct.Struct("dd")
 
@@ -20,14 +20,20 @@ def note_start(sent: float) -> None:
     os.close(file)
 
 
-def measure(system: str, python: Path, program: Path, starts: Path, env: dict[str, str], seconds: int) -> list[Figure]:
-    figures = []
-    for clients in (1, 64, 256):
+def measure(system: str, python: Path, program: Path, env: dict[str, str], seconds: int, loads: list[Load]) -> list[Figure]:
+    figures, starts = [], Path(env["STARTS"])
+
+    def run(clients: int, length: int) -> float:
+        """Enqueues tasks, and waits until they are done. Returns how many were enqueued per second."""
         starts.unlink(missing_ok=True)
-        sent, per_second = output(python, program, str(clients), str(seconds), env=env, cwd=program.parent).split()[-2:]
-        figures.append(Figure(system, "enqueue", clients, float(per_second)))
+        sent, per_second = output(python, program, str(clients), str(length), env=env, cwd=program.parent).split()[-2:]
         size = int(sent) * NOTE.size
         until(f"{sent} tasks are done", lambda: starts.exists() and starts.stat().st_size >= size, 600)
+        return float(per_second)
+
+    run(1, 1)  # the workers must have started before anything is measured
+    for clients in sorted({clients for _, clients in loads}):
+        figures.append(Figure(system, "enqueue", clients, run(clients, seconds)))
         notes = list(NOTE.iter_unpack(starts.read_bytes()))
         waits = sorted((started - sent) * 1000 for sent, started in notes)
         span = max(started for _, started in notes) - min(sent for sent, _ in notes)

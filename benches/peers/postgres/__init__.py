@@ -1,12 +1,13 @@
-"""PostgreSQL with a synchronous replica. An order is one function call, and so one round trip."""
+"""PostgreSQL with a synchronous replica. A transaction is one function call, and so one round trip."""
 
 import os
 import re
 import shutil
 from pathlib import Path
 
-from common import HERE, Figure, output, until
+from common import HERE, Figure, Load, output, until
 
+ONE, TWO = "PostgreSQL, one transaction", "PostgreSQL, two transactions"
 PRIMARY, REPLICA = 15432, 15433
 SETTINGS = """
 listen_addresses = '127.0.0.1'
@@ -106,23 +107,26 @@ class Postgres:
             as_owner(binary("pg_ctl"), "-D", data, "-m", "fast", "-w", "stop")
 
 
-def load_schema() -> None:
+def load_schema(*additions: str) -> None:
     # The API may still be working on its last requests. They would deadlock with the new schema.
     busy = """SELECT count(*) FROM pg_stat_activity
               WHERE backend_type = 'client backend' AND state <> 'idle' AND pid <> pg_backend_pid()"""
     until("the last requests have ended", lambda: sql(PRIMARY, "-c", busy).strip() == "0")
-    sql(PRIMARY, "-f", HERE / "postgres/schema.sql")
+    for file in ("schema.sql", *additions):
+        sql(PRIMARY, "-f", HERE / "postgres" / file)
     sql(PRIMARY, "-c", "CHECKPOINT")
 
 
-def orders(folder: Path, seconds: int) -> list[Figure]:
+def orders(folder: Path, seconds: int, system: str, loads: list[Load]) -> list[Figure]:
+    """`system` is ONE or TWO."""
     with Postgres(folder, replicated=True):
-        loads = [("checkout", 1000, 1), ("checkout", 1000, 64), ("checkout", 1000, 256), ("hot-sku", 1, 64)]
-        return [bench(folder, work, skus, clients, seconds) for work, skus, clients in loads]
+        return [bench(folder, system, work, clients, seconds) for work, clients in loads]
 
 
-def bench(folder: Path, work: str, skus: int, clients: int, seconds: int) -> Figure:
-    load_schema()
+def bench(folder: Path, system: str, work: str, clients: int, seconds: int) -> Figure:
+    additions, script = {ONE: ([], "place.sql"), TWO: (["two_transactions.sql"], "open_and_settle.sql")}[system]
+    skus = 1 if work == "hot-sku" else 1000
+    load_schema(*additions)
     logs = folder / "transactions"
     logs.mkdir()
     text = output(
@@ -146,13 +150,14 @@ def bench(folder: Path, work: str, skus: int, clients: int, seconds: int) -> Fig
         f"skus={skus}",
         "-l",
         "-f",
-        HERE / "postgres/place.sql",
+        HERE / "postgres" / script,
         "postgres",
         cwd=logs,
     )
+    # pgbench counts a run of the script, which is one order, as a transaction.
     # The third column is the latency in microseconds.
     latencies = sorted(int(line.split()[2]) for log in logs.iterdir() for line in open(log))
     shutil.rmtree(logs)
     per_second = float(re.search(r"tps = ([\d.]+)", text)[1])
     at = lambda part: latencies[int(len(latencies) * part)] / 1000
-    return Figure("postgres", work, clients, per_second, at(0.5), at(0.99))
+    return Figure(system, work, clients, per_second, at(0.5), at(0.99))

@@ -30,7 +30,7 @@ CREATE TABLE payments (
 );
 INSERT INTO inventory SELECT 'SKU-' || i, 1000000000 FROM generate_series(1, 1000) i;
 
--- Stock, order and payment in one transaction. A real payment provider would be asked between two transactions.
+-- Stock, order and payment in one transaction. A card gateway needs two: two_transactions.sql.
 CREATE OR REPLACE FUNCTION place_order(number int) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   oid uuid := gen_random_uuid();

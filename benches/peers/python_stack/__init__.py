@@ -6,7 +6,7 @@ from urllib.request import urlopen
 
 import postgres
 import tasks_load
-from common import HERE, Figure, Servers, output, until, wrk
+from common import HERE, Figure, Load, Servers, output, until, wrk
 
 URL = "http://127.0.0.1:18000"
 REDIS = 16392
@@ -88,7 +88,7 @@ def confirmed(place, seconds: int) -> Figure:
     return Figure("FastAPI + Celery", "checkout", 64, count / span, p50, p99)
 
 
-def tasks(folder: Path, python: Path, seconds: int) -> list[Figure]:
+def tasks(folder: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
     """Tasks without work, with two worker processes."""
     env = {"BROKER": f"redis://127.0.0.1:{REDIS}/0", "STARTS": str(folder / "starts")}
     here = HERE / "python_stack"
@@ -109,4 +109,4 @@ def tasks(folder: Path, python: Path, seconds: int) -> list[Figure]:
             env=env,
             cwd=here,
         )
-        return tasks_load.measure("Celery + Redis", python, here / "empty_tasks.py", folder / "starts", env, seconds)
+        return tasks_load.measure("Celery + Redis", python, here / "empty_tasks.py", env, seconds, loads)

@@ -1,0 +1,3 @@
+\set sku random(1, :skus)
+SELECT open_order(:sku) AS id \gset
+SELECT settle_order(:id, :sku);
