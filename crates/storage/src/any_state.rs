@@ -123,6 +123,13 @@ impl AnyState {
         }
     }
 
+    /// Allows the stored forms of `format`.
+    pub fn allow_format(&self, format: u16) {
+        if let Self::Runs(store) = self {
+            store.allow_format(format);
+        }
+    }
+
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         match self {
             Self::Runs(store) => store.get(key),

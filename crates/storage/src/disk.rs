@@ -66,6 +66,7 @@ impl SledStorage {
         let journal_pipeline = Pipeline::start("storage-journal", index, options, poison.clone(), journal)?;
         let journal = journal_pipeline.shared();
         let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, poison)?;
+        state.allow_format(format);
         let kept = options.journal_kept.as_u64().min(space.size_bytes() / JOURNAL_SHARE);
         let segments_kept = kept.div_ceil(options.segment_bytes.as_u64().max(1)) as usize;
         let kept_for = options.journal_kept_for;
@@ -145,6 +146,7 @@ impl Storage for SledStorage {
         if format > self.format.load(Ordering::Relaxed) {
             format::mark(&self.dir, format).map_err(|e| recover::unusable(&self.dir, &e))?;
             self.format.fetch_max(format, Ordering::Relaxed);
+            self.state.allow_format(format);
         }
         Ok(())
     }

@@ -1,12 +1,13 @@
 //! The fuzz target of the journal: see `quorate_fuzzing`.
 //!
-//! There are two modes:
+//! There are three modes:
 //! - *Written*: the journal writes its files, and the fuzzer then damages the segments or the head file. The journal is
 //!   refused, twice with the same error, or everything acknowledged is present and unaltered, also after more writes.
 //! - *Forged*: records and heads have valid checksums and a valid chain, but any content. The journal is refused, or it
 //!   can be read, written to and opened again.
+//! - *Block*: a forged block of a run of state, plain or compressed. It is refused, or it can be read.
 //!
-//! The state store is not covered, because its files are sled's.
+//! sled's files are not covered.
 
 use super::{
     EntryRecord, Error, GroupState, MemoryStorage, Options, Storage, Write,
@@ -24,6 +25,7 @@ use super::{
     pipeline::{Pipeline, Poison},
     recover::{self, JOURNAL_DIR},
     space::DiskSpace,
+    state,
 };
 use bytes::Bytes;
 use quorate_entity::GroupId;
@@ -37,12 +39,17 @@ use std::{
 
 /// Small, so that a few writes fill several segments.
 const SEGMENT_BYTES: u64 = 4096;
+/// The first byte of an input that is a block of state.
+const BLOCK_MODE: u8 = b'B';
 const GROUPS: u8 = 3;
 const WRITES_MAX: u32 = 48;
 const KINDS: [Kind; 6] = [Kind::Append, Kind::Part, Kind::Truncate, Kind::Vote, Kind::Purge, Kind::State];
 
 /// Runs one fuzz input, whose beginning selects the mode. Panics if a check fails.
 pub fn journal(data: &[u8]) {
+    if let [BLOCK_MODE, rest @ ..] = data {
+        return state::fuzzing::forged_block(&mut Input::new(rest));
+    }
     let mut input = Input::new(data);
     let scratch = Scratch::new();
     if input.is_odd() { forged(scratch.path(), &mut input) } else { written(scratch.path(), &mut input) }
@@ -70,6 +77,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         // file.
         seeds.push([&[1, 1, 0, 1, 1, 0, 2, 1][..], blocks, &[1], blocks, &[1]].concat());
     }
+    seeds.extend(state::fuzzing::seeds().into_iter().map(|seed| [vec![BLOCK_MODE], seed].concat()));
     seeds
 }
 

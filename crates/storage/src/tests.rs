@@ -1,5 +1,6 @@
 //! Tests of complete stores. Crashes, damage and reopening have their own files.
 
+mod compression;
 mod crash;
 mod damage;
 mod model;

@@ -6,15 +6,31 @@
 //!
 //! Offsets count from the block's first byte. A deletion has [`DELETED`] as the value's length, and no value. The CRC
 //! also covers the number of the run and the block's offset in its file, so a block in the wrong place is detected.
+//!
+//! From format 3 on, a block can be stored in a compressed form. The reader calculates its offsets.
+//!
+//! ```text
+//! CRC32C u32 | pairs + 2^31 u32 | bytes of the pairs u32 | the pairs, as a frame of zstd
+//! ```
 
-use crate::journal::record::{u16_at, u32_at};
+use crate::{
+    STATE_KEY_BYTES_MAX, STATE_VALUE_BYTES_MAX,
+    journal::record::{u16_at, u32_at},
+};
 use bytes::Bytes;
+use std::io;
+use zstd::bulk::Compressor;
 
 /// A block is closed when it has this many bytes; a single pair may make it larger.
 pub(super) const BLOCK_BYTES: usize = 32 << 10;
 const DELETED: u32 = u32::MAX;
 const PAIR_HEAD: usize = 6;
 const FIXED: usize = 8;
+/// The bit of the number of pairs that marks the compressed form.
+pub(super) const COMPRESSED: u32 = 1 << 31;
+const COMPRESSED_FIXED: usize = FIXED + 4;
+/// Maximum size of the pairs of a data block. It limits the memory that a compressed block can ask for.
+const PAIRS_BYTES_MAX: usize = PAIR_HEAD + STATE_KEY_BYTES_MAX + STATE_VALUE_BYTES_MAX;
 
 /// Collects the pairs of one block, in key order.
 #[derive(Debug, Default)]
@@ -40,8 +56,12 @@ impl Builder {
 
     /// Returns `true` if a pair of this size belongs in the next block.
     pub fn is_full_for(&self, key: usize, value: usize) -> bool {
-        let bytes = FIXED + 4 * self.offsets.len() + self.pairs.len() + PAIR_HEAD + 4 + key + value;
-        !self.offsets.is_empty() && bytes > BLOCK_BYTES
+        !self.offsets.is_empty() && self.plain_bytes() + PAIR_HEAD + 4 + key + value > BLOCK_BYTES
+    }
+
+    /// Size of the block without compression.
+    pub fn plain_bytes(&self) -> usize {
+        FIXED + 4 * self.offsets.len() + self.pairs.len()
     }
 
     /// Returns the bytes of a block at `offset` in the file of run `run`, and clears the builder.
@@ -54,10 +74,58 @@ impl Builder {
             block.extend_from_slice(&(start as u32 + offset).to_le_bytes());
         }
         block.append(&mut self.pairs);
-        let crc = crc(run, offset, &block);
-        block[..4].copy_from_slice(&crc.to_le_bytes());
-        block
+        seal(run, offset, block)
     }
+
+    /// Like [`Builder::finish`], but compresses the block if that saves at least an eighth of it.
+    pub fn finish_compressed(&mut self, run: u64, offset: u64, compressor: &mut Compressor<'_>) -> io::Result<Vec<u8>> {
+        let frame = compressor.compress(&self.pairs)?;
+        if COMPRESSED_FIXED + frame.len() > self.plain_bytes() / 8 * 7 {
+            return Ok(self.finish(run, offset));
+        }
+        let head = [0, self.offsets.len() as u32 | COMPRESSED, self.pairs.len() as u32].map(u32::to_le_bytes);
+        self.offsets.clear();
+        self.pairs.clear();
+        Ok(seal(run, offset, [head.as_flattened(), frame.as_slice()].concat()))
+    }
+}
+
+/// Fills in the CRC at the front of a block.
+pub(super) fn seal(run: u64, offset: u64, mut block: Vec<u8>) -> Vec<u8> {
+    let crc = crc(run, offset, &block);
+    block[..4].copy_from_slice(&crc.to_le_bytes());
+    block
+}
+
+/// Returns the plain form of a compressed block, with zeros as its CRC. `None` if its content contradicts its head.
+fn decompress(stored: &[u8]) -> Option<Vec<u8>> {
+    let (head, frame) = stored.split_at_checked(COMPRESSED_FIXED)?;
+    let (count, bytes) = (u32_at(head, 4) & !COMPRESSED, u32_at(head, FIXED) as usize);
+    if bytes > PAIRS_BYTES_MAX || count as usize > bytes.min(BLOCK_BYTES) / PAIR_HEAD {
+        return None;
+    }
+    let start = FIXED + 4 * count as usize;
+    let mut block = vec![0; start + bytes];
+    if zstd::bulk::decompress_to_buffer(frame, &mut block[start..]).ok()? != bytes {
+        return None;
+    }
+    block[4..FIXED].copy_from_slice(&count.to_le_bytes());
+    let mut pair = start;
+    for offset in (FIXED..start).step_by(4) {
+        block[offset..offset + 4].copy_from_slice(&(pair as u32).to_le_bytes());
+        let (_, key_end, value_end) = pair_bounds(&block, pair)?;
+        pair = value_end.unwrap_or(key_end);
+    }
+    (pair == block.len()).then_some(block)
+}
+
+/// Start of the key, its end, and the end of the value of the pair at byte `pair`. `None` if it ends behind the block.
+fn pair_bounds(block: &[u8], pair: usize) -> Option<(usize, usize, Option<usize>)> {
+    let head = block.get(pair..pair + PAIR_HEAD)?;
+    let (key, value) = (u16_at(head, 0) as usize, u32_at(head, 2));
+    let start = pair + PAIR_HEAD;
+    let end = (value != DELETED).then(|| start + key + value as usize);
+    (end.unwrap_or(start + key) <= block.len()).then_some((start, start + key, end))
 }
 
 fn crc(run: u64, offset: u64, block: &[u8]) -> u32 {
@@ -65,7 +133,7 @@ fn crc(run: u64, offset: u64, block: &[u8]) -> u32 {
     crc32c::crc32c_append(place, &block[4..])
 }
 
-/// A checked block.
+/// A checked block, in its plain form.
 #[derive(Debug, Clone)]
 pub(super) struct Block(Bytes);
 
@@ -74,6 +142,9 @@ impl Block {
     pub fn open(run: u64, offset: u64, bytes: Bytes) -> Option<Self> {
         if bytes.len() < FIXED || u32_at(&bytes, 0) != crc(run, offset, &bytes) {
             return None;
+        }
+        if u32_at(&bytes, 4) & COMPRESSED != 0 {
+            return decompress(&bytes).map(|plain| Self(plain.into()));
         }
         let block = Self(bytes);
         let fits = |at| block.bounds(at).is_some();
@@ -126,12 +197,7 @@ impl Block {
     fn bounds(&self, at: usize) -> Option<(usize, usize, Option<usize>)> {
         let bytes = self.0.as_ref();
         let offset = FIXED + 4 * at;
-        let pair = u32_at(bytes.get(offset..offset + 4)?, 0) as usize;
-        let head = bytes.get(pair..pair + PAIR_HEAD)?;
-        let (key, value) = (u16_at(head, 0) as usize, u32_at(head, 2));
-        let start = pair + PAIR_HEAD;
-        let end = (value != DELETED).then(|| start + key + value as usize);
-        (end.unwrap_or(start + key) <= bytes.len()).then_some((start, start + key, end))
+        pair_bounds(bytes, u32_at(bytes.get(offset..offset + 4)?, 0) as usize)
     }
 }
 
@@ -162,5 +228,50 @@ mod tests {
             damaged[at] ^= 32;
             assert!(open(3, &damaged).is_none(), "byte {at}");
         }
+    }
+
+    fn compressed(pairs: &[(&[u8], Option<&[u8]>)]) -> Vec<u8> {
+        let mut builder = Builder::default();
+        pairs.iter().for_each(|(key, value)| builder.push(key, *value));
+        builder.finish_compressed(7, 0, &mut Compressor::new(1).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn compressed_block_has_the_same_pairs_and_any_flipped_byte_is_noticed() {
+        let bytes = compressed(&[(b"a", Some(&[1; 900])), (b"b", None), (b"c", Some(b""))]);
+        assert!(bytes.len() < 100);
+        let block = Block::open(7, 0, bytes.clone().into()).unwrap();
+        let found = [b"a", b"b", b"c", b"d"].map(|key| block.find(key));
+        assert_eq!(found, [Some(Some(&[1; 900][..])), Some(None), Some(Some(&b""[..])), None]);
+        for at in 0..bytes.len() {
+            let mut damaged = bytes.clone();
+            damaged[at] ^= 128;
+            assert!(Block::open(7, 0, damaged.into()).is_none(), "byte {at}");
+        }
+    }
+
+    #[test]
+    fn compressed_block_with_a_valid_checksum_and_a_wrong_head_is_refused() {
+        let bytes = compressed(&[(b"a", Some(&[1; 900])), (b"b", None)]);
+        let counts = [1, 3, u32::MAX].map(|count| (4, count | COMPRESSED));
+        for (at, number) in counts.into_iter().chain([0, 913, 915, u32::MAX].map(|length| (FIXED, length))) {
+            let mut forged = bytes.clone();
+            forged[at..at + 4].copy_from_slice(&number.to_le_bytes());
+            assert!(Block::open(7, 0, seal(7, 0, forged).into()).is_none(), "{number} at byte {at}");
+        }
+        for length in FIXED..bytes.len() {
+            assert!(Block::open(7, 0, seal(7, 0, bytes[..length].to_vec()).into()).is_none(), "{length} bytes");
+        }
+    }
+
+    #[test]
+    fn largest_pair_is_compressed_and_random_bytes_stay_plain() {
+        let (key, value) = (vec![1; STATE_KEY_BYTES_MAX], vec![2; STATE_VALUE_BYTES_MAX]);
+        let bytes = compressed(&[(&key, Some(&value))]);
+        assert!(bytes.len() < 1 << 20);
+        assert!(Block::open(7, 0, bytes.into()).unwrap().value(0) == Some(&value[..]));
+        let mut random = [0; 2000];
+        blake3::Hasher::new().finalize_xof().fill(&mut random);
+        assert_eq!(u32_at(&compressed(&[(b"a", Some(&random))]), 4), 1);
     }
 }

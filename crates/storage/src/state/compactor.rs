@@ -7,7 +7,7 @@ use super::{
     StateStore,
     engine::grown_by,
     manifest::Partition,
-    merge::pick,
+    merge::{is_worth_compressing, pick},
     merged,
     run::{Run, Source},
     scrub::Scrub,
@@ -102,14 +102,15 @@ impl Work {
     /// Merges some runs of a partition into one. Returns `false` if there is nothing to do.
     fn merge(&self, partition: Partition, closing: &AtomicBool) -> Result<bool, Error> {
         let list = self.store.list(partition);
-        let sizes: Vec<u64> = list.iter().map(|run| run.entry.bytes()).collect();
+        let sizes: Vec<u64> = list.iter().map(|run| run.entry.plain_bytes).collect();
         let Some(range) = pick(&sizes) else { return Ok(false) };
         let inputs = &list[range.clone()];
         // More runs make reads slower, but a full disk is worse.
-        if !self.space.has_room(grown_by(sizes[range.clone()].iter().sum())) {
+        if !self.space.has_room(grown_by(inputs.iter().map(|run| run.entry.bytes()).sum())) {
             return Ok(false);
         }
-        let Some(output) = self.write(inputs, range.start == 0, closing)? else { return Ok(false) };
+        let compresses = self.store.may_compress() && is_worth_compressing(&sizes, range.clone());
+        let Some(output) = self.write(inputs, range.start == 0, compresses, closing)? else { return Ok(false) };
         // Order: the durable output, then the durable list that names it, then the deletion of the inputs.
         self.check_others()?;
         self.store.replace(0, || {
@@ -133,6 +134,7 @@ impl Work {
         &self,
         inputs: &[Arc<Run>],
         is_oldest: bool,
+        compresses: bool,
         closing: &AtomicBool,
     ) -> Result<Option<Option<Arc<Run>>>, Error> {
         // The node can do without this run. The writer deletes its file.
@@ -141,7 +143,8 @@ impl Work {
             _ => Err(failed("a merged run", error)),
         };
         let mut pairs = merged(inputs, b"", Source::File)?;
-        let mut writer = match self.store.writer() {
+        let mut writer = match self.store.writer().and_then(|new| if compresses { new.compressing() } else { Ok(new) })
+        {
             Ok(writer) => writer,
             Err(error) => return unwritable(error),
         };

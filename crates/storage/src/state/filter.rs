@@ -5,8 +5,8 @@
 
 use siphasher::sip::SipHasher13;
 
-const BITS_PER_KEY: usize = 10;
-/// The best number of probes for ten bits per key. About one absent key in a hundred passes.
+/// About one absent key in 700 passes, and costs the decompression of a block. Readers take any size.
+const BITS_PER_KEY: usize = 14;
 const PROBES: u64 = 7;
 
 pub(super) fn hash(key: &[u8]) -> u64 {
@@ -50,7 +50,7 @@ mod tests {
             let filter = build(&hashes(0..keys).collect::<Vec<_>>());
             assert!(hashes(0..keys).all(|hash| may_hold(&filter, hash)));
             let passed = hashes(10_000..20_000).filter(|hash| may_hold(&filter, *hash)).count();
-            assert!(passed < 300, "{passed} of 10000 pass a filter of {keys} by mistake");
+            assert!(passed < 100, "{passed} of 10000 pass a filter of {keys} by mistake");
         }
     }
 

@@ -5,6 +5,9 @@
 //! "s"               → CRC32C u32 | epoch u64 | next id u64 | sum u64
 //! ```
 //!
+//! A list with a compressed run begins with [`WITH_PLAIN_BYTES`], and each of its entries ends with the size that the run
+//! would have without compression, as a `u64`.
+//!
 //! A *partition* is the first two bytes of a key, so pairs of different groups never share a run. The *sum* detects a
 //! missing or outdated list: it is the wrapping sum of 8 bytes of BLAKE3 over each list with its partition. The *epoch*
 //! counts writes. No two runs of a store ever have the same id.
@@ -14,6 +17,8 @@ use crate::journal::record::{u32_at, u64_at};
 pub(super) const LIST: u8 = b'm';
 pub(super) const ROOT: &[u8] = b"s";
 const ENTRY_BYTES: usize = 8 + Place::BYTES;
+/// No run has this id.
+const WITH_PLAIN_BYTES: [u8; 8] = [0xff; 8];
 
 /// The first two bytes of a key, padded with zeros if it is shorter.
 pub(super) type Partition = [u8; 2];
@@ -28,12 +33,18 @@ pub(super) struct Entry {
     pub id: u64,
     /// The last block of its file.
     pub root: Place,
+    /// Size of its blocks without compression.
+    pub plain_bytes: u64,
 }
 
 impl Entry {
     /// Size of the run's file.
     pub fn bytes(&self) -> u64 {
         self.root.end()
+    }
+
+    pub fn is_compressed(&self) -> bool {
+        self.plain_bytes != self.bytes()
     }
 }
 
@@ -72,20 +83,34 @@ pub(super) fn list_key(partition: Partition) -> [u8; 3] {
     [LIST, partition[0], partition[1]]
 }
 
-pub(super) fn encode_list(entries: impl Iterator<Item = Entry>) -> Vec<u8> {
+pub(super) fn encode_list(entries: impl Iterator<Item = Entry> + Clone) -> Vec<u8> {
+    let has_plain_bytes = entries.clone().any(|entry| entry.is_compressed());
     let mut bytes = vec![0; 4];
+    if has_plain_bytes {
+        bytes.extend_from_slice(&WITH_PLAIN_BYTES);
+    }
     for entry in entries {
         bytes.extend_from_slice(&entry.id.to_le_bytes());
         bytes.extend_from_slice(&entry.root.encode());
+        if has_plain_bytes {
+            bytes.extend_from_slice(&entry.plain_bytes.to_le_bytes());
+        }
     }
     seal(bytes)
 }
 
 /// `None` if the bytes are damaged.
 pub(super) fn decode_list(bytes: &[u8]) -> Option<Vec<Entry>> {
-    let (entries, rest) = open(bytes)?.as_chunks::<ENTRY_BYTES>();
-    let entry = |bytes: &[u8; ENTRY_BYTES]| Entry { id: u64_at(bytes, 0), root: Place::decode(&bytes[8..]).0 };
-    rest.is_empty().then(|| entries.iter().map(entry).collect())
+    let body = open(bytes)?;
+    let entries = match body.strip_prefix(&WITH_PLAIN_BYTES) {
+        Some(entries) => entries.chunks_exact(ENTRY_BYTES + 8),
+        None => body.chunks_exact(ENTRY_BYTES),
+    };
+    let entry = |bytes: &[u8]| {
+        let (root, rest) = Place::decode(&bytes[8..]);
+        Entry { id: u64_at(bytes, 0), root, plain_bytes: if rest.is_empty() { root.end() } else { u64_at(rest, 0) } }
+    };
+    entries.remainder().is_empty().then(|| entries.map(entry).collect())
 }
 
 /// The checksum over all lists, and the numbers that only grow.
@@ -147,8 +172,11 @@ mod tests {
 
     #[test]
     fn lists_and_roots_come_back_and_damage_is_noticed() {
-        let entry = |id| Entry { id, root: Place { offset: 2 * id, bytes: 3 } };
+        let entry = |id| Entry { id, root: Place { offset: 2 * id, bytes: 3 }, plain_bytes: 2 * id + 3 };
+        let mixed = vec![Entry { plain_bytes: 90, ..entry(1) }, entry(2)];
+        assert_eq!(decode_list(&encode_list(mixed.iter().copied())), Some(mixed));
         let list = encode_list([entry(1), entry(2)].into_iter());
+        assert_eq!(list.len(), 4 + 2 * ENTRY_BYTES, "a list of plain runs has the form of format 2");
         assert_eq!(decode_list(&list), Some(vec![entry(1), entry(2)]));
         let mut root = Root { epoch: 9, next_run: 3, sum: 0 };
         root.replace([0, 1], None, Some(&list));

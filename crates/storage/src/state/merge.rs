@@ -6,6 +6,8 @@ use std::{cmp::Ordering, ops::Range};
 
 /// Minimum number of runs for a merge.
 const RUNS_MIN: usize = 4;
+/// A merged run stays plain if its partition is more than this many times as large.
+const PLAIN_SHARE: u64 = 32;
 
 /// The pairs of several runs in key order. If several runs have a key, the newest one counts.
 pub(super) struct Merge {
@@ -51,13 +53,18 @@ impl Merge {
 }
 
 /// Selects the runs to merge next, from their sizes, oldest first (tiered compaction). These are the newest runs, as
-/// long as the next older one is not much larger than all of them together. So each pair is rewritten only about as
-/// often as the store's size doubles.
+/// long as the next older one is not larger than all of them together. So each pair is rewritten only about as often
+/// as the store's size triples. The first two may differ by a factor of two, or runs that get smaller would pile up.
 pub(super) fn pick(sizes: &[u64]) -> Option<Range<usize>> {
     let mut sum = 0;
     let mut start = sizes.len();
     while let Some(older) = start.checked_sub(1) {
-        if start < sizes.len() && sizes[older] > 2 * sum {
+        let older_max = match sizes.len() - start {
+            0 => u64::MAX,
+            1 => 2 * sum,
+            _ => sum,
+        };
+        if sizes[older] > older_max {
             break;
         }
         sum += sizes[older];
@@ -66,9 +73,22 @@ pub(super) fn pick(sizes: &[u64]) -> Option<Range<usize>> {
     (sizes.len() - start >= RUNS_MIN).then_some(start..sizes.len())
 }
 
+/// Returns `true` if the merge of these runs is worth compressing. A small run takes little of the disk, and is soon
+/// merged again.
+pub(super) fn is_worth_compressing(sizes: &[u64], merged: Range<usize>) -> bool {
+    sizes[merged].iter().sum::<u64>() >= sizes.iter().sum::<u64>() / PLAIN_SHARE
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_small_share_of_a_partition_stays_plain() {
+        assert!(is_worth_compressing(&[1, 1, 1, 1], 0..4));
+        assert!(is_worth_compressing(&[100, 1, 1, 1, 1], 1..5));
+        assert!(!is_worth_compressing(&[1000, 1, 1, 1, 1], 1..5));
+    }
 
     #[test]
     fn runs_of_a_size_are_merged_and_much_larger_ones_left_alone() {
@@ -77,7 +97,8 @@ mod tests {
         assert_eq!(pick(&[1, 1, 1, 1]), Some(0..4));
         assert_eq!(pick(&[64, 1, 1, 1, 1]), Some(1..5));
         assert_eq!(pick(&[64, 7, 1, 1, 1]), None);
-        assert_eq!(pick(&[64, 16, 4, 1, 1, 2]), Some(1..6));
+        assert_eq!(pick(&[64, 16, 4, 1, 1, 2]), Some(2..6));
+        assert_eq!(pick(&[13, 12, 11, 10]), Some(0..4));
     }
 
     /// Writing `n` runs of one size leaves few runs, and rewrites each pair only a few times.
@@ -93,6 +114,6 @@ mod tests {
             }
             assert!(sizes.len() < 24, "{sizes:?}");
         }
-        assert!(written < 4096 * 12, "{written} pairs written for 4096");
+        assert!(written < 4096 * 7, "{written} pairs written for 4096");
     }
 }

@@ -12,6 +12,8 @@
 //! A checkpoint changes thousands of small pairs. As separate pairs in sled, each would cost 5 to 10 µs, and a batch of
 //! them would block every reader of the process while it is applied.
 //!
+//! Only merges compress, because the run of a checkpoint is merged within seconds under load.
+//!
 //! Invariants:
 //! - A run is never changed.
 //! - A list names only runs whose files are complete and durable.
@@ -23,6 +25,8 @@ mod block;
 mod compactor;
 mod engine;
 mod filter;
+#[cfg(any(test, fuzzing))]
+pub(super) mod fuzzing;
 mod manifest;
 mod merge;
 mod pin;
@@ -52,10 +56,13 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 use writer::Writer;
+
+/// The first format with compressed runs.
+const COMPRESSION_FORMAT: u16 = 3;
 
 /// Oldest run first. A reader keeps the list that it started with, and with it the files of its runs.
 type List = Arc<Vec<Arc<Run>>>;
@@ -77,6 +84,7 @@ struct Inner {
     /// Locked while lists change.
     root: Mutex<Root>,
     next_run: AtomicU64,
+    may_compress: AtomicBool,
 }
 
 impl StateStore {
@@ -96,7 +104,17 @@ impl StateStore {
             lists.insert(partition, Arc::new(runs.collect::<Result<Vec<_>, _>>()?));
         }
         let next_run = AtomicU64::new(root.next_run.max(1));
-        Ok(Self(Arc::new(Inner { tree, files, lists: RwLock::new(lists), root: Mutex::new(root), next_run })))
+        let (lists, root, may_compress) = (RwLock::new(lists), Mutex::new(root), AtomicBool::new(false));
+        Ok(Self(Arc::new(Inner { tree, files, lists, root, next_run, may_compress })))
+    }
+
+    /// Allows the forms of `format` in new runs. Call this only when the directory is marked with it.
+    pub fn allow_format(&self, format: u16) {
+        self.0.may_compress.fetch_or(format >= COMPRESSION_FORMAT, Ordering::Relaxed);
+    }
+
+    fn may_compress(&self) -> bool {
+        self.0.may_compress.load(Ordering::Relaxed)
     }
 
     /// Deletes the files that no list names: those being written, merged or read when the process ended. Call this

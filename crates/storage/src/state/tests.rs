@@ -44,6 +44,8 @@ fn random_writes_read_back_through_merges_and_reopening() {
     let mut model = BTreeMap::new();
     for life in 0..4 {
         let (db, store) = open(dir.path());
+        // The last two lives merge plain and compressed runs.
+        store.allow_format(if life < 2 { 2 } else { 3 });
         let (compactor, poison) = compactor(dir.path(), &db, &store);
         let mut pins = VecDeque::new();
         for round in 0..60 {

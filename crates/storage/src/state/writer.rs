@@ -7,7 +7,7 @@
 //! All blocks have one format ([`super::block`]). An index block has a pair for each data block before it, and the root
 //! block has one for each index block: the first key of the block, and its place. Pairs for data blocks also have a
 //! filter of the block's keys. So a reader needs three blocks for any key, however large the run is, and a writer keeps
-//! only three blocks in memory.
+//! only three blocks in memory. Only data blocks are compressed: the others consist mostly of filters.
 
 use super::{
     block::Builder,
@@ -19,12 +19,15 @@ use std::{
     fs::File,
     io::{self, Write as _},
 };
+use zstd::bulk::Compressor;
 
 /// Data, index and root.
 pub(super) const LEVELS: usize = 3;
 const ROOT: usize = LEVELS - 1;
 /// A large run is synced in steps of this size. One large sync would delay those of the journal.
 const SYNC_BYTES: u64 = 8 << 20;
+/// On orders, level 3 saves 2 % more and takes twice as long. Negative levels need at least 20 % more space.
+const ZSTD_LEVEL: i32 = 1;
 
 pub(super) struct Writer<'a> {
     files: &'a RunFiles,
@@ -36,6 +39,8 @@ pub(super) struct Writer<'a> {
     /// The block written last.
     last: Place,
     synced: u64,
+    plain_bytes: u64,
+    compressor: Option<Compressor<'static>>,
     is_complete: bool,
 }
 
@@ -44,7 +49,14 @@ impl<'a> Writer<'a> {
     pub fn new(files: &'a RunFiles, id: u64) -> io::Result<Self> {
         let (levels, last) = (Default::default(), Place::default());
         let file = files.create(id)?;
-        Ok(Self { files, id, file, levels, hashes: Vec::new(), last, synced: 0, is_complete: false })
+        let (hashes, compressor) = (Vec::new(), None);
+        Ok(Self { files, id, file, levels, hashes, last, synced: 0, plain_bytes: 0, compressor, is_complete: false })
+    }
+
+    /// Makes the writer compress its data blocks.
+    pub fn compressing(mut self) -> io::Result<Self> {
+        self.compressor = Some(Compressor::new(ZSTD_LEVEL)?);
+        Ok(self)
     }
 
     /// Adds the next pair in key order.
@@ -62,7 +74,7 @@ impl<'a> Writer<'a> {
         (0..LEVELS).try_for_each(|level| self.write_block(level))?;
         self.file.sync_all()?;
         self.is_complete = true;
-        Ok(Some(Entry { id: self.id, root: self.last }))
+        Ok(Some(Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes }))
     }
 
     fn add(&mut self, level: usize, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
@@ -77,7 +89,12 @@ impl<'a> Writer<'a> {
     fn write_block(&mut self, level: usize) -> io::Result<()> {
         let first = self.levels[level].first().to_vec();
         let offset = self.last.end();
-        let block = self.levels[level].finish(self.id, offset);
+        let builder = &mut self.levels[level];
+        self.plain_bytes += builder.plain_bytes() as u64;
+        let block = match &mut self.compressor {
+            Some(compressor) if level == 0 => builder.finish_compressed(self.id, offset, compressor)?,
+            _ => builder.finish(self.id, offset),
+        };
         self.file.write_all(&block)?;
         self.last = Place { offset, bytes: block.len() as u32 };
         if self.last.end() - self.synced >= SYNC_BYTES {
