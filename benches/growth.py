@@ -48,6 +48,7 @@ with Nodes(args.binary, folder=args.folder) as nodes:
         print(f"[{'#' * int(part * 30):30}] {part:4.0%} {done:9,} orders {rate:6,.0f}/s {memory:5} MB of memory and "
               f"{disk_mb(f'{nodes.folder}/n1'):6,} MB of disk per node", flush=True)
     print(f"the last minute has {rates[-1] / rates[0]:.2f} of the first one's rate")
+    print(f"an order takes {disk_mb(f'{nodes.folder}/n1') * 2**20 / done:,.0f} bytes of a node's disk, with the journal")
     for i, sign in ((0, signal.SIGTERM), (1, signal.SIGKILL)):
         nodes.end_node(i, sign)
         began = time.monotonic()

@@ -1,31 +1,38 @@
-"""Three Quorate nodes on loopback, for benchmarks that end and start them."""
-import http.client, json, os, signal, socket, tempfile
+"""Quorate nodes on loopback, for benchmarks that end and start them."""
+import http.client, json, os, random, signal, socket, tempfile
 from pathlib import Path
 
 from peers.common import Servers, until
 
 
-def free_port():
-    """A port that is free for TCP and UDP at the moment."""
-    with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
-        tcp.bind(("127.0.0.1", 0))
-        udp.bind(("127.0.0.1", tcp.getsockname()[1]))
-        return tcp.getsockname()[1]
+def free_ports():
+    """Ports that are free for TCP and UDP at the moment. They are below those that Linux gives to outgoing connections,
+    so no connection takes the port of a node that is down or has yet to start."""
+    ports = range(20000, 32768)
+    for port in random.sample(ports, len(ports)):
+        with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            try:
+                tcp.bind(("127.0.0.1", port))
+                udp.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+        yield port
 
 
 class Nodes(Servers):
     """The nodes run until the `with` block ends. Their data and logs are in a temporary directory."""
 
-    def __init__(self, binary, settings=(), folder=None):
+    def __init__(self, binary, settings=(), folder=None, count=3):
         super().__init__(Path(tempfile.mkdtemp(prefix="quorate-", dir=folder)))
         self.binary, self.settings = binary, [part for one in settings for part in ("--set", one)]
-        self.ports = [(free_port(), free_port()) for _ in range(3)]
-        self.processes = [None] * 3
+        self.count, ports = count, free_ports()
+        self.ports = [(next(ports), next(ports)) for _ in range(count)]
+        self.processes = [None] * count
 
     def start_all(self):
-        for i in range(3):
+        for i in range(self.count):
             self.start_node(i)
-        for i in range(3):
+        for i in range(self.count):
             self.ready(i)
 
     def start_node(self, i):
@@ -35,7 +42,7 @@ class Nodes(Servers):
             name, self.binary, "node", "--name", name, "--listen", f"127.0.0.1:{cluster}", "--http", f"127.0.0.1:{web}",
             "--data-dir", self.folder / name, "--seeds", seeds, *self.settings,
             # The nodes share the cores, as those of `quorate dev` do.
-            env={"TOKIO_WORKER_THREADS": str(max(1, os.cpu_count() // 3))})
+            env={"TOKIO_WORKER_THREADS": str(max(1, os.cpu_count() // self.count))})
 
     def end_node(self, i, sign=signal.SIGKILL):
         self.processes[i].send_signal(sign)
@@ -59,5 +66,8 @@ class Nodes(Servers):
 
     def all_shards_owned(self):
         """Waits until every node sees an owner for every shard."""
-        shards = lambda: [shard for i in range(3) for shard in self.call(i, "GET", "/admin/v1/shards")[1]["data"]]
-        until("every shard has an owner", lambda: all(shard["owner"] is not None for shard in shards()))
+        for i in range(self.count):
+            until("every shard has an owner", lambda: all(shard["owner"] is not None for shard in self.shards(i)))
+
+    def shards(self, i):
+        return self.call(i, "GET", "/admin/v1/shards")[1]["data"]
