@@ -53,7 +53,7 @@ use crate::{
     config::Config,
     owner::{Services, ShardHost, task_queues::Queues},
     replica::Registry,
-    replication::{Group, PeerClient, quiet::Quiet},
+    replication::{Group, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,
     routing::{Router, Routes},
 };
@@ -342,6 +342,9 @@ impl Node {
     /// Starts the background work of a member.
     fn start_loops(self: &Arc<Self>, member: &InCluster, identity: &Identity) {
         let (members, config) = (self.member_statuses(), &self.config);
+        let router = member.router.clone();
+        let groups = move || router.hosts().iter().map(|host| host.group().clone()).collect();
+        self.spawn(heartbeats::send(member.peers.clone(), config.replication.clone(), groups));
         self.spawn(events::follow_members(self.feed.clone(), members.clone()));
         self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone()));
         self.spawn(health::watch(member.clone(), self.health.clone()));

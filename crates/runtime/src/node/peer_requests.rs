@@ -6,7 +6,7 @@ use crate::{
         Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
         bootstrap::{Hello, Introduction, Restart, Welcome},
     },
-    replication::{Service, parse_raft},
+    replication::{Service, heartbeats, parse_raft},
     request::CommandReply,
     routing::Router,
 };
@@ -45,6 +45,7 @@ impl Handler for PeerRequestHandler {
                     let group = node.group(group).ok_or("no replica of that group is here")?;
                     Box::pin(group.handle(kind, body)).await
                 }
+                Service::Heartbeats => heartbeats::answer(from, &body, |group| node.group(group)),
                 Service::Command => member.router.handle_command(body).await,
                 Service::Query => member.router.handle_query(body).await,
                 Service::Shard => Box::pin(member.router.handle_ask(from, body)).await,

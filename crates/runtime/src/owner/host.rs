@@ -30,6 +30,8 @@ use tokio::sync::Notify;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 const CHECKPOINT_TICK: Duration = Duration::from_millis(250);
+/// Replaces [`CHECKPOINT_TICK`] while a replica applies nothing.
+const IDLE_CHECKPOINT_TICK: Duration = Duration::from_secs(1);
 /// A node's shards write their checkpoints at this many different times of the interval.
 const CHECKPOINT_PHASES: u16 = 16;
 /// Maximum lag of a replica that can take over leadership, in log entries.
@@ -269,8 +271,15 @@ impl ShardHost {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut last = Instant::now();
         last = last.checked_sub(phase(self.options.checkpoint_interval)).unwrap_or(last);
+        let mut progress = self.machine.progress();
         loop {
             tick.tick().await;
+            if progress.has_changed().is_ok_and(|changed| !changed) && self.machine.outdated_log().is_none() {
+                // The machine outlives this task, so the watch cannot close.
+                let _ = tokio::time::timeout_at(self.group.next_shared_time(IDLE_CHECKPOINT_TICK), progress.changed())
+                    .await;
+            }
+            progress.mark_unchanged();
             if self.group.is_full_here() {
                 // The log still contains all changes.
                 continue;

@@ -81,6 +81,13 @@ impl Replicas {
         self.is_full(follower) && self.capacity() == Capacity::Enough
     }
 
+    /// Passes the voters to `with`: one set, or two during a change of voters.
+    pub fn with_voters(&self, with: impl FnOnce(&[BTreeSet<u64>])) {
+        if let Some(metrics) = self.0.metrics.get() {
+            with(metrics.borrow_watched().membership_config.membership().get_joint_config());
+        }
+    }
+
     pub fn capacity(&self) -> Capacity {
         let (me, full, is_full_here) = (self.0.me, self.0.full.read(), self.is_full_here());
         if self.0.group == GroupId::CATALOG || !is_full_here && full.is_empty() {

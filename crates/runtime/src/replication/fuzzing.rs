@@ -19,12 +19,14 @@ use openraft::{
 use quorate_storage::EntryRecord;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The first byte selects the input: 0 for the payload of a log entry, any other value for a request to a group.
+/// The first byte selects the input: 0 for the payload of a log entry, any other value for a request to a group
+/// or a shared heartbeat.
 pub fn raft(bytes: &[u8]) {
     let Some((what, bytes)) = bytes.split_first() else { return };
     if *what == 0 {
         return entry(bytes);
     }
+    keeps::<super::heartbeats::Heartbeat>(bytes);
     let Ok((_, kind, body)) = parse_raft(Bytes::copy_from_slice(bytes)) else { return };
     match kind {
         RpcKind::Append => keeps::<AppendEntriesRequest<Types>>(&body),

@@ -6,8 +6,10 @@ use super::{
     log_store::{LogStore, VotedTerm},
     machine::{Machine, Position, SnapshotSink},
     network::{Appended, Factory, PeerClient, RpcKind, SnapshotChunk, SnapshotEnd, Transfer, check_commit},
+    pacing::Pacing,
     quiet::Quiet,
     read_barrier::{LeaderCheck, ReadBarrier},
+    rest::Rest,
     state_machine::StateMachine,
     types::{Command, SnapshotData, Types, decode, encode, position},
 };
@@ -19,7 +21,7 @@ use openraft::{
     async_runtime::watch::WatchReceiver,
     errors::{ClientWriteError, InitializeError, RaftError},
     impls::OneshotResponder,
-    raft::{AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest},
+    raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest},
 };
 use quorate_entity::{GroupId, NodeId};
 use quorate_storage::Storage;
@@ -40,11 +42,13 @@ pub struct Group {
     /// For the calls of `raft` that log.
     pub(super) quiet: Quiet,
     machine: Arc<dyn Machine>,
-    replicas: Replicas,
+    pub(super) replicas: Replicas,
+    pub(super) pacing: Pacing,
+    pub(super) rest: Rest,
     leadership: watch::Receiver<Leadership>,
     /// A leader that has heard from no quorum for this long accepts no writes.
     silence_max: Duration,
-    voted_term: VotedTerm,
+    pub(super) voted_term: VotedTerm,
     leader_check: Arc<LeaderCheck>,
     read_barrier: ReadBarrier,
     /// The snapshot in transfer, if any. A new transfer replaces an old one.
@@ -150,10 +154,13 @@ impl Group {
         let log = LogStore::open(id, storage, bytes(options.log_cache), bytes(options.append_bytes_max), alive.clone())
             .map_err(|e| format!("log of group {}: {e}", id.0))?;
         let voted_term = log.voted_term();
+        let (pacing, rest) = (Pacing::new(), Rest::new(options));
         let factory = Factory {
             group: id,
             peers,
             replicas: replicas.clone(),
+            pacing: pacing.clone(),
+            rest: rest.clone(),
             appended: log.appended(),
             rpc_timeout: options.election_max.max(Duration::from_millis(500)),
             snapshot_chunk: bytes(options.snapshot_chunk),
@@ -180,6 +187,8 @@ impl Group {
             leader_check,
             read_barrier,
             replicas,
+            pacing,
+            rest,
             incoming: tokio::sync::Mutex::new(None),
             takes_requests: tokio::sync::RwLock::new(true),
         })
@@ -240,7 +249,15 @@ impl Group {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let is_alone = || metrics.membership_config.membership().voter_ids().nth(1).is_none();
-        metrics.last_quorum_acked.is_none_or(|acked| acked.elapsed() < self.silence_max) || is_alone()
+        metrics.last_quorum_acked.is_none_or(|acked| acked.elapsed() < self.silence_max)
+            || is_alone()
+            || self.rest.quorum(&metrics, self.silence_max).is_some()
+    }
+
+    /// The next of the times, `interval` apart, that all groups of this node share. Timers that expire together wake a
+    /// thread only once.
+    pub(crate) fn next_shared_time(&self, interval: Duration) -> Instant {
+        self.pacing.next_multiple(interval)
     }
 
     /// The disk space for more commands. Only the leader's replica knows it.
@@ -272,6 +289,7 @@ impl Group {
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let (responder, result) = OneshotResponder::new_pair();
         let began = Instant::now();
+        self.wake().await;
         match self.raft.client_write_ff(Command(command), Some(responder)).await {
             Ok(()) => Ok(Proposed { result, began }),
             Err(fatal) => Err(ProposeError::Stopped(fatal.to_string())),
@@ -311,6 +329,9 @@ impl Group {
     /// Starts an election without waiting for the timeout. The pre-vote makes this harmless while the other replicas
     /// still hear from a leader.
     pub async fn elect(&self) {
+        if self.rest.follows(self.voted_term.get(), Duration::ZERO) {
+            return;
+        }
         if let Err(error) = self.raft.trigger().elect(true).await {
             tracing::debug!(group = self.id.0, %error, "cannot stand for election");
         }
@@ -318,6 +339,10 @@ impl Group {
 
     /// Asks `to` to become the leader. [`Group::leadership`] shows the result.
     pub async fn transfer(&self, to: NodeId) {
+        let leadership = *self.leadership.borrow();
+        if leadership.is_me {
+            self.rest.transfer(leadership.term);
+        }
         if let Err(error) = self.raft.trigger().transfer_leader(to.0).await {
             tracing::debug!(group = self.id.0, %error, "cannot transfer leadership");
         }
@@ -348,19 +373,25 @@ impl Group {
             RpcKind::Append => {
                 let request: AppendEntriesRequest<Types> = decode(&body)?;
                 check_commit(&request)?;
+                let (term, arrived) = (request.vote.leader_id.term, Instant::now());
                 let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
+                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                    self.rest.heard_leader(term, arrived);
+                }
                 encode(&Appended { response, is_full: self.replicas.is_full_here() })
             }
-            RpcKind::Vote => {
+            RpcKind::Vote | RpcKind::PreVote => {
                 let request: VoteRequest<Types> = decode(&body)?;
-                encode(&self.quiet.run(self.raft.vote(request)).await.map_err(io::Error::other)?)
-            }
-            RpcKind::PreVote => {
-                let request: VoteRequest<Types> = decode(&body)?;
-                encode(&self.quiet.run(self.raft.pre_vote(request)).await.map_err(io::Error::other)?)
+                let response = match self.refusal_to_vote().filter(|_| !request.leadership_transfer) {
+                    Some(refusal) => Ok(refusal),
+                    None if kind == RpcKind::Vote => self.quiet.run(self.raft.vote(request)).await,
+                    None => self.quiet.run(self.raft.pre_vote(request)).await,
+                };
+                encode(&response.map_err(io::Error::other)?)
             }
             RpcKind::Transfer => {
                 let t: Transfer = decode(&body)?;
+                self.rest.transfer(t.from.leader_id.term);
                 let request = TransferLeaderRequest::new(t.from, t.to, t.last_log_id);
                 let answer =
                     self.quiet.run(self.raft.handle_transfer_leader(request)).await.map_err(io::Error::other)?;

@@ -297,7 +297,7 @@ pub fn log_end(storage: &dyn Storage, group: GroupId) -> io::Result<LogEnd> {
 }
 
 /// Approximate memory of an entry, in bytes.
-fn weight(entry: &Entry) -> usize {
+pub(super) fn weight(entry: &Entry) -> usize {
     const OVERHEAD: usize = 96;
     match &entry.payload {
         openraft::EntryPayload::Normal(command) => command.0.len() + OVERHEAD,

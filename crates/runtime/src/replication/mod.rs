@@ -15,13 +15,16 @@ pub(crate) mod capacity;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub(crate) mod group;
+pub(crate) mod heartbeats;
 pub(crate) mod log_store;
 pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod options;
+pub(crate) mod pacing;
 pub(crate) mod quiet;
 pub(crate) mod read_barrier;
 pub(crate) mod replicas;
+mod rest;
 pub(crate) mod state_machine;
 #[cfg(test)]
 mod tests;

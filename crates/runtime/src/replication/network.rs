@@ -3,14 +3,12 @@
 use super::{
     capacity::Replicas,
     machine::SnapshotSource,
+    pacing::Pacing,
+    rest::Rest,
     types::{LogId, Membership, SnapshotData, Types, decode, encode, position},
 };
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::{
-    Stream, StreamExt,
-    future::BoxFuture,
-    stream::{self, BoxStream},
-};
+use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
     AnyError, OptionalSend,
     alias::{SnapshotOf, VoteOf},
@@ -33,9 +31,6 @@ use tokio::sync::watch;
 
 /// Pause between attempts to replicate to a follower without disk space.
 const FULL_BACKOFF: Duration = Duration::from_secs(1);
-/// Maximum time after which a follower learns that entries are committed. Within this time, it learns it with the next
-/// entries, which saves a request to each follower per entry.
-const COMMIT_DELAY: Duration = Duration::from_millis(10);
 /// Largest chunk of a snapshot after decompression, in bytes. A chunk may consist of one large pair.
 const CHUNK_BYTES_MAX: u64 = 64 << 20;
 /// Length of the header of every request between nodes: cluster id and service.
@@ -73,6 +68,8 @@ pub enum Service {
     Tells = 8,
     /// The version of the app that the node runs. Since protocol 3.
     AppVersion = 9,
+    /// One heartbeat for many resting groups. Since protocol 3.
+    Heartbeats = 10,
 }
 
 impl PeerClient {
@@ -122,6 +119,7 @@ impl PeerClient {
             7 => Service::Time,
             8 => Service::Tells,
             9 => Service::AppVersion,
+            10 => Service::Heartbeats,
             other => return Err(format!("unknown service {other}")),
         };
         Ok((service, body))
@@ -217,6 +215,8 @@ pub(super) struct Factory {
     pub group: GroupId,
     pub peers: PeerClient,
     pub replicas: Replicas,
+    pub pacing: Pacing,
+    pub rest: Rest,
     /// Changes with every append to this node's log.
     pub appended: watch::Receiver<()>,
     pub rpc_timeout: Duration,
@@ -227,6 +227,8 @@ pub(super) struct Factory {
 pub(super) struct Network {
     target: NodeId,
     factory: Factory,
+    /// Openraft sends its heartbeats through clients of their own.
+    is_for_heartbeats: bool,
 }
 
 impl RaftNetworkFactory<Types> for Factory {
@@ -235,11 +237,15 @@ impl RaftNetworkFactory<Types> for Factory {
     async fn new_client(&mut self, target: u64, (): &()) -> Network {
         self.client(NodeId(target))
     }
+
+    async fn new_heartbeat_client(&mut self, target: u64, (): &()) -> Network {
+        Network { is_for_heartbeats: true, ..self.client(NodeId(target)) }
+    }
 }
 
 impl Factory {
     pub fn client(&self, target: NodeId) -> Network {
-        Network { target, factory: self.clone() }
+        Network { target, factory: self.clone(), is_for_heartbeats: false }
     }
 }
 
@@ -293,23 +299,6 @@ impl Network {
 /// The result of one request of a stream.
 type Appending = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
-/// Delays the request that follows entries, until there are new entries or [`COMMIT_DELAY`] has passed.
-fn with_commits(
-    requests: impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin,
-    appended: watch::Receiver<()>,
-) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send {
-    stream::unfold((requests, appended, false), |(mut requests, mut appended, had_entries)| async move {
-        if had_entries {
-            // It cannot fail, because the log exists as long as its replica.
-            let _ = tokio::time::timeout(COMMIT_DELAY, appended.changed()).await;
-        }
-        appended.mark_unchanged();
-        let request = requests.next().await?;
-        let has_entries = !request.entries.is_empty();
-        Some((request, (requests, appended, has_entries)))
-    })
-}
-
 /// Refuses an append whose commit position is from a later term than its leader. Openraft before 0.10.2 can build one
 /// when a leader has just been replaced. A follower of the old term would then apply entries that were never committed.
 pub(super) fn check_commit(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
@@ -358,12 +347,19 @@ impl RaftNetworkV2<Types> for Network {
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         check_commit(&request).map_err(|e| unreachable(&e))?;
+        if self.is_for_heartbeats && self.factory.rest.take_voucher(self.target) {
+            return Ok(AppendEntriesResponse::Success);
+        }
         if !request.entries.is_empty() && self.factory.replicas.is_spared(self.target) {
             return Err(unreachable(&NoSpace).into());
         }
         let Appended { response, is_full } =
             self.call(RpcKind::Append, Class::Raft, &request, self.factory.rpc_timeout).await?;
         self.factory.replicas.heard(self.target, is_full);
+        if let (AppendEntriesResponse::Success, Some(last)) = (&response, request.entries.last()) {
+            let Factory { replicas, pacing, .. } = &self.factory;
+            replicas.with_voters(|voters| pacing.acknowledged(self.target, last.log_id, voters));
+        }
         Ok(response)
     }
 
@@ -375,7 +371,10 @@ impl RaftNetworkV2<Types> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let requests = with_commits(requests, self.factory.appended.clone());
+        if self.is_for_heartbeats {
+            return stream_append_sequential(self, requests, option);
+        }
+        let requests = self.factory.pacing.pace(self.target, requests, self.factory.appended.clone());
         stream_append_sequential(self, Box::pin(requests), option)
     }
 

@@ -99,6 +99,7 @@ impl Group {
             Step::Vote(nodes) => (ChangeMembers::ReplaceAllVoters(nodes.clone()), Change::Settled(ids(&nodes))),
             Step::Drop(nodes) => (ChangeMembers::RemoveNodes(nodes.clone()), Change::Dropped(ids(&nodes))),
         };
+        self.wake().await;
         let leads = Precondition::CommittedLeaderId { committed_leader_id: term.into() };
         self.quiet.run(self.raft.change_membership_if(members, false, [leads])).await.map_err(|e| e.to_string())?;
         Ok(Some(change))

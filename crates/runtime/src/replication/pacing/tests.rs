@@ -1,0 +1,62 @@
+use super::*;
+use crate::replication::{
+    Position,
+    types::{Command, Entry, log_id},
+};
+use futures::channel::mpsc;
+use openraft::{EntryPayload, Vote, entry::RaftEntry};
+
+const FAST: NodeId = NodeId(2);
+const SLOW: NodeId = NodeId(3);
+
+fn at(index: u64) -> LogId {
+    log_id(Position { term: 1, index })
+}
+
+/// A request with one entry, which commits the entry before it.
+fn append(index: u64, bytes: usize) -> Request {
+    let entry = Entry::new(at(index), EntryPayload::Normal(Command(vec![1; bytes].into())));
+    let before = Some(at(index - 1));
+    Request { vote: Vote::new_committed(1, 1), prev_log_id: before, entries: vec![entry], leader_commit: before }
+}
+
+/// The spare followers after these acknowledgements to node 1.
+fn spare_after(voters: &[&[u64]], acknowledgements: &[(u64, u64)]) -> Vec<u64> {
+    let (pacing, voters) = (Pacing::new(), voters.iter().map(|set| set.iter().copied().collect()).collect::<Vec<_>>());
+    for (follower, index) in acknowledgements {
+        pacing.acknowledged(NodeId(*follower), at(*index), &voters);
+    }
+    let state = pacing.0.lock();
+    state.spare.iter().map(|follower| follower.0).collect()
+}
+
+#[test]
+fn followers_that_answer_after_the_quorum_are_spare() {
+    assert_eq!(spare_after(&[&[1, 2, 3]], &[(2, 5), (3, 5)]), [3]);
+    assert_eq!(spare_after(&[&[1, 2, 3, 4, 5]], &[(5, 5), (2, 5), (3, 5), (4, 5)]), [3, 4]);
+    assert!(spare_after(&[&[1, 2]], &[(2, 5), (2, 5)]).is_empty());
+    assert!(spare_after(&[&[1, 2]], &[(3, 5), (2, 5)]).is_empty(), "a learner completes no quorum");
+    assert!(spare_after(&[&[1, 2, 3], &[1, 3, 4]], &[(2, 5), (4, 5), (3, 5)]).is_empty(), "the voters change");
+}
+
+#[test]
+fn spare_follower_replaces_one_that_it_overtakes() {
+    assert_eq!(spare_after(&[&[1, 2, 3]], &[(2, 5), (3, 5), (3, 6), (2, 6)]), [2]);
+}
+
+#[tokio::test]
+async fn only_small_requests_for_a_spare_follower_are_merged() {
+    for (follower, bytes, entries) in [(SLOW, 10, 2), (FAST, 10, 1), (SLOW, HELD_BYTES_MAX, 1)] {
+        let (pacing, (sender, requests), appended) = (Pacing::new(), mpsc::unbounded(), watch::Sender::new(()));
+        let mut paced = Box::pin(pacing.pace(follower, requests, appended.subscribe()));
+        for follower in [FAST, SLOW] {
+            pacing.acknowledged(follower, at(1), &[[1, 2, 3].into()]);
+        }
+        for index in [2, 3] {
+            sender.unbounded_send(append(index, bytes)).unwrap();
+        }
+        let sent = paced.next().await.unwrap();
+        assert_eq!((sent.prev_log_id, sent.leader_commit), (Some(at(1)), Some(at(entries))));
+        assert_eq!(sent.entries.last().map(|entry| entry.log_id), Some(at(1 + entries)));
+    }
+}
