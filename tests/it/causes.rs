@@ -24,7 +24,7 @@ enum Word {
     Pass(String),
     /// Repeats after this many milliseconds.
     Again(u64),
-    /// Sends `count` messages to the entity `to`.
+    /// Sends `count` messages to the entity `to`. A `#` in its id is the number of the message.
     Send {
         count: u32,
         to: String,
@@ -33,6 +33,10 @@ enum Word {
     /// Sends a message to the named entity and to a counter.
     Answer(String),
     Heard,
+    /// Sends the named entity a message that it answers, and tells a counter.
+    Ask(String),
+    /// Sends this to two of eight entities.
+    Spread,
 }
 
 impl Entity for Gossip {
@@ -51,9 +55,16 @@ impl Entity for Gossip {
             Word::Again(after_ms) => {
                 vec![Effect::schedule::<Gossip>("again", context.now_ms + after_ms, &word)]
             }
-            Word::Send { count, to, word } => (0..*count).map(|_| tell(to, word)).collect(),
+            Word::Send { count, to, word } => {
+                (0..*count).map(|n| tell(&to.replace('#', &n.to_string()), word)).collect()
+            }
             Word::Answer(to) => vec![tell(to, &Word::Heard), Effect::tell::<Counter>("heard", &Count::Add(1))],
             Word::Heard => Vec::new(),
+            Word::Ask(to) => {
+                let answer = Word::Send { count: 1, to: context.id.to_owned(), word: Box::new(Word::Heard) };
+                vec![tell(to, &answer), Effect::tell::<Counter>("heard", &Count::Add(1))]
+            }
+            Word::Spread => (0..2).map(|n| tell(&format!("s{}", (context.version + n) % 8), &word)).collect(),
         };
         Decision::accept(vec![()], ()).with_all(effects)
     }
@@ -179,6 +190,53 @@ async fn two_shards_that_are_full_of_tells_for_each_other_drain() {
         wait_heard(&cluster, id, 1 + 2 * u64::from(COUNT), "all words and all answers arrive").await;
     }
     wait_value(&cluster, "heard", 2 * i64::from(COUNT), "and so does what the third one is told").await;
+    cluster.shutdown().await;
+}
+
+/// One shard, with a low limit.
+async fn start_small() -> Cluster {
+    crate::logs();
+    let builder = Cluster::in_memory(1).entity::<Gossip>().entity::<Counter>().configure(|config| {
+        (config.cluster.shards, config.shard.outbox_per_cause, config.shard.tells_in_flight) = (1, 40, 64);
+    });
+    builder.start().await.expect("a cluster in memory starts")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn more_tells_than_the_limit_arrive_although_each_causes_several() {
+    let cluster = start_small().await;
+    let send = |count, to: &str, word| Word::Send { count, to: to.to_owned(), word: Box::new(word) };
+    let answer = || Word::Answer("a".into());
+    let cases = [
+        ("to one entity", send(100, "b", answer())),
+        ("to many entities", send(100, "b#", answer())),
+        ("to the sender itself", send(100, "a", answer())),
+        ("with later tells of the pair behind them", send(100, "b", Word::Ask("a".into()))),
+        ("in two steps", send(10, "b#", send(10, "c#", answer()))),
+        ("later in a chain", send(1, "b", send(100, "c", answer()))),
+    ];
+    for (round, (case, word)) in (1..).zip(cases) {
+        cluster.entity::<Gossip>("a").ask(word).await.expect("a healthy cluster takes it");
+        wait_value(&cluster, "heard", round * 100, case).await;
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flood_among_many_entities_stops_near_twice_the_limit() {
+    let cluster = start_small().await;
+    cluster.entity::<Gossip>("s0").ask(Word::Spread).await.expect("a healthy cluster takes it");
+    let deadline = Instant::now() + PATIENCE;
+    while outbox(&cluster) < 40 {
+        assert!(Instant::now() < deadline, "the flood grows up to its limit");
+        tokio::task::yield_now().await;
+    }
+    for round in 1..=50 {
+        let tell = Count::AddTo { id: "to".into(), amount: 1 };
+        cluster.entity::<Counter>("from").ask(tell).await.expect("clients are served");
+        wait_value(&cluster, "to", round, "tells of others are delivered").await;
+        assert!(outbox(&cluster) < 120, "{}", outbox(&cluster));
+    }
     cluster.shutdown().await;
 }
 

@@ -8,7 +8,8 @@
 mod next_state;
 
 use super::{
-    local_tells, outbox,
+    local_tells,
+    outbox::{self, Claim},
     proposer::{Answer, Encoded, ITEM_BYTES_MAX, PendingReply, Sender},
     session::Session,
 };
@@ -25,7 +26,7 @@ use parking_lot::Mutex;
 use quorate_entity::{Condition, Context, Effect, EntityKey, ShardId, codec};
 use quorate_telemetry::{Traceparent, panic_message};
 use std::{
-    collections::{HashMap, HashSet, hash_map::Entry},
+    collections::HashSet,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc,
@@ -59,8 +60,6 @@ impl Drop for Ticket {
 pub struct InFlight {
     causes: HashSet<(u16, u64)>,
     keys: HashSet<String>,
-    /// The number of their effects for the outbox, by root. Only changes with more than one effect count.
-    effects: HashMap<u32, usize>,
 }
 
 /// The marks of one change in [`InFlight`]. They are removed when the change is committed or has failed.
@@ -68,7 +67,7 @@ pub struct Marks {
     in_flight: Arc<Mutex<InFlight>>,
     cause: Option<(u16, u64)>,
     key: Option<String>,
-    effects: Option<(u32, usize)>,
+    _effects: Option<Claim>,
 }
 
 impl Drop for Marks {
@@ -79,14 +78,6 @@ impl Drop for Marks {
         }
         if let Some(key) = &self.key {
             in_flight.keys.remove(key);
-        }
-        if let Some((root, count)) = self.effects
-            && let Entry::Occupied(mut all) = in_flight.effects.entry(root)
-        {
-            *all.get_mut() -= count;
-            if *all.get() == 0 {
-                all.remove();
-            }
         }
     }
 }
@@ -273,6 +264,7 @@ impl EntityActor {
     /// delivered.
     fn hold_back(&mut self) -> Unavailable {
         metrics::counter!("quorate_commands_held_back_total").increment(1);
+        self.session.outbox.room_wanted.notify_one();
         if !std::mem::replace(&mut self.held_back, true) {
             tracing::warn!(
                 entity = %self.key, limit = self.session.options.outbox_per_cause,
@@ -321,7 +313,7 @@ impl EntityActor {
         let (key, registry) = (self.key.clone(), self.session.machine.registry());
         let checked = effects.iter().try_for_each(|effect| registry.check_effect(&key, effect));
         checked.map_err(|detail| Unavailable::InvalidDecision { key: key.to_string(), detail })?;
-        if !has_room(&self.session, &self.in_flight, request.chain.root, &effects) {
+        if !outbox::has_room(&self.session, request.chain, sent(&effects)) {
             return Err(self.hold_back());
         }
         let marks = self.mark(&request, sent(&effects));
@@ -406,22 +398,9 @@ impl EntityActor {
         let mut in_flight = self.in_flight.lock();
         in_flight.causes.extend(cause);
         in_flight.keys.extend(key.clone());
-        let effects = (request.chain.root != 0 && sent > 1).then_some((request.chain.root, sent));
-        if let Some((root, count)) = effects {
-            *in_flight.effects.entry(root).or_default() += count;
-        }
-        Marks { in_flight: self.in_flight.clone(), cause, key, effects }
+        let effects = self.session.outbox.room.claim(request.chain, sent);
+        Marks { in_flight: self.in_flight.clone(), cause, key, _effects: effects }
     }
-}
-
-/// BOUNDED-CAUSES: checks if a command may have these effects. One effect is always allowed, because it replaces the
-/// one that caused the command. So entities can always pass on or end what they receive, and full outboxes drain.
-fn has_room(session: &Session, in_flight: &Mutex<InFlight>, root: u32, effects: &[Effect]) -> bool {
-    if root == 0 || sent(effects) <= 1 {
-        return true;
-    }
-    let under_way = in_flight.lock().effects.get(&root).copied().unwrap_or_default();
-    outbox::waiting_of(session, root) + under_way < session.options.outbox_per_cause
 }
 
 /// Number of effects for the outbox.

@@ -89,7 +89,7 @@ pub fn deliver(
         }
         // A tell without a permit joins its lane, too, so that later ones wait for it.
         let (pair, permit) = (Pair { from: from.clone(), to }, session.outbox.try_permit(chain.root));
-        let pipeline = session.outbox.lanes.add_proposed(&pair, number, chain.root, permit.is_some());
+        let pipeline = session.outbox.lanes.add_proposed(&pair, number, chain, permit.is_some());
         if let Some((pipeline, permit)) = pipeline.zip(permit) {
             LocalTell::send(session, pair, Tell { number, command, chain, traceparent }, pipeline, permit);
         }

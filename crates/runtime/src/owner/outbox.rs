@@ -16,10 +16,12 @@ mod batch;
 mod delivery;
 mod lanes;
 mod pipeline;
+mod room;
 
 pub use batch::BatchedTell;
 pub use lanes::Pair;
 pub use pipeline::Pipeline;
+pub use room::{Claim, has_room};
 
 use super::{
     session::Session,
@@ -30,8 +32,9 @@ use crate::replica::{applied::Delivery, entry::Item};
 use lanes::Lanes;
 use parking_lot::Mutex;
 use quorate_telemetry::Traceparent;
+use room::Room;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// Number of effects read from the outbox at once.
 const STEP: usize = 256;
@@ -50,9 +53,12 @@ pub struct Outbox {
     window: Arc<Semaphore>,
     turns: Turns,
     pub lanes: Lanes,
+    pub room: Room,
     pub traces: Traces,
     /// Takes the numbers of effects that need no further delivery.
     done: mpsc::Sender<u64>,
+    /// Notified when a command waits for room, which the record of deliveries may give.
+    pub room_wanted: Notify,
 }
 
 /// Counts a tell in progress against the limits of its shard and of its root.
@@ -67,7 +73,8 @@ impl Outbox {
         let (done, delivered) = mpsc::channel(DONE_MAX * 4);
         let window = Arc::new(Semaphore::new(tells_in_flight));
         let turns = Turns::new(tells_in_flight / ROOT_SHARE);
-        (Self { window, lanes: Lanes::new(turns.clone()), turns, traces: Traces::default(), done }, delivered)
+        let (room, traces, room_wanted) = Default::default();
+        (Self { window, lanes: Lanes::new(turns.clone()), turns, room, traces, done, room_wanted }, delivered)
     }
 
     /// `None` if a tell with this root must wait for its turn.
@@ -121,18 +128,6 @@ pub fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) -> impl Future
     }
 }
 
-/// Number of effects with this root that count against `shard.outbox_per_cause`.
-///
-/// Tells behind a held-back tell of another root do not count, while the outbox is less than half full. Otherwise two
-/// entities with many requests for each other would deadlock: the answers of each wait behind its own requests.
-pub fn waiting_of(session: &Session, root: u32) -> usize {
-    let (waiting, all) = session.machine.look(|state| (state.waiting_of(root), state.outbox.len()));
-    if all >= session.options.outbox / 2 {
-        return waiting;
-    }
-    waiting.saturating_sub(session.outbox.lanes.blocked_of(root))
-}
-
 /// Waits for the turn of a task or of a lane. `seen` is the number of the last effect that was read.
 async fn next(session: &Session, seen: &mut u64) -> (u64, Turn) {
     let Outbox { turns, lanes, .. } = &session.outbox;
@@ -158,12 +153,12 @@ fn read_new(session: &Session, seen: &mut u64) -> bool {
     session.machine.look(|state| {
         let mut count = 0;
         for (&number, outgoing) in state.outbox.range(*seen + 1..).take(STEP) {
-            let root = outgoing.chain.root;
+            let chain = outgoing.chain;
             match &outgoing.delivery {
                 Delivery::Tell { to, .. } => {
-                    lanes.add_committed(&Pair { from: outgoing.from.clone(), to: to.clone() }, number, root);
+                    lanes.add_committed(&Pair { from: outgoing.from.clone(), to: to.clone() }, number, chain);
                 }
-                Delivery::Task(_) => turns.add(number, root),
+                Delivery::Task(_) => turns.add(number, chain.root),
             }
             *seen = number;
             count += 1;
@@ -182,10 +177,11 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         let until = tokio::time::Instant::now() + NOTE_AFTER;
         while numbers.len() < DONE_MAX {
             let room = DONE_MAX - numbers.len();
-            match tokio::time::timeout_at(until, delivered.recv_many(&mut numbers, room)).await {
-                Ok(0) => return,
-                Ok(_) => {}
-                Err(_) => break,
+            tokio::select! {
+                biased;
+                count = delivered.recv_many(&mut numbers, room) => if count == 0 { return },
+                () = session.outbox.room_wanted.notified() => break,
+                () = tokio::time::sleep_until(until) => break,
             }
         }
         // The item of a consequence in this shard has removed its effect.

@@ -96,6 +96,7 @@ async fn deliver(session: &Arc<Session>, pair: &Pair, mut tells: Vec<(Tell, Perm
 async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permit) -> bool {
     let (outbox, number) = (&session.outbox, tell.number);
     let (mut window, mut turn, mut backoff) = (Some(permit.window), Some(permit.turn), BACKOFF_MIN);
+    let mut retry_permit = None;
     loop {
         if window.is_none() {
             window = outbox.window.clone().acquire_owned().await.ok();
@@ -115,7 +116,7 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
         if let Some((reason, why)) = refusal(&reply) {
             metrics::counter!("quorate_tells_refused_total", "reason" => reason).increment(1);
             // The effects of other pairs need not wait for this one.
-            drop((window.take(), turn.take()));
+            drop((window.take(), turn.take(), retry_permit.take()));
             let refused = outbox.lanes.count_refusal(pair, number, refuses_all(&reply), &session.options);
             let Some(refused) = refused else { return false };
             if refused.is_given_up {
@@ -129,9 +130,12 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
             tokio::time::sleep(refused.pause).await;
         } else {
             if matches!(reply, CommandReply::Unavailable(Unavailable::Overloaded { .. })) {
-                // Other effects with the same root keep waiting, because they would be held back as well.
-                drop(window.take());
-                outbox.lanes.block(pair, tell.chain.root);
+                // Other effects of its root may have to go first, to make room.
+                drop((window.take(), turn.take()));
+                outbox.lanes.block(pair, tell.chain);
+                if retry_permit.is_none() {
+                    retry_permit = outbox.room.retry_permit(tell.chain, session.others.group_of(&pair.to)).await;
+                }
             }
             tokio::time::sleep(backoff).await;
             backoff = (backoff * 2).min(BACKOFF_MAX);

@@ -10,11 +10,15 @@ use super::pipeline::Pipeline;
 use crate::{
     owner::{retry_limit::RetryLimit, turns::Turns},
     replica::Options,
+    request::CausalChain,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, hash_map::Entry},
+    time::Duration,
+};
 use tokio::{sync::Notify, time::Instant};
 
 /// A sender and a receiver of tells.
@@ -38,8 +42,8 @@ struct State {
     waiting_for_turn: HashMap<u64, Pair>,
     /// The number of the last tell that is known to be committed.
     committed: u64,
-    /// For each lane with an overloaded receiver, the number of tells by root that wait behind a tell of another root.
-    blocked: HashMap<Pair, HashMap<u32, usize>>,
+    /// Number of tells that a held-back tell [`blocks`], by their root.
+    blocked: HashMap<u32, usize>,
 }
 
 #[derive(Default)]
@@ -50,10 +54,12 @@ struct Lane {
     pipeline: Pipeline,
     /// True while the lane waits for its turn, and during its delivery.
     is_scheduled: bool,
+    /// The chain of its first tell, if the receiver has held that back.
+    held_back: Option<CausalChain>,
 }
 
 struct Unsettled {
-    root: u32,
+    chain: CausalChain,
     /// `None` before the first refusal.
     retry_limit: Option<RetryLimit>,
 }
@@ -76,20 +82,20 @@ impl Lanes {
     }
 
     /// Adds a tell of the outbox, unless its lane has it. Call it in the order of the numbers.
-    pub fn add_committed(&self, pair: &Pair, number: u64, root: u32) {
+    pub fn add_committed(&self, pair: &Pair, number: u64, chain: CausalChain) {
         let state = &mut *self.state.lock();
         state.committed = number;
-        state.lanes.entry(pair.clone()).or_default().add(number, root);
+        state.lanes.entry(pair.clone()).or_default().add(number, chain, &mut state.blocked);
         self.advance(state, pair);
     }
 
     /// Adds a tell within the shard, whose cause was just proposed. Returns the pipeline if the tell has entered it. That
     /// requires a permit, and that all tells before it are in the pipeline.
-    pub fn add_proposed(&self, pair: &Pair, number: u64, root: u32, has_permit: bool) -> Option<Pipeline> {
+    pub fn add_proposed(&self, pair: &Pair, number: u64, chain: CausalChain, has_permit: bool) -> Option<Pipeline> {
         let state = &mut *self.state.lock();
         let lane = state.lanes.entry(pair.clone()).or_default();
         let is_next = !lane.is_scheduled && lane.pipelined == lane.tells.len();
-        if lane.add(number, root) && is_next && has_permit {
+        if lane.add(number, chain, &mut state.blocked) && is_next && has_permit {
             lane.pipelined += 1;
             return Some(lane.pipeline.clone());
         }
@@ -136,13 +142,22 @@ impl Lanes {
         let state = &mut *self.state.lock();
         let Some(lane) = state.lanes.get_mut(pair) else { return };
         lane.is_scheduled = false;
+        if let Some(first) = lane.held_back.take() {
+            for root in lane.blocked_by(first) {
+                if let Entry::Occupied(mut count) = state.blocked.entry(root) {
+                    *count.get_mut() -= 1;
+                    if *count.get() == 0 {
+                        count.remove();
+                    }
+                }
+            }
+        }
         for number in settled {
             lane.tells.remove(number);
         }
         if !settled.is_empty() && lane.pipeline.has_failed() {
             lane.pipeline = Pipeline::default();
         }
-        state.blocked.remove(pair);
         self.advance(state, pair);
     }
 
@@ -160,20 +175,19 @@ impl Lanes {
         Some(Refused { is_given_up, pause: first.pause() })
     }
 
-    /// Records that the first tell of a lane, which has this root, waits for an overloaded receiver.
-    pub fn block(&self, pair: &Pair, root: u32) {
+    /// Records that the first tell of a lane, which has this chain, is held back until the end of its delivery.
+    pub fn block(&self, pair: &Pair, first: CausalChain) {
         let state = &mut *self.state.lock();
-        let Some(lane) = state.lanes.get(pair) else { return };
-        let mut by_root = HashMap::<u32, usize>::default();
-        for tell in lane.tells.values().filter(|tell| tell.root != root) {
-            *by_root.entry(tell.root).or_default() += 1;
+        let Some(lane) = state.lanes.get_mut(pair).filter(|lane| lane.held_back.is_none()) else { return };
+        lane.held_back = Some(first);
+        for root in lane.blocked_by(first) {
+            *state.blocked.entry(root).or_default() += 1;
         }
-        state.blocked.insert(pair.clone(), by_root);
     }
 
-    /// Number of tells with this root that are blocked by a tell of another root.
+    /// Number of tells with this root that a held-back tell [`blocks`].
     pub fn blocked_of(&self, root: u32) -> usize {
-        self.state.lock().blocked.values().filter_map(|by_root| by_root.get(&root)).sum()
+        self.state.lock().blocked.get(&root).copied().unwrap_or_default()
     }
 
     /// Schedules a lane if it needs a delivery, and removes it if it is empty.
@@ -182,7 +196,7 @@ impl Lanes {
         if lane.is_scheduled || lane.pipelined > 0 {
             return;
         }
-        match lane.tells.first_key_value().map(|(number, tell)| (*number, tell.root)) {
+        match lane.tells.first_key_value().map(|(number, tell)| (*number, tell.chain.root)) {
             None => _ = state.lanes.remove(pair),
             Some((number, root)) if number <= state.committed => {
                 lane.is_scheduled = true;
@@ -197,18 +211,33 @@ impl Lanes {
 
 impl Lane {
     /// Returns `false` if the lane has the tell already.
-    fn add(&mut self, number: u64, root: u32) -> bool {
+    fn add(&mut self, number: u64, chain: CausalChain, blocked: &mut HashMap<u32, usize>) -> bool {
         let before = self.tells.len();
-        self.tells.entry(number).or_insert(Unsettled { root, retry_limit: None });
-        self.tells.len() > before
+        self.tells.entry(number).or_insert(Unsettled { chain, retry_limit: None });
+        let is_new = self.tells.len() > before;
+        if is_new && self.held_back.is_some_and(|first| blocks(first, chain)) {
+            *blocked.entry(chain.root).or_default() += 1;
+        }
+        is_new
     }
+
+    /// The root of each tell that `first` blocks.
+    fn blocked_by(&self, first: CausalChain) -> impl Iterator<Item = u32> {
+        self.tells.values().filter(move |tell| blocks(first, tell.chain)).map(|tell| tell.chain.root)
+    }
+}
+
+/// True if a tell behind the held-back `first` does not count against its root: it has another root, or it follows from
+/// the tells of a first decision, which one log entry bounds. A flood's own tells count.
+fn blocks(first: CausalChain, later: CausalChain) -> bool {
+    later.root != first.root || first.length == 1 && later.length > 1
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ROOT: u32 = 1;
+    const CHAIN: CausalChain = CausalChain { root: 1, length: 1 };
 
     fn pair(to: &str) -> Pair {
         let key = |id: &str| EntityKey::new("guest", id).expect("a valid id");
@@ -225,10 +254,10 @@ mod tests {
     fn lane_has_one_delivery_at_a_time_and_holds_back_no_other_lane() {
         let (lanes, a, b) = (Lanes::new(Turns::new(8)), pair("a"), pair("b"));
         for (pair, number) in [(&a, 1), (&a, 2), (&b, 3)] {
-            lanes.add_committed(pair, number, ROOT);
+            lanes.add_committed(pair, number, CHAIN);
         }
         assert_eq!(next_delivery(&lanes), Some(vec![1, 2]));
-        lanes.add_committed(&a, 4, ROOT);
+        lanes.add_committed(&a, 4, CHAIN);
         assert_eq!([next_delivery(&lanes), next_delivery(&lanes)], [Some(vec![3]), None]);
         lanes.end_delivery(&a, &[1]);
         assert_eq!(next_delivery(&lanes), Some(vec![2, 4]));
@@ -240,19 +269,19 @@ mod tests {
     #[test]
     fn proposed_tell_does_not_overtake_one_without_a_permit() {
         let (lanes, a) = (Lanes::new(Turns::new(8)), pair("a"));
-        let entered = [(1, true), (2, false), (3, true)].map(|(n, permit)| lanes.add_proposed(&a, n, ROOT, permit));
+        let entered = [(1, true), (2, false), (3, true)].map(|(n, permit)| lanes.add_proposed(&a, n, CHAIN, permit));
         assert_eq!(entered.map(|pipeline| pipeline.is_some()), [true, false, false]);
         lanes.leave_pipeline(&a, 1, true);
         assert_eq!(next_delivery(&lanes), None, "the others are not committed");
-        lanes.add_committed(&a, 2, ROOT);
+        lanes.add_committed(&a, 2, CHAIN);
         assert_eq!(next_delivery(&lanes), Some(vec![2]));
     }
 
     #[test]
     fn failed_tell_cancels_later_ones_and_is_settled_alone() {
         let (lanes, a) = (Lanes::new(Turns::new(8)), pair("a"));
-        let [.., pipeline] = [1, 2, 3].map(|number| lanes.add_proposed(&a, number, ROOT, true).expect("it enters"));
-        (1..=3).for_each(|number| lanes.add_committed(&a, number, ROOT));
+        let [.., pipeline] = [1, 2, 3].map(|number| lanes.add_proposed(&a, number, CHAIN, true).expect("it enters"));
+        (1..=3).for_each(|number| lanes.add_committed(&a, number, CHAIN));
         lanes.leave_pipeline(&a, 2, false);
         assert_eq!([pipeline.cancels(1), pipeline.cancels(3)], [false, true]);
         lanes.leave_pipeline(&a, 3, false);
@@ -270,7 +299,7 @@ mod tests {
         let options = Options { refusals_max: 2, refusals_for: Duration::ZERO, ..Options::default() };
         for refuses_all in [false, true] {
             let (lanes, a) = (Lanes::new(Turns::new(8)), pair("a"));
-            (1..=2).for_each(|number| lanes.add_committed(&a, number, ROOT));
+            (1..=2).for_each(|number| lanes.add_committed(&a, number, CHAIN));
             let refuse = |number| lanes.count_refusal(&a, number, refuses_all, &options).expect("it waits").is_given_up;
             assert_eq!([refuse(1), refuse(1)], [false, true]);
             lanes.end_delivery(&a, &[1]);
