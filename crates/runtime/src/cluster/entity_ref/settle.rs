@@ -1,0 +1,1 @@
+//! Commands whose answer waits at the owner until their entity has settled.

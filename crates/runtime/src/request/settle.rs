@@ -1,0 +1,1 @@
+//! Requests that wait at an owner until an entity has settled.
