@@ -76,7 +76,7 @@ fn new(builder: Builder) -> Builder {
 
 #[track_caller]
 fn assert_too_old<T: Debug>(answer: Result<T, AskError<String>>) {
-    let is_too_old = |why: &Unavailable| matches!(why, Unavailable::OwnerTooOld { .. }) && why.is_retryable();
+    let is_too_old = |why: &Unavailable| why.is_owner_too_old() && why.is_retryable();
     assert!(matches!(&answer, Err(AskError::Unavailable(why)) if is_too_old(why)), "{answer:?}");
 }
 

@@ -96,7 +96,7 @@ impl<E: Entity> EntityRef<E> {
         let request = QueryRequest { key: self.key()?, query: Query::State, consistency };
         match Box::pin(router.query(request, timeout)).await? {
             QueryReply::State(stored) => self.snapshot(&router, stored, consistency).await,
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         }
     }
 
@@ -123,7 +123,7 @@ impl<E: Entity> EntityRef<E> {
         let request = QueryRequest { key: self.key()?, query: Query::History { after, limit }, consistency };
         match Box::pin(router.query(request, timeout)).await? {
             QueryReply::History(stored) => Ok(stored),
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         }
     }
 
@@ -151,7 +151,7 @@ impl<E: Entity> EntityRef<E> {
         let (router, reply) = self.wait(after, timeout, |timeout_ms| Query::Changed { after, timeout_ms }).await?;
         match reply {
             QueryReply::State(stored) => self.snapshot(&router, stored, Consistency::Linearizable).await,
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         }
     }
 
@@ -172,7 +172,7 @@ impl<E: Entity> EntityRef<E> {
                 self.history(after, limit, Consistency::Linearizable).await
             }
             QueryReply::State(_) => Ok(Vec::new()),
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         }
     }
 
@@ -239,9 +239,9 @@ impl<E: Entity> EntityRef<E> {
             let query = Query::History { after, limit: PAGE };
             let request = QueryRequest { key: self.key()?, query, consistency };
             let QueryReply::History(events) = Box::pin(router.query(request, timeout)).await? else {
-                return Err(Unavailable::mixed_up());
+                return Err(Unavailable::unexpected_reply());
             };
-            let Some(last) = events.last().map(|e| e.sequence) else { return Err(Unavailable::mixed_up()) };
+            let Some(last) = events.last().map(|e| e.sequence) else { return Err(Unavailable::unexpected_reply()) };
             for stored in events.iter().take_while(|e| e.sequence <= version) {
                 E::evolve(&mut state, &decode_event::<E>(&stored.event).map_err(invalid)?);
             }

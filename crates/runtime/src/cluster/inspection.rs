@@ -54,7 +54,7 @@ impl Cluster {
         let ask = |after, limit| Ask::Tasks { after, limit };
         let read = |answer| match answer {
             Answer::Tasks(tasks) => Ok(tasks),
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         };
         self.page(after, limit, ask, read).await
     }
@@ -68,7 +68,7 @@ impl Cluster {
         let ask = |after, limit| Ask::DeadLetters { after, limit };
         let read = |answer| match answer {
             Answer::DeadLetters(letters) => Ok(letters),
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         };
         self.page(after, limit, ask, read).await
     }
@@ -81,7 +81,7 @@ impl Cluster {
         }
         match router.ask_shard(request(id.shard, Ask::DeadLetter { number: id.number }), timeout).await? {
             Answer::DeadLetter(letter) => Ok(letter),
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         }
     }
 
@@ -120,7 +120,7 @@ impl Cluster {
             Answer::Resolved { replayed } => Ok(Resolved { replayed }),
             Answer::NoSuchLetter => Err(ResolveError::NotFound(id)),
             Answer::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
-            _ => Err(Unavailable::mixed_up().into()),
+            _ => Err(Unavailable::unexpected_reply().into()),
         }
     }
 
@@ -171,7 +171,7 @@ impl Cluster {
         match router.ask_shard(ShardRequest { group, ask }, timeout).await? {
             Answer::Resolved { replayed } => Ok(Resolved { replayed }),
             Answer::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
-            _ => Err(Unavailable::mixed_up().into()),
+            _ => Err(Unavailable::unexpected_reply().into()),
         }
     }
 

@@ -53,7 +53,7 @@ impl Cluster {
         match router.ask_shard(ShardRequest { group, ask }, timeout).await? {
             Answer::Service(reply) => wire::decode("reply", &reply).map_err(invalid),
             Answer::NoSuchService(detail) => Err(Unavailable::Invalid { detail }),
-            _ => Err(Unavailable::mixed_up()),
+            _ => Err(Unavailable::unexpected_reply()),
         }
     }
 }

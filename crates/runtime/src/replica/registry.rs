@@ -379,7 +379,7 @@ impl Registry {
         }
     }
 
-    /// Turns an owner's refusal into [`Unavailable::OwnerTooOld`], if this build knows the type or the command that the
+    /// Turns an owner's refusal into [`Unavailable::owner_too_old`], if this build knows the type or the command that the
     /// owner does not.
     pub fn explain_refusal(&self, key: &EntityKey, command: &Versioned, refusal: Unavailable) -> Unavailable {
         let Some(known) = self.entity_type(&key.entity_type) else { return refusal };
@@ -390,7 +390,7 @@ impl Registry {
             }
             _ => return refusal,
         };
-        Unavailable::OwnerTooOld { key: key.to_string(), detail }
+        Unavailable::owner_too_old(key, detail)
     }
 
     fn check_command(&self, entity_type: &str, command: &Versioned) -> Result<(), codec::Error> {

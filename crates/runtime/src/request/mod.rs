@@ -3,6 +3,7 @@
 mod answer;
 mod causal_chain;
 mod command;
+mod refusals;
 mod tell_batch;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};

@@ -345,7 +345,7 @@ impl Restoring {
         let declined = match self.router.ask_shard(request, wait).await? {
             Answer::Restore(RestoreAnswer::Declined(why)) => why,
             Answer::Restore(done) => return Ok(done),
-            _ => return Err(Unavailable::mixed_up().into()),
+            _ => return Err(Unavailable::unexpected_reply().into()),
         };
         Err(match declined {
             Declined::NotEmpty => RestoreError::NotEmpty { shard },

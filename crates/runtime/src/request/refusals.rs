@@ -1,0 +1,38 @@
+//! The reasons for a refusal that have no variant of [`Unavailable`].
+//!
+//! RELEASED-IS-FOREVER: a new variant would break the programs that match all variants, and older nodes could not decode
+//! it. So a new reason to wait is an [`Unavailable::Overloaded`] with a fixed text, which both of them retry.
+
+use super::Unavailable;
+use std::fmt::Display;
+
+// Nodes send these texts to each other: never change them.
+const HELD: &str = "an operator has held the cluster";
+
+impl Unavailable {
+    /// The error for an owner's reply that does not fit the request.
+    pub fn unexpected_reply() -> Self {
+        Self::Invalid { detail: "the owner sent an unexpected reply".into() }
+    }
+
+    /// The error of an owner that is too old for the entity `key`. `detail` names the thing that it does not know.
+    pub fn owner_too_old(key: impl Display, detail: impl Display) -> Self {
+        Self::OwnerTooOld { key: key.to_string(), detail: detail.to_string() }
+    }
+
+    /// True if the owner runs a build that does not know the entity's type, the command, or one of the entity's events.
+    /// Nothing happened. Try again: it succeeds when the owner is upgraded.
+    pub fn is_owner_too_old(&self) -> bool {
+        matches!(self, Self::OwnerTooOld { .. })
+    }
+
+    /// The error for a write to a cluster that an operator has held.
+    pub fn held() -> Self {
+        Self::Overloaded { limit: HELD.into() }
+    }
+
+    /// True if an operator has held the cluster. Nothing happened. Try again: it succeeds when the hold has ended.
+    pub fn is_held(&self) -> bool {
+        matches!(self, Self::Overloaded { limit } if limit == HELD)
+    }
+}
