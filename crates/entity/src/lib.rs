@@ -15,6 +15,8 @@
 #![warn(missing_docs)]
 
 pub mod codec;
+#[doc(hidden)]
+pub mod compare;
 mod condition;
 mod decision;
 mod draft;

@@ -1,26 +1,55 @@
-//! Compares states and decisions, whose types need not implement `PartialEq`.
-//!
-//! Equal bytes mean equal values. The reverse is false, because each hash map has an order of its own.
+//! Compares decisions, whose types need not implement `PartialEq`.
 
-use crate::text::text;
-use quorate_entity::{Decision, Effect, Entity, codec, wire};
-use serde::Serialize;
+use quorate_entity::{
+    Decision, Effect, Entity, TimedTask, Versioned,
+    compare::{same, text},
+};
+use std::collections::BTreeMap;
 
-/// True if two values of an entity type are equal, as far as their encodings show.
-pub fn same<E: Entity, T: Serialize>(a: &T, b: &T) -> bool {
-    let bytes = |value: &T| codec::encode_as::<E, T>("value", value);
-    bytes(a).is_ok_and(|a| Ok(a) == bytes(b)) || text(a) == text(b)
+/// Writes the commands and payloads in effects as text. They are encoded already, and only their types tell a hash set
+/// from a list.
+#[derive(Default)]
+pub struct EffectTypes {
+    /// By entity type.
+    pub commands: BTreeMap<&'static str, fn(&Versioned) -> String>,
+    /// By handler.
+    pub payloads: BTreeMap<String, fn(&[u8]) -> String>,
 }
 
-pub fn same_decision<E: Entity>(a: &Decision<E>, b: &Decision<E>) -> bool {
-    match (a, b) {
-        (Decision::Reject(a), Decision::Reject(b)) => same::<E, _>(a, b),
-        (Decision::Accept { events, effects, reply }, Decision::Accept { events: b, effects: others, reply: c }) => {
-            same::<E, _>(&(events, reply), &(b, c))
-                && effects.len() == others.len()
-                && effects.iter().zip(others).all(|(a, b)| same_effect(a, b))
+impl EffectTypes {
+    pub fn same_decision<E: Entity>(&self, a: &Decision<E>, b: &Decision<E>) -> bool {
+        let same_effect = |(a, b): (&Effect, &Effect)| a == b || self.comparable::<E>(a) == self.comparable::<E>(b);
+        match (a, b) {
+            (Decision::Reject(a), Decision::Reject(b)) => same::<E, _>(a, b),
+            (Decision::Accept { events, effects, reply }, Decision::Accept { events: b, effects: others, reply: c }) => {
+                same::<E, _>(&(events, reply), &(b, c))
+                    && effects.len() == others.len()
+                    && effects.iter().zip(others).all(same_effect)
+            }
+            _ => false,
         }
-        _ => false,
+    }
+
+    /// An effect of `E` in a form that does not depend on the order of hash maps.
+    fn comparable<E: Entity>(&self, effect: &Effect) -> Effect {
+        let of_command = |entity_type: &str, command: &Versioned| self.commands.get(entity_type).map(|text| text(command));
+        let mut effect = effect.clone();
+        let (text, bytes) = match &mut effect {
+            Effect::Tell { entity_type, command, .. } => (of_command(entity_type, command), &mut command.bytes),
+            Effect::Schedule { command, .. } => (of_command(E::TYPE, command), &mut command.bytes),
+            Effect::Task(task) | Effect::TimedTask(TimedTask { task, .. }) | Effect::DeadLetter { task, .. } => {
+                (self.payloads.get(&task.handler).map(|text| text(&task.payload)), &mut task.payload)
+            }
+            Effect::CancelSchedule { .. } | Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => {
+                return effect;
+            }
+        };
+        match text {
+            Some(text) => *bytes = text.into_bytes(),
+            // The receiver is not registered, so any order may be that of a hash map.
+            None => bytes.sort_unstable(),
+        }
+        effect
     }
 }
 
@@ -46,10 +75,4 @@ pub fn describe<E: Entity>(decision: &Decision<E>) -> String {
             format!("events {}, reply {}, effects {effects:?}", text(events), text(reply))
         }
     }
-}
-
-/// The commands and payloads of effects are encoded already, and their types are unknown here.
-fn same_effect(a: &Effect, b: &Effect) -> bool {
-    let bytes = |effect: &Effect| wire::encode_any_size("effect", effect).unwrap_or_default();
-    a == b || same_bytes_in_any_order(&bytes(a), &bytes(b))
 }

@@ -3,12 +3,9 @@
 //! Each entity has two states. One never leaves memory, and gets the events as `decide` returned them. The other is
 //! encoded and decoded after each change, and gets the decoded events. Both must stay equal, and decide alike.
 
-use crate::{
-    compare::{describe, same, same_decision, same_decision_in_any_order},
-    text::text,
-};
+use crate::compare::{EffectTypes, describe, same_decision_in_any_order};
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Versioned, codec, decode_command, decode_event, wire,
+    Context, Decision, Effect, Entity, EntityKey, Versioned, codec, compare::{same, text}, decode_command, decode_event, wire,
 };
 use quorate_runtime::{cluster::Unavailable, replica::Registry};
 use serde::{Serialize, de::DeserializeOwned};
@@ -42,6 +39,7 @@ pub struct Input<'a> {
     pub now_ms: u64,
     pub random: u64,
     pub registry: &'a Registry,
+    pub effect_types: &'a EffectTypes,
 }
 
 pub enum Handled {
@@ -159,11 +157,11 @@ impl<E: Entity> Stored<E> {
             Err(error) => Err(undecodable::<E::Command>(key, "command", &error)),
         };
         let (first, second) = (decide(&self.state)?, decide(&self.reloaded)?);
-        if same_decision(&first, &second) {
+        if input.effect_types.same_decision(&first, &second) {
             return Ok(first);
         }
         let again = decide(&self.state)?;
-        let (other, hint) = match same_decision(&first, &again) {
+        let (other, hint) = match input.effect_types.same_decision(&first, &again) {
             // The hash maps of the two states have different orders.
             true if same_decision_in_any_order(&first, &second) => return Ok(first),
             true => (second, ", or it reads a part of the state that is not stored"),

@@ -22,7 +22,6 @@ mod message;
 mod steps;
 #[cfg(test)]
 mod tests;
-mod text;
 mod world;
 
 pub use explore::explore;

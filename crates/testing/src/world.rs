@@ -7,6 +7,7 @@ mod time;
 pub use tasks::TaskFaults;
 
 use crate::{
+    compare::EffectTypes,
     entities::{AnyEntities, Entities, Handled, Problem, Stored},
     explore,
     message::{DeadLetter, Message},
@@ -49,6 +50,7 @@ pub struct World {
     clock_skew_max_ms: u64,
     task_faults: TaskFaults,
     registry: Registry,
+    effect_types: EffectTypes,
     entities: BTreeMap<&'static str, Box<dyn AnyEntities>>,
     handlers: BTreeMap<String, tasks::Handler>,
     tasks_queued: u64,
@@ -75,6 +77,7 @@ impl World {
             clock_skew_max_ms: 0,
             task_faults: TaskFaults::default(),
             registry: Registry::default(),
+            effect_types: EffectTypes::default(),
             entities: BTreeMap::new(),
             handlers: BTreeMap::new(),
             tasks_queued: 0,
@@ -93,7 +96,8 @@ impl World {
     pub fn entity<E: Entity>(mut self) -> Self {
         self.registry.add_entity::<E>();
         self.require(self.registry.check());
-        self.entities.entry(E::TYPE).or_insert_with(|| Box::new(Entities::<E>::new()));
+        let entities = self.entities.entry(E::TYPE).or_insert_with(|| Box::new(Entities::<E>::new()));
+        self.effect_types.commands.insert(E::TYPE, entities.describer().command);
         self
     }
 

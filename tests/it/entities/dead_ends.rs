@@ -100,6 +100,7 @@ struct Poll;
 struct Votes {
     counts: HashMap<u32, u32>,
     voters: HashSet<u32>,
+    arrivals: Vec<u32>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -125,11 +126,15 @@ impl Entity for Poll {
         match event {
             Event::Voted { voter, choice } => {
                 votes.voters.insert(*voter);
+                votes.arrivals.push(*voter);
                 *votes.counts.entry(*choice).or_default() += 1;
             }
             Event::Is(whole) => {
                 votes.voters.extend(&whole.voters);
                 votes.counts.extend(&whole.counts);
+                if votes.arrivals.is_empty() {
+                    votes.arrivals.clone_from(&whole.arrivals);
+                }
             }
         }
     }
@@ -145,7 +150,10 @@ async fn history_is_forgotten_only_if_the_new_events_contain_the_state() {
     // The second decision leads to a state of the same size, in which one count differs.
     let mut without_one = before.clone();
     without_one.counts.remove(&0);
-    for events in [vec![vote(100)], vec![Event::Is(without_one), vote(0)]] {
+    // The third one leads to a state that differs only in the order of a list.
+    let mut reordered = before.clone();
+    reordered.arrivals.reverse();
+    for events in [vec![vote(100)], vec![Event::Is(without_one), vote(0)], vec![Event::Is(reordered)]] {
         let refused = poll.ask((events, true)).await;
         let Err(AskError::Unavailable(Unavailable::InvalidDecision { detail, .. })) = &refused else {
             panic!("{refused:?}")

@@ -4,7 +4,6 @@
 //! would make its entity unusable forever.
 
 pub mod app_code;
-mod same_state;
 
 use super::{
     backup::{Convert, TypeVersions},
@@ -14,7 +13,7 @@ use super::{
 use crate::request::Unavailable;
 use futures::future::BoxFuture;
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Row, TaskOutcome, TimedTask, Versioned, codec, decode_command,
+    Context, Decision, Effect, Entity, EntityKey, Row, TaskOutcome, TimedTask, Versioned, codec, compare, decode_command,
     decode_event, decode_payload, encode_command, encode_payload,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -193,7 +192,7 @@ impl<E: Entity> EntityType for Typed<E> {
     fn follows_from(&self, state: &State, events: &Events) -> bool {
         let mut rebuilt = self.empty();
         match (self.evolve_decided(&mut rebuilt, events), self.state(&rebuilt), self.state(state)) {
-            (Ok(()), Ok(rebuilt), Ok(state)) => same_state::is_same::<E>(rebuilt, state),
+            (Ok(()), Ok(rebuilt), Ok(state)) => compare::same::<E, _>(rebuilt, state),
             _ => false,
         }
     }

@@ -18,6 +18,12 @@ fn next_outside() -> u64 {
     OUTSIDE.replace(OUTSIDE.get() + 1)
 }
 
+/// The same three numbers, in another order than at the last two calls.
+fn shuffled() -> Vec<u64> {
+    let first = next_outside();
+    (first..first + 3).map(|number| number % 3).collect()
+}
+
 /// Its types have only the traits that `Entity` requires.
 struct Faulty;
 
@@ -26,6 +32,11 @@ enum Defect {
     ImpureEvent,
     ImpureReply,
     ImpureEffect,
+    ShuffledPayload,
+    ShuffledTell,
+    ShuffledTimer,
+    ShuffledReceiver,
+    List(Vec<u64>),
     ImpureEvolve,
     EvolveReadsSetting,
     EventLosesField,
@@ -91,12 +102,18 @@ impl Entity for Faulty {
             Defect::ImpureEvent => emit(Event::Added(next_outside())),
             Defect::ImpureReply => Decision::reply(Ok(next_outside())),
             Defect::ImpureEffect => with(Effect::task("mail", "", next_outside())),
+            Defect::ShuffledPayload => with(Effect::task("list", "", shuffled())),
+            Defect::ShuffledTell => with(Effect::tell::<Self>("b", &Defect::List(shuffled()))),
+            Defect::ShuffledTimer => with(Effect::schedule::<Self>("t", 0, &Defect::List(shuffled()))),
+            Defect::ShuffledReceiver => {
+                with(Effect::tell::<Self>(shuffled().iter().map(u64::to_string).collect::<String>(), &Defect::Event))
+            }
             Defect::ImpureEvolve => emit(Event::AddedOutside),
             Defect::EvolveReadsSetting => emit(Event::AddedSetting),
             Defect::EventLosesField => emit(Event::AddedUnstored(5, ())),
             Defect::StateLosesField => emit(Event::Cached),
             Defect::ReadLostField => Decision::reply(Ok(state.cache)),
-            Defect::Command(_) => Decision::reply(Ok(0)),
+            Defect::Command(_) | Defect::List(_) => Decision::reply(Ok(0)),
             Defect::Event => emit(Event::Unreadable(Unreadable(0))),
             Defect::Reply => Decision::reply(Err(Unreadable(0))),
             Defect::Rejection => Decision::reject(Unreadable(0)),
@@ -127,7 +144,7 @@ impl Entity for Faulty {
 /// The failure of a test that sends these commands and ignores their results.
 fn failure_after<const N: usize>(defects: [Defect; N]) -> String {
     failure_of(|| {
-        let mut world = World::new(0).entity::<Faulty>();
+        let mut world = World::new(0).entity::<Faulty>().task_handler("list", |_, _: Vec<u64>| Ok(()));
         for defect in defects {
             _ = world.ask::<Faulty>("a", defect);
         }
@@ -137,6 +154,13 @@ fn failure_after<const N: usize>(defects: [Defect; N]) -> String {
 #[test]
 fn an_impure_decide_fails() {
     for defect in [Defect::ImpureEvent, Defect::ImpureReply, Defect::ImpureEffect] {
+        assert_contains(&failure_after([defect]), "`decide` of faulty/a is not pure.");
+    }
+}
+
+#[test]
+fn an_effect_whose_bytes_change_only_their_order_fails() {
+    for defect in [Defect::ShuffledPayload, Defect::ShuffledTell, Defect::ShuffledTimer, Defect::ShuffledReceiver] {
         assert_contains(&failure_after([defect]), "`decide` of faulty/a is not pure.");
     }
 }
@@ -213,7 +237,8 @@ impl Entity for Hashed {
 
     fn decide(state: &Self::State, numbers: HashSet<u8>, context: &Context<'_>) -> Decision<Self> {
         let onward = (context.id == "a").then(|| Effect::tell::<Self>("b", &numbers));
-        Decision::accept(vec![numbers], state.keys().copied().collect()).with_all(onward)
+        let tasks = ["known", "unknown"].map(|handler| Effect::task(handler, "", numbers.clone()));
+        Decision::accept(vec![numbers], state.keys().copied().collect()).with_all(onward).with_all(tasks)
     }
 
     fn evolve(state: &mut Self::State, numbers: &HashSet<u8>) {
@@ -224,7 +249,7 @@ impl Entity for Hashed {
 #[test]
 fn the_order_of_hash_maps_is_no_defect() {
     explore(0..5, |seed| {
-        let mut world = World::new(seed).entity::<Hashed>();
+        let mut world = World::new(seed).entity::<Hashed>().task_handler("known", |_, _: HashSet<u8>| Ok(()));
         for first in [0, 10, 20] {
             let known = world.ask::<Hashed>("a", (first..first + 10).collect::<HashSet<u8>>()).expect("accepted");
             assert_eq!(known.len(), usize::from(first));

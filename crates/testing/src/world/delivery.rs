@@ -109,7 +109,8 @@ impl World {
         };
         let (describe, shown) = (entities.describer(), command.clone());
         self.steps.begin(elapsed, move || format!("{label}: {}", (describe.command)(&shown)));
-        let input = Input { key, command, now_ms, random: self.random.random(), registry: &self.registry };
+        let (registry, effect_types) = (&self.registry, &self.effect_types);
+        let input = Input { key, command, now_ms, random: self.random.random(), registry, effect_types };
         let handled = match entities.handle(&input) {
             Ok(handled) => handled,
             Err(Problem::Defect(defect)) => self.fail(defect),

@@ -2,7 +2,7 @@
 
 use super::{World, millis};
 use crate::message::{Content, Message, Queued};
-use quorate_entity::{Retry, Task, TaskOutcome, codec, decode_payload, encode_payload};
+use quorate_entity::{Retry, Task, TaskOutcome, codec, compare::text, decode_payload, encode_payload};
 use quorate_runtime::replica::{TaskContext, TaskError, TaskQueue};
 use rand::RngExt;
 use serde::{Serialize, de::DeserializeOwned};
@@ -37,7 +37,7 @@ impl World {
         mut handler: impl FnMut(TaskContext, P) -> Result<R, TaskError> + 'static,
     ) -> Self
     where
-        P: DeserializeOwned + 'static,
+        P: Serialize + DeserializeOwned + 'static,
         R: Serialize + 'static,
     {
         let of_bytes: Handler = Box::new(move |context, payload| match handler(context, decode_payload(payload)?) {
@@ -45,6 +45,9 @@ impl World {
             Err(error) => Ok(Err(error)),
         });
         self.handlers.insert(name.to_owned(), of_bytes);
+        let as_text: fn(&[u8]) -> String =
+            |payload| decode_payload::<P>(payload.to_vec()).map_or_else(|e| format!("<{e}>"), |payload| text(&payload));
+        self.effect_types.payloads.insert(name.to_owned(), as_text);
         self
     }
 
