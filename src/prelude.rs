@@ -16,4 +16,5 @@ pub use crate::{
     },
     config::Config,
     entity::{Context, Decision, Draft, Effect, Entity, Row, TaskOutcome},
+    testing::World,
 };
