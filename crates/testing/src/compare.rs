@@ -21,7 +21,10 @@ impl EffectTypes {
         let same_effect = |(a, b): (&Effect, &Effect)| a == b || self.comparable::<E>(a) == self.comparable::<E>(b);
         match (a, b) {
             (Decision::Reject(a), Decision::Reject(b)) => same::<E, _>(a, b),
-            (Decision::Accept { events, effects, reply }, Decision::Accept { events: b, effects: others, reply: c }) => {
+            (
+                Decision::Accept { events, effects, reply },
+                Decision::Accept { events: b, effects: others, reply: c },
+            ) => {
                 same::<E, _>(&(events, reply), &(b, c))
                     && effects.len() == others.len()
                     && effects.iter().zip(others).all(same_effect)
@@ -32,7 +35,8 @@ impl EffectTypes {
 
     /// An effect of `E` in a form that does not depend on the order of hash maps.
     fn comparable<E: Entity>(&self, effect: &Effect) -> Effect {
-        let of_command = |entity_type: &str, command: &Versioned| self.commands.get(entity_type).map(|text| text(command));
+        let of_command =
+            |entity_type: &str, command: &Versioned| self.commands.get(entity_type).map(|text| text(command));
         let mut effect = effect.clone();
         let (text, bytes) = match &mut effect {
             Effect::Tell { entity_type, command, .. } => (of_command(entity_type, command), &mut command.bytes),

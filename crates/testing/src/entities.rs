@@ -5,7 +5,9 @@
 
 use crate::compare::{EffectTypes, describe, same_decision_in_any_order};
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Versioned, codec, compare::{same, text}, decode_command, decode_event, wire,
+    Context, Decision, Effect, Entity, EntityKey, Versioned, codec,
+    compare::{same, text},
+    decode_command, decode_event, wire,
 };
 use quorate_runtime::{cluster::Unavailable, replica::Registry};
 use serde::{Serialize, de::DeserializeOwned};

@@ -1,7 +1,11 @@
 //! Golden fixtures: events as a release stored them, which every later build must read.
 
 use crate::compare::same_bytes_in_any_order;
-use quorate_entity::{Codec, Entity, Versioned, compare::{same, text}, decode_event, encode_event};
+use quorate_entity::{
+    Codec, Entity, Versioned,
+    compare::{same, text},
+    decode_event, encode_event,
+};
 
 /// Checks that this build reads the events that were stored in `version`, and returns them.
 ///

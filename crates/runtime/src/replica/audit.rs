@@ -11,7 +11,10 @@ use super::{
     applied::AppliedState,
     keys,
     machine::ShardMachine,
-    registry::{EntityType, State},
+    registry::{
+        EntityType, State,
+        app_code::{Code, under_lock},
+    },
 };
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
@@ -168,7 +171,8 @@ impl ShardMachine {
         let (needs_rebuild, outcome) = self.look(|state: &AppliedState| {
             state.with_entity_without_rebuild(key, |entity| {
                 let state = entity.state.as_ref().filter(|_| entity.version > 0);
-                Ok((entity.needs_rebuild(), state.map(|state| (entity.version, check(&*entity_type, state)))))
+                let checked = state.map(|state| under_lock::run(Code::Check, key, || check(&*entity_type, state)));
+                Ok((entity.needs_rebuild(), checked.map(|outcome| (entity.version, outcome))))
             })
         })?;
         if needs_rebuild {

@@ -13,8 +13,8 @@ use super::{
 use crate::request::Unavailable;
 use futures::future::BoxFuture;
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Row, TaskOutcome, TimedTask, Versioned, codec, compare, decode_command,
-    decode_event, decode_payload, encode_command, encode_payload,
+    Context, Decision, Effect, Entity, EntityKey, Row, TaskOutcome, TimedTask, Versioned, codec, compare,
+    decode_command, decode_event, decode_payload, encode_command, encode_payload,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::{

@@ -8,7 +8,10 @@ use super::{AppliedState, decode, encode};
 use crate::replica::{
     entry::{self, Change},
     keys, lists,
-    registry::State,
+    registry::{
+        State,
+        app_code::{Code, under_lock},
+    },
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, Row, Versioned};
@@ -207,11 +210,9 @@ impl AppliedState {
             entity.outdated_rows = Some(lists::of(entity_type, &change.key, entity.version, state));
             self.with_outdated_rows.push(change.key.clone());
         }
-        for event in &change.events {
-            let folded = match (&entity_type, &mut entity.state) {
-                (Some(entity_type), Some(state)) => catch_unwind(AssertUnwindSafe(|| entity_type.evolve(state, event))),
-                _ => break,
-            };
+        if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
+            let evolve = || change.events.iter().try_for_each(|event| entity_type.evolve(state, event));
+            let folded = under_lock::run(Code::Evolve, &change.key, || catch_unwind(AssertUnwindSafe(evolve)));
             if !matches!(folded, Ok(Ok(()))) {
                 tracing::error!(entity = %change.key, version, "an event cannot be folded; the entity is closed");
                 (entity.state, entity.has_unknown_event) = (None, folded.is_ok());

@@ -6,7 +6,10 @@ use crate::{
     replica::{
         applied::{AppliedState, decode, encode},
         keys,
-        registry::{EntityType, State, app_code::hand_off},
+        registry::{
+            EntityType, State,
+            app_code::{Code, hand_off, under_lock},
+        },
     },
     request::StoredState,
 };
@@ -31,7 +34,7 @@ pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, stat
     if version == 0 || entity_type.lists_version() == 0 {
         return Vec::new();
     }
-    match catch_unwind(AssertUnwindSafe(|| entity_type.rows(state))) {
+    match under_lock::run(Code::Rows, key, || catch_unwind(AssertUnwindSafe(|| entity_type.rows(state)))) {
         Ok(Ok(rows)) => rows,
         _ => {
             tracing::error!(entity = %key, version, "cannot compute the list rows of an entity; it is not listed");

@@ -11,6 +11,10 @@
 //! the blocked worker. The watchdog also reports slow calls.
 //!
 //! A current-thread runtime has no other worker. Calls run in place there, and slow ones are reported when they end.
+//!
+//! Code that runs under the lock of a replica's state has its own rules: see [`under_lock`].
+
+pub mod under_lock;
 
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
@@ -52,6 +56,9 @@ pub enum Code {
     Decide(Arc<str>),
     Rebuild(Arc<str>),
     Handler(Arc<str>),
+    Evolve(Arc<str>),
+    Rows(Arc<str>),
+    Check(Arc<str>),
 }
 
 /// A call in progress.
@@ -190,6 +197,9 @@ impl Code {
             Self::Decide(name) => ("decide", name),
             Self::Rebuild(name) => ("rebuild", name),
             Self::Handler(name) => ("job", name),
+            Self::Evolve(name) => ("evolve", name),
+            Self::Rows(name) => ("rows", name),
+            Self::Check(name) => ("check", name),
         }
     }
 
@@ -204,6 +214,9 @@ impl Code {
             Self::Decide(_) => "`decide` and `evolve` must not wait; move slow work into a job",
             Self::Rebuild(_) => "its commands and reads wait until its state is rebuilt from its events",
             Self::Handler(_) => "the handler blocks its thread; use `tokio::task::spawn_blocking` in it",
+            Self::Evolve(_) | Self::Rows(_) | Self::Check(_) => {
+                "`evolve`, `rows` and `check` must be fast, because their whole shard waits for them"
+            }
         };
         tracing::warn!(%entity, kind, name, "an entity is slow: {advice}");
     }
@@ -268,10 +281,15 @@ impl State {
 
 /// Runs long work of a task that cannot await. Another thread takes over the worker's tasks, if the runtime allows that.
 pub fn hand_off<R>(work: impl FnOnce() -> R) -> R {
-    match multi_thread_runtime() {
+    match runtime_of_worker() {
         Some(_) => tokio::task::block_in_place(work),
         None => work(),
     }
+}
+
+/// The multi-thread runtime whose tasks this thread runs. A thread in `block_on` or in a `LocalSet` runs none.
+fn runtime_of_worker() -> Option<Handle> {
+    runtime::worker_index().and_then(|_| multi_thread_runtime())
 }
 
 fn multi_thread_runtime() -> Option<Handle> {
@@ -284,8 +302,9 @@ fn watch(shared: &Weak<Shared>) {
     for tick in 0_u64.. {
         std::thread::sleep(TICK);
         let Some(shared) = shared.upgrade() else { return };
-        let (is_blocked, slow) = shared.state.lock().tick();
-        if is_blocked {
+        let (is_blocked, mut slow) = shared.state.lock().tick();
+        let is_blocked_under_lock = under_lock::tick(shared.runtime.id(), &mut slow);
+        if is_blocked || is_blocked_under_lock {
             shared.wake_others();
         }
         lines_left = (lines_left + u32::from(tick.is_multiple_of(TICKS_PER_LINE))).min(LINES_MAX);

@@ -11,7 +11,7 @@ use super::{AppliedState, Entity, EntityRecord, encode};
 use crate::{
     replica::{
         keys, lists,
-        registry::{EntityType, State},
+        registry::{EntityType, State, app_code::hand_off},
     },
     request::StoredEvent,
 };
@@ -205,10 +205,12 @@ impl AppliedState {
 
     fn fold_history(&self, key: &EntityKey, entity: &Entity) -> Result<Option<Rebuild>, Error> {
         let Some(mut rebuild) = self.rebuild_of(key, entity) else { return Ok(None) };
-        while let Some(events) = self.next_events(&mut rebuild, entity.version)? {
-            rebuild.fold(&events);
-        }
-        Ok(Some(rebuild))
+        hand_off(|| {
+            while let Some(events) = self.next_events(&mut rebuild, entity.version)? {
+                rebuild.fold(&events);
+            }
+            Ok(Some(rebuild))
+        })
     }
 
     /// `None` if the rebuild has reached `version`, or has failed.

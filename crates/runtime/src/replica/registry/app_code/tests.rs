@@ -87,3 +87,26 @@ async fn call_that_blocks_in_place_traps_neither_a_woken_task_nor_one_that_has_y
     });
     assert_eq!(yielding.await.expect("no panic"), (true, (Ok(()), Ok(()))));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn code_that_has_blocked_under_the_lock_is_reported_and_then_leaves_the_worker_free() {
+    let entity = EntityKey::new("blocks_under_lock", "a").expect("a valid id");
+    let calls = async move {
+        let (runtime, mut slow) = (Handle::current().id(), Vec::new());
+        let ticks = || (0..8).filter(|_| under_lock::tick(runtime, &mut slow)).count();
+        assert_eq!(under_lock::run(Code::Rows, &entity, ticks), 7);
+        assert!(slow == [(Code::Rows(entity.entity_type.clone()), entity.clone())]);
+        assert!(!under_lock::tick(runtime, &mut slow), "the call has ended");
+        let (send, other_task) = mpsc::channel();
+        tokio::spawn(async move { send.send(()) });
+        under_lock::run(Code::Rows, &entity, move || other_task.recv_timeout(PATIENCE))
+    };
+    assert_eq!(tokio::spawn(calls).await.expect("no panic"), Ok(()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn work_of_a_local_set_runs_in_place() {
+    let local = tokio::task::LocalSet::new();
+    let task = local.spawn_local(async { hand_off(|| 7) });
+    assert_eq!(local.run_until(task).await.expect("no panic"), 7);
+}
