@@ -37,3 +37,4 @@ pub mod schedules {
 
 pub use api::openapi;
 pub use app::{app, register};
+pub use dispatcher::settle_tasks;

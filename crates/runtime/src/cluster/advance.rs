@@ -7,6 +7,7 @@ use crate::{
         Registry,
         applied::{AppliedState, Delivery, Outgoing},
     },
+    request::Unavailable,
 };
 use quorate_entity::{GroupId, Retry};
 use std::{collections::BTreeMap, time::Duration};
@@ -43,7 +44,9 @@ impl Cluster {
         let mut reached_ms = now_ms();
         let until_ms = reached_ms.saturating_add(millis(by));
         loop {
-            let next_ms = settle(&nodes, reached_ms).await;
+            let next_ms = settle(&nodes, reached_ms).await.unwrap_or_else(|waits_for| {
+                panic!("the cluster has not settled within {SETTLE_TIMEOUT:?}: it waits for {waits_for}")
+            });
             if reached_ms == until_ms {
                 return;
             }
@@ -51,10 +54,21 @@ impl Cluster {
             Clock::advance_all(&clocks, reached_ms.saturating_sub(now_ms()));
         }
     }
+
+    /// Waits as [`Cluster::advance`] does, but moves no clock. Returns the time of the next timer or attempt, in
+    /// milliseconds since the epoch. All nodes must be in this process.
+    ///
+    /// # Errors
+    /// An effect is still due after 30 seconds.
+    pub async fn settle(&self) -> Result<Option<u64>, Unavailable> {
+        let nodes: Vec<_> = (0..self.members_in_process()).map(|index| self.on_node(index)).collect();
+        let settled = settle(&nodes, self.now_ms()).await;
+        settled.map_err(|waits_for| Unavailable::Overloaded { limit: format!("the time to wait for {waits_for}") })
+    }
 }
 
-/// Waits until nothing is due at `at_ms`. Returns the time of the next effect.
-async fn settle(nodes: &[Cluster], at_ms: u64) -> Option<u64> {
+/// Waits until nothing is due at `at_ms`. Returns the time of the next effect. The error names an effect that stays due.
+async fn settle(nodes: &[Cluster], at_ms: u64) -> Result<Option<u64>, String> {
     let mut waits_for = String::from("a shard without an owner");
     let settled = async {
         let mut before = None;
@@ -72,8 +86,7 @@ async fn settle(nodes: &[Cluster], at_ms: u64) -> Option<u64> {
         }
     };
     let settled = tokio::time::timeout(SETTLE_TIMEOUT, Box::pin(settled)).await;
-    settled
-        .unwrap_or_else(|_| panic!("the cluster has not settled within {SETTLE_TIMEOUT:?}: it waits for {waits_for}"))
+    settled.map_err(|_| waits_for)
 }
 
 /// The backlog of each shard, as its owner has applied it. `None` if a shard has no owner.

@@ -39,6 +39,7 @@ pub use enqueue::{Enqueue, Enqueued, enqueue};
 pub use lease::{LeaseRequest, Leased, LeasedTask};
 pub use retry::{Retried, RetryFailed, retry, retry_failed};
 pub use sweep::{BeginSweep, begin_sweep};
+pub use wake::settle_tasks;
 
 use crate::{
     queues::{Queue, sweep::Sweeps},
@@ -105,6 +106,8 @@ pub enum Request {
         after: Option<String>,
         limit: usize,
     },
+    /// Wake the tasks that are due.
+    Settle,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -117,6 +120,7 @@ pub enum Reply {
     SweepBegun(Result<sweep::Begun, Refused>),
     Activity(Result<Activity, Unavailable>),
     QueueNames(Result<Vec<String>, Unavailable>),
+    Settled(Result<Option<u64>, Unavailable>),
 }
 
 /// The reason why a request was not carried out, or not completely.
@@ -175,6 +179,7 @@ impl OwnerService for Dispatcher {
             Request::BeginSweep(request) => Reply::SweepBegun(self.begin_sweep(request).await),
             Request::Activity(queue) => Reply::Activity(self.activity(&queue)),
             Request::QueueNames { after, limit } => Reply::QueueNames(self.queue_names(after.as_deref(), limit)),
+            Request::Settle => Reply::Settled(self.settle().await),
         }
     }
 }

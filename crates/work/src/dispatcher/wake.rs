@@ -1,9 +1,9 @@
 //! Wakes tasks whose time has come.
 
-use super::{Dispatcher, index};
-use crate::tasks;
+use super::{Dispatcher, Reply, Request, index};
+use crate::tasks::{self, Task, rows::DUE};
 use futures::future::join_all;
-use quorate_runtime::cluster::AskOptions;
+use quorate_runtime::cluster::{AskOptions, Cluster, Unavailable};
 use std::{sync::Arc, time::Duration};
 
 /// Maximum number of tasks that are woken at once.
@@ -11,7 +11,46 @@ pub const WAKE_STEP: usize = 256;
 /// Pause after tasks could not be woken.
 const WAKE_PAUSE: Duration = Duration::from_millis(100);
 
+/// Wakes all tasks that are due, for tests that move the clock. Returns the next time at which a delay, a pause, a lease
+/// or a deadline ends, in milliseconds since the epoch. The end of a retention does not count.
+///
+/// # Errors
+/// The owner of a shard did not finish within `timeout`.
+pub async fn settle_tasks(cluster: &Cluster, timeout: Duration) -> Result<Option<u64>, Unavailable> {
+    let mut times_ms = Vec::new();
+    for reply in cluster.ask_owners::<Dispatcher>(&Request::Settle, timeout).await? {
+        let Reply::Settled(next_ms) = reply else { return Err(Unavailable::mixed_up()) };
+        times_ms.extend(next_ms?);
+    }
+    Ok(times_ms.into_iter().min())
+}
+
 impl Dispatcher {
+    /// One shard's part of [`settle_tasks`].
+    pub(super) async fn settle(&self) -> Result<Option<u64>, Unavailable> {
+        let (now_ms, mut after) = (self.shard.now_ms(), None);
+        loop {
+            let mut found = self.shard.places::<Task>((DUE, ""), after.as_ref(), WAKE_STEP)?;
+            let due = found.iter().take_while(|place| place.order <= now_ms);
+            let due: Vec<Arc<str>> = due.map(|place| place.id.as_str().into()).collect();
+            if !due.is_empty() {
+                if !self.wake(&due).await {
+                    return Err(Unavailable::OutcomeUnknown { shard: self.shard.id() });
+                }
+                continue;
+            }
+            for place in &found {
+                if self.shard.look::<Task, _>(&place.id, |task| task.status().has_ended())? == Some(false) {
+                    return Ok(Some(place.order));
+                }
+            }
+            if found.len() < WAKE_STEP {
+                return Ok(None);
+            }
+            after = found.pop();
+        }
+    }
+
     /// Wakes tasks when their time has come: the end of a delay, a lease, a deadline or a retention.
     pub(super) async fn wake_due(self: Arc<Self>) {
         loop {
