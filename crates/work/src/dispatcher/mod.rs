@@ -69,7 +69,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a task is asked again after a command with an unknown outcome.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 /// The protocol version of the requests after [`Request::Complete`], and of all that format 2 cannot store.
-const UPGRADED_PROTOCOL: u16 = 3;
+pub const UPGRADED_PROTOCOL: u16 = 3;
 
 pub struct Dispatcher {
     shard: OwnedShard,
