@@ -1,6 +1,6 @@
 //! Leases tasks to workers.
 
-use super::{Dispatcher, Refused, keyed_lease::Once, open_queue::Taken, wake::WAKE_STEP};
+use super::{Dispatcher, Refused, is_upgraded, keyed_lease::Once, open_queue::Taken, wake::WAKE_STEP};
 use crate::{
     json::JsonText,
     tasks::{self, Lease, Task, token},
@@ -169,16 +169,18 @@ impl Dispatcher {
         let _taken = TakenTasks { dispatcher: self, queue: &request.queue, ids: &ids };
         let cluster = self.cluster()?;
         let (cluster, keyed) = (&cluster, request.idempotency.as_ref().map(token::request));
+        let worker = request.worker.clone();
+        let command = match keyed {
+            request if is_upgraded(cluster) => tasks::Command::Start { worker, lease_ms, request },
+            Some(request) => tasks::Command::LeaseFor { worker, lease_ms, request },
+            None => tasks::Command::Lease { worker, lease_ms },
+        };
         let asked = join_all(ids.iter().map(|id| {
-            let worker = request.worker.clone();
+            let command = command.clone();
             async move {
                 match keyed {
-                    Some(request) => {
-                        self.ask_until_known(cluster, id, tasks::Command::LeaseFor { worker, lease_ms, request }).await
-                    }
-                    None => {
-                        self.ask(cluster, id, tasks::Command::Lease { worker, lease_ms }, AskOptions::default()).await
-                    }
+                    Some(_) => self.ask_until_known(cluster, id, command).await,
+                    None => self.ask(cluster, id, command, AskOptions::default()).await,
                 }
             }
         }));

@@ -105,6 +105,15 @@ pub enum Command {
     },
     /// Delete an ended task.
     Delete,
+    /// Like [`Command::LeaseFor`], or without a `request` like [`Command::Lease`]. It stores [`Fact::Started`].
+    Start {
+        /// The name of the worker that gets the task.
+        worker: String,
+        /// Duration of the lease, in milliseconds. The task's deadline can shorten it.
+        lease_ms: u64,
+        /// The number that names a request with an idempotency key.
+        request: Option<u64>,
+    },
 }
 
 /// The task that had a unique key when another one asked for it.
@@ -193,6 +202,8 @@ pub enum Fact {
         /// The token of the lease in which the task succeeded; `None` if it did not succeed.
         completed_by: Option<u64>,
     },
+    /// Like [`Fact::Leased`]. The state also keeps the worker and the times of the attempt, which format 2 cannot.
+    Started(Lease),
 }
 
 /// A task's reply to a command.
@@ -207,7 +218,7 @@ pub enum Reply {
         /// The id of that task.
         id: String,
     },
-    /// To `Lease` and `LeaseFor`: the lease that the worker gets.
+    /// To `Lease`, `LeaseFor` and `Start`: the lease that the worker gets.
     Leased(Lease),
     /// The task after the change.
     Task(Box<State>),

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Tasks share a shard with their queue. The dispatcher at the owner of that shard sends them
-//! [`Command::Lease`] and, when their time has come, [`Command::Wake`]. Workers send the other commands. An ended task
+//! [`Command::Start`] and, when their time has come, [`Command::Wake`]. Workers send the other commands. An ended task
 //! keeps its result for the queue's retention, and is then deleted.
 
 pub(crate) mod dead_letter;
@@ -27,8 +27,8 @@ pub(crate) mod view;
 
 pub use messages::{Command, Creation, Event, Fact, Holder, Rejection, Reply};
 pub(crate) use new_task::{Extras, NewTask};
-pub use state::{End, HandedBack, Later, Lease, Phase, Policy, Spec, State, Status};
-pub use view::TaskView;
+pub use state::{Attempt, End, HandedBack, Later, Lease, Phase, Policy, Spec, State, Status};
+pub use view::{AttemptView, TaskView};
 
 use crate::json::JsonText;
 use overdue::Present;
@@ -72,13 +72,11 @@ impl Entity for Task {
             Command::Wake => step.wake(true),
             Command::WakeWithoutLetter => step.wake(!present.ends_waiting),
             _ if present.has_expired || state.later.is_deleted => Decision::reject(Rejection::NotFound),
-            Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, context.random),
-            Command::LeaseFor { worker, lease_ms, request } => match &state.phase {
-                Phase::Running(lease) if token::request_of(context.id, lease) == request => {
-                    Decision::reply(Reply::Leased(lease.clone()))
-                }
-                _ => step.lease(worker, lease_ms, token::of_request(context.id, state.attempts + 1, request)),
-            },
+            Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, None, Fact::Leased),
+            Command::LeaseFor { worker, lease_ms, request } => {
+                step.lease(worker, lease_ms, Some(request), Fact::Leased)
+            }
+            Command::Start { worker, lease_ms, request } => step.lease(worker, lease_ms, request, Fact::Started),
             Command::Cancel => match &present.state.phase {
                 Phase::Ended(End::Cancelled) => step.unchanged(),
                 Phase::Ended(_) => Decision::reject(Rejection::Ended { status: present.state.status() }),
@@ -205,13 +203,21 @@ impl Step<'_> {
         self.spec.deadline_ms.map_or(until_ms, |deadline_ms| deadline_ms.min(until_ms))
     }
 
-    fn lease(&self, worker: String, lease_ms: u64, token: u64) -> Decision<Task> {
+    /// A `request` that has the present lease gets it again.
+    fn lease(&self, worker: String, lease_ms: u64, request: Option<u64>, fact: fn(Lease) -> Fact) -> Decision<Task> {
+        let id = self.context.id;
+        if let Phase::Running(lease) = &self.state.phase
+            && request.is_some_and(|request| token::request_of(id, lease) == request)
+        {
+            return Decision::reply(Reply::Leased(lease.clone()));
+        }
         if self.state.phase != Phase::Ready || self.is_too_late(self.context.now_ms) {
             return Decision::reject(Rejection::NotReady);
         }
-        let until_ms = self.lease_end(lease_ms);
-        let lease = Lease { token, worker, attempt: self.state.attempts + 1, until_ms };
-        let event = Event { at_ms: self.context.now_ms, fact: Fact::Leased(lease.clone()) };
+        let (attempt, until_ms) = (self.state.attempts + 1, self.lease_end(lease_ms));
+        let token = request.map_or(self.context.random, |request| token::of_request(id, attempt, request));
+        let lease = Lease { token, worker, attempt, until_ms };
+        let event = Event { at_ms: self.context.now_ms, fact: fact(lease.clone()) };
         Decision::accept(vec![event], Reply::Leased(lease))
     }
 

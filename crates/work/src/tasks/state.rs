@@ -41,6 +41,23 @@ pub struct Later {
     pub handed_back: Option<HandedBack>,
     /// True if a client has deleted the task. The rest of the state only recognises repeated requests.
     pub is_deleted: bool,
+    /// While it runs: the start of the attempt, in milliseconds since the epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_at_ms: Option<u64>,
+    /// The last attempt that has ended. A released or handed back one does not count.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_attempt: Option<Attempt>,
+}
+
+/// An attempt that has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    /// The name of the worker that had the lease.
+    pub worker: String,
+    /// The start of the lease, in milliseconds since the epoch.
+    pub started_at_ms: u64,
+    /// The time of the worker's report, of the cancellation or of the end of the lease, in milliseconds since the epoch.
+    pub ended_at_ms: u64,
 }
 
 /// Workers have handed a task back because they cannot run it.
@@ -235,6 +252,7 @@ impl State {
 
     pub(super) fn apply(&mut self, event: &Event) {
         self.updated_at_ms = event.at_ms;
+        self.track_attempt(event);
         match &event.fact {
             Fact::Created(spec) => self.create(spec, event.at_ms),
             Fact::CreatedWithKey { spec, key } => {
@@ -242,7 +260,7 @@ impl State {
                 self.later.key = Some(key.clone());
             }
             Fact::Queued => self.phase = Phase::Ready,
-            Fact::Leased(lease) => {
+            Fact::Leased(lease) | Fact::Started(lease) => {
                 self.attempts = lease.attempt;
                 self.phase = Phase::Running(lease.clone());
             }
@@ -304,6 +322,20 @@ impl State {
         }
         if matches!(event.fact, Fact::AttemptFailed { .. } | Fact::LeaseLost { .. }) || self.status().has_ended() {
             self.later.handed_back = None;
+        }
+    }
+
+    /// Notes the start and the end of an attempt. The phase must still be the one before the event.
+    fn track_attempt(&mut self, event: &Event) {
+        match (&event.fact, &self.phase) {
+            (Fact::Started(_), _) => self.later.started_at_ms = Some(event.at_ms),
+            (Fact::Extended { .. }, _) => {}
+            (Fact::Released | Fact::HandedBack { .. }, _) => self.later.started_at_ms = None,
+            (_, Phase::Running(Lease { worker, .. })) => {
+                let ended = |started_at_ms| Attempt { worker: worker.clone(), started_at_ms, ended_at_ms: event.at_ms };
+                self.later.last_attempt = self.later.started_at_ms.take().map(ended);
+            }
+            _ => {}
         }
     }
 

@@ -66,6 +66,13 @@ impl Bench {
         }
     }
 
+    fn start(&mut self, worker: &str) -> u64 {
+        match self.ask(Command::Start { worker: worker.into(), lease_ms: 100, request: None }) {
+            Ok(Reply::Leased(lease)) => lease.token,
+            other => panic!("no lease: {other:?}"),
+        }
+    }
+
     fn fail(&mut self, token: u64) -> Result<Reply, Rejection> {
         self.ask(Command::Fail { token, error: "no".into(), retry: true, delay_ms: None })
     }
@@ -317,4 +324,24 @@ fn task_without_new_features_has_the_bytes_of_format_2() {
     let released =
         Codec::Bincode.encode("state", &(spec, phase, attempts, result, last_error, settled_token, updated_at_ms));
     assert_eq!(Codec::Bincode.encode("state", &task.state), released);
+}
+
+#[test]
+fn last_attempt_is_the_last_one_that_counted() {
+    let attempt =
+        |worker: &str, started_at_ms, ended_at_ms| Attempt { worker: worker.into(), started_at_ms, ended_at_ms };
+    let mut task = Bench::with(|_| {});
+    task.start("lost");
+    task.wake_at(1500);
+    let token = task.start("released");
+    task.ask(Command::Release { token }).expect("its worker");
+    assert_eq!(task.state.later.last_attempt, Some(attempt("lost", 1000, 1100)));
+    let token = task.start("done");
+    task.now_ms = 1550;
+    task.ask(Command::Extend { token, lease_ms: 100 }).expect("its worker");
+    task.now_ms = 1620;
+    task.ask(Command::Complete { token, result: None }).expect("its worker");
+    let stored = Codec::Bincode.encode("state", &task.state).expect("bytes");
+    let read: State = Codec::Bincode.decode("state", &stored).expect("a state");
+    assert_eq!(read.later.last_attempt, Some(attempt("done", 1500, 1620)));
 }

@@ -65,6 +65,11 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime, nullable = false)]
     pub lease_until: Option<String>,
+    /// The attempt that runs, or else the last one that counted. Absent before the first one, and for one that began
+    /// during a rolling upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub last_attempt: Option<AttemptView>,
     /// Increases with every change. It is also the `ETag`.
     pub version: u64,
     /// The time at which the task was enqueued.
@@ -73,6 +78,35 @@ pub struct TaskView {
     /// The time of its last change.
     #[schema(format = DateTime)]
     pub updated_at: String,
+}
+
+/// The worker and the times of an attempt at a task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[schema(as = TaskAttempt)]
+pub struct AttemptView {
+    /// As in its lease request; empty if it gave no name.
+    pub worker: String,
+    /// The time at which the worker leased the task.
+    #[schema(format = DateTime)]
+    pub started_at: String,
+    /// The time of the worker's report, of the cancellation or of the end of the lease. Absent while it runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime, nullable = false)]
+    pub ended_at: Option<String>,
+}
+
+impl AttemptView {
+    fn last_of(state: &State) -> Option<Self> {
+        let (worker, started_at_ms, ended_at_ms) = match &state.phase {
+            Phase::Running(lease) => (&lease.worker, state.later.started_at_ms?, None),
+            _ => state
+                .later
+                .last_attempt
+                .as_ref()
+                .map(|last| (&last.worker, last.started_at_ms, Some(last.ended_at_ms)))?,
+        };
+        Some(Self { worker: worker.clone(), started_at: rfc3339(started_at_ms), ended_at: ended_at_ms.map(rfc3339) })
+    }
 }
 
 impl Shown for Task {
@@ -119,6 +153,7 @@ impl TaskView {
             deadline_at: spec.deadline_ms.map(rfc3339),
             worker: lease.map(|lease| lease.worker.clone()),
             lease_until: lease.map(|lease| rfc3339(lease.until_ms)),
+            last_attempt: AttemptView::last_of(state),
             version,
             created_at: rfc3339(spec.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
@@ -146,6 +181,7 @@ impl TaskView {
             deadline_at: deadline_ms.map(rfc3339),
             worker: None,
             lease_until: None,
+            last_attempt: None,
             version: 1,
             created_at: rfc3339(at_ms),
             updated_at: rfc3339(at_ms),

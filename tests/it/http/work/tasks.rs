@@ -23,6 +23,8 @@ async fn a_task_is_enqueued_leased_and_completed_through_any_node() {
     };
     let (ended, completed) = tokio::join!(waiting, completing);
     assert_eq!((ended.text("status"), &ended.body["result"]), ("succeeded", &json!([1, 2])));
+    let attempt = &ended.body["last_attempt"];
+    assert_eq!((&attempt["worker"], &attempt["ended_at"]), (&json!("w"), &ended.body["updated_at"]));
     assert_eq!(ended.header("preference-applied"), "wait=20");
     assert_eq!(completed.text, report(&shop, 0, &leased[0], "complete", json!({})).await.is(200).text, "again");
     shop.stop().await;
