@@ -98,7 +98,7 @@ pub enum Command {
         /// Another task that has the unique key.
         holder: Option<String>,
     },
-    /// Cancel the task if it waits, and has a sequence number below `bound`.
+    /// Cancel the task if it has waited since before the sequence number `bound` was given.
     Purge {
         /// The lowest sequence number that the purge does not cancel.
         bound: u64,

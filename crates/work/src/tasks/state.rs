@@ -231,9 +231,16 @@ impl State {
         }
     }
 
-    /// True if the task is scheduled or queued, and was created before the sequence number `bound` was given.
+    /// True if the task has been scheduled or queued since before the sequence number `bound` was given. A task that ran
+    /// then, or was retried later, is not purged.
     pub(crate) fn is_purged_by(&self, bound: u64) -> bool {
+        let is_retried = self.attempts == 0 && self.last_error.is_some() && self.later.handed_back.is_none();
+        let returned_at_ms = match is_retried {
+            true => self.updated_at_ms,
+            false => self.later.last_attempt.as_ref().map_or(0, |attempt| attempt.ended_at_ms),
+        };
         matches!(self.phase, Phase::Waiting { .. } | Phase::Ready)
+            && returned_at_ms.saturating_mul(1000) < bound
             && self.spec.as_ref().is_some_and(|spec| spec.sequence < bound)
     }
 

@@ -345,3 +345,19 @@ fn last_attempt_is_the_last_one_that_counted() {
     let read: State = Codec::Bincode.decode("state", &stored).expect("a state");
     assert_eq!(read.later.last_attempt, Some(attempt("done", 1500, 1620)));
 }
+
+#[test]
+fn purge_leaves_a_task_that_returns_to_its_queue_after_the_bound() {
+    for retry in [true, false] {
+        let mut task = Bench::with(|_| {});
+        let token = task.start("w");
+        task.now_ms = if retry { 1050 } else { 1000 };
+        task.ask(Command::Fail { token, error: "no".into(), retry, delay_ms: None }).expect("its worker");
+        task.now_ms = 1050;
+        task.ask(Command::Retry).expect("it changes only a failed task");
+        for (purged_at_ms, status) in [(1020, Status::Queued), (1060, Status::Cancelled)] {
+            task.ask(Command::Purge { bound: purged_at_ms * 1000 }).expect("a purge is never refused");
+            assert_eq!(task.status(), status, "retry: {retry}");
+        }
+    }
+}
