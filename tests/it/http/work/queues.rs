@@ -119,3 +119,18 @@ async fn collections_are_listed_with_their_sizes_over_all_shards() {
     assert_eq!(rest, json!({"data": [{"name": "users", "documents": 9}], "has_more": false}));
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn few_queued_tasks_are_listed_among_many_others() {
+    let shop = start(1).await;
+    enqueue(&shop, json!({"queue": "mail", "payload": "old"})).await;
+    for _ in 0..2 {
+        enqueue_many(&shop, json!({"queue": "mail", "payload": 1, "delay": "1h"}), 1000).await;
+    }
+    for queue in ["mail", "other"] {
+        enqueue(&shop, json!({"queue": queue, "payload": queue})).await;
+    }
+    let page = shop.get("/v1/tasks?queue=mail&status=queued").await_answer().await.is(200).body;
+    assert_eq!(payloads(page["data"].as_array().expect("a list")), ["mail", "old"]);
+    shop.stop().await;
+}
