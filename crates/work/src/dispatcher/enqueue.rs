@@ -60,8 +60,11 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
 impl Dispatcher {
     pub(super) async fn enqueue(self: &Arc<Self>, request: Enqueue) -> Result<Vec<Enqueued>, Refused> {
         let Enqueue { queue, tasks, idempotency } = request;
-        let open = self.index.lock().queue(&self.shard, &queue).map(|open| (open.settings.clone(), open.purge_bound));
-        let (settings, purge_bound) = open?;
+        let (settings, purge_bound, _enqueuing) = {
+            let mut index = self.index.lock();
+            let open = index.queue(&self.shard, &queue)?;
+            (open.settings.clone(), open.purge_bound, open.gathering.enqueue(tasks.len()))
+        };
         // The owner that began the purge may have had a clock that was ahead.
         self.sequence.fetch_max(purge_bound, Ordering::AcqRel);
         let cluster = self.cluster()?;

@@ -89,14 +89,15 @@ impl Dispatcher {
     async fn wait_and_lease(self: Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
         let _waiting = Waiting::begin(&self.waiting)?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-        let changed = {
+        let (changed, gathering) = {
             let mut index = self.index.lock();
             let queue = index.queue(&self.shard, &request.queue)?;
             queue.workers.see(&request.worker, self.shard.now_ms());
-            queue.changed()
+            (queue.changed(), queue.gathering.clone())
         };
         self.end_leases_that_ran_out(&request.queue).await?;
         loop {
+            gathering.wait(request.max, deadline).await;
             let is_over = Instant::now() >= deadline;
             let tried = match &request.idempotency {
                 Some(key) => self.try_lease_once(&request, key, is_over && request.is_last).await,

@@ -17,6 +17,7 @@
 mod activity;
 mod complete;
 mod enqueue;
+mod gathering;
 mod gauges;
 mod index;
 mod keyed_lease;

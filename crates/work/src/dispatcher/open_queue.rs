@@ -1,6 +1,7 @@
 //! [`OpenQueue`]: the part of the index for one queue. It chooses the tasks that are leased next.
 
 use super::{
+    gathering::Gathering,
     rate::Rate,
     running::{Running, SeenLease, Tally},
     turns::Turns,
@@ -49,6 +50,7 @@ pub struct OpenQueue {
     leasing: HashMap<Arc<str>, Option<Arc<str>>>,
     leasing_by_key: Tally,
     pub workers: Workers,
+    pub gathering: Gathering,
     /// No task is queued since an earlier time. A read begins here, and so passes no deleted rows.
     queued_from_ms: u64,
     rate: Rate,
@@ -186,10 +188,14 @@ impl OpenQueue {
             Ok(allowed) => allowed,
             Err(at) => return Ok(Taken::Nothing(at)),
         };
-        let (mut taken, mut bytes, mut skipped) = (Vec::new(), 0, 0);
+        let (mut taken, mut bytes, mut skipped, mut is_all) = (Vec::new(), 0, 0, false);
         let (now_ms, purge_bound) = (shard.now_ms(), self.purge_bound);
         while taken.len() < allowed && skipped < SKIP_STEP && bytes + JSON_BYTES_MAX <= LEASE_BYTES_MAX {
-            let Some(id) = self.next(shard, name)? else { break };
+            let Some(id) = self.next(shard, name)? else {
+                // Tasks may wait for a place of their key.
+                is_all = self.settings.concurrency_per_key.is_none();
+                break;
+            };
             let wanted = |task: &State| {
                 let spec = task.spec.as_ref().filter(|spec| spec.deadline_ms.is_none_or(|at_ms| now_ms < at_ms))?;
                 (!task.is_purged_by(purge_bound)).then(|| (spec.payload.len(), task.later.key.clone()))
@@ -208,6 +214,7 @@ impl OpenQueue {
         if taken.is_empty() && skipped < SKIP_STEP {
             return Ok(Taken::Nothing(None));
         }
+        self.gathering.leased(is_all);
         // There may be something left for the next worker.
         self.changed.notify_one();
         Ok(Taken::Tasks(taken))
