@@ -57,6 +57,10 @@ fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
     // Released with these traits. prost leaves them out of a message that has a list of messages.
     config.message_attribute(format!(".{PACKAGE}.CancelOrderRequest"), "#[derive(Eq, Hash)]");
     config.enum_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = \"snake_case\")]");
-    tonic_prost_build::configure().build_client(false).compile_fds_with_config(files, config)?;
+    // With default methods, a new call does not break a program that implements a service.
+    tonic_prost_build::configure()
+        .build_client(false)
+        .generate_default_stubs(true)
+        .compile_fds_with_config(files, config)?;
     Ok(())
 }

@@ -94,6 +94,37 @@ def test_a_task_lives_its_life(channel: grpc.Channel, generated: SimpleNamespace
     assert code_of(error) == (grpc.StatusCode.FAILED_PRECONDITION, "lease-lost")
 
 
+def test_a_queue_is_configured_seen_and_swept(channel: grpc.Channel, generated: SimpleNamespace) -> None:
+    pb, tasks = generated.tasks_pb2, generated.tasks_pb2_grpc.TaskServiceStub(channel)
+    name = {"queue": "grpc-queue"}
+    put = pb.PutQueueRequest(**name, concurrency_per_key=1, lease=Duration(seconds=90), if_version=0)
+    queue = tasks.PutQueue(put)
+    assert (queue.concurrency_per_key, queue.lease.seconds, queue.HasField("concurrency")) == (1, 90, False)
+    with pytest.raises(grpc.RpcError) as error:
+        tasks.PutQueue(put)
+    assert code_of(error) == (grpc.StatusCode.ABORTED, "version-mismatch")
+    assert not tasks.GetQueue(pb.GetQueueRequest(**name)).HasField("oldest_queued_at")
+
+    tasks.EnqueueTasks(pb.EnqueueTasksRequest(tasks=[{**name, "payload": "1", "key": key} for key in "aab"]))
+    leased = tasks.LeaseTasks(pb.LeaseTasksRequest(**name, worker="w1", max=3)).tasks
+    first, second = ({"id": task.id, "lease_token": task.lease_token} for task in leased)
+    (queue,) = tasks.ListQueues(pb.ListQueuesRequest(limit=1, starting_after="grpc-queud")).data
+    assert (queue.counts, queue.workers[0].running) == (pb.TaskCounts(queued=1, running=2), 2)
+    assert tasks.ReleaseTask(pb.ReleaseTaskRequest(**second, reason="unknown")).handed_back
+    failed = tasks.FailTask(pb.FailTaskRequest(**first, error="broken", retry=False))
+    assert (failed.key, failed.last_attempt.worker, failed.last_attempt.ended_at) == ("a", "w1", failed.updated_at)
+    assert tasks.RetryTask(pb.RetryTaskRequest(id=failed.id)).status == pb.TASK_STATUS_QUEUED
+
+    assert tasks.RetryFailedTasks(pb.RetryFailedTasksRequest(**name)).queue == "grpc-queue"
+    assert tasks.PurgeQueue(pb.PurgeQueueRequest(**name)).HasField("accepted_at")
+    purged = tasks.GetTask(pb.GetTaskRequest(id=failed.id, wait=Duration(seconds=20)))
+    assert purged.status == pb.TASK_STATUS_CANCELLED
+    tasks.DeleteTask(pb.DeleteTaskRequest(id=failed.id))
+    with pytest.raises(grpc.RpcError) as error:
+        tasks.GetTask(pb.GetTaskRequest(id=failed.id))
+    assert code_of(error) == (grpc.StatusCode.NOT_FOUND, "not-found")
+
+
 def test_callers_wait_for_a_result_and_workers_for_a_task(channel: grpc.Channel, generated: SimpleNamespace) -> None:
     pb, tasks = generated.tasks_pb2, generated.tasks_pb2_grpc.TaskServiceStub(channel)
     with ThreadPoolExecutor() as threads:

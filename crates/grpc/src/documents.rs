@@ -1,7 +1,7 @@
 //! [`DocumentService`]: `/v1/documents`. There the body is the document itself, and its version is the `ETag`.
 
 use crate::{
-    gateway::{Gateway, query, segment},
+    gateway::{Gateway, query, segment, set_condition},
     proto::{
         DeleteDocumentRequest, DeleteDocumentResponse, Document, GetDocumentRequest, ListDocumentsRequest,
         ListDocumentsResponse, PatchDocumentRequest, PutDocumentRequest, document_service_server::DocumentService,
@@ -12,10 +12,7 @@ use axum::{
     http::{Method, header},
 };
 use std::mem::take;
-use tonic::{
-    Request, Response, Status,
-    metadata::{AsciiMetadataValue, MetadataMap},
-};
+use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
 impl DocumentService for Gateway {
@@ -67,18 +64,6 @@ impl DocumentService for Gateway {
 fn place(collection: &mut String, id: &mut String) -> Result<(String, String), Status> {
     let name = id.clone();
     Ok((name, format!("/v1/documents/{}/{}", segment("collection", collection)?, segment("id", id)?)))
-}
-
-/// Makes a change conditional. Version 0 means that there must be no document.
-fn set_condition(metadata: &mut MetadataMap, if_version: Option<u64>) {
-    let (name, value) = match if_version {
-        None => return,
-        Some(0) => ("if-none-match", "*".to_owned()),
-        Some(version) => ("if-match", format!("\"{version}\"")),
-    };
-    if let Ok(value) = AsciiMetadataValue::try_from(value) {
-        metadata.insert(name, value);
-    }
 }
 
 fn shown(id: String, response: Response<Bytes>) -> Response<Document> {

@@ -47,11 +47,21 @@ impl Gateway {
         path: &str,
         request: Request<Q>,
     ) -> Result<Response<R>, Status> {
+        self.write(Method::POST, path, request).await
+    }
+
+    /// Sends a request with the message as its body.
+    pub async fn write<Q: Serialize, R: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        request: Request<Q>,
+    ) -> Result<Response<R>, Status> {
         let (metadata, _, message) = request.into_parts();
         let mut body = Vec::new();
         serde_path_to_error::serialize(&message, &mut serde_json::Serializer::new(&mut body))
             .map_err(|error| invalid(&format!("{}: {}", error.path(), error.inner())))?;
-        parse(self.send(Method::POST, path, metadata, body).await?)
+        parse(self.send(method, path, metadata, body).await?)
     }
 
     /// Sends a request with the metadata of the call as its headers. Returns the headers of the response as metadata.
@@ -106,6 +116,18 @@ pub fn prefer_wait<T>(request: &mut Request<T>, wait: Option<prost_types::Durati
     let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
     if let Ok(value) = AsciiMetadataValue::try_from(format!("wait={seconds}")) {
         request.metadata_mut().insert("prefer", value);
+    }
+}
+
+/// Makes a change conditional. Version 0 means that the resource must not exist.
+pub fn set_condition(metadata: &mut MetadataMap, if_version: Option<u64>) {
+    let (name, value) = match if_version {
+        None => return,
+        Some(0) => ("if-none-match", "*".to_owned()),
+        Some(version) => ("if-match", format!("\"{version}\"")),
+    };
+    if let Ok(value) = AsciiMetadataValue::try_from(value) {
+        metadata.insert(name, value);
     }
 }
 

@@ -13,6 +13,7 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub mod duration {
     use super::*;
     use prost_types::Duration;
+    use quorate_http::time::duration_ms;
 
     pub fn serialize<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
         let duration = duration.unwrap_or_default();
@@ -21,9 +22,10 @@ pub mod duration {
         serializer.collect_str(&format_args!("{}ms", duration.as_millis()))
     }
 
-    /// No response has a duration.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
-        de::IgnoredAny::deserialize(deserializer).map(|_| None)
+        let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(None) };
+        let ms = duration_ms(&text).ok_or_else(|| de::Error::custom(format!("`{text}` is no duration")))?;
+        Duration::try_from(std::time::Duration::from_millis(ms)).map(Some).map_err(de::Error::custom)
     }
 }
 
@@ -36,8 +38,8 @@ pub mod time {
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
-        let text = Cow::<str>::deserialize(deserializer)?;
-        text.parse().map(Some).map_err(de::Error::custom)
+        let text = Option::<String>::deserialize(deserializer)?;
+        text.map(|text| text.parse()).transpose().map_err(de::Error::custom)
     }
 }
 

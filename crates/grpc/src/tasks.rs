@@ -1,14 +1,16 @@
-//! [`TaskService`]: `/v1/tasks` and `/v1/queues/{queue}`.
+//! [`TaskService`]: `/v1/tasks` and `/v1/queues`.
 
 use crate::{
-    gateway::{Gateway, prefer_wait, segment},
+    gateway::{Gateway, prefer_wait, segment, set_condition},
     proto::{
-        CancelTaskRequest, CompleteTaskRequest, CompleteTasksRequest, CompleteTasksResponse, EnqueueTaskRequest,
-        EnqueueTasksRequest, EnqueueTasksResponse, ExtendTaskRequest, FailTaskRequest, GetTaskRequest,
-        LeaseTasksRequest, LeaseTasksResponse, ListTasksRequest, ListTasksResponse, ReleaseTaskRequest, Task,
-        task_service_server::TaskService,
+        AcceptedSweep, CancelTaskRequest, CompleteTaskRequest, CompleteTasksRequest, CompleteTasksResponse,
+        DeleteTaskRequest, DeleteTaskResponse, EnqueueTaskRequest, EnqueueTasksRequest, EnqueueTasksResponse,
+        ExtendTaskRequest, FailTaskRequest, GetQueueRequest, GetTaskRequest, LeaseTasksRequest, LeaseTasksResponse,
+        ListQueuesRequest, ListQueuesResponse, ListTasksRequest, ListTasksResponse, PurgeQueueRequest, PutQueueRequest,
+        Queue, ReleaseTaskRequest, RetryFailedTasksRequest, RetryTaskRequest, Task, task_service_server::TaskService,
     },
 };
+use axum::http::Method;
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
@@ -38,6 +40,48 @@ impl TaskService for Gateway {
     async fn cancel_task(&self, mut request: Request<CancelTaskRequest>) -> Result<Response<Task>, Status> {
         let id = segment("id", &mut request.get_mut().id)?;
         self.post(&format!("/v1/tasks/{id}/cancel"), request).await
+    }
+
+    async fn retry_task(&self, mut request: Request<RetryTaskRequest>) -> Result<Response<Task>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        self.post(&format!("/v1/tasks/{id}/retry"), request).await
+    }
+
+    async fn delete_task(
+        &self,
+        mut request: Request<DeleteTaskRequest>,
+    ) -> Result<Response<DeleteTaskResponse>, Status> {
+        let id = segment("id", &mut request.get_mut().id)?;
+        self.write(Method::DELETE, &format!("/v1/tasks/{id}"), request).await
+    }
+
+    async fn get_queue(&self, mut request: Request<GetQueueRequest>) -> Result<Response<Queue>, Status> {
+        let queue = segment("queue", &mut request.get_mut().queue)?;
+        self.get(&format!("/v1/queues/{queue}"), request).await
+    }
+
+    async fn list_queues(&self, request: Request<ListQueuesRequest>) -> Result<Response<ListQueuesResponse>, Status> {
+        self.get("/v1/queues", request).await
+    }
+
+    async fn put_queue(&self, mut request: Request<PutQueueRequest>) -> Result<Response<Queue>, Status> {
+        let queue = segment("queue", &mut request.get_mut().queue)?;
+        let if_version = request.get_mut().if_version.take();
+        set_condition(request.metadata_mut(), if_version);
+        self.write(Method::PUT, &format!("/v1/queues/{queue}"), request).await
+    }
+
+    async fn purge_queue(&self, mut request: Request<PurgeQueueRequest>) -> Result<Response<AcceptedSweep>, Status> {
+        let queue = segment("queue", &mut request.get_mut().queue)?;
+        self.post(&format!("/v1/queues/{queue}/purge"), request).await
+    }
+
+    async fn retry_failed_tasks(
+        &self,
+        mut request: Request<RetryFailedTasksRequest>,
+    ) -> Result<Response<AcceptedSweep>, Status> {
+        let queue = segment("queue", &mut request.get_mut().queue)?;
+        self.post(&format!("/v1/queues/{queue}/retry-failed"), request).await
     }
 
     async fn lease_tasks(
