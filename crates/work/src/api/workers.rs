@@ -6,7 +6,7 @@ use super::{
     upgrade,
 };
 use crate::{
-    dispatcher::{Dispatcher, LeaseRequest, Leased, LeasedTask, Reply, Request},
+    dispatcher::{self, LeaseRequest, Leased, LeasedTask},
     json::JsonText,
     queues::LEASE_DEFAULT,
     tasks::{
@@ -66,6 +66,10 @@ pub struct LeasedTaskView {
     pub payload: JsonText,
     /// Number of this attempt, starting at 1.
     pub attempt: u32,
+    /// Maximum number of attempts, including the first. Absent during a rolling upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub attempts_max: Option<u32>,
     /// Proves that the task is this worker's.
     #[schema(example = "6b1f0f3a9c2d4e58")]
     pub lease_token: String,
@@ -80,6 +84,7 @@ impl From<LeasedTask> for LeasedTaskView {
             id: task.id,
             payload: task.payload,
             attempt: task.attempt,
+            attempts_max: task.attempts_max,
             lease_token: token_text(task.token),
             lease_until: rfc3339(task.until_ms),
         }
@@ -183,11 +188,7 @@ async fn wait_for_tasks(
 }
 
 async fn ask(api: &Api, request: LeaseRequest, timeout: Duration) -> Result<Leased, Problem> {
-    let queue = request.queue.clone();
-    match api.cluster.ask_owner::<Dispatcher>(&queue, &Request::Lease(request), timeout).await? {
-        Reply::Leased(leased) => Ok(leased?),
-        _ => Err(Problem::new(Code::Internal, "the owner sent an unexpected reply")),
-    }
+    Ok(dispatcher::lease(&api.cluster, request, timeout).await?)
 }
 
 /// Complete a task.

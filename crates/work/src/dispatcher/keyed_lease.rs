@@ -65,7 +65,7 @@ impl Dispatcher {
         let mut tasks = Vec::with_capacity(kept.len());
         for KeptLease { task, attempt, token, until_ms } in kept {
             let id = format!("tsk_{queue}.{task}");
-            tasks.extend(self.payload(&id)?.map(|payload| LeasedTask { id, payload, attempt, token, until_ms }));
+            tasks.extend(self.for_worker(&id, attempt, token, until_ms)?);
         }
         Ok(Once::Replayed(tasks))
     }
@@ -81,10 +81,7 @@ impl Dispatcher {
                     if now_ms < lease.until_ms && token::request_of(&id, lease) == request =>
                 {
                     let Lease { attempt, token, until_ms, .. } = *lease;
-                    Some((
-                        spec.place(),
-                        LeasedTask { id: id.to_string(), payload: spec.payload.clone(), attempt, token, until_ms },
-                    ))
+                    Some((spec.place(), LeasedTask::of(&id, spec, attempt, token, until_ms)))
                 }
                 _ => None,
             };

@@ -1,12 +1,12 @@
 //! Leases tasks to workers.
 
-use super::{Dispatcher, Refused, is_upgraded, keyed_lease::Once, open_queue::Taken, wake::WAKE_STEP};
+use super::{Dispatcher, Refused, Reply, Request, is_upgraded, keyed_lease::Once, open_queue::Taken, wake::WAKE_STEP};
 use crate::{
     json::JsonText,
-    tasks::{self, Lease, Task, token},
+    tasks::{self, Lease, Spec, Task, token},
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Idempotency, Unavailable};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{
@@ -49,6 +49,38 @@ pub struct LeasedTask {
     pub attempt: u32,
     pub token: u64,
     pub until_ms: u64,
+    /// Sent beside the task, because protocol 2 does not have it.
+    #[serde(skip)]
+    pub attempts_max: Option<u32>,
+}
+
+/// Leases tasks at the owner of their queue.
+pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) -> Result<Leased, Refused> {
+    let queue = request.queue.clone();
+    let request = if is_upgraded(cluster) { Request::LeaseWith(request) } else { Request::Lease(request) };
+    match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
+        Reply::Leased(leased) => leased,
+        Reply::LeasedWith(answer) => {
+            let (mut leased, attempts_max) = answer?;
+            leased.tasks.iter_mut().zip(attempts_max).for_each(|(task, attempts_max)| task.attempts_max = attempts_max);
+            Ok(leased)
+        }
+        _ => Err(Unavailable::mixed_up().into()),
+    }
+}
+
+impl Leased {
+    pub(super) fn with_attempts_max(self) -> (Self, Vec<Option<u32>>) {
+        let attempts_max = self.tasks.iter().map(|task| task.attempts_max).collect();
+        (self, attempts_max)
+    }
+}
+
+impl LeasedTask {
+    pub(super) fn of(id: &str, spec: &Spec, attempt: u32, token: u64, until_ms: u64) -> Self {
+        let attempts_max = Some(spec.policy.retry.attempts_max);
+        Self { id: id.to_owned(), payload: spec.payload.clone(), attempt, token, until_ms, attempts_max }
+    }
 }
 
 /// Counts a request in progress until it is dropped.
@@ -148,16 +180,20 @@ impl Dispatcher {
         }
     }
 
-    /// `None` if the task is deleted, or has expired.
-    pub(super) fn payload(&self, id: &str) -> Result<Option<JsonText>, Unavailable> {
+    /// A task as its worker gets it. `None` if the task is deleted, or has expired.
+    pub(super) fn for_worker(
+        &self,
+        id: &str,
+        attempt: u32,
+        token: u64,
+        until_ms: u64,
+    ) -> Result<Option<LeasedTask>, Unavailable> {
         let now_ms = self.shard.now_ms();
-        let payload = |task: &tasks::State| {
-            task.spec
-                .as_ref()
-                .filter(|_| !task.later.is_deleted && !task.at(now_ms).has_expired)
-                .map(|spec| spec.payload.clone())
+        let leased = |task: &tasks::State| {
+            let spec = task.spec.as_ref().filter(|_| !task.later.is_deleted && !task.at(now_ms).has_expired)?;
+            Some(LeasedTask::of(id, spec, attempt, token, until_ms))
         };
-        Ok(self.shard.look::<Task, _>(id, payload)?.flatten())
+        Ok(self.shard.look::<Task, _>(id, leased)?.flatten())
     }
 
     /// Leases tasks that were taken from the queue. Leaves out those that were cancelled meanwhile.
@@ -189,9 +225,7 @@ impl Dispatcher {
         for (id, answer) in ids.iter().zip(asked.await) {
             match answer.map(|answer| answer.reply) {
                 Ok(tasks::Reply::Leased(Lease { token, attempt, until_ms, .. })) => {
-                    if let Some(payload) = self.payload(id)? {
-                        leased.push(LeasedTask { id: id.to_string(), payload, attempt, token, until_ms });
-                    }
+                    leased.extend(self.for_worker(id, attempt, token, until_ms)?);
                 }
                 Ok(_) | Err(AskError::Rejected(_) | AskError::RejectedBefore(_)) => {}
                 Err(AskError::Unavailable(unavailable)) => failed = Some(unavailable),

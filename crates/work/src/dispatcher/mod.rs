@@ -37,7 +37,7 @@ mod workers;
 pub use activity::{Activity, activity, queue_names};
 pub use complete::{Complete, DoneTask, complete};
 pub use enqueue::{Enqueue, Enqueued, enqueue};
-pub use lease::{LeaseRequest, Leased, LeasedTask};
+pub use lease::{LeaseRequest, Leased, LeasedTask, lease};
 pub use retry::{Retried, RetryFailed, retry, retry_failed};
 pub use sweep::{BeginSweep, begin_sweep};
 pub use wake::settle_tasks;
@@ -109,6 +109,8 @@ pub enum Request {
     },
     /// Wake the tasks that are due.
     Settle,
+    /// Like `Lease`. The reply also has the `attempts_max` of each task.
+    LeaseWith(LeaseRequest),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -122,6 +124,7 @@ pub enum Reply {
     Activity(Result<Activity, Unavailable>),
     QueueNames(Result<Vec<String>, Unavailable>),
     Settled(Result<Option<u64>, Unavailable>),
+    LeasedWith(Result<(Leased, Vec<Option<u32>>), Refused>),
 }
 
 /// The reason why a request was not carried out, or not completely.
@@ -180,6 +183,7 @@ impl OwnerService for Dispatcher {
             Request::BeginSweep(request) => Reply::SweepBegun(self.begin_sweep(request).await),
             Request::Activity(queue) => Reply::Activity(self.activity(&queue)),
             Request::QueueNames { after, limit } => Reply::QueueNames(self.queue_names(after.as_deref(), limit)),
+            Request::LeaseWith(request) => Reply::LeasedWith(self.lease(request).await.map(Leased::with_attempts_max)),
             Request::Settle => Reply::Settled(self.settle().await),
         }
     }

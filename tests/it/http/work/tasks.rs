@@ -55,6 +55,7 @@ async fn a_released_task_keeps_its_only_attempt() {
     let shop = start(1).await;
     enqueue(&shop, json!({"queue": "mail", "payload": 1, "retry": {"attempts_max": 1}})).await;
     let first = lease(&shop, 0, "mail", json!({"wait": "20s"})).await;
+    assert_eq!(first[0]["attempts_max"], 1);
     let released = report(&shop, 0, &first[0], "release", json!({})).await.is(200);
     assert_eq!((released.text("status"), &released.body["attempts"]), ("queued", &json!(0)));
     assert_eq!(lease(&shop, 0, "mail", json!({"wait": "20s"})).await[0]["attempt"], 1);
