@@ -7,12 +7,14 @@ Needs some 9 GB of disk space for the data of three nodes, in --folder."""
 import argparse, json, os, shutil, signal, subprocess, time
 
 from local import Nodes
+from pause import move
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("--orders", type=int, default=1_000_000)
 parser.add_argument("--clients", type=int, default=256)
 parser.add_argument("--binary", default="target/dist/quorate")
 parser.add_argument("--folder", help="for the data of the nodes")
+parser.add_argument("--move-to-shards", type=int, help="at the end, measure the pause of a move into so many shards")
 args = parser.parse_args()
 
 
@@ -56,4 +58,6 @@ with Nodes(args.binary, folder=args.folder) as nodes:
         nodes.ready(i)
         print(f"n{i + 1} is ready {time.monotonic() - began:.2f} s after its start ({sign.name} before)", flush=True)
         nodes.all_shards_owned()
+    if args.move_to_shards:
+        move(nodes, done, args.move_to_shards)
 shutil.rmtree(nodes.folder)
