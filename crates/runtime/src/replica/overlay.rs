@@ -1,6 +1,7 @@
 //! A write-back cache over the state store: changes since the last checkpoint are in memory, the rest is on disk.
 
 mod changes;
+pub mod first_event;
 
 use super::{keys, running_hash::RunningHash};
 use bytes::Bytes;
@@ -116,7 +117,7 @@ impl Overlay {
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         match self.dirty.get(key).or_else(|| self.flushing.as_ref()?.get(key)) {
             Some(change) => Ok(change.map(Bytes::copy_from_slice)),
-            None => self.reads.get(&self.full(key)),
+            None => self.reads.get(&self.full(key))?.map(|stored| self.whole_row(key, stored)).transpose(),
         }
     }
 
@@ -129,15 +130,20 @@ impl Overlay {
         // Each deletion may hide one stored pair, so read one more for each.
         let deletions = changes.iter().filter(|(_, change)| change.is_none()).count();
         let stored = self.reads.scan(&self.full(start), &self.full(end), limit + deletions)?;
-        let mut merged: BTreeMap<Vec<u8>, Bytes> =
-            stored.into_iter().map(|(k, v)| (k[self.prefix.len()..].to_vec(), v)).collect();
+        // Each value, and whether it comes from the store.
+        let mut merged: BTreeMap<Vec<u8>, (Bytes, bool)> =
+            stored.into_iter().map(|(k, v)| (k[self.prefix.len()..].to_vec(), (v, true))).collect();
         for (key, change) in changes {
             match change {
-                Some(value) => merged.insert(key, value),
+                Some(value) => merged.insert(key, (value, false)),
                 None => merged.remove(&*key),
             };
         }
-        Ok(merged.into_iter().take(limit).collect())
+        let rows = merged.into_iter().take(limit).map(|(key, (value, is_stored))| -> Result<_, Error> {
+            let value = if is_stored { self.whole_row(&key, value)? } else { value };
+            Ok((key, value))
+        });
+        rows.collect()
     }
 
     /// Changes in a range, in key order. If there are two changes of a key, the newer one. Ends at the `limit`-th
@@ -173,13 +179,19 @@ impl Overlay {
         let next = Changes::with_room_of(&self.dirty);
         let changes = Arc::new(std::mem::replace(&mut self.dirty, next));
         self.flushing = Some(changes.clone());
-        changes.shared().map(|(key, change)| (self.full(key), change)).collect()
+        let mut stored: Vec<StateChange> = changes.shared().map(|(key, change)| (self.full(key), change)).collect();
+        self.subtract_first_events(&mut stored);
+        stored
     }
 
     /// Call this when the write of [`Overlay::begin_flush`] is durable. Returns the written changes. Dropping them takes
     /// time, so do it outside of any lock.
     pub fn flushed(&mut self) -> impl Sized + use<> {
         self.flushing.take()
+    }
+
+    fn whole_row(&self, key: &[u8], stored: Bytes) -> Result<Bytes, Error> {
+        first_event::whole_row(&*self.reads, &self.prefix, key, stored)
     }
 
     fn full(&self, key: &[u8]) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! Snapshots: the rows of one generation, read and staged in bounded chunks.
 
-use super::{checkpoint_lock::ReadGuard, keys};
+use super::{checkpoint_lock::ReadGuard, keys, overlay::first_event::whole_row};
 use crate::replication::{Applied, SnapshotSink, SnapshotSource};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -32,6 +32,7 @@ impl SnapshotSource for Source {
         let mut bytes = 0;
         let start = [self.prefix.as_slice(), &self.next].concat();
         for (key, value) in self.storage.scan(&start, &end_of(&self.prefix), SCAN_STEP)? {
+            let value = whole_row(&*self.storage, &self.prefix, &key[self.prefix.len()..], value)?;
             bytes += key.len() + value.len();
             if bytes > bytes_max && !chunk.is_empty() {
                 break;

@@ -2,7 +2,7 @@
 
 use super::{AppliedState, EventRecord, decode};
 use crate::{
-    replica::keys,
+    replica::{keys, overlay::first_event},
     request::{HISTORY_BYTES_MAX, StoredEvent},
 };
 use quorate_entity::EntityKey;
@@ -60,6 +60,9 @@ impl AppliedState {
         let entity = self.entity_before_deletion(key)?;
         let (forgotten, upto) = (entity.forgotten, upto.min(entity.version));
         entity.forgotten = forgotten.max(upto);
+        if upto.saturating_sub(forgotten) >= first_event::EVENTS_MIN {
+            self.overlay.detach_from(key, forgotten + 1)?;
+        }
         if upto.saturating_sub(forgotten) <= DELETE_STEP {
             for sequence in forgotten + 1..=upto {
                 self.overlay.replicated().delete(keys::history(key, sequence));

@@ -301,7 +301,14 @@ impl AppliedState {
         for (start, end) in RANGES {
             let rows = self.overlay.scan(start, end, left)?;
             left -= rows.len();
-            rows.into_iter().for_each(|(key, _)| self.overlay.replicated().delete(key));
+            for (key, _) in rows {
+                if let Some((entity, sequence)) = keys::split_entity(b'h', &key)
+                    && let Ok(sequence) = sequence.try_into()
+                {
+                    self.overlay.detach_from(&entity, u64::from_be_bytes(sequence))?;
+                }
+                self.overlay.replicated().delete(key);
+            }
         }
         let (start, end) = keys::all_rows();
         let rows = self.overlay.scan(&start, &end, limit * ROWS_PER_PAIR)?;
