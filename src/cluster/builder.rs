@@ -218,7 +218,8 @@ impl Builder {
         }
         #[cfg(feature = "http")]
         {
-            let Parts { config, routes, .. } = *parts;
+            let Parts { mut config, routes, .. } = *parts;
+            config.fit_http_to_memory();
             config.http.check_files().map_err(StartError::Config)?;
             // Before the first thing is counted.
             quorate_telemetry::metrics();

@@ -16,6 +16,8 @@
 
 mod error;
 mod load;
+#[cfg(feature = "http")]
+mod memory;
 #[cfg(feature = "cli")]
 mod open_files;
 mod schema;

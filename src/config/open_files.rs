@@ -33,7 +33,10 @@ impl Loaded {
             let fix = format!("choose at most {possible}, or raise the limit to {needed} {raise}");
             return Err(self.refuse_connections(what, fix));
         }
-        self.config.http.connections_max = connections.min(possible);
+        if self.sources.of(CONNECTIONS) == Source::Default {
+            let in_memory = self.config.runtime().memory_shares().map_or(usize::MAX, |shares| shares.connections());
+            self.config.http.connections_max = connections.min(possible).min(in_memory);
+        }
         Ok(self)
     }
 

@@ -252,7 +252,11 @@ impl Builder {
         };
         let changed = |mut config: Config| {
             changes.iter().for_each(|change| change(&mut config));
-            config
+            if let Some(problem) = config.memory_problem(config.cluster.shards) {
+                return Err(StartError::Config(problem.to_string()));
+            }
+            config.fit_storage_to_memory();
+            Ok(config)
         };
         let extend = |config: Config, engines: Engines| {
             let extended = Extended::of(registry.clone(), &extensions);
@@ -261,12 +265,12 @@ impl Builder {
         };
         match kind {
             Kind::Networked(config) => {
-                let config = changed(*config);
+                let config = changed(*config)?;
                 let engines = networked(&config, faults())?;
                 Ok(vec![extend(config, engines)?])
             }
             Kind::SingleNode(config) => {
-                let config = changed(*config);
+                let config = changed(*config)?;
                 let FaultPoints { disk, network: impairments, clock, switch: faults } = faults();
                 let (storage, empty) = open_store(&config, disk)?;
                 let network = transport::memory::Network::new();
@@ -275,7 +279,7 @@ impl Builder {
                 Ok(vec![extend(config, Engines { storage, empty, links, gossip: None, clock, faults, boot_id })?])
             }
             Kind::Simulated(config, Environment { storage, network, gossip }) => {
-                let config = changed(*config);
+                let config = changed(*config)?;
                 let links = in_memory_links(&network, &config, Impairments::none());
                 let (clock, boot_id) = (clock.clone(), rand::random());
                 let gossip = gossip.map(|network| in_memory_gossip(network, &config, boot_id)).transpose()?;
@@ -289,7 +293,7 @@ impl Builder {
                     let boot_id = rand::random();
                     extend(config, Engines { storage, empty: None, links, gossip: None, clock, faults, boot_id })
                 };
-                in_memory_configs(nodes).into_iter().map(changed).map(prepare).collect()
+                in_memory_configs(nodes).into_iter().map(|config| prepare(changed(config)?)).collect()
             }
         }
     }

@@ -1,9 +1,11 @@
 //! The options of a node, without those of the crates above the runtime.
 
+mod memory;
 mod rules;
 mod secret;
 mod sections;
 
+pub use memory::MemoryShares;
 pub use quorate_net::Invalid;
 pub use rules::{NODE_NAME_FIX, SECRET_LEN_MIN, is_node_name};
 pub use secret::{REDACTED, Secret};

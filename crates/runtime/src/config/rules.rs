@@ -39,6 +39,7 @@ impl Config {
         checker.secret(self);
         checker.storage(self);
         checker.replication(self);
+        checker.problems.extend(self.memory_problem(self.cluster.shards));
         [checker.problems, self.transport.problems(), self.transport.tls.problems(), self.membership.problems()]
             .concat()
     }

@@ -1,6 +1,7 @@
 //! The sections `[node]` and `[cluster]`, which belong to no single component.
 
 use super::{SECRET_LEN_MIN, Secret};
+use bytesize::ByteSize;
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -33,6 +34,9 @@ pub struct Node {
     /// Lets a node replace the member that had its name, if its directory is empty or was refused as an older copy.
     /// Its shards are filled again from the other replicas. No effect on a directory that is accepted.
     pub replace: bool,
+    /// Memory for this node. The sizes of its caches and buffers follow from it, except for those whose options have
+    /// other values than their defaults.
+    pub memory_max: Option<ByteSize>,
 }
 
 impl Default for Node {
@@ -46,6 +50,7 @@ impl Default for Node {
             data_dir: "quorate-data/node".into(),
             seeds: Vec::new(),
             replace: false,
+            memory_max: None,
         }
     }
 }

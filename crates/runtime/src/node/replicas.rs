@@ -7,7 +7,7 @@
 //!   catalog: nothing moving ─▶ c closes its replica
 //! ```
 
-use super::{Node, events, parts::InCluster};
+use super::{Node, events, every_second::every_second, parts::InCluster};
 use crate::{
     catalog::{Command, Placement, View},
     owner::{Parts, ShardHost},
@@ -35,7 +35,7 @@ impl Node {
     pub(super) async fn fit_replicas(self: &Arc<Self>, member: &InCluster, view: &View) -> Result<(), String> {
         for group in view.placements.iter().map(|placement| placement.group) {
             match (view.may_hold(member.node, group), member.router.host(group)) {
-                (true, None) => self.open_replica(member, group, view.founding(group)).await?,
+                (true, None) => self.open_replica(member, group, view).await?,
                 (false, Some(host)) => self.close_replica(member, &host).await?,
                 (false, None) => self.tidy_closed(group).await?,
                 (true, Some(_)) => {}
@@ -44,29 +44,25 @@ impl Node {
         Ok(())
     }
 
-    async fn open_replica(
-        self: &Arc<Self>,
-        member: &InCluster,
-        id: GroupId,
-        founding: Option<&Placement>,
-    ) -> Result<(), String> {
-        let machine = self.open_machine(id)?;
+    async fn open_replica(self: &Arc<Self>, member: &InCluster, id: GroupId, view: &View) -> Result<(), String> {
+        let (options, log_options) = self.config().replica_options(view.shards);
+        let machine = self.open_machine(id, options.entities_cached)?;
         machine.keep_receipts(self.config().shard.receipts_kept);
         machine.drop_old_generation().await.map_err(|e| e.to_string())?;
-        let (options, peers) = (&self.config().replication, member.peers.clone());
+        let peers = member.peers.clone();
         let replica = Arc::new(machine.clone());
         let (storage, alive) = (self.storage.clone(), self.tasks.token());
-        let group = self.quiet.run(Group::open(id, member.node, options, peers, storage, replica, alive)).await?;
+        let group = self.quiet.run(Group::open(id, member.node, &log_options, peers, storage, replica, alive)).await?;
         let group = Arc::new(group);
         self.groups.write().insert(id, group.clone());
-        let options = Arc::new(self.config().shard.clone());
+        let options = Arc::new(options);
         let (clock, queues, tasks) = (self.clock.clone(), self.queues.clone(), self.tasks.clone());
         let services = self.services.clone();
         let node = Arc::downgrade(self);
         let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
         let parts = Parts { group: group.clone(), machine, options, clock, common_protocol, queues, services, tasks };
         member.router.add_host(ShardHost::start(parts, Arc::new(member.router.clone())));
-        if let Some(founding) = founding.filter(|founding| founding.is_on(member.node)) {
+        if let Some(founding) = view.founding(id).filter(|founding| founding.is_on(member.node)) {
             self.spawn(initialize(group.clone(), founding.clone(), self.transport.links()));
         }
         if id != GroupId::CATALOG {
@@ -76,10 +72,23 @@ impl Node {
         Ok(())
     }
 
-    fn open_machine(&self, id: GroupId) -> Result<ShardMachine, String> {
+    fn open_machine(&self, id: GroupId, entities_cached: usize) -> Result<ShardMachine, String> {
         let (storage, registry) = (self.storage.clone(), self.registry.clone());
-        let opened = ShardMachine::open(id, storage, registry, self.config().shard.entities_cached);
-        opened.map_err(|e| e.to_string())
+        ShardMachine::open(id, storage, registry, entities_cached).map_err(|e| e.to_string())
+    }
+
+    /// Drops cached entities beyond the limit every second. Checkpoints do so, too, but reads lead to no checkpoint.
+    pub(super) async fn limit_entity_caches(self: Arc<Self>, shards: u16) {
+        if let Some(problem) = self.config().memory_problem(shards) {
+            tracing::warn!(%problem, "this node may use more memory than `node.memory_max`");
+        }
+        let (mut tick, limit) = (every_second(), self.config().replica_options(shards).0.entities_cached);
+        loop {
+            tick.tick().await;
+            for host in self.member.get().map(|member| member.router.hosts()).unwrap_or_default() {
+                host.machine().look_mut(|state| state.shrink_cache(limit));
+            }
+        }
     }
 
     /// Closes a replica. Its data stays on disk, so that it can continue if the group returns to this node.
@@ -99,7 +108,7 @@ impl Node {
         if self.storage.outdated(id).is_none() {
             return Ok(());
         }
-        let durable = self.open_machine(id)?.applied();
+        let durable = self.open_machine(id, 0)?.applied();
         tidy_closed(&self.storage, id, &durable).await
     }
 }

@@ -35,6 +35,7 @@ impl Node {
 
     /// Founds the catalog if necessary, and follows its changes.
     pub(super) async fn follow_catalog(self: Arc<Self>, mut identity: Identity) {
+        self.spawn(self.clone().limit_entity_caches(identity.view.shards));
         let mut tick = tokio::time::interval(CATALOG_TICK);
         for turn in 0_u64.. {
             tick.tick().await;

@@ -45,7 +45,7 @@ pub struct Options {
     pub pack_bytes: ByteSize,
     /// Maximum number of log entries in progress per shard. Further changes are collected for the next entry.
     pub entries_in_flight: usize,
-    /// Maximum number of cached entities per shard.
+    /// Maximum number of cached entities per shard. A large one counts once more for each 4 KiB of its stored state.
     pub entities_cached: usize,
     /// A checkpoint is taken after this many changed bytes,
     pub checkpoint_bytes: ByteSize,
@@ -61,6 +61,9 @@ pub struct Options {
     #[serde(with = "humantime_serde")]
     pub audit_interval: Duration,
 }
+
+/// The memory that one of `entities_cached` stands for.
+pub(crate) const ENTITY_BYTES: usize = 4 << 10;
 
 /// Maximum size of the changes that wait for a checkpoint, as a multiple of `checkpoint_bytes`.
 const DIRTY_FACTOR: u64 = 64;

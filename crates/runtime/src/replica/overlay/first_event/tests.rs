@@ -157,8 +157,10 @@ fn damaged_difference_or_event_is_corrupt() {
     let mut other = row.to_vec();
     other[100] ^= 1;
     let cut = (1..difference.len()).map(|length| (Some(difference.slice(..length)), Some(row.clone())));
-    let forged = [(too_long.into(), Some(row.clone())), (difference.clone(), Some(other.into())), (difference.clone(), None)];
-    for (difference, row) in cut.chain(forged.map(|(difference, row): (Bytes, Option<Bytes>)| (Some(difference), row))) {
+    let forged =
+        [(too_long.into(), Some(row.clone())), (difference.clone(), Some(other.into())), (difference.clone(), None)];
+    for (difference, row) in cut.chain(forged.map(|(difference, row): (Bytes, Option<Bytes>)| (Some(difference), row)))
+    {
         block_on(storage.write(Write::State(vec![(record.clone(), difference), (event.clone(), row)]))).unwrap();
         assert!(matches!(state.overlay.get(&keys::entity(&note())), Err(Error::Corrupt { .. })));
     }
