@@ -41,6 +41,15 @@ tests:
       - { expr: *firing, eval_time: 14m, exp_samples: [{ labels: '{alertname="QuorateRestarts"}', value: 1 }] }
       - { expr: *firing, eval_time: 50m, exp_samples: [] }
 
+  - name: QuorateHeld
+    interval: 1m
+    input_series:
+      - { series: 'quorate_held{job="quorate", instance="a"}', values: "0x9 1x20 0x10" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateHeld"}', value: 1 }] }
+      - { expr: *firing, eval_time: 31m, exp_samples: [] }
+
   - name: QuorateNoQuorum
     interval: 1m
     input_series:

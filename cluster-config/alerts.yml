@@ -27,6 +27,14 @@ groups:
           summary: "{{ $value }} shards take no writes"
           runbook: docs/operations.md#quoratenoquorum
 
+      - alert: QuorateHeld
+        expr: max by (job) (quorate_held) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An operator holds the cluster, so it takes no writes"
+          runbook: docs/operations.md#quorateheld
+
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_shards_under_replicated) > 0
         for: 15m

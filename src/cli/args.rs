@@ -52,6 +52,8 @@ pub(super) enum Command {
     Sagas(Sagas),
     /// List, show, retry or discard dead letters: jobs, tasks and messages that were given up
     DeadLetters(DeadLetters),
+    /// Stop all writes, timers and jobs of the cluster, or let them go on; reads and backups still work
+    Hold(Hold),
     /// Write a consistent backup of the whole cluster to a file
     Backup(Backup),
     /// Restore a backup into a new cluster
@@ -79,8 +81,8 @@ Each node is a process of its own, so you can test failures:
 Ctrl-C drains the cluster. Its data stays in ./quorate-data, and the next `quorate dev` uses it.
 The log of node i is ./quorate-data/ni/log.")]
 pub(super) struct Dev {
-    /// Number of nodes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    /// Number of nodes, up to 30
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=30))]
     pub nodes: u16,
     /// Directory for the data, logs and secret of the nodes
     #[arg(long, default_value = "./quorate-data", value_name = "DIR")]
@@ -258,6 +260,26 @@ pub(super) struct Entity {
     /// Accept commands again after `--stop`
     #[arg(long, conflicts_with = "local")]
     pub resume: bool,
+    #[command(flatten)]
+    pub operator: Operator,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("timeout", |timeout| timeout.default_value("30s").help("How long to wait for an answer, beyond --wait")),
+    after_help = "\
+  quorate hold                     writes get 503 `held`; timers, jobs, tells and leases of tasks wait
+  quorate hold --off               the cluster goes on
+The hold lasts through restarts. A backup of a held cluster has every acknowledged write, and is restored without the
+hold. To move to more shards: hold, back up, restore into a new cluster, and stop the old one."
+)]
+pub(super) struct Hold {
+    /// End the hold
+    #[arg(long)]
+    pub off: bool,
+    /// How long jobs in progress may take to end; the others are interrupted and listed
+    #[arg(long, default_value = "30s", value_parser = duration, value_name = "DURATION", conflicts_with = "off")]
+    pub wait: Duration,
     #[command(flatten)]
     pub operator: Operator,
 }

@@ -4,7 +4,7 @@
 //! ```text
 //! main ─▶ args (clap) ─┬─ node ──▶ config ─▶ cluster + HTTP interface, until a signal
 //!                      ├─ dev ───▶ N × `quorate node`, watched
-//!                      ├─ status, ready, members, leave, remove, shards, entity, tasks, queues, sagas, dead-letters
+//!                      ├─ status, ready, members, leave, remove, hold, shards, entity, tasks, queues, sagas, dead-letters
 //!                      │     └─▶ http ─▶ a running node
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
 //!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
@@ -29,6 +29,7 @@ mod config;
 mod credentials;
 mod dev;
 mod failure;
+mod hold;
 mod leave;
 mod node;
 mod open_files;
@@ -87,6 +88,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Queues(args) => single_threaded()?.block_on(queues::run(&args)),
         Command::Sagas(args) => single_threaded()?.block_on(tasks::sagas(&args)),
         Command::DeadLetters(args) => single_threaded()?.block_on(tasks::dead_letters(&args.command)),
+        Command::Hold(args) => single_threaded()?.block_on(hold::run(&args)),
         Command::Backup(args) => single_threaded()?.block_on(backup::backup(&args)),
         Command::Restore(args) => single_threaded()?.block_on(backup::restore(&args)),
         Command::Salvage(args) => backup::salvage(&args),

@@ -3,7 +3,7 @@
 use super::{
     Failure,
     args::{Entity, Operator, Target},
-    output,
+    hold, output,
     table::Table,
 };
 use hyper::Method;
@@ -204,8 +204,10 @@ fn render_status(status: &Value) -> String {
         ("violations", violations),
         ("clock", render_clock(&status["clock_ahead_ms"])),
         ("disk", if status["disk_full"] == true { "FULL: no writes" } else { "ok" }.into()),
+        ("hold", hold::render_status(&status["hold"])),
     ];
-    rows.iter().map(|(label, value)| format!("{label:<18}{value}\n")).collect()
+    let warnings = list(&status["warnings"]).iter().map(|warning| ("warning", text(warning)));
+    rows.into_iter().chain(warnings).map(|(label, value)| format!("{label:<18}{value}\n")).collect()
 }
 
 /// Shards and their ages; shards with the same age are grouped: `0, 1, 5 for 12s; 7 for 3s`.

@@ -45,6 +45,7 @@ EXAMPLE_TOKEN = "6b1f0f3a9c2d4e58"
 LEASE = "/v1/queues/{queue}/lease"
 TASK = "/v1/tasks/{id}"
 LEAVE = "/admin/v1/members/{name}/leave"
+HOLD = "/admin/v1/hold"
 
 # code -> fields that may be the only ones named in `errors`; None: no field is named
 RULES = {
@@ -80,6 +81,7 @@ RULES = {
         "billing_address.line1",
         "billing_address.city",  # must not be blank
         "url",  # must be a plausible address
+        "wait",  # of a hold: 0s to 10m
         "grace",  # 0s to 7d, in any of five units
         # Tasks and schedules: times and durations that fit together, within limits, in any of five units.
         "delay",
@@ -142,6 +144,9 @@ def before_load_schema(context, raw_schema):
 def before_call(context, case, kwargs):
     if case.operation.path == LEAVE and re.fullmatch(r"n\d+", str(case.path_parameters.get("name"))):
         case.path_parameters["name"] = "nobody"
+    # A hold would refuse all later writes; tests/it/http/hold.rs covers it.
+    if case.operation.path == HOLD and isinstance(case.body, dict) and case.body.get("held") is True:
+        case.body["held"] = False
     wait = case.body.get("wait") if case.operation.path == LEASE and isinstance(case.body, dict) else None
     if re.fullmatch(r"\d+(ms|s|m|h|d)", str(wait)):
         case.body["wait"] = "10ms"

@@ -18,6 +18,7 @@ mod forming;
 mod frozen;
 #[path = "../cluster/harness.rs"]
 mod harness;
+mod hold;
 #[path = "../it/http/https.rs"]
 #[allow(dead_code, reason = "it can do more than these scenarios ask of it")]
 mod https;

@@ -68,6 +68,8 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                         .await
                         .expect("an answer");
                     assert_eq!(refused.json()["code"], "upgrading", "protocol 2 cannot read a count");
+                    let hold = node.put("/admin/v1/hold", &serde_json::json!({"held": true})).await;
+                    assert!(hold.status == 503 && hold.text().contains("n2, n3"), "{}", hold.text());
                 }
             }
         }

@@ -103,6 +103,8 @@ const TABLE: &[Line] = &[
     ("GET /problems/{code}", Of::Nothing, "", 200),
     // The test needs all nodes, so it names an unknown member. `members.rs` covers the success case.
     ("POST /admin/v1/members/{name}/leave", Of::Nothing, "{}", 404),
+    // A hold would refuse the writes of the other routes. `hold.rs` covers it.
+    ("PUT /admin/v1/hold", Of::Nothing, r#"{"held": false}"#, 200),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
     // The body is not a backup. `backup.rs` covers the success case.
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),

@@ -13,6 +13,7 @@ mod evidence;
 mod expired;
 mod faults;
 mod gateway;
+mod hold;
 mod https;
 mod idempotency;
 mod inventory;

@@ -1,6 +1,7 @@
 //! Task queues, deadlines and dead letters over clusters in memory.
 
 mod dead_letters;
+mod hold;
 mod queues;
 
 use quorate::{

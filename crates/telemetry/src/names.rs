@@ -95,6 +95,8 @@ pub const CLOCK_OFFSET_SECONDS: &str = "quorate_clock_offset_seconds";
 pub const SHARDS_WITHOUT_QUORUM: &str = "quorate_shards_without_quorum";
 /// Gauge: as seen from this node.
 pub const SHARDS_UNDER_REPLICATED: &str = "quorate_shards_under_replicated";
+/// Gauge: 1 while an operator's hold is in force in one of this node's replicas.
+pub const HELD: &str = "quorate_held";
 /// Gauge: on the disk of the data directory, without the reserve.
 pub const DISK_FREE_BYTES: &str = "quorate_disk_free_bytes";
 /// Gauge: free space as a fraction of the disk, 0 to 1.
@@ -184,6 +186,7 @@ pub(super) fn describe() {
     describe_gauge!(CLOCK_OFFSET_SECONDS, Unit::Seconds, "Difference of this machine's clock from its peers'");
     describe_gauge!(SHARDS_WITHOUT_QUORUM, "Shards that take no writes for lack of a quorum, as seen from this node");
     describe_gauge!(SHARDS_UNDER_REPLICATED, "Shards that miss a replica, as seen from this node");
+    describe_gauge!(HELD, "1 while an operator holds the cluster, as the replicas of this node know it");
     describe_gauge!(DISK_FREE_BYTES, Unit::Bytes, "Free space on the disk of the data directory");
     describe_gauge!(DISK_FREE_RATIO, "Free space on the disk of the data directory, as a part of its size");
     describe_gauge!(DISK_READ_ONLY, "1 while this node takes no writes because its disk is full");

@@ -1,5 +1,6 @@
 //! Routes for operators: the state of this node and its cluster.
 
+use super::hold::SeenHold;
 use crate::{
     api::{
         Api,
@@ -37,6 +38,11 @@ pub struct StatusWithLinks {
     node: NodeStatus,
     /// The cut links of this node, and of the members that it is linked with.
     cut_links: Vec<CutLink>,
+    /// An operator's hold. No value if the cluster takes writes.
+    #[schema(inline)]
+    hold: Option<SeenHold>,
+    /// Advice about the cluster that is no failure, for people.
+    warnings: Vec<String>,
 }
 
 /// Read the status of this node.
@@ -46,7 +52,23 @@ pub struct StatusWithLinks {
 )]
 pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithLinks>, Problem> {
     Params::none(&uri)?;
-    Ok(Json(StatusWithLinks { node: api.cluster.status(), cut_links: api.cluster.cut_links() }))
+    let cluster = &api.cluster;
+    let hold = cluster.hold_status().await.map(SeenHold::from);
+    let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
+    let warnings = too_many_nodes(nodes, &cluster.shards()).into_iter().collect();
+    Ok(Json(StatusWithLinks { node: cluster.status(), cut_links: cluster.cut_links(), hold, warnings }))
+}
+
+/// A warning if some nodes can own no shard, and are not needed for the replicas of one.
+fn too_many_nodes(nodes: usize, shards: &[ShardStatus]) -> Option<String> {
+    let replicas = shards.iter().map(|shard| shard.replicas.len()).max()?;
+    (nodes > shards.len().max(replicas)).then(|| {
+        format!(
+            "the cluster has {nodes} nodes, but its shards can have only {} owners; to use all nodes, move to more \
+             shards: `quorate hold`, `quorate backup`, and `quorate restore` into a new cluster",
+            shards.len()
+        )
+    })
 }
 
 /// List the members of the cluster, as this node sees them.

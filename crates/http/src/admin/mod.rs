@@ -5,6 +5,7 @@ mod backup;
 mod cluster;
 pub mod events;
 mod faults;
+mod hold;
 mod jobs;
 pub mod probes;
 mod readiness;
@@ -17,6 +18,7 @@ use crate::routes::Routes;
 pub fn routes() -> Routes {
     cluster::routes()
         .and(backup::routes())
+        .and(hold::routes())
         .and(events::routes())
         .and(jobs::routes())
         .and(audit::routes())

@@ -127,6 +127,8 @@ codes! {
         "Send the request again with the same Idempotency-Key: the change is made once, however often it is sent.";
     Upgrading "upgrading" SERVICE_UNAVAILABLE "The request needs a version that not all nodes run yet"
         "Nothing happened. Upgrade, start or remove the nodes that `detail` names, and send the request again.";
+    Held "held" SERVICE_UNAVAILABLE "An operator has held the cluster"
+        "Reads still work. Send the request again after `retry-after`, with the same Idempotency-Key; an operator ends the hold with `quorate hold --off`.";
 }
 
 impl Code {
@@ -286,6 +288,9 @@ impl Problem {
                     format!("shard {shard} currently has no quorum or no owner; nothing happened"),
                 )
                 .retry_after(1),
+                why if why.is_held() => {
+                    Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5)
+                }
                 U::OutcomeUnknown { shard } => Self::new(
                     Code::OutcomeUnknown,
                     format!("the owner of shard {shard} was lost or too slow; retry with the same Idempotency-Key"),
@@ -420,6 +425,7 @@ mod tests {
         assert_eq!(status_of(large), (413, "decision-too-large", None));
         assert_eq!(status_of(Unavailable::Restoring { shard }), (503, "restoring", Some(5)));
         assert_eq!(status_of(Unavailable::DiskFull { shard }), (507, "disk-full", Some(10)));
+        assert_eq!(status_of(Unavailable::held()), (503, "held", Some(5)));
         assert_eq!(status_of(Unavailable::ShuttingDown), (503, "shutting-down", Some(1)));
     }
 

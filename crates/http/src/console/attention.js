@@ -69,7 +69,10 @@ async function clusterCases() {
   const since = (ms) => new Date(Date.now() - ms).toISOString();
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
   const isRelayed = (member) => node.cut_links.some((cut) => cut.between.includes(member.name));
+  const held = ({ since, complete }) => ({ key: "hold", what: complete ? "The cluster is held" : "The cluster is held in part", since, actions: [],
+    why: "It refuses writes, and runs no timers or jobs. End the hold with “quorate hold --off”." });
   return [
+    ...(node.hold ? [held(node.hold)] : []),
     ...node.cut_links.map(({ between, via }) => ({
       key: `link ${between.join(" ")}`, what: `Link between ${between.join(" and ")}`,
       why: `It is cut, and ${via} relays the requests. Repair the network.`, since: null, actions: openLink("cluster") })),

@@ -15,15 +15,17 @@ addPage({
       call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/shards"), readClusterEvents()]);
     return { node, members: members.data, shards: shards.data, news: inWords(events) };
   },
-  head: ({ members, shards }) => {
+  head: ({ node, members, shards }) => {
     const up = new Set(members.filter(isUp).map((member) => member.node));
     const down = members.length - up.size;
     // For a moment, a shard still names the owner that has died.
     const unowned = shards.filter((shard) => !up.has(shard.owner)).length;
     return { beside: unowned > 0 ? badge(`${count(unowned, "shard")} without an owner`, "bad")
+      : node.hold ? badge("Held: no writes", "warn")
       : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn") : badge("All nodes up", "good") };
   },
   show: ({ node, members, shards, news }) => [
+    ...node.warnings.map((warning) => card("Warning", h("p", {}, warning))),
     h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
     h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards))),
     h("p", { class: "quiet", "data-key": "keys" }, h("span", { class: "key owned" }), "Owner of the shard: it takes the writes", h("span", { class: "key" }),

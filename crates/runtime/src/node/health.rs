@@ -58,6 +58,8 @@ pub(super) async fn watch(me: InCluster, health: Health) {
         metrics::gauge!(names::SHARDS_WITHOUT_QUORUM).set(count(&|shard| shard.without_quorum_ms.is_some()));
         metrics::gauge!(names::SHARDS_UNDER_REPLICATED).set(count(&|shard| shard.under_replicated_ms.is_some()));
         metrics::gauge!(names::SHARDS_OWNED).set(count(&|shard| shard.owner == Some(me.node)));
+        let is_held = me.router.hosts().iter().any(|host| host.machine().hold().is_set());
+        metrics::gauge!(names::HELD).set(u8::from(is_held));
         let is_down = |member: &Member| member.node != me.node && !me.peers.transport.is_linked(member.node);
         let links_down = me.view.members().into_iter().filter(is_down).count();
         metrics::gauge!(names::LINKS_DOWN).set(links_down as f64);

@@ -3,6 +3,7 @@
 
 use super::{
     cut::{CutAnswer, CutAsk},
+    hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
     session::Session,
     tasks,
@@ -15,7 +16,7 @@ use crate::{
         dead_letters::{DeadLetter, shorten},
         entry::{Item, KeyedAnswer},
     },
-    request::Idempotency,
+    request::{Idempotency, Unavailable},
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId, Versioned};
@@ -165,6 +166,8 @@ pub enum Ask {
         name: String,
         request: Bytes,
     },
+    /// A step of an operator's hold. Needs protocol 3.
+    Hold(HoldAsk),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -189,6 +192,9 @@ pub enum Answer {
     Service(Bytes),
     /// The owner has no such service, or one of another version.
     NoSuchService(String),
+    Hold(HoldAnswer),
+    /// Nothing happened. Needs protocol 3.
+    Unavailable(Unavailable),
 }
 
 /// Handles a request as the owner.
@@ -212,7 +218,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
                 .await
         }
         // The host handles these.
-        Ask::StateHash | Ask::Cut { .. } | Ask::Restore { .. } | Ask::Service { .. } => {
+        Ask::StateHash | Ask::Cut { .. } | Ask::Restore { .. } | Ask::Service { .. } | Ask::Hold(_) => {
             Ok(Answer::NotOwner { hint: None })
         }
     }
@@ -226,6 +232,14 @@ fn waiting_tasks(session: &Session, after: u64, limit: usize) -> Vec<TaskStatus>
     };
     let after = after.saturating_add(1);
     session.machine.look(|state| state.outbox.range(after..).filter_map(status).take(limit).collect())
+}
+
+/// `None` if the effect with this number has left the outbox, or is a tell.
+pub(super) fn job_status(session: &Session, number: u64) -> Option<TaskStatus> {
+    let Outgoing { from, delivery: Delivery::Task(queued), .. } = session.machine.outgoing(number)? else {
+        return None;
+    };
+    Some(task_status(session, number, &from, &queued, session.clock.now_ms()))
 }
 
 fn task_status(session: &Session, number: u64, from: &EntityKey, queued: &QueuedTask, now_ms: u64) -> TaskStatus {
@@ -304,6 +318,9 @@ async fn change(
         let same = first.answer.fingerprint == given.fingerprint;
         return Ok(if same { Answer::Resolved { replayed: true } } else { Answer::IdempotencyKeyReused });
     }
+    if session.machine.hold().is_set() {
+        return Ok(Answer::Unavailable(Unavailable::held()));
+    }
     let retention = u64::try_from(session.options.idempotency_retention.as_millis()).unwrap_or(u64::MAX);
     let answer = idempotency.map(|given| KeyedAnswer {
         idempotency_key: given.key,
@@ -360,6 +377,7 @@ impl ShardHost {
             Ask::Cut { backup, ask } => return Box::pin(self.cut(backup, ask)).await,
             Ask::Restore { backup, step } => return Box::pin(self.restore(backup, step)).await,
             Ask::Service { name, request } => return self.ask_service(&name, request).await,
+            Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
             ask => ask,
         };
         let session = match self.leading().await {

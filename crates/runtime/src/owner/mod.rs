@@ -13,6 +13,7 @@
 pub mod actor;
 pub mod cut;
 pub mod gauges;
+pub mod hold;
 pub mod host;
 pub mod inspection;
 mod lists;

@@ -94,6 +94,7 @@ mod tests {
             Unavailable::ShuttingDown,
             Unavailable::Restoring { shard },
             Unavailable::DiskFull { shard },
+            Unavailable::held(),
         ];
         assert!(passing.into_iter().all(|why| refusal(&CommandReply::Unavailable(why)).is_none()));
         for passing in [CommandReply::Unknown, CommandReply::TryAgain, CommandReply::NotOwner { hint: None }] {

@@ -130,6 +130,7 @@ impl Scheduler {
         sender: Sender,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<(), CommandReply> {
+        session.check_hold(&request)?;
         let overloaded = |limit: &str| CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
         let (key, options, is_client) = (&request.key, &session.options, request.cause == Cause::Client);
         let state = &mut *self.state.lock();

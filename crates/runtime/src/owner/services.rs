@@ -12,6 +12,7 @@ use crate::{
     replica::{
         changed_entities::{Changed, ChangedEntities},
         dead_letters::{EffectId, LETTERS_MAX},
+        hold::Stage,
         keys,
     },
     request::{Idempotency, Unavailable},
@@ -57,6 +58,20 @@ impl OwnedShard {
     /// True if the shard was restored from a backup. A session begins after each restore.
     pub fn is_restored(&self) -> bool {
         self.0.machine.look(|state| state.restores.has_past())
+    }
+
+    /// The time at which the shard last went on after a hold or a restore, in milliseconds since the epoch; 0 if there
+    /// was none. Clients could not write before it.
+    pub fn resumed_at_ms(&self) -> u64 {
+        self.0.machine.look(|state| {
+            let hold_ended_ms = if state.hold.stage == Stage::Off { state.hold.since_ms } else { 0 };
+            hold_ended_ms.max(state.restores.version_floor() / 1000)
+        })
+    }
+
+    /// Waits while an operator holds the shard.
+    pub async fn until_not_held(&self) {
+        self.0.machine.hold().until_off().await;
     }
 
     /// True if the shard has at least half of the dead letters that it can keep.

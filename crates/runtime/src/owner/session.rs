@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
-    replica::{Options, ShardMachine},
+    replica::{Options, ShardMachine, hold::Stage},
     replication::Group,
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
@@ -42,6 +42,8 @@ pub struct Session {
     /// Held during an operator's change, so that there is only one at a time.
     pub by_operator: tokio::sync::Mutex<()>,
     pub stop: CancellationToken,
+    /// True if the hold of the shard was complete when the session began: see [`super::hold`].
+    pub(super) is_held: bool,
     pub(super) running: TaskTracker,
     pub(super) scheduler: Scheduler,
     /// Empty before they are opened and after the session has ended.
@@ -87,12 +89,13 @@ impl Session {
             group: group.clone(),
             machine: machine.clone(),
             options: pack,
-            lost,
+            lost: lost.clone(),
             tasks: running.clone(),
             session: start,
         };
         let submitter = proposer.start(stop.clone());
         let (outbox, delivered) = Outbox::new(options.tells_in_flight);
+        let is_held = machine.hold().stage() == Stage::Complete;
         let session = Arc::new(Self {
             shard,
             group_id,
@@ -109,6 +112,7 @@ impl Session {
             tasks: tasks::RunningTasks::default(),
             by_operator: tokio::sync::Mutex::default(),
             stop,
+            is_held,
             running,
             scheduler,
             services: Mutex::default(),
@@ -119,9 +123,12 @@ impl Session {
         }
         session.spawn(session.clone().sweep_forever());
         session.spawn(Scheduler::replace_blocked_workers(session.clone()));
-        session.spawn(outbox::run(session.clone(), delivered));
-        session.spawn(timers::run(session.clone()));
-        session.spawn(timers::forget_answers(session.clone()));
+        session.spawn(session.clone().end_with_hold(lost));
+        if !is_held {
+            session.spawn(outbox::run(session.clone(), delivered));
+            session.spawn(timers::run(session.clone()));
+            session.spawn(timers::forget_answers(session.clone()));
+        }
         session.spawn(gauges::measure(session.clone()));
         Ok(session)
     }
@@ -149,7 +156,10 @@ impl Session {
     pub async fn command(self: &Arc<Self>, request: CommandRequest) -> CommandReply {
         let permit = match self.admit(&request) {
             Ok(permit) => permit,
-            Err(limit) => return CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() }),
+            Err(limit) => {
+                let overloaded = CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
+                return self.check_hold(&request).err().unwrap_or(overloaded);
+            }
         };
         if self.machine.registry().entity_type(&request.key.entity_type).is_none() {
             let entity_type = request.key.entity_type.to_string();

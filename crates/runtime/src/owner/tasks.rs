@@ -31,7 +31,7 @@ use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned};
 use quorate_telemetry::Traceparent;
 use std::{
     any::Any,
-    collections::BTreeSet,
+    collections::{BTreeSet, VecDeque},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     time::Duration,
@@ -47,14 +47,41 @@ const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
 const RESULT_BACKOFF: Duration = Duration::from_millis(50);
 /// The longest pause between two calls of the task fallback.
 const FALLBACK_BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The commit of a younger task shows that this node still leads: no election is that fast.
+const FRESH_MS: u64 = 300;
+/// Maximum time for which an attempt keeps its place in the queue while a quorum confirms the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// More tasks than the outbox keeps between their end and its record.
+const UNREPORTED_MAX: usize = 4096;
 
-/// The tasks of a session that are running now.
+/// The tasks of a session that are in progress.
 #[derive(Default)]
-pub struct RunningTasks(Mutex<BTreeSet<u64>>);
+pub struct RunningTasks {
+    running: Mutex<BTreeSet<u64>>,
+    /// Tasks from the beginning of an attempt until its result is recorded.
+    unrecorded: Mutex<BTreeSet<u64>>,
+    /// The latest tasks whose entities want no result. The outbox records their ends later.
+    unreported: Mutex<VecDeque<u64>>,
+}
 
 impl RunningTasks {
     pub fn is_running(&self, number: u64) -> bool {
-        self.0.lock().contains(&number)
+        self.running.lock().contains(&number)
+    }
+
+    /// The tasks with an attempt whose result is not in the log, and some that have left the outbox.
+    pub fn unrecorded(&self) -> Vec<u64> {
+        let mut numbers = self.unrecorded.lock().clone();
+        numbers.extend(self.unreported.lock().iter());
+        numbers.into_iter().collect()
+    }
+
+    fn note_unreported(&self, number: u64) {
+        let mut unreported = self.unreported.lock();
+        if unreported.len() == UNREPORTED_MAX {
+            unreported.pop_front();
+        }
+        unreported.push_back(number);
     }
 }
 
@@ -114,7 +141,10 @@ impl Attempts {
             (Report::Taken, None) => {}
             (Report::Taken, Some(_)) => count_given_up("task", &self.queued.task.handler),
             // The receiver lives as long as the session.
-            (Report::NotWanted, None) => _ = done.send(self.number).await,
+            (Report::NotWanted, None) => {
+                _ = done.send(self.number).await;
+                self.session.tasks.note_unreported(self.number);
+            }
             (Report::NotWanted, Some(error)) => self.give_up(error).await,
             (Report::Refused(why), None) => {
                 self.give_up(format!("done, but its entity cannot take the result: {why}")).await;
@@ -123,6 +153,7 @@ impl Attempts {
                 self.give_up(format!("{error}; cannot deliver the failure to its entity: {why}")).await;
             }
         }
+        self.note_recorded();
     }
 
     /// Runs attempts until there is a result or no attempt is left.
@@ -137,7 +168,16 @@ impl Attempts {
                 return Err(self.queued.last_error.take().unwrap_or_else(|| "no attempts are allowed".into()));
             }
             let waiting = Gauged::new("quorate_task_queue_depth", &handler);
-            let Some(turn) = self.turn().await else { return Err(self.too_late()) };
+            let Some(turn) = self.turn().await else {
+                self.session.machine.hold().until_off().await;
+                return Err(self.too_late());
+            };
+            if !self.may_begin().await {
+                drop(turn);
+                self.note_recorded();
+                self.until_may_begin().await;
+                continue;
+            }
             drop(waiting);
             let attempt = {
                 let _running = Gauged::new("quorate_tasks_running", &handler);
@@ -146,6 +186,8 @@ impl Attempts {
             };
             match attempt {
                 Ok(output) => return Ok(output),
+                // The attempt does not count: the hold may have refused the handler's own commands.
+                Err(TaskError::Retry(_)) if self.session.machine.hold().is_set() => {}
                 Err(TaskError::Retry(error)) => self.note_failure(shorten(error), false).await,
                 Err(TaskError::Fatal(error)) => {
                     let error = shorten(error);
@@ -153,7 +195,33 @@ impl Attempts {
                     return Err(error);
                 }
             }
+            self.note_recorded();
         }
+    }
+
+    /// HELD-MEANS-STILL: no attempt begins in a held shard, or at a replaced owner, which may not know of the hold.
+    async fn may_begin(&self) -> bool {
+        let Session { clock, group, machine, tasks, .. } = &*self.session;
+        let is_fresh = clock.now_ms().saturating_sub(self.queued.queued_at_ms) < FRESH_MS;
+        if !is_fresh
+            && !matches!(tokio::time::timeout(CONFIRM_TIMEOUT, Box::pin(group.read_barrier())).await, Ok(Ok(_)))
+        {
+            return false;
+        }
+        // Listed before the check: either the hold waits for this attempt, or the attempt sees the hold.
+        tasks.unrecorded.lock().insert(self.number);
+        !machine.hold().is_set()
+    }
+
+    async fn until_may_begin(&self) {
+        self.session.machine.hold().until_off().await;
+        while Box::pin(self.session.group.read_barrier()).await.is_err() {
+            tokio::time::sleep(RESULT_BACKOFF).await;
+        }
+    }
+
+    fn note_recorded(&self) {
+        self.session.tasks.unrecorded.lock().remove(&self.number);
     }
 
     /// Has the task done outside this program, and waits for its end.
@@ -164,6 +232,7 @@ impl Attempts {
             let _listed = Listed::new(&self.session, self.number);
             let mut pause = RESULT_BACKOFF;
             loop {
+                self.session.machine.hold().until_off().await;
                 let run = AssertUnwindSafe(fallback(self.context(), task.clone())).catch_unwind();
                 match run.await {
                     Ok(Ok(output)) => return Ok(output),
@@ -186,7 +255,10 @@ impl Attempts {
                 self.note_failure(error.clone(), true).await;
                 Err(error)
             }
-            Err(_) => Err("not done by its deadline".into()),
+            Err(_) => {
+                self.session.machine.hold().until_off().await;
+                Err("not done by its deadline".into())
+            }
         }
     }
 
@@ -367,13 +439,13 @@ struct Listed<'a>(&'a RunningTasks, u64);
 
 impl<'a> Listed<'a> {
     fn new(session: &'a Session, number: u64) -> Self {
-        session.tasks.0.lock().insert(number);
+        session.tasks.running.lock().insert(number);
         Self(&session.tasks, number)
     }
 }
 
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().remove(&self.1);
+        self.0.running.lock().remove(&self.1);
     }
 }

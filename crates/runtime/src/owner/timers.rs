@@ -33,6 +33,7 @@ type Firing = Arc<Mutex<BTreeSet<u64>>>;
 pub async fn run(session: Arc<Session>) {
     let firing = Firing::default();
     loop {
+        session.machine.hold().until_off().await;
         let changed = session.machine.timers_changed().notified();
         let now_ms = session.clock.now_ms();
         match session.machine.next_timer_at_ms() {
@@ -103,6 +104,7 @@ async fn fire(session: &Arc<Session>, at_ms: u64, number: u64, timer: Timer) -> 
             tracing::debug!(%entity, "a timer's command was rejected; the timer is dropped");
             session.submitter.upkeep(&Item::TimerDone { at_ms, number }).await
         }
+        CommandReply::Unavailable(why) if why.is_held() => false,
         // The command had no effect, and other due timers must not wait for it.
         CommandReply::Unavailable(Unavailable::Overloaded { .. }) => session.submitter.upkeep(&to_outbox).await,
         refused if refusal(&refused).is_some() => session.submitter.upkeep(&to_outbox).await,

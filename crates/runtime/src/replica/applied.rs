@@ -18,6 +18,7 @@ use super::{
     backup::Restores,
     dead_letters::shorten,
     entry::{Change, Item, Kept, KeyedAnswer, Outcome, Proposal},
+    hold::{ShardHold, Stage},
     keys, lists,
     overlay::Overlay,
     registry::Registry,
@@ -84,6 +85,7 @@ pub struct AppliedState {
     pub(super) with_outdated_rows: Vec<EntityKey>,
     pub registry: Arc<Registry>,
     pub restores: Restores,
+    pub(crate) hold: ShardHold,
     pub entities: HashMap<EntityKey, Entity>,
     rebuilds: entities::PendingRebuilds,
     received: HashMap<GroupId, ReceivedEffects>,
@@ -118,11 +120,13 @@ impl AppliedState {
             applied_entries,
             current_entry: LogPlace::default(),
             restores: Restores::default(),
+            hold: ShardHold::default(),
             entities: HashMap::default(),
             rebuilds: entities::PendingRebuilds::default(),
             received: HashMap::default(),
         };
         state.load_restores()?;
+        state.load_hold()?;
         state.load()?;
         state.open_lists()?;
         Ok(state)
@@ -183,6 +187,11 @@ impl AppliedState {
             // The owner proposed these before the restore began.
             Item::Change(_) | Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),
+            Item::Hold(step) => {
+                self.step_hold(step)?;
+                Ok(Outcome::Done)
+            }
+            _ if self.hold.stage == Stage::Complete => Ok(Outcome::Refused { actual: 0 }),
             Item::Change(change) => self.apply_change(change),
             Item::EffectsDone(numbers) => {
                 for number in numbers {

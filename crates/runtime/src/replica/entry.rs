@@ -5,7 +5,10 @@
 //! SESSION-IN-ORDER: replicas apply the entries of an owner's session in order and without gaps, and ignore them once
 //! the next session has begun. So an item can rely on all items that its session proposed before it.
 
-use super::backup::{BackupId, Declined, Restore};
+use super::{
+    backup::{BackupId, Declined, Restore},
+    hold::HoldStep,
+};
 use crate::{
     replication::COMMAND_TAG,
     request::{CausalChain, Cause},
@@ -80,6 +83,8 @@ pub enum Item {
         stopped: bool,
         answer: Option<KeyedAnswer>,
     },
+    /// A step of an operator's hold. Needs format 3.
+    Hold(HoldStep),
 }
 
 impl Item {

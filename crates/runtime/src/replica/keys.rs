@@ -24,6 +24,7 @@
 //! | `br` | progress of a restore, while there is one |
 //! | `bo` | for a restored shard: the numbers that another cluster gave to effects |
 //! | `bf` | for a restored shard: a version above those of the writes that the restore has undone |
+//! | `bh` | an operator's hold, or the end of the last one |
 
 use quorate_entity::{EntityKey, GroupId, Row};
 use quorate_storage::STATE_KEY_BYTES_MAX;
@@ -34,6 +35,7 @@ pub const RUNNING_HASH: &[u8] = b"c";
 pub const RESTORING: &[u8] = b"br";
 pub const ORIGINS: &[u8] = b"bo";
 pub const VERSION_FLOOR: &[u8] = b"bf";
+pub const HOLD: &[u8] = b"bh";
 /// Maximum length of a key without the prefix of its group, in bytes.
 pub const BYTES_MAX: usize = STATE_KEY_BYTES_MAX - 6;
 /// Longer subjects of a list are replaced by their hash in its keys.

@@ -11,6 +11,7 @@ use super::{
     changed_entities::{ChangedEntities, Followers},
     checkpoint_lock::CheckpointLock,
     entry::{self, Kept, KeyedAnswer, Outcome, Proposal},
+    hold::HoldWatch,
     keys,
     options::Options,
     registry::{Registry, State, app_code::AppCode},
@@ -65,6 +66,7 @@ struct Inner {
     rebuild_wanted: Notify,
     /// True while a backup is being restored into the shard.
     restoring: watch::Sender<bool>,
+    hold: HoldWatch,
     /// Notified when a checkpoint is durable.
     flushed: Notify,
     /// The spans of commits whose entries were proposed here and are not applied yet.
@@ -96,6 +98,7 @@ impl ShardMachine {
         let applied = state.meta.progress.clone();
         let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
         let restoring = state.restores.under_way();
+        let hold = HoldWatch::new(state.hold.stage);
         let stopped_count = AtomicUsize::new(state.stopped.len());
         let checkpoint = applied.position.is_some().then_some(applied);
         Ok(Self(Arc::new(Inner {
@@ -117,6 +120,7 @@ impl ShardMachine {
             timers_changed: Notify::new(),
             rebuild_wanted: Notify::new(),
             restoring: watch::Sender::new(restoring),
+            hold,
             flushed: Notify::new(),
             commits: Mutex::default(),
         })))
@@ -363,6 +367,10 @@ impl ShardMachine {
         *self.0.restoring.borrow()
     }
 
+    pub(crate) fn hold(&self) -> &HoldWatch {
+        &self.0.hold
+    }
+
     fn note_restoring(&self, now: bool) {
         self.0.restoring.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
@@ -430,6 +438,7 @@ impl ShardMachine {
         }
         let restoring = fresh.restores.under_way();
         self.0.stopped_count.store(fresh.stopped.len(), Ordering::Release);
+        self.0.hold.set(fresh.hold.stage);
         *self.0.state.lock() = fresh;
         self.0.auditor.forget();
         self.note_restoring(restoring);
@@ -487,6 +496,7 @@ impl Machine for ShardMachine {
             }
             let restoring = state.restores.under_way();
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);
+            self.0.hold.set(state.hold.stage);
             let grew = state.outbox.last_key_value().is_some_and(|(last, _)| *last > effects);
             (grew, state.next_timer_at_ms() != next_timer, restoring)
         };

@@ -16,6 +16,7 @@ pub(crate) mod changed_entities;
 mod checkpoint_lock;
 pub(crate) mod dead_letters;
 pub(crate) mod entry;
+pub(crate) mod hold;
 pub(crate) mod keys;
 pub(crate) mod lists;
 pub(crate) mod machine;

@@ -28,6 +28,10 @@ impl Router {
                 Answer::NotOwner { hint } => self.learn(group, hint),
                 Answer::Unknown if may_repeat => unknown = changes,
                 Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) }),
+                Answer::Unavailable(_) if unknown => {
+                    return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) });
+                }
+                Answer::Unavailable(why) => return Err(why),
                 answer => return Ok(answer),
             }
             attempt += 1;

@@ -161,6 +161,7 @@ impl Router {
                 }
                 // The answer says that nothing happened, but that is true only of the last attempt.
                 CommandReply::Unavailable(Unavailable::DiskFull { .. }) if unknown => return CommandReply::Unknown,
+                CommandReply::Unavailable(ref why) if unknown && why.is_held() => return CommandReply::Unknown,
                 CommandReply::Unavailable(why) if request.cause == Cause::Client => {
                     return match self.0.registry.explain_refusal(&request.key, &request.command, why) {
                         // An earlier attempt may have taken effect at another owner.

@@ -26,7 +26,7 @@ pub use salvage::{Coverage, Salvage, SalvageError, SalvagedShard};
 
 impl Cluster {
     /// The router to all shards, once this node knows their number.
-    async fn founded_way(&self) -> Result<Router, Unavailable> {
+    pub(super) async fn founded_way(&self) -> Result<Router, Unavailable> {
         let (router, _) = self.way().await?;
         match router.shards() {
             0 => Err(Unavailable::NoQuorum { shard: ShardId(0) }),

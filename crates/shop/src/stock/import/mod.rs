@@ -156,8 +156,10 @@ async fn set(
         };
         match result {
             Err(AskError::Unavailable(
-                Unavailable::NoQuorum { .. } | Unavailable::OutcomeUnknown { .. } | Unavailable::Overloaded { .. },
-            )) if attempt < retries => attempt += 1,
+                ref why @ (Unavailable::NoQuorum { .. }
+                | Unavailable::OutcomeUnknown { .. }
+                | Unavailable::Overloaded { .. }),
+            )) if attempt < retries && !why.is_held() => attempt += 1,
             result => return result,
         }
         tokio::time::sleep(RETRY_PAUSE * attempt).await;

@@ -1,0 +1,158 @@
+//! Holds the cluster: it refuses writes, and runs no timers, jobs or tells.
+//!
+//! ```text
+//! every shard has an owner? ─▶ begin in all shards ─▶ jobs in progress end ─▶ complete in all shards
+//! ```
+//!
+//! Each shard keeps its hold in its own log, so the call depends on no single node.
+
+use super::handle::Cluster;
+use crate::{
+    clock::millis,
+    owner::{
+        Answer, Ask, ShardRequest,
+        hold::{HoldAnswer, HoldAsk},
+        inspection::{PAGE_MAX, TaskStatus},
+    },
+    replica::hold::Stage,
+    request::Unavailable,
+    routing::Router,
+};
+use futures::future::join_all;
+use quorate_entity::{GroupId, ShardId};
+use std::time::Duration;
+
+/// The first protocol version whose nodes know holds.
+const HOLD_PROTOCOL: u16 = 3;
+/// Time limit for one step in one shard, without the wait for jobs.
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for a node without replicas to learn of a hold.
+const LOOK_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum wait for the jobs in progress.
+pub const HOLD_WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// A hold, as one node sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HoldStatus {
+    /// The time at which it began, in milliseconds since the epoch.
+    pub since_ms: u64,
+    /// False while jobs in progress may end, and if only some shards are held.
+    pub is_complete: bool,
+}
+
+/// The result of [`Cluster::hold`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Held {
+    /// The time at which the hold began, in milliseconds since the epoch.
+    pub since_ms: u64,
+    /// Number of jobs that did not end in time. They run again after the hold, with the same idempotency keys.
+    pub interrupted_count: usize,
+    /// The first 100 of them.
+    pub interrupted: Vec<TaskStatus>,
+}
+
+/// The reason why a hold did not begin or end in all shards.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HoldError {
+    /// These members are not known to run a build that supports holds. Nothing happened.
+    #[error("a hold needs this version on every member: upgrade, start or remove {}; nothing happened", .0.join(", "))]
+    OldMembers(Vec<String>),
+    /// A shard did not answer. Nothing happened.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    /// Some shards may be held, and others not. Hold the cluster again, or end the hold.
+    #[error("{0}; the cluster may be held in part: repeat `quorate hold`, or `quorate hold --off`")]
+    InPart(Unavailable),
+    /// Another caller has ended the hold before it was complete.
+    #[error("somebody has ended the hold before it was complete")]
+    Ended,
+}
+
+impl Cluster {
+    /// Holds the cluster until [`Cluster::end_hold`], also through restarts. Commands get [`Unavailable::held`], and
+    /// timers, jobs and tells wait. Reads and backups go on, so a backup has every write that was ever acknowledged.
+    ///
+    /// Jobs in progress get `wait` to end, at most [`HOLD_WAIT_MAX`]. Repeating the call changes nothing.
+    ///
+    /// # Errors
+    /// [`HoldError`].
+    pub async fn hold(&self, wait: Duration) -> Result<Held, HoldError> {
+        let router = self.founded_way().await?;
+        if self.common_protocol() < HOLD_PROTOCOL {
+            let old = self.members().into_iter().filter(|member| member.protocol < Some(HOLD_PROTOCOL));
+            return Err(HoldError::OldMembers(old.map(|member| member.name).collect()));
+        }
+        ask_all(&router, HoldAsk::Look, self.config().shard.command_timeout).await?;
+        ask_all(&router, HoldAsk::Begin, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
+        let wait = wait.min(HOLD_WAIT_MAX);
+        let (complete, timeout) = (HoldAsk::Complete { wait_ms: millis(wait) }, wait + STEP_TIMEOUT);
+        let shards = ask_all(&router, complete, timeout).await.map_err(HoldError::InPart)?;
+        if shards.iter().any(|shard| shard.stage != Stage::Complete) {
+            return Err(HoldError::Ended);
+        }
+        let held = Held {
+            since_ms: shards.iter().map(|shard| shard.since_ms).min().unwrap_or_default(),
+            interrupted_count: shards.iter().map(|shard| shard.interrupted_count).sum(),
+            interrupted: shards.into_iter().flat_map(|shard| shard.interrupted).take(PAGE_MAX).collect(),
+        };
+        tracing::warn!(interrupted_jobs = held.interrupted_count, "an operator has held the cluster");
+        Ok(held)
+    }
+
+    /// Ends a hold. Does nothing if the cluster is not held.
+    ///
+    /// # Errors
+    /// A shard did not answer. The others take writes again.
+    pub async fn end_hold(&self) -> Result<(), HoldError> {
+        let router = self.founded_way().await?;
+        if self.common_protocol() >= HOLD_PROTOCOL || self.local_hold().is_some() {
+            ask_all(&router, HoldAsk::End, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
+            tracing::info!("an operator has ended the hold");
+        }
+        Ok(())
+    }
+
+    /// The hold, as this node's replicas know it. They may lag. `None` if none of them is held.
+    pub fn local_hold(&self) -> Option<HoldStatus> {
+        let hosts = self.node().hosts().into_iter().filter(|host| host.group().id() != GroupId::CATALOG);
+        let holds = hosts.map(|host| host.machine().look(|state| (state.hold.stage, state.hold.since_ms)));
+        status_of(&holds.collect::<Vec<_>>())
+    }
+
+    /// Like [`Cluster::local_hold`], but a node without replicas asks the owner of one shard.
+    pub async fn hold_status(&self) -> Option<HoldStatus> {
+        let has_replicas = self.node().hosts().into_iter().any(|host| host.group().id() != GroupId::CATALOG);
+        if has_replicas || self.shards().is_empty() || self.common_protocol() < HOLD_PROTOCOL {
+            return self.local_hold();
+        }
+        let router = self.node().router(LOOK_TIMEOUT).await.ok()?;
+        let hold = ask_shard(&router, ShardId(0), HoldAsk::Look, LOOK_TIMEOUT).await.ok()?;
+        status_of(&[(hold.stage, hold.since_ms)])
+    }
+}
+
+fn status_of(shards: &[(Stage, u64)]) -> Option<HoldStatus> {
+    let since_ms = shards.iter().filter(|(stage, _)| *stage != Stage::Off).map(|(_, since_ms)| *since_ms).min()?;
+    Some(HoldStatus { since_ms, is_complete: shards.iter().all(|(stage, _)| *stage == Stage::Complete) })
+}
+
+/// Asks the owners of all shards, also if one of them fails.
+async fn ask_all(router: &Router, ask: HoldAsk, timeout: Duration) -> Result<Vec<HoldAnswer>, Unavailable> {
+    let answers = (0..router.shards()).map(|shard| ask_shard(router, ShardId(shard), ask, timeout));
+    join_all(answers).await.into_iter().collect()
+}
+
+async fn ask_shard(
+    router: &Router,
+    shard: ShardId,
+    ask: HoldAsk,
+    timeout: Duration,
+) -> Result<HoldAnswer, Unavailable> {
+    match router.ask_shard(ShardRequest { group: GroupId(shard.0), ask: Ask::Hold(ask) }, timeout).await? {
+        Answer::Hold(answer) => Ok(answer),
+        _ => Err(Unavailable::unexpected_reply()),
+    }
+}
