@@ -216,8 +216,7 @@ impl EntityActor {
             Capacity::None => return Err(Unavailable::DiskFull { shard: ShardId(self.session.group.id().0) }),
         }
         if self.has_unknown_event {
-            let detail = "it cannot read one of the entity's events".into();
-            return Err(Unavailable::OwnerTooOld { key: self.key.to_string(), detail });
+            return Err(Unavailable::owner_too_old(&self.key, "it cannot read one of the entity's events"));
         }
         if self.broken || self.session.machine.is_frozen(&self.key) {
             return Err(Unavailable::Frozen { key: self.key.to_string() });

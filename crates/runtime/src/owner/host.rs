@@ -36,8 +36,6 @@ const IDLE_CHECKPOINT_TICK: Duration = Duration::from_secs(1);
 const CHECKPOINT_PHASES: u16 = 16;
 /// Maximum lag of a replica that can take over leadership, in log entries.
 const TRANSFER_LAG_MAX: u64 = 64;
-/// The first protocol version whose nodes can decode [`Unavailable::OwnerTooOld`].
-const OWNER_TOO_OLD_PROTOCOL: u16 = 3;
 
 /// Notified when a session must end.
 #[derive(Clone, Default)]
@@ -334,14 +332,7 @@ impl ShardHost {
             Some(_) if request.cause == Cause::Client && !self.group.hears_quorum() => {
                 CommandReply::NotOwner { hint: None }
             }
-            Some(session) => match session.command(request).await {
-                CommandReply::Unavailable(Unavailable::OwnerTooOld { key, .. })
-                    if self.common_protocol() < OWNER_TOO_OLD_PROTOCOL =>
-                {
-                    CommandReply::Unavailable(Unavailable::EntityFailed { key })
-                }
-                reply => reply,
-            },
+            Some(session) => session.command(request).await,
             // Commands from other shards wait.
             None if self.machine.is_restoring() && request.cause == Cause::Client => {
                 CommandReply::Unavailable(self.restoring())
