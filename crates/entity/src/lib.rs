@@ -98,6 +98,12 @@ pub trait Entity: Sized + Send + Sync + 'static {
         true
     }
 
+    /// True while the entity goes on by itself, for example because it waits for the answer to a tell. The owner waits
+    /// for the end of that in `EntityRef::ask_and_settle`. Pure and quick.
+    fn is_in_progress(_state: &Self::State) -> bool {
+        false
+    }
+
     /// The list rows of an entity that has events. Pure. A list shows all changes that its replica has applied.
     fn rows(_state: &Self::State) -> Vec<Row> {
         Vec::new()

@@ -1,6 +1,7 @@
 //! [`EntityRef`]: the address of one entity.
 
 mod once;
+mod settle;
 
 use super::types::{Answer, AskError, AskOptions, Recorded, Snapshot};
 use crate::{

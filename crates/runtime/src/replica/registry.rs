@@ -54,6 +54,10 @@ pub trait EntityType: Send + Sync + 'static {
     fn versions(&self) -> TypeVersions;
     fn skips_undone_versions(&self) -> bool;
     fn exists(&self, state: &State, now_ms: u64) -> bool;
+    /// See [`Entity::is_in_progress`].
+    fn is_in_progress(&self, _state: &State) -> bool {
+        false
+    }
     fn empty(&self) -> State;
     fn copy(&self, state: &State) -> State;
     /// Encodes a state. Fails if that is impossible or the result is too large; the history is then folded instead.
@@ -128,6 +132,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn exists(&self, state: &State, now_ms: u64) -> bool {
         self.state(state).is_ok_and(|state| E::exists(state, now_ms))
+    }
+
+    fn is_in_progress(&self, state: &State) -> bool {
+        self.state(state).is_ok_and(E::is_in_progress)
     }
 
     fn empty(&self) -> State {

@@ -4,6 +4,7 @@ mod answer;
 mod causal_chain;
 mod command;
 mod refusals;
+pub mod settle;
 mod tell_batch;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
