@@ -38,6 +38,13 @@ impl Cluster {
         try_join_all((0..shards).map(|shard| self.ask_service::<S>(move |_| ShardId(shard), request, timeout))).await
     }
 
+    /// True if this node, as far as it knows, owns the shard that holds the entities with this
+    /// [`placement`](quorate_entity::Entity::placement). It is a hint for routing, and can change at any time.
+    pub async fn owns(&self, placement: &str) -> bool {
+        let router = self.node().router(Duration::ZERO).await;
+        router.is_ok_and(|router| router.owner(GroupId(ShardId::of(placement, router.shards()).0)) == Some(router.me()))
+    }
+
     /// `shard` chooses one, given the number of shards.
     async fn ask_service<S: OwnerService>(
         &self,
