@@ -1,4 +1,4 @@
-# Runs `.ci/run` for each push, and `.ci/run deep` each night. The release workflow calls it, too.
+# Runs `.ci/run` for each push, and `.ci/run deep` each night. The release workflow calls it with its stages.
 name: ci
 
 on:
@@ -9,6 +9,11 @@ on:
     - cron: "17 2 * * *"
   workflow_dispatch:
   workflow_call:
+    inputs:
+      stages:
+        description: The arguments of `.ci/run`, one job for each, as a JSON list
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -24,7 +29,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: ${{ fromJSON(github.event_name == 'schedule' && '["deep", "advisories"]' || '[""]') }}
+        stages: ${{ fromJSON(inputs.stages || github.event_name == 'schedule' && '["deep", "advisories"]' || '[""]') }}
     steps:
       - uses: actions/checkout@v4
         with:

@@ -1,5 +1,5 @@
-# Publishes a release when a tag such as v0.1.0 is pushed and the tests pass. It has an archive, its checksum and the
-# wheel `quorate-server` for each platform, and the wheel `quorate-client`.
+# Publishes a release when a tag such as v0.1.0 is pushed and the tests pass, also the fault tests. It has an archive,
+# its checksum and the wheel `quorate-server` for each platform, and the wheel `quorate-client`.
 name: release
 
 on:
@@ -12,6 +12,8 @@ permissions:
 jobs:
   tests:
     uses: ./.github/workflows/ci.yml
+    with:
+      stages: '["", "faults upgrade"]' # the stages of each push, and two of each night
 
   build:
     needs: tests
