@@ -34,6 +34,8 @@ impl RedoFile {
         let mut file = options.open(dir.join(FILE))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
+        // A killed process may have left it unsynced. It must be durable before sled gets any of it.
+        file.sync_data()?;
         let is_intact = bytes.len() >= HEADER_BYTES && bytes[..CRC_BYTES] == checksum(&bytes);
         Ok((Self(file), is_intact.then_some(Record(bytes))))
     }
