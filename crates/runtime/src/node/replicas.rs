@@ -203,3 +203,6 @@ async fn hand_over(member: &InCluster, host: &ShardHost, wanted: &Placement) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

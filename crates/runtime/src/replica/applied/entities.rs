@@ -8,6 +8,7 @@ use super::{AppliedState, decode, encode};
 use crate::replica::{
     entry::{self, Change},
     keys, lists,
+    options::ENTITY_BYTES,
     registry::{
         State,
         app_code::{Code, under_lock},
@@ -33,6 +34,8 @@ pub struct Entity {
     pub has_unknown_event: bool,
     /// An entity with a pending rebuild stays cached.
     pending: Option<Pending>,
+    /// Size of its state when that was last read or written.
+    stored_bytes: usize,
     dirty: bool,
     used: bool,
 }
@@ -48,6 +51,7 @@ impl Entity {
             outdated_rows,
             has_unknown_event: false,
             pending,
+            stored_bytes: 0,
             dirty: false,
             used: true,
         }
@@ -149,6 +153,7 @@ impl AppliedState {
         let Some(entity_type) = self.registry.entity_type(&key.entity_type) else {
             return Ok(Entity::new(version, forgotten, at_ms, None));
         };
+        let stored_bytes = stored.as_ref().map_or(0, |state| state.bytes.len());
         let state = match stored {
             _ if version == 0 => Some(entity_type.empty()),
             Some(stored) => entity_type.load(&stored).unwrap_or_else(|error| {
@@ -158,7 +163,7 @@ impl AppliedState {
             None => None,
         };
         let pending = state.is_none().then(|| Pending::new(version));
-        Ok(Entity { pending, ..Entity::new(version, forgotten, at_ms, state) })
+        Ok(Entity { pending, stored_bytes, ..Entity::new(version, forgotten, at_ms, state) })
     }
 
     /// The entity's version, the time of its last change, and a copy of its state.
@@ -264,6 +269,7 @@ impl AppliedState {
                 }
                 _ => None,
             };
+            entity.stored_bytes = state.as_ref().map_or(0, |state| state.bytes.len());
             let Entity { version, forgotten, at_ms, .. } = *entity;
             let record = EntityRecord { version, forgotten, at_ms, state };
             self.overlay.local().put(keys::entity(key), encode(&record)?);
@@ -279,12 +285,17 @@ impl AppliedState {
 
     /// Drops clean entities that were not used since the last call, if there are more than `max`.
     pub fn shrink_cache(&mut self, max: usize) {
-        if self.entities.len() > max {
+        if self.cache_weight() > max {
             self.entities.retain(|_, e| e.dirty || e.needs_rebuild() || std::mem::take(&mut e.used));
         }
-        if self.entities.len() > max {
+        if self.cache_weight() > max {
             self.entities.retain(|_, e| e.dirty || e.needs_rebuild());
         }
+    }
+
+    /// The number of cached entities. A large one counts once more for each [`ENTITY_BYTES`].
+    fn cache_weight(&self) -> usize {
+        self.entities.values().map(|entity| 1 + entity.stored_bytes / ENTITY_BYTES).sum()
     }
 }
 
