@@ -2,7 +2,7 @@
 
 /* global act, addPage, ask, attempt, button, callExactly, callOf, card, change, choice, duration, empty, facts */
 /* global field, filters, h, json, link, millis, PAGE, pager, queueLink, readQueues, showError, table, taskBadge, time */
-/* global errorSummary, words, workerLink */
+/* global errorSummary, waited, words, workerLink */
 /* exported taskTable */
 
 const TASK_STATUSES = ["scheduled", "queued", "running", "succeeded", "failed", "cancelled"];
@@ -43,8 +43,8 @@ async function findTasks({ queue, status, after, find = "" }) {
   return { data, next };
 }
 
-function mentions({ id, payload, result, last_error, worker, key, unique_key }, text) {
-  const parts = [id, JSON.stringify(payload), JSON.stringify(result), last_error, worker, key, unique_key];
+function mentions({ id, payload, result, last_error, last_attempt, worker, key, unique_key }, text) {
+  const parts = [id, JSON.stringify(payload), JSON.stringify(result), last_error, worker ?? last_attempt?.worker, key, unique_key];
   return parts.some((part) => part?.toLowerCase().includes(text.toLowerCase()));
 }
 
@@ -70,6 +70,16 @@ function showTasks({ data, next, queues }, query) {
 
 const preview = (text, style = "") => h("span", { class: `line code ${style}` }, text.slice(0, PREVIEW_MAX));
 
+const workerOf = (task) => task.worker ?? task.last_attempt?.worker;
+
+/** The time between two points in time; without `end`, until now. */
+function span(start, end) {
+  const seconds = end === undefined ? waited(start) : (Date.parse(end) - Date.parse(start)) / 1000;
+  return seconds < 60 ? millis(seconds) : duration(seconds);
+}
+
+const runTimeOf = ({ last_attempt: last }) => last && span(last.started_at, last.ended_at);
+
 function taskTable(tasks) {
   const title = (task) => {
     const { name, text } = callOf(task.payload);
@@ -80,14 +90,15 @@ function taskTable(tasks) {
     ["Queue", (task) => h("span", { class: "name" }, task.queue)],
     ["Status", taskBadge, "short"],
     ["Outcome", outcomeOf, "medium"],
+    ["Worker", (task) => h("span", { class: "name" }, workerOf(task) ?? "–"), "labelled"],
+    ["Run time", (task) => runTimeOf(task) ?? "–", "number labelled"],
     ["Attempts", (task) => task.attempts, "number labelled"],
     ["Created", (task) => time(task.created_at, true), "number end"],
   ], "linked");
 }
 
-function outcomeOf({ status, result, last_error: error, worker, next_attempt_at: next }) {
+function outcomeOf({ status, result, last_error: error, next_attempt_at: next }) {
   if (status === "succeeded") return result !== undefined && preview(JSON.stringify(result));
-  if (status === "running") return h("span", { class: "line quiet" }, worker && `On ${worker}`);
   if (error !== undefined) return preview(errorSummary(error), "bad");
   return next && h("span", { class: "quiet" }, "Starts ", time(next, true));
 }
@@ -109,7 +120,6 @@ function showTask(task) {
 }
 
 function taskFacts(task) {
-  const seconds = (Date.parse(task.updated_at) - Date.parse(task.created_at)) / 1000;
   const at = (label, value) => value && [label, time(value, true)];
   return facts([
     ["Queue", queueLink(task.queue)],
@@ -117,10 +127,12 @@ function taskFacts(task) {
     ["Priority", task.priority],
     task.key && ["Key", task.key],
     task.unique_key && ["Unique key", task.unique_key],
-    task.worker && ["Worker", workerLink(task.worker)],
+    workerOf(task) !== undefined && ["Worker", workerLink(workerOf(task))],
     at("Created", task.created_at),
+    at(task.attempts > 1 ? "Last attempt started" : "Started", task.last_attempt?.started_at),
+    task.last_attempt && ["Run time", runTimeOf(task)],
     at(hasEnded(task) ? "Ended" : "Last change", task.updated_at),
-    hasEnded(task) && ["From creation to end", seconds < 60 ? millis(seconds) : duration(seconds)],
+    hasEnded(task) && ["From creation to end", span(task.created_at, task.updated_at)],
     at("Next attempt", task.next_attempt_at),
     at("Lease ends", task.lease_until),
     at("Deadline", task.deadline_at),
