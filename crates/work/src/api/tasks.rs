@@ -115,7 +115,7 @@ async fn enqueue_one(
 ) -> Result<Enqueued, Refused> {
     let request = Enqueue { queue: queue.to_owned(), tasks: vec![new.clone()], idempotency: idempotency.cloned() };
     let enqueued = dispatcher::enqueue(&api.cluster, request, api.options.write_timeout).await?;
-    enqueued.into_iter().next().ok_or_else(|| Unavailable::mixed_up().into())
+    enqueued.into_iter().next().ok_or_else(|| Unavailable::unexpected_reply().into())
 }
 
 /// Adds the task that the client sees to the dispatcher's answer: the new one, or the one that has the unique key.

@@ -43,7 +43,7 @@ impl Backlog {
 pub async fn activity(cluster: &Cluster, queue: &str, timeout: Duration) -> Result<Activity, Unavailable> {
     match cluster.ask_owner::<Dispatcher>(queue, &Request::Activity(queue.to_owned()), timeout).await? {
         Reply::Activity(answer) => answer,
-        _ => Err(Unavailable::mixed_up()),
+        _ => Err(Unavailable::unexpected_reply()),
     }
 }
 
@@ -56,7 +56,7 @@ pub async fn queue_names(
 ) -> Result<Vec<String>, Unavailable> {
     let mut names = BTreeSet::new();
     for reply in cluster.ask_owners::<Dispatcher>(&Request::QueueNames { after, limit }, timeout).await? {
-        let Reply::QueueNames(of_shard) = reply else { return Err(Unavailable::mixed_up()) };
+        let Reply::QueueNames(of_shard) = reply else { return Err(Unavailable::unexpected_reply()) };
         names.extend(of_shard?);
     }
     Ok(names.into_iter().take(limit).collect())

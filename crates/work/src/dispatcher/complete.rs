@@ -39,7 +39,7 @@ pub async fn complete(
     };
     match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
         Reply::Completed(answer) => answer,
-        _ => Err(Unavailable::mixed_up().into()),
+        _ => Err(Unavailable::unexpected_reply().into()),
     }
 }
 

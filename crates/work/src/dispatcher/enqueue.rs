@@ -53,7 +53,7 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
     };
     match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
         Reply::Enqueued(answer) => answer,
-        _ => Err(Unavailable::mixed_up().into()),
+        _ => Err(Unavailable::unexpected_reply().into()),
     }
 }
 

@@ -65,7 +65,7 @@ pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) 
             leased.tasks.iter_mut().zip(attempts_max).for_each(|(task, attempts_max)| task.attempts_max = attempts_max);
             Ok(leased)
         }
-        _ => Err(Unavailable::mixed_up().into()),
+        _ => Err(Unavailable::unexpected_reply().into()),
     }
 }
 

@@ -46,7 +46,7 @@ pub enum Retried {
 pub async fn retry(cluster: &Cluster, queue: &str, id: &str, timeout: Duration) -> Result<Retried, Refused> {
     match cluster.ask_owner::<Dispatcher>(queue, &Request::Retry(id.to_owned()), timeout).await? {
         Reply::Retried(answer) => answer,
-        _ => Err(Unavailable::mixed_up().into()),
+        _ => Err(Unavailable::unexpected_reply().into()),
     }
 }
 
@@ -60,7 +60,7 @@ pub async fn retry_failed(
     let Reply::RetriedFailed(outcome) =
         cluster.ask_owner::<Dispatcher>(queue, &Request::RetryFailed(request), timeout).await?
     else {
-        return Err(Unavailable::mixed_up().into());
+        return Err(Unavailable::unexpected_reply().into());
     };
     Ok(match outcome? {
         Outcome::Done { version, replayed, receipt, reply } => Ok(Answer { reply, version, replayed, receipt }),

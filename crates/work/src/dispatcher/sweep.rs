@@ -43,7 +43,7 @@ pub async fn begin_sweep(cluster: &Cluster, request: BeginSweep, timeout: Durati
     let queue = request.queue.clone();
     match cluster.ask_owner::<Dispatcher>(&queue, &Request::BeginSweep(request), timeout).await? {
         Reply::SweepBegun(answer) => answer,
-        _ => Err(Unavailable::mixed_up().into()),
+        _ => Err(Unavailable::unexpected_reply().into()),
     }
 }
 

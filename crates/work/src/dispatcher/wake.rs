@@ -19,7 +19,7 @@ const WAKE_PAUSE: Duration = Duration::from_millis(100);
 pub async fn settle_tasks(cluster: &Cluster, timeout: Duration) -> Result<Option<u64>, Unavailable> {
     let mut times_ms = Vec::new();
     for reply in cluster.ask_owners::<Dispatcher>(&Request::Settle, timeout).await? {
-        let Reply::Settled(next_ms) = reply else { return Err(Unavailable::mixed_up()) };
+        let Reply::Settled(next_ms) = reply else { return Err(Unavailable::unexpected_reply()) };
         times_ms.extend(next_ms?);
     }
     Ok(times_ms.into_iter().min())
