@@ -16,7 +16,11 @@ const ERROR_SHOWN_MAX: usize = 60;
 
 /// `quorate tasks`
 pub(super) async fn tasks(args: &List) -> Result<(), Failure> {
-    show_page(args, "/admin/v1/tasks", "", render_tasks).await
+    show_page(args, "/admin/v1/tasks", "", render_tasks).await?;
+    if !args.operator.json {
+        output::note("these are the jobs of entities; `quorate queues` shows the tasks of queues");
+    }
+    Ok(())
 }
 
 /// `quorate sagas`
