@@ -285,6 +285,7 @@ fn headers() -> Value {
         "www-authenticate": header(true, "A token is required, or the one that was sent is invalid", text("^Bearer ")),
         "idempotent-replayed": header(false, "The response repeats the first one", json!({"type": "string", "enum": ["true"]})),
         "idempotency-key-prefix": header(false, "A key that begins with it saves a log entry for a later task of this queue", text("^[!-~]+$")),
+        "x-forwarded-to-owner": header(false, "Another node owns the queue, and would answer sooner", json!({"type": "string", "enum": ["true"]})),
         "preference-applied": header(false, "The wait that was applied", text("^wait=[0-9]+$")),
         "x-receipt": header(false, "Shard, term, index and hash of the log entry that made the write durable; a replay has the receipt of the first request. Absent if nothing was changed", text(RECEIPT)),
         "x-applied-index": header(false, "With `consistency=local`: the last log entry that this node's replica has applied", text("^[0-9]+$")),

@@ -4,6 +4,7 @@ mod batches;
 mod documents;
 mod ended_tasks;
 mod expiry;
+mod forwarded;
 pub mod keys;
 pub mod openapi;
 mod queue_view;

@@ -1,7 +1,7 @@
 //! `/v1/tasks`: for programs that have work done.
 
 use super::{
-    expiry,
+    expiry, forwarded,
     keys::{self, Claim},
     openapi::{ConsistencyParam, KeyHeader, ProblemResponse, WaitHeader, WriteHeaders},
     upgrade,
@@ -56,7 +56,7 @@ impl From<Refused> for Problem {
     post, operation_id = "enqueue_task", path = "/v1/tasks", tag = "tasks", params(KeyHeader),
     request_body = EnqueueTask,
     responses(
-        (status = 201, description = "The task", body = TaskView, headers(("location" = String), ("idempotency-key-prefix" = String))),
+        (status = 201, description = "The task", body = TaskView, headers(("location" = String), ("idempotency-key-prefix" = String), ("x-forwarded-to-owner" = String))),
         (status = 200, description = "The task that has the unique key", body = TaskView),
     )
 )]
@@ -86,6 +86,7 @@ pub async fn enqueue(
             {
                 response.headers_mut().insert("idempotency-key-prefix", prefix);
             }
+            forwarded::mark(&api, &queue, &mut response).await;
             Ok(reply::with_receipt(response, receipt))
         }
         (Enqueued::Exists { replayed, .. }, view) => Ok(reply::written(StatusCode::OK, &view, view.version, replayed)),

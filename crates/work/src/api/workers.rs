@@ -1,6 +1,7 @@
 //! The routes of workers: lease, complete, fail, extend, release.
 
 use super::{
+    forwarded,
     openapi::{KeyHeader, ProblemResponse, WriteHeaders},
     tasks::change,
     upgrade,
@@ -98,7 +99,7 @@ impl From<LeasedTask> for LeasedTaskView {
     post, operation_id = "lease_tasks", path = "/v1/queues/{queue}/lease", tag = "workers",
     params(("queue" = String, Path, example = "mail"), KeyHeader),
     request_body(content = Option<LeaseTasks>),
-    responses((status = 200, description = "The tasks", body = LeasedTasks)),
+    responses((status = 200, description = "The tasks", body = LeasedTasks, headers(("x-forwarded-to-owner" = String)))),
 )]
 pub async fn lease(
     State(api): State<Api>,
@@ -116,7 +117,7 @@ pub async fn lease(
         return Err(Problem::validation(errors));
     }
     let request = LeaseRequest {
-        queue: name,
+        queue: name.clone(),
         worker: value.worker,
         max: value.max.unwrap_or(1) as usize,
         wait_ms: 0,
@@ -138,6 +139,7 @@ pub async fn lease(
     if replayed {
         reply::mark_replayed(&mut response);
     }
+    forwarded::mark(&api, &name, &mut response).await;
     Ok(response)
 }
 

@@ -134,3 +134,25 @@ async fn few_queued_tasks_are_listed_among_many_others() {
     assert_eq!(payloads(page["data"].as_array().expect("a list")), ["mail", "old"]);
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_do_not_own_a_queue_say_so() {
+    let shop = start(3).await;
+    let task = json!({"queue": "mail", "payload": 1});
+    for (path, body) in [("/v1/tasks", task), ("/v1/queues/mail/lease", json!({}))] {
+        // Shards change their owners for a while after the start.
+        let deadline = std::time::Instant::now() + super::super::PATIENCE;
+        loop {
+            let mut unmarked = Vec::new();
+            for node in 0..3 {
+                let answer = shop.send_to(node, "POST", path).json(&body).await_answer().await;
+                unmarked.extend(answer.header("x-forwarded-to-owner").is_empty().then_some(node));
+            }
+            if unmarked == [owner(&shop, "queue", "mail").await] {
+                break;
+            }
+            assert!(std::time::Instant::now() < deadline, "{path}: {unmarked:?} answer as the owner");
+        }
+    }
+    shop.stop().await;
+}
