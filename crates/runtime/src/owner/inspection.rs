@@ -336,6 +336,20 @@ async fn change(
     })
 }
 
+/// Discards dead letters together, so that they share log entries. A letter that is gone changes nothing.
+pub(super) async fn discard_letters(session: &Session, numbers: &[u64]) -> Result<Answer, Error> {
+    let _one_at_a_time = session.by_operator.lock().await;
+    if session.machine.hold().is_set() {
+        return Ok(Answer::Unavailable(Unavailable::held()));
+    }
+    let mut items = Vec::with_capacity(numbers.len());
+    for &number in numbers {
+        items.push(Item::DiscardDeadLetter { number, answer: None, notice: discard_notice(session, number)? });
+    }
+    let applied = futures::future::join_all(items.iter().map(|item| session.submitter.upkeep(item))).await;
+    Ok(if applied.contains(&false) { Answer::Unknown } else { Answer::Resolved { replayed: false } })
+}
+
 /// The command that tells an entity that its task was discarded, if it wants one.
 fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, Error> {
     let Some(letter) = session.machine.look(|state| state.letter(number))? else { return Ok(None) };

@@ -7,7 +7,11 @@
 //! A service keeps its data in memory and builds it from the shard's entities when it is opened. It ends with the
 //! session; callers then continue with the next owner.
 
-use super::{gauges::ShardGauge, session::Session};
+use super::{
+    gauges::ShardGauge,
+    inspection::{Answer, discard_letters},
+    session::Session,
+};
 use crate::{
     replica::{
         changed_entities::{Changed, ChangedEntities},
@@ -175,6 +179,19 @@ impl OwnedShard {
         let letters = self.0.machine.look(|state| state.letters_after(after, limit)).map_err(unreadable)?;
         let id = |number| EffectId { shard: self.id(), number };
         Ok(letters.into_iter().map(|(number, letter)| (id(number), letter.outgoing.from, letter.at_ms)).collect())
+    }
+
+    /// Discards dead letters of this shard, in as few log entries as possible. It ignores letters that are gone.
+    ///
+    /// # Errors
+    /// The shard is held, or the owner was lost. Some letters may be discarded then.
+    pub async fn discard_dead_letters(&self, letters: &[EffectId]) -> Result<(), Unavailable> {
+        let numbers: Vec<_> = letters.iter().filter(|id| id.shard == self.id()).map(|id| id.number).collect();
+        match discard_letters(&self.0, &numbers).await.map_err(unreadable)? {
+            Answer::Resolved { .. } => Ok(()),
+            Answer::Unavailable(unavailable) => Err(unavailable),
+            _ => Err(Unavailable::OutcomeUnknown { shard: self.id() }),
+        }
     }
 
     /// The reply that an entity of this shard keeps under an idempotency key, if there is one.

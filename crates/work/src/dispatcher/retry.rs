@@ -3,9 +3,7 @@
 use super::{ASK_PAUSE, Dispatcher, Refused, Reply, Request};
 use crate::tasks::{self, End, Phase, Rejection, Task};
 use quorate_entity::Entity;
-use quorate_runtime::cluster::{
-    Answer, AskError, AskOptions, Cluster, Idempotency, Receipt, ResolveError, Unavailable,
-};
+use quorate_runtime::cluster::{Answer, AskError, AskOptions, Cluster, Idempotency, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedMutexGuard;
@@ -100,7 +98,7 @@ impl Dispatcher {
         match asked {
             Ok(Answer { reply, version, replayed, receipt }) => {
                 // The task is retried, whatever becomes of its letter.
-                _ = self.discard_outdated_letters(&cluster, |of| of == id).await;
+                _ = self.discard_outdated_letters(|of| of == id).await;
                 Ok(Outcome::Done { version, replayed, receipt, reply })
             }
             Err(AskError::Rejected(reason)) => Ok(Outcome::Rejected(reason)),
@@ -127,16 +125,13 @@ impl Dispatcher {
 
     /// Discards the dead letters of the chosen tasks that have been retried since. An operator who retried such a letter
     /// after the task's retention would run it once more.
-    pub(super) async fn discard_outdated_letters(
-        &self,
-        cluster: &Cluster,
-        is_chosen: impl Fn(&str) -> bool,
-    ) -> Result<(), Unavailable> {
+    pub(super) async fn discard_outdated_letters(&self, is_chosen: impl Fn(&str) -> bool) -> Result<(), Unavailable> {
         let mut after = None;
         loop {
             let letters = self.shard.dead_letters(after, LETTERS_STEP)?;
             let Some((last, ..)) = letters.last() else { return Ok(()) };
             after = Some(*last);
+            let mut outdated = Vec::new();
             for (letter, of, at_ms) in letters {
                 let is_retried = |task: &tasks::State| {
                     !task.later.is_deleted && (task.phase != Phase::Ended(End::Failed) || task.updated_at_ms > at_ms)
@@ -144,10 +139,12 @@ impl Dispatcher {
                 if &*of.entity_type == Task::TYPE
                     && is_chosen(&of.id)
                     && self.shard.look::<Task, _>(&of.id, is_retried)? == Some(true)
-                    && let Err(ResolveError::Unavailable(error)) = cluster.discard_dead_letter(letter, None).await
                 {
-                    return Err(error);
+                    outdated.push(letter);
                 }
+            }
+            if !outdated.is_empty() {
+                self.shard.discard_dead_letters(&outdated).await?;
             }
             tokio::task::yield_now().await;
         }

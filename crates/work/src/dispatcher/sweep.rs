@@ -109,7 +109,7 @@ impl Dispatcher {
             }
         }
         if kind == Kind::RetryFailed {
-            self.discard_outdated_letters(&cluster, |id| queue_of(id) == Some(queue)).await?;
+            self.discard_outdated_letters(|id| queue_of(id) == Some(queue)).await?;
         }
         cluster.entity::<Sweeps>(queue).ask(Command::Finish { kind, bound }).await?;
         Ok(())

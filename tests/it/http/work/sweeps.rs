@@ -97,3 +97,18 @@ async fn deleted_task_is_gone_and_repeated_requests_do_not_bring_it_back() {
     assert_eq!(shop.get("/v1/tasks").await_answer().await.is(200).body["data"], json!([created["tasks"][1]]));
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retried_tasks_and_their_letters_share_log_entries() {
+    let (shop, hand) = start_with_clock().await;
+    enqueue_many(&shop, json!({"queue": "mail", "payload": 1, "deadline": "1h"}), 300).await;
+    hand.advance(std::time::Duration::from_secs(3601));
+    shop.wait_until(MAIL, "the tasks fail", |queue| queue["counts"]["failed"] == 300).await;
+    let entries = || shop.cluster.shards().iter().filter_map(|shard| shard.applied_index).sum::<u64>();
+    let before = entries();
+    shop.send("POST", "/v1/queues/mail/retry-failed").await_answer().await.is(202);
+    assert_eq!(finished(&shop).await, counts([0, 300, 0, 0]));
+    assert_eq!(shop.get(LETTERS).await_answer().await.is(200).body["data"], json!([]));
+    assert!(entries() - before < 300, "{} entries", entries() - before);
+    shop.stop().await;
+}
