@@ -190,7 +190,7 @@ pub async fn complete(
     let name = id::checked("queue", name)?;
     check_count(value.tasks.len())?;
     let (mut errors, mut tasks) = (Vec::new(), Vec::with_capacity(value.tasks.len()));
-    for (number, CompletedTask { id, lease_token, result }) in value.tasks.into_iter().enumerate() {
+    for (number, CompletedTask { id, lease_token, result, .. }) in value.tasks.into_iter().enumerate() {
         if id::queue_of(&id) != Some(name.as_str()) || EntityKey::check_id(&id).is_err() {
             let detail = format!("names no task of the queue `{name}`");
             errors.push(FieldError { field: format!("tasks[{number}].id"), detail });

@@ -213,6 +213,10 @@ pub struct CompletedTask {
     #[serde(default)]
     #[schema(value_type = Value)]
     pub result: Option<JsonText>,
+    /// Ignored. A client may send back a leased task without `payload`, `attempt` and `lease_until`.
+    #[serde(default, rename = "attempts_max")]
+    #[schema(value_type = Value)]
+    pub _attempts_max: Option<JsonText>,
 }
 
 /// An attempt has failed.
