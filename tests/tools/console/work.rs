@@ -70,8 +70,11 @@ async fn a_failed_task_is_found_retried_and_shows_its_result() {
     browser.press("web-1:42").await;
     browser.read_in("[data-key=\"Running tasks\"]", "shop.send_receipt").await;
     post(node, &format!("{task}/complete"), json!({"lease_token": token, "result": u64::MAX})).await;
+    browser.press("succeeded").await;
+    browser.read_in("[data-key=tasks]", "web-1:42").await;
     browser.visit(&task["/v1/".len()..]).await;
     browser.read_in("[data-key=Result]", &u64::MAX.to_string()).await;
+    browser.read_in("[data-key=Details]", "Run time").await;
     confirm(&mut browser, "Delete", "Delete").await;
     assert_eq!(node.http_get(&task).await.status, 404);
     finish(browser).await;

@@ -21,8 +21,12 @@ addPage({
   },
   show: ({ workers, worker, tasks }, [name]) => {
     if (name === undefined) return workers.length === 0 ? empty("No workers.", "A worker appears when it asks a queue for tasks.") : workerTable(workers, "linked");
-    if (worker === undefined) return empty("This worker has not asked for tasks lately.");
-    return card("Running tasks", tasks.length === 0 ? empty("It runs no task.") : taskTable(tasks));
+    const ended = (status) => h("a", { href: link(["tasks"], { find: name, status }) }, status);
+    return [
+      worker === undefined ? empty("This worker has not asked for tasks lately.")
+        : card("Running tasks", tasks.length === 0 ? empty("It runs no task.") : taskTable(tasks)),
+      name !== "" && h("p", { "data-key": "ended" }, "Its tasks that have ", ended("succeeded"), " or ", ended("failed")),
+    ];
   },
 });
 
