@@ -4,6 +4,7 @@ mod dead_letters;
 mod documents;
 mod effects;
 mod expiry;
+mod hold;
 mod key_prefix;
 mod owners;
 mod queues;

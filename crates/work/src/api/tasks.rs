@@ -173,7 +173,9 @@ async fn kept_holder(api: &Api, id: &str, holder: &str, idempotency: &Idempotenc
 pub async fn read(Path(id): Path<String>, headers: HeaderMap, get: Get) -> Result<Response, Problem> {
     let id = entity_id("task", id)?;
     let mut found = get.api.cluster.entity::<Task>(id.as_str()).state(get.consistency).await?;
-    let shown = |found: &Snapshot<_>| TaskView::at(&id, &found.state, found.version, get.api.cluster.now_ms());
+    let shown = |found: &Snapshot<crate::tasks::State>| {
+        TaskView::at(&id, &found.state, found.version, found.state.shown_at_ms(&get.api.cluster))
+    };
     let mut view = shown(&found).ok_or_else(|| Problem::not_found("task", &id))?;
     let wait = prefer_wait(&headers, get.api.options.prefer_wait_max);
     if let Some(wait) = wait.filter(|_| !view.status.has_ended()) {

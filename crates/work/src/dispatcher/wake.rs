@@ -54,6 +54,7 @@ impl Dispatcher {
     /// Wakes tasks when their time has come: the end of a delay, a lease, a deadline or a retention.
     pub(super) async fn wake_due(self: Arc<Self>) {
         loop {
+            self.shard.until_not_held().await;
             let now_ms = self.shard.now_ms();
             let due = self.index.lock().due(&self.shard, now_ms, WAKE_STEP);
             match due {
@@ -80,9 +81,14 @@ impl Dispatcher {
     /// Returns `false` if some tasks must be woken again.
     pub(super) async fn wake(&self, ids: &[Arc<str>]) -> bool {
         let Ok(cluster) = self.cluster() else { return false };
-        let wake = self.wake_command();
+        let (wake, resumed_at_ms) = (self.wake_command(), self.shard.resumed_at_ms());
         let woken = join_all(ids.iter().map(|id| {
-            let woken = self.ask(&cluster, id, wake.clone(), AskOptions::default());
+            let is_renewed = |task: &tasks::State| task.renewed_until_ms(resumed_at_ms).is_some();
+            let command = match resumed_at_ms > 0 && self.shard.look::<Task, _>(id, is_renewed) == Ok(Some(true)) {
+                true => tasks::Command::Renew { resumed_at_ms },
+                false => wake.clone(),
+            };
+            let woken = self.ask(&cluster, id, command, AskOptions::default());
             async { woken.await.is_ok() }
         }));
         let all = woken.await.into_iter().all(|woken| woken);

@@ -114,6 +114,11 @@ pub enum Command {
         /// The number that names a request with an idempotency key.
         request: Option<u64>,
     },
+    /// Begin the lease again if a hold or a restore has interrupted it.
+    Renew {
+        /// The time at which the shard took writes again.
+        resumed_at_ms: u64,
+    },
 }
 
 /// The task that had a unique key when another one asked for it.

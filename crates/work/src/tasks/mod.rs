@@ -16,6 +16,7 @@ pub(crate) mod id;
 mod messages;
 mod new_task;
 mod overdue;
+mod renewal;
 pub(crate) mod request;
 pub(crate) mod retry;
 pub(crate) mod rows;
@@ -70,6 +71,13 @@ impl Entity for Task {
             Command::CreateWith { or_claim: true, .. } => begin(Command::Claim, context),
             Command::Refer { .. } | Command::ReferWith(_) | Command::Claim => begin(command, context),
             Command::Wake => step.wake(true),
+            Command::Renew { resumed_at_ms } => {
+                let renewed = state.renewed_until_ms(resumed_at_ms).map(|until_ms| Fact::Extended { until_ms });
+                Decision::accept(
+                    renewed.into_iter().map(|fact| Event { at_ms: now_ms, fact }).collect(),
+                    Reply::Nothing,
+                )
+            }
             Command::WakeWithoutLetter => step.wake(!present.ends_waiting),
             _ if present.has_expired || state.later.is_deleted => Decision::reject(Rejection::NotFound),
             Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, None, Fact::Leased),
