@@ -24,13 +24,29 @@ struct Notes {
     sent: std::collections::BTreeMap<String, u32>,
     taken: Vec<u32>,
     is_open: bool,
+    waits_for_echo: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 enum Command {
-    Send { to: String, kinds: Vec<Kind> },
+    Send {
+        to: String,
+        kinds: Vec<Kind>,
+    },
     Take(u32, Kind),
     Open,
+    /// Sends a note with this number to each receiver.
+    SendEach(u32, Vec<(String, Kind)>),
+    /// Asks the receiver for an echo, and sends it a note when that has come.
+    Call(String, Kind),
+    Echo {
+        to: String,
+        kind: Kind,
+    },
+    Echoed {
+        by: String,
+        kind: Kind,
+    },
 }
 
 /// The way in which the receiver treats a note.
@@ -44,11 +60,12 @@ enum Kind {
     Panics,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 enum Event {
     Sent { to: String, count: u32 },
     Taken(u32),
     Opened,
+    WaitsForEcho(bool),
 }
 
 impl Entity for Notebook {
@@ -63,7 +80,7 @@ impl Entity for Notebook {
         id.split_once(':').map_or(id, |(placement, _)| placement)
     }
 
-    fn decide(notes: &Notes, command: Command, _: &Context<'_>) -> Decision<Self> {
+    fn decide(notes: &Notes, command: Command, context: &Context<'_>) -> Decision<Self> {
         match command {
             Command::Send { to, kinds } => {
                 let (first, count) = (notes.sent.get(&to).copied().unwrap_or(0), kinds.len() as u32);
@@ -78,7 +95,19 @@ impl Entity for Notebook {
             Command::Take(_, Kind::Panics) => panic!("asked to"),
             Command::Take(number, _) => Decision::accept(vec![Event::Taken(number)], ()),
             Command::Open => Decision::accept(vec![Event::Opened], ()),
+            Command::SendEach(number, all) => Decision::accept(vec![], ())
+                .with_all(all.into_iter().map(|(to, kind)| Effect::tell::<Self>(to, &Command::Take(number, kind)))),
+            Command::Call(to, kind) => Decision::accept(vec![Event::WaitsForEcho(true)], ())
+                .with(Effect::tell::<Self>(to, &Command::Echo { to: context.id.to_owned(), kind })),
+            Command::Echo { to, kind } => Decision::accept(vec![], ())
+                .with(Effect::tell::<Self>(to, &Command::Echoed { by: context.id.to_owned(), kind })),
+            Command::Echoed { by, kind } => Decision::accept(vec![Event::WaitsForEcho(false)], ())
+                .with(Effect::tell::<Self>(by, &Command::Take(0, kind))),
         }
+    }
+
+    fn is_in_progress(notes: &Notes) -> bool {
+        notes.waits_for_echo
     }
 
     fn evolve(notes: &mut Notes, event: &Event) {
@@ -86,6 +115,7 @@ impl Entity for Notebook {
             Event::Sent { to, count } => *notes.sent.entry(to.clone()).or_default() += count,
             Event::Taken(number) => notes.taken.push(*number),
             Event::Opened => notes.is_open = true,
+            Event::WaitsForEcho(waits) => notes.waits_for_echo = *waits,
         }
     }
 }
@@ -283,4 +313,65 @@ async fn waiting_tells_keep_their_order_through_a_restore_into_any_number_of_sha
         }
         into.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_tell_holds_back_no_other_pair_of_its_batch() {
+    let cluster = start(Cluster::in_memory(3), |_| {}).await;
+    let ids: Vec<_> = (0..10).flat_map(|n| receivers(&format!("r{n}"))).collect();
+    let is_refusing = |id: &str| id.ends_with(":r4");
+    for number in 0..3 {
+        let kind = |id: &str| if number == 0 && is_refusing(id) { Kind::Refused } else { Kind::Plain };
+        let all: Vec<_> = ids.iter().map(|id| (id.clone(), kind(id))).collect();
+        ask(&cluster, SENDER, || Command::SendEach(number, all.clone())).await;
+    }
+    for id in ids.iter().filter(|id| !is_refusing(id)) {
+        wait_taken(&cluster, id, 0..3).await;
+    }
+    for id in ids.iter().filter(|id| is_refusing(id)) {
+        wait_taken(&cluster, id, 0..0).await;
+        ask(&cluster, id, || Command::Open).await;
+        wait_taken(&cluster, id, 0..3).await;
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_request_waits_until_an_entity_and_its_tells_have_settled() {
+    let cluster = start(Cluster::in_memory(3), |_| {}).await;
+    let call = async |node: usize, to: &str, kind: Kind, wait: Duration| {
+        let idempotency = Some(Idempotency { key: to.to_owned(), fingerprint: [0; 16] });
+        let options = AskOptions { idempotency, timeout: Some(PATIENCE), ..AskOptions::default() };
+        let sender = cluster.on_node(node).entity::<Notebook>(SENDER);
+        // The node knows the owner after a read.
+        sender.state(Consistency::Linearizable).await.expect("it answers");
+        let asked = sender.ask_and_settle(Command::Call(to.to_owned(), kind), options, Notebook::TYPE, wait).await;
+        let settling = asked.expect("a healthy cluster takes it");
+        (
+            settling.answer,
+            settling.events.map(|events| events.into_iter().map(|recorded| recorded.event).collect::<Vec<_>>()),
+        )
+    };
+    let taken = async |id: &str| {
+        cluster.entity::<Notebook>(id).state(Consistency::Linearizable).await.expect("it answers").state.taken
+    };
+    for (node, to) in (0..3).zip(receivers("r")) {
+        assert_eq!(call(node, &to, Kind::Plain, PATIENCE).await.1, Some(vec![Event::WaitsForEcho(false)]));
+        assert_eq!(taken(&to).await, [0]);
+        let (again, events) = call(node, &to, Kind::Plain, PATIENCE).await;
+        assert!(again.replayed && events.is_none());
+    }
+    for (node, to) in (0..2).zip(receivers("refusing")) {
+        let short = Duration::from_millis(100);
+        let (answer, events) = call(node, &to, Kind::Refused, short).await;
+        assert_eq!(events, None, "the note has not taken effect");
+        let sender = cluster.on_node(node).entity::<Notebook>(SENDER);
+        let version = sender.changed(answer.version, PATIENCE).await.expect("the echo comes").version;
+        assert!(!sender.until_told(version, Notebook::TYPE, short).await);
+        assert!(sender.until_told(version, "other", PATIENCE).await);
+        ask(&cluster, &to, || Command::Open).await;
+        assert!(sender.until_told(version, Notebook::TYPE, PATIENCE).await);
+        assert_eq!(taken(&to).await, [0]);
+    }
+    cluster.shutdown().await;
 }

@@ -14,7 +14,7 @@ use axum::{
     response::Response,
 };
 use quorate_entity::Entity;
-use quorate_runtime::cluster::{Consistency, Receipt, Recorded};
+use quorate_runtime::cluster::{Consistency, Recorded};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -30,6 +30,10 @@ pub trait Shown: Entity {
     type View: Serialize + Send + Sync;
     /// The name of the entity type in messages to clients.
     const NAMED: &'static str;
+    /// The type of the entities that [`Shown::others_follow`] waits for, if it only waits for this entity's tells to
+    /// them. `Prefer: wait` then usually needs one request to the owner. [`Entity::is_in_progress`] must be the opposite of
+    /// [`Shown::is_settled`] for that.
+    const FOLLOWERS: Option<&'static str> = None;
 
     /// The API's view of a state; `None` if the entity does not exist.
     fn view(id: &str, state: &Self::State, version: u64) -> Option<Self::View>;
@@ -97,11 +101,41 @@ pub async fn write<E: Shown>(
 ) -> Result<Response, Problem> {
     let options = change.ask_options();
     let Change { api, headers, conditions, value: command, .. } = change;
-    let asked = api.cluster.entity::<E>(id).ask_if(command, options, &conditions.condition()).await;
-    let answer = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
-    let (status, state) = shown(answer.reply).ok_or_else(|| no_answer::<E>(id))?;
-    let written = Written::<E>::new(id, state, answer.version, answer.replayed, answer.receipt)?;
-    Ok(written.respond(&api, status, &headers).await)
+    let (entity, condition) = (api.cluster.entity::<E>(id), conditions.condition());
+    let wait = prefer_wait(&headers, api.options.prefer_wait_max);
+    let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
+        Some((followers, wait)) => {
+            let settling = entity.ask_and_settle(command, options, followers, wait).await;
+            settling.map(|settling| (settling.answer, settling.events, settling.waited))
+        }
+        None => entity.ask_if(command, options, &condition).await.map(|answer| (answer, None, Duration::ZERO)),
+    };
+    let (answer, events, waited) = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
+    let (status, mut state) = shown(answer.reply).ok_or_else(|| no_answer::<E>(id))?;
+    let version = evolve_until_settled::<E>(&mut state, events.as_deref().unwrap_or_default());
+    let mut written = Written::<E>::new(id, state, version.unwrap_or(answer.version))?;
+    if let (Some(wait), None) = (wait.filter(|wait| !wait.is_zero()), events) {
+        Box::pin(written.settle(&api, Instant::now() + wait.saturating_sub(waited))).await;
+    }
+    let response = reply::written(status, &written.view, written.version, answer.replayed);
+    let mut response = reply::with_receipt(response, answer.receipt);
+    add_waited(&mut response, wait);
+    Ok(response)
+}
+
+/// Applies events like [`Written::follow`]. Returns the new version; `None` if the state has settled without any.
+fn evolve_until_settled<E: Entity>(state: &mut E::State, events: &[Recorded<E::Event>]) -> Option<u64> {
+    let mut version = None;
+    for change in events.chunk_by(|one, next| one.at_ms == next.at_ms) {
+        if !E::is_in_progress(state) {
+            break;
+        }
+        for recorded in change {
+            E::evolve(state, &recorded.event);
+            version = Some(recorded.sequence);
+        }
+    }
+    version
 }
 
 /// A 500 problem: the entity accepted a write, but its reply has no state.
@@ -132,36 +166,24 @@ struct Written<E: Shown> {
     state: E::State,
     view: E::View,
     version: u64,
-    replayed: bool,
-    receipt: Option<Receipt>,
 }
 
 impl<E: Shown> Written<E> {
-    fn new(id: &str, state: E::State, version: u64, replayed: bool, receipt: Option<Receipt>) -> Result<Self, Problem> {
+    fn new(id: &str, state: E::State, version: u64) -> Result<Self, Problem> {
         let view = E::view(id, &state, version).ok_or_else(|| no_answer::<E>(id))?;
-        Ok(Self { id: id.to_owned(), state, view, version, replayed, receipt })
+        Ok(Self { id: id.to_owned(), state, view, version })
     }
 
-    /// Waits as long as the client's `Prefer` header allows, then builds the response.
-    async fn respond(mut self, api: &Api, status: StatusCode, request: &HeaderMap) -> Response {
-        let wait = prefer_wait(request, api.options.prefer_wait_max);
-        if let Some(wait) = wait {
-            self.settle(api, wait).await;
-        }
-        let written = reply::written(status, &self.view, self.version, self.replayed);
-        let mut response = reply::with_receipt(written, self.receipt);
-        add_waited(&mut response, wait);
-        response
-    }
-
-    /// Follows the entity from the write until it first settles, for at most `wait`. A retry gets the
+    /// Follows the entity from the write until it first settles, or until `deadline`. A retry gets the
     /// same state, even if the entity has changed since. The write is already accepted, so a failure here
     /// is not an error: the response then shows the last state that was read.
-    async fn settle(&mut self, api: &Api, wait: Duration) {
+    async fn settle(&mut self, api: &Api, deadline: Instant) {
         let entity = api.cluster.entity::<E>(self.id.as_str());
-        let deadline = Instant::now() + wait;
-        while !E::is_settled(&self.view) && Instant::now() < deadline {
-            match entity.new_events(self.version, EVENTS_READ, deadline - Instant::now()).await {
+        // The first read shows the progress during a wait at the owner, even if that has used up the time.
+        let mut is_first = true;
+        while !E::is_settled(&self.view) && (std::mem::take(&mut is_first) || Instant::now() < deadline) {
+            match entity.new_events(self.version, EVENTS_READ, deadline.saturating_duration_since(Instant::now())).await
+            {
                 // The time is up.
                 Ok(events) if events.is_empty() => return,
                 Ok(events) => self.follow(&events),

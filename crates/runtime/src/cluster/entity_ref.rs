@@ -3,6 +3,8 @@
 mod once;
 mod settle;
 
+pub use settle::Settling;
+
 use super::types::{Answer, AskError, AskOptions, Recorded, Snapshot};
 use crate::{
     node::Node,
@@ -71,24 +73,25 @@ impl<E: Entity> EntityRef<E> {
         options: AskOptions,
         condition: Option<&Condition>,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-        check_idempotency(options.idempotency.as_ref())?;
-        let request = CommandRequest {
-            idempotency: options.idempotency,
-            if_version: options.if_version,
-            ..CommandRequest::new(self.key()?, command, Cause::Client, CausalChain::default())
-        };
-        let timeout = options.timeout.unwrap_or(self.node.config().shard.command_timeout);
+        let (request, timeout) = self.request(command, options)?;
         let started = tokio::time::Instant::now();
         let router = self.node.router(timeout).await?;
         let key = request.key.clone();
         let span = tracing::debug_span!("ask", entity = %request.key);
         let asked = Box::pin(command_if(&router, request, condition, timeout.saturating_sub(started.elapsed())));
         let reply = Traceparent::run(None, span, asked).await;
-        let answer = understand::<E>(reply, || ShardId(router.group_of(&key).0));
-        let outcome = answer.as_ref().err().map_or("done", outcome_label);
-        metrics::counter!("quorate_commands_total", "type" => E::TYPE, "outcome" => outcome).increment(1);
-        metrics::histogram!("quorate_command_seconds", "type" => E::TYPE).record(started.elapsed().as_secs_f64());
-        answer
+        counted::<E>(understand::<E>(reply, || ShardId(router.group_of(&key).0)), started.elapsed())
+    }
+
+    /// The request for a command, and its time limit.
+    fn request(&self, command: Versioned, options: AskOptions) -> Result<(CommandRequest, Duration), Unavailable> {
+        check_idempotency(options.idempotency.as_ref())?;
+        let request = CommandRequest {
+            idempotency: options.idempotency,
+            if_version: options.if_version,
+            ..CommandRequest::new(self.key()?, command, Cause::Client, CausalChain::default())
+        };
+        Ok((request, options.timeout.unwrap_or(self.node.config().shard.command_timeout)))
     }
 
     /// The entity's state; the default state at version 0 if it has no events.
@@ -329,6 +332,17 @@ fn understand<E: Entity>(
             Err(Unavailable::NoQuorum { shard: shard() }.into())
         }
     }
+}
+
+/// Records the outcome and the duration of a command in the metrics.
+fn counted<E: Entity>(
+    answer: Result<Answer<E::Reply>, AskError<E::Rejection>>,
+    took: Duration,
+) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
+    let outcome = answer.as_ref().err().map_or("done", outcome_label);
+    metrics::counter!("quorate_commands_total", "type" => E::TYPE, "outcome" => outcome).increment(1);
+    metrics::histogram!("quorate_command_seconds", "type" => E::TYPE).record(took.as_secs_f64());
+    answer
 }
 
 fn outcome_label<R>(error: &AskError<R>) -> &'static str {

@@ -47,7 +47,7 @@ pub use crate::{
     },
 };
 pub use builder::{Builder, Environment, StartError};
-pub use entity_ref::EntityRef;
+pub use entity_ref::{EntityRef, Settling};
 pub use extension::{Extension, NodeHandle};
 pub use handle::Cluster;
 pub use hold::{HOLD_WAIT_MAX, Held, HoldError, HoldStatus};

@@ -18,7 +18,7 @@ pub trait OtherShards: Send + Sync {
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;
 
-    /// Sends tells to their receiver once. Returns the number of leading ones that are known to be settled within
-    /// `timeout`.
-    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, usize>;
+    /// Sends tells to their receivers once. Returns for each lane the number of leading tells that are known to be settled
+    /// within `timeout`; nothing after a failure.
+    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>>;
 }

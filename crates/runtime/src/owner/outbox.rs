@@ -17,6 +17,7 @@ mod delivery;
 mod lanes;
 mod pipeline;
 mod room;
+mod settling;
 
 pub use batch::BatchedTell;
 pub use lanes::Pair;
@@ -29,6 +30,7 @@ use super::{
     turns::{Turn, Turns},
 };
 use crate::replica::{applied::Delivery, entry::Item};
+use delivery::Deliveries;
 use lanes::Lanes;
 use parking_lot::Mutex;
 use quorate_telemetry::Traceparent;
@@ -57,7 +59,7 @@ pub struct Outbox {
     pub traces: Traces,
     /// Takes the numbers of effects that need no further delivery.
     done: mpsc::Sender<u64>,
-    /// Notified when a command waits for room, which the record of deliveries may give.
+    /// Notified when the deliveries must be recorded at once: there are many, or a command waits for room.
     pub room_wanted: Notify,
 }
 
@@ -81,6 +83,17 @@ impl Outbox {
     pub fn try_permit(&self, root: u32) -> Option<Permit> {
         let window = self.window.clone().try_acquire_owned().ok()?;
         Some(Permit { window, turn: self.turns.at_once(root)? })
+    }
+
+    /// Has these effects removed from the outbox, with the next record of deliveries.
+    async fn note(&self, numbers: Vec<u64>) {
+        for number in numbers {
+            // The receiver lives as long as the session.
+            let _ = self.done.send(number).await;
+            if self.done.max_capacity() - self.done.capacity() >= DONE_MAX {
+                self.room_wanted.notify_one();
+            }
+        }
     }
 }
 
@@ -115,15 +128,25 @@ pub fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) -> impl Future
     while read_new(&session, &mut seen) {}
     async move {
         session.spawn(note_deliveries(session.clone(), delivered));
-        let outbox = &session.outbox;
+        let (outbox, mut deliveries) = (&session.outbox, Deliveries::default());
         loop {
-            let (number, turn) = next(&session, &mut seen).await;
-            if let Some(pair) = outbox.lanes.begin_delivery(number) {
-                let Ok(window) = outbox.window.clone().acquire_owned().await else { return };
-                session.spawn(delivery::run(session.clone(), pair, Permit { window, turn }));
-            } else if let Some(task) = session.machine.outgoing(number) {
-                tasks::start(&session, number, task, outbox.done.clone());
+            let first = next(&session, &mut seen).await;
+            for (number, turn) in std::iter::once(first).chain(std::iter::from_fn(|| outbox.turns.next())).take(STEP) {
+                if let Some(pair) = outbox.lanes.begin_delivery(number) {
+                    let window = match outbox.window.clone().try_acquire_owned() {
+                        Ok(window) => window,
+                        Err(_) => {
+                            deliveries.send(&session);
+                            let Ok(window) = outbox.window.clone().acquire_owned().await else { return };
+                            window
+                        }
+                    };
+                    deliveries.add(&session, pair, Permit { window, turn });
+                } else if let Some(task) = session.machine.outgoing(number) {
+                    tasks::start(&session, number, task, outbox.done.clone());
+                }
             }
+            deliveries.send(&session);
         }
     }
 }
@@ -174,15 +197,11 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         if delivered.recv_many(&mut numbers, DONE_MAX).await == 0 {
             return;
         }
-        let until = tokio::time::Instant::now() + NOTE_AFTER;
-        while numbers.len() < DONE_MAX {
+        if numbers.len() < DONE_MAX {
+            // Later deliveries do not wake this task.
+            _ = tokio::time::timeout(NOTE_AFTER, session.outbox.room_wanted.notified()).await;
             let room = DONE_MAX - numbers.len();
-            tokio::select! {
-                biased;
-                count = delivered.recv_many(&mut numbers, room) => if count == 0 { return },
-                () = session.outbox.room_wanted.notified() => break,
-                () = tokio::time::sleep_until(until) => break,
-            }
+            numbers.extend(std::iter::from_fn(|| delivered.try_recv().ok()).take(room));
         }
         // The item of a consequence in this shard has removed its effect.
         let left = session.machine.look(|state| {

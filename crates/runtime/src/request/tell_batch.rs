@@ -1,19 +1,20 @@
-//! Several tells from one entity to another, in one request.
+//! Several tells from one shard to another, in one request.
 
 use super::{CausalChain, Cause, CommandRequest};
 use quorate_entity::{EntityKey, GroupId, Versioned};
 use quorate_telemetry::Traceparent;
 use serde::{Deserialize, Serialize};
 
-/// The oldest unsettled tells of one sender to the entity `to`, oldest first.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TellBatch {
-    pub to: EntityKey,
-    /// The sender's shard.
+    /// The receivers' shard.
+    pub target: GroupId,
+    /// The senders' shard.
     pub source: GroupId,
     /// See [`Cause::Effect`].
     pub done_below: u64,
-    pub tells: Vec<Tell>,
+    /// For each pair of sender and receiver: the receiver, and the oldest unsettled tells, oldest first.
+    pub lanes: Vec<(EntityKey, Vec<Tell>)>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -140,7 +140,17 @@ impl Router {
     }
 
     /// Sends a command to its owner. Tries for at most `timeout`.
-    pub async fn command(&self, mut request: CommandRequest, timeout: Duration) -> CommandReply {
+    pub async fn command(&self, request: CommandRequest, timeout: Duration) -> CommandReply {
+        self.command_after(None, request, timeout).await
+    }
+
+    /// Like [`Router::command`], with the reply to a first attempt if there was one.
+    pub(super) async fn command_after(
+        &self,
+        mut first: Option<CommandReply>,
+        mut request: CommandRequest,
+        timeout: Duration,
+    ) -> CommandReply {
         request.traceparent = Traceparent::current();
         let group = self.group_of(&request.key);
         let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
@@ -148,7 +158,10 @@ impl Router {
         let (mut attempt, mut unknown) = (0, false);
         let mut overloaded = None;
         loop {
-            let reply = self.try_command(group, attempt, &request, deadline).await;
+            let reply = match first.take() {
+                Some(reply) => reply,
+                None => self.try_command(group, attempt, &request, deadline).await,
+            };
             match reply {
                 CommandReply::NotOwner { hint } => self.learn(group, hint),
                 CommandReply::TryAgain => {}
@@ -200,7 +213,7 @@ impl Router {
         }
     }
 
-    fn command_failed(&self, group: GroupId, failure: SendFailure) -> CommandReply {
+    pub(super) fn command_failed(&self, group: GroupId, failure: SendFailure) -> CommandReply {
         match failure {
             SendFailure::NotSent => {
                 self.0.hints.lock().remove(&group);
@@ -405,7 +418,7 @@ impl OtherShards for Router {
         Box::pin(self.command(request, timeout))
     }
 
-    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, usize> {
+    fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>> {
         Box::pin(self.send_tells(batch, timeout))
     }
 }

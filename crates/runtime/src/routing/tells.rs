@@ -1,36 +1,119 @@
-//! Sends batches of tells to the owner of their receiver.
+//! The requests of [`Service::Tells`]: batches of tells, and waits for their effect. Each gets one attempt. After a
+//! failure, and with an older owner, the caller goes on with commands and queries, which find the owner and name reasons.
 
 use super::router::{Router, Target};
-use crate::{replication::Service, request::TellBatch};
+use crate::{
+    replication::Service,
+    request::{
+        CommandReply, TellBatch,
+        settle::{SettleReply, SettleRequest, ToldRequest},
+    },
+};
 use bytes::Bytes;
-use quorate_entity::wire;
+use quorate_entity::{NodeId, codec, wire};
+use quorate_telemetry::Traceparent;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// The first protocol version with [`Service::Tells`].
-const BATCHES_SINCE: u16 = 3;
+const TELLS_SINCE: u16 = 3;
+
+// The first byte of a request.
+const BATCH: u8 = 0;
+const SETTLE: u8 = 1;
+const TOLD: u8 = 2;
 
 impl Router {
-    /// Makes one attempt, and returns the number of leading tells that are known to be settled. After any failure that
-    /// is 0: the caller then sends the first tell as a command, which finds the owner and names the reason.
-    pub(super) async fn send_tells(&self, batch: TellBatch, timeout: Duration) -> usize {
+    /// Returns for each lane the number of leading tells that are known to be settled; nothing after a failure.
+    pub(super) async fn send_tells(&self, batch: TellBatch, timeout: Duration) -> Vec<usize> {
         let deadline = Instant::now() + timeout;
-        match self.target(self.group_of(&batch.to), 0) {
-            Target::Here(host) => tokio::time::timeout_at(deadline, host.tells(batch)).await.unwrap_or(0),
-            Target::Node(node) if self.peers().version(node) >= BATCHES_SINCE => {
-                self.send(node, Service::Tells, &batch, deadline).await.unwrap_or(0)
+        match self.target(batch.target, 0) {
+            Target::Here(host) => timeout_at(deadline, host.tells(batch)).await.unwrap_or_default(),
+            Target::Node(node) if self.knows_tells(node) => {
+                self.send(node, Service::Tells, &(BATCH, batch), deadline).await.unwrap_or_default()
             }
-            Target::Node(_) | Target::Nobody => 0,
+            Target::Node(_) | Target::Nobody => Vec::new(),
         }
     }
 
-    /// Handles a peer's batch. Never forwards it.
-    pub async fn handle_tells(&self, body: Bytes) -> Result<Bytes, String> {
-        let batch: TellBatch = wire::decode("request", &body).map_err(|e| e.to_string())?;
-        let settled: usize = match self.host(self.group_of(&batch.to)) {
-            Some(host) => host.tells(batch).await,
-            None => 0,
+    /// Sends a command with an idempotency key, which waits at the owner. The wait must be shorter than `timeout`, and
+    /// does not count against the time for further attempts.
+    pub async fn settle(&self, mut request: SettleRequest, timeout: Duration) -> SettleReply {
+        request.command.traceparent = Traceparent::current();
+        let (group, started) = (self.group_of(&request.command.key), Instant::now());
+        let deadline = started + timeout;
+        let first = match self.target(group, 0) {
+            Target::Here(host) => {
+                let reply = timeout_at(deadline, host.settle(request.clone())).await;
+                Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
+            }
+            Target::Node(node) if self.knows_tells(node) => {
+                let reply = self.send(node, Service::Tells, &(SETTLE, &request), deadline).await;
+                Some(reply.unwrap_or_else(|failure| self.command_failed(group, failure).into()))
+            }
+            Target::Node(_) | Target::Nobody => None,
         };
-        wire::encode("reply", &settled).map(Bytes::from).map_err(|e| e.to_string())
+        match first {
+            Some(done @ SettleReply { reply: CommandReply::Done { .. }, .. }) => done,
+            first => {
+                let used = started.elapsed().saturating_sub(Duration::from_millis(request.wait_ms));
+                let first = first.map(|first| first.reply);
+                Box::pin(self.command_after(first, request.command, timeout.saturating_sub(used))).await.into()
+            }
+        }
+    }
+
+    /// Returns `true` when the tells have taken effect, and `false` if that is not known within the request's wait.
+    pub async fn told(&self, request: ToldRequest) -> bool {
+        let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
+        match self.target(self.group_of(&request.from), 0) {
+            Target::Here(host) => host.told(request).await,
+            Target::Node(node) if self.knows_tells(node) => {
+                self.send(node, Service::Tells, &(TOLD, request), deadline).await.unwrap_or(false)
+            }
+            Target::Node(_) | Target::Nobody => false,
+        }
+    }
+
+    /// Handles a peer's request. Never forwards it.
+    pub async fn handle_tells(&self, body: Bytes) -> Result<Bytes, String> {
+        let reply = match body.split_first() {
+            Some((&BATCH, request)) => self.handle_batch(request).await,
+            Some((&SETTLE, request)) => self.handle_settle(request).await,
+            Some((&TOLD, request)) => self.handle_told(request).await,
+            _ => return Err("an unknown request about tells".into()),
+        };
+        reply.map(Bytes::from).map_err(|error| error.to_string())
+    }
+
+    async fn handle_batch(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
+        let batch: TellBatch = wire::decode("request", request)?;
+        let settled = match self.host(batch.target) {
+            Some(host) => host.tells(batch).await,
+            None => Vec::new(),
+        };
+        wire::encode("reply", &settled)
+    }
+
+    async fn handle_settle(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
+        let request: SettleRequest = wire::decode("request", request)?;
+        let reply = match self.host(self.group_of(&request.command.key)) {
+            Some(host) => host.settle(request).await,
+            None => CommandReply::NotOwner { hint: None }.into(),
+        };
+        wire::encode("reply", &reply)
+    }
+
+    async fn handle_told(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
+        let request: ToldRequest = wire::decode("request", request)?;
+        let is_told = match self.host(self.group_of(&request.from)) {
+            Some(host) => host.told(request).await,
+            None => false,
+        };
+        wire::encode("reply", &is_told)
+    }
+
+    fn knows_tells(&self, node: NodeId) -> bool {
+        self.peers().version(node) >= TELLS_SINCE
     }
 }

@@ -97,6 +97,10 @@ impl Entity for Order {
         state.apply(event);
     }
 
+    fn is_in_progress(state: &State) -> bool {
+        !view::is_settled(state.status, state.payment)
+    }
+
     fn rows(state: &State) -> Vec<Row> {
         state.rows()
     }

@@ -276,9 +276,12 @@ impl OrderView {
     /// True if the order makes no further progress by itself, or if the customer must act. `Prefer: wait`
     /// can then stop.
     pub fn is_settled(&self) -> bool {
-        let acts = self.payment_status == PaymentTrack::RequiresAction;
-        acts || self.status.is_settled() && self.payment_status != PaymentTrack::Refunding
+        is_settled(self.status, self.payment_status)
     }
+}
+
+pub(super) fn is_settled(status: Status, payment: PaymentTrack) -> bool {
+    payment == PaymentTrack::RequiresAction || status.is_settled() && payment != PaymentTrack::Refunding
 }
 
 impl Serialize for OrderView {
@@ -299,6 +302,7 @@ impl<'de> Deserialize<'de> for OrderView {
 impl Shown for Order {
     type View = OrderView;
     const NAMED: &'static str = "order";
+    const FOLLOWERS: Option<&'static str> = Some(<stock::Stock as quorate_entity::Entity>::TYPE);
 
     fn view(id: &str, state: &State, version: u64) -> Option<OrderView> {
         OrderView::of(id, state, version)
@@ -311,7 +315,7 @@ impl Shown for Order {
     async fn others_follow(api: &Api, id: &str, view: &OrderView, deadline: Instant) {
         if view.status == Status::Confirmed {
             let skus = view.items.iter().map(|item| item.sku.as_str());
-            stock::until_committed(&api.cluster, &Owner::order(id), skus, deadline).await;
+            stock::until_committed::<Self>(&api.cluster, id, view.version, &Owner::order(id), skus, deadline).await;
         }
         if let Some(parcel) = view.fulfillments.last().filter(|parcel| parcel.created_at == view.updated_at) {
             let skus = parcel.items.iter().map(|item| item.sku.as_str());

@@ -178,7 +178,8 @@ async fn change<T>(
     if state.status == Status::Committed {
         let skus = state.items.iter().map(|leg| leg.sku.as_str());
         let deadline = Instant::now() + api.options.write_timeout;
-        stock::until_committed(&api.cluster, &Owner::reservation(&id), skus, deadline).await;
+        stock::until_committed::<Reservation>(&api.cluster, &id, version, &Owner::reservation(&id), skus, deadline)
+            .await;
     }
     let written = reply::written(StatusCode::OK, &view(&id, &state, version)?, version, replayed);
     Ok(reply::with_receipt(written, receipt))

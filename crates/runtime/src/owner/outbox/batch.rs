@@ -1,9 +1,14 @@
-//! Receives a batch of tells from another shard. Its tells enter the mailbox together, so they share log entries.
+//! Receives a batch of tells from another shard. Its tells enter their mailboxes together, so they share log entries.
 
 use super::pipeline::Pipeline;
 use crate::{
     owner::{ShardHost, proposer::Sender},
     request::{CommandReply, TellBatch},
+};
+use std::{
+    ops::Range,
+    sync::{Arc, OnceLock},
+    time::Duration,
 };
 use tokio::sync::oneshot;
 
@@ -11,63 +16,76 @@ use tokio::sync::oneshot;
 pub const TELLS_MAX: usize = 256;
 /// Maximum size of the commands in a batch of more than one tell, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 256 << 10;
+/// A lane that has ended waits for the other lanes of its batch for at least this long, and at most twice as long.
+const SLOW_LANE_WAIT: Duration = Duration::from_millis(250);
 
-/// A tell of a batch. It fails the pipeline if it is dropped before it is settled.
+/// For each tell of a batch: empty while it is in progress, then true if it is settled.
+type Outcomes = Arc<[OnceLock<bool>]>;
+
+/// A tell of a batch. It fails the pipeline of its lane if it is dropped before it is settled.
 pub struct BatchedTell {
     number: u64,
     pipeline: Pipeline,
-    settled: Option<oneshot::Sender<()>>,
+    is_settled: bool,
+    outcomes: Outcomes,
+    index: usize,
+    /// Dropped with the last tell of the batch.
+    in_progress: Arc<oneshot::Sender<()>>,
 }
 
 impl BatchedTell {
     pub fn answer(mut self, reply: &CommandReply) {
-        if reply.settles_tell()
-            && let Some(settled) = self.settled.take()
-        {
-            // The caller may have given up waiting.
-            let _ = settled.send(());
-        }
+        self.is_settled = reply.settles_tell();
     }
 
-    /// True if an earlier tell has failed, or if nobody waits for the answer.
+    /// True if an earlier tell of its lane has failed, or if nobody waits for the answer.
     pub fn is_cancelled(&self) -> bool {
-        self.pipeline.cancels(self.number) || self.settled.as_ref().is_some_and(oneshot::Sender::is_closed)
+        self.pipeline.cancels(self.number) || self.in_progress.is_closed()
     }
 }
 
 impl Drop for BatchedTell {
     fn drop(&mut self) {
-        if self.settled.is_some() {
+        if !self.is_settled {
             self.pipeline.fail(self.number);
         }
+        self.outcomes[self.index].get_or_init(|| self.is_settled);
     }
 }
 
 impl ShardHost {
-    /// Passes the tells to their receiver, up to the first one that it does not settle. Returns the number of settled
-    /// ones.
-    pub async fn tells(&self, TellBatch { to, source, done_below, tells }: TellBatch) -> usize {
-        let Some(session) = self.session() else { return 0 };
-        if session.machine.registry().entity_type(&to.entity_type).is_none() {
-            return 0;
-        }
-        let (pipeline, mut answers) = (Pipeline::default(), Vec::new());
-        for tell in tells.into_iter().take(TELLS_MAX) {
-            let (settled, answer) = oneshot::channel();
-            let sender = BatchedTell { number: tell.number, pipeline: pipeline.clone(), settled: Some(settled) };
-            let request = tell.into_request(to.clone(), source, done_below);
-            if session.scheduler.deliver(&session, request, Sender::Batch(sender), None).is_err() {
-                break;
+    /// Passes the tells of each lane to their receiver, up to the first one that it does not settle. Returns the number of
+    /// settled ones for each lane, or nothing if this node does not own the shard.
+    pub async fn tells(&self, TellBatch { source, done_below, lanes, .. }: TellBatch) -> Vec<usize> {
+        let count: usize = lanes.iter().map(|(_, tells)| tells.len()).sum();
+        let Some(session) = self.session().filter(|_| count <= TELLS_MAX) else { return Vec::new() };
+        let outcomes: Outcomes = (0..count).map(|_| OnceLock::new()).collect();
+        let (in_progress, mut ended) = oneshot::channel();
+        let (in_progress, mut ranges) = (Arc::new(in_progress), Vec::<Range<usize>>::with_capacity(lanes.len()));
+        for (to, tells) in lanes {
+            let first = ranges.last().map_or(0, |range| range.end);
+            ranges.push(first..first + tells.len());
+            // A sender that does not know the type cannot know its placement either.
+            let mut is_open = session.machine.registry().entity_type(&to.entity_type).is_some()
+                && session.others.group_of(&to) == session.group_id;
+            let pipeline = Pipeline::default();
+            for (index, tell) in (first..).zip(tells) {
+                let (pipeline, outcomes, in_progress) = (pipeline.clone(), outcomes.clone(), in_progress.clone());
+                let sender =
+                    BatchedTell { number: tell.number, pipeline, is_settled: false, outcomes, index, in_progress };
+                if is_open {
+                    let request = tell.into_request(to.clone(), source, done_below);
+                    is_open = session.scheduler.deliver(&session, request, Sender::Batch(sender), None).is_ok();
+                }
             }
-            answers.push(answer);
         }
-        let mut settled = 0;
-        for answer in answers {
-            if answer.await.is_err() {
-                break;
-            }
-            settled += 1;
+        drop((in_progress, session));
+        let lanes = || ranges.iter().map(|range| &outcomes[range.clone()]);
+        // TELLS-IN-ORDER: a slow receiver must not hold back the later tells of other pairs.
+        let mut has_ended_lane = false;
+        while tokio::time::timeout(SLOW_LANE_WAIT, &mut ended).await.is_err() && !has_ended_lane {
+            has_ended_lane = lanes().any(|lane| lane.iter().all(|outcome| outcome.get().is_some()));
         }
-        settled
+        lanes().map(|lane| lane.iter().take_while(|outcome| outcome.get() == Some(&true)).count()).collect()
     }
 }

@@ -1,7 +1,7 @@
-//! Delivers the committed tells at the front of a lane.
+//! Delivers the committed tells at the fronts of lanes.
 //!
-//! Several tells go together: within the shard through the lane's pipeline, and to another shard as a batch. A tell that
-//! is not settled that way is sent alone, until it is settled.
+//! Several tells go together: within the shard through their lane's pipeline, and to another shard in a batch, which
+//! all lanes that are ready share. A tell that is not settled that way is sent alone, until it is settled.
 
 use super::{
     Permit,
@@ -16,23 +16,100 @@ use crate::{
     },
     request::{CommandReply, Tell, TellBatch, Unavailable},
 };
+use quorate_entity::GroupId;
 use quorate_telemetry::Traceparent;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
-pub async fn run(session: Arc<Session>, pair: Pair, permit: Permit) {
-    let outbox = &session.outbox;
-    let mut numbers = outbox.lanes.front(&pair, TELLS_MAX);
-    let tells = read(&session, &numbers, permit);
-    let Some(settled) = deliver(&session, &pair, tells).await else { return };
-    numbers.truncate(settled);
-    outbox.lanes.end_delivery(&pair, &numbers);
-    for number in numbers {
-        // The receiver lives as long as the session.
-        let _ = outbox.done.send(number).await;
+/// Collects the lanes that are ready into one batch for each other shard.
+#[derive(Default)]
+pub struct Deliveries(BTreeMap<GroupId, Batch>);
+
+#[derive(Default)]
+struct Batch {
+    fronts: Vec<Front>,
+    tells: usize,
+    command_bytes: usize,
+}
+
+/// The first tells of a lane, during its delivery.
+struct Front {
+    pair: Pair,
+    numbers: Vec<u64>,
+    /// Empty if the first one has left the outbox.
+    tells: Vec<(Tell, Permit)>,
+}
+
+impl Deliveries {
+    /// Begins the delivery of a lane. Call [`Deliveries::send`] before you wait for anything.
+    pub fn add(&mut self, session: &Arc<Session>, pair: Pair, permit: Permit) {
+        let numbers = session.outbox.lanes.front(&pair, TELLS_MAX);
+        let target = session.others.group_of(&pair.to);
+        let front = Front { tells: read(session, &numbers, permit), pair, numbers };
+        if target == session.group_id || !front.suits_batch(session) {
+            return session.spawn(front.deliver(session.clone()));
+        }
+        let bytes: usize = front.tells.iter().map(|(tell, _)| tell.command.bytes.len()).sum();
+        let batch = self.0.entry(target).or_default();
+        let is_full = batch.tells + front.tells.len() > TELLS_MAX || batch.command_bytes + bytes > COMMAND_BYTES_MAX;
+        if is_full && batch.tells > 0 {
+            session.spawn(std::mem::take(batch).deliver(session.clone(), target));
+        }
+        batch.tells += front.tells.len();
+        batch.command_bytes += bytes;
+        batch.fronts.push(front);
+    }
+
+    /// Sends the batches.
+    pub fn send(&mut self, session: &Arc<Session>) {
+        while let Some((target, batch)) = self.0.pop_first() {
+            session.spawn(batch.deliver(session.clone(), target));
+        }
+    }
+}
+
+impl Batch {
+    async fn deliver(self, session: Arc<Session>, target: GroupId) {
+        let lane = |front: &Front| (front.pair.to.clone(), front.tells.iter().map(|(tell, _)| tell.clone()).collect());
+        let lanes = self.fronts.iter().map(lane).collect();
+        let batch = TellBatch { target, source: session.group_id, done_below: done_below(&session), lanes };
+        let mut settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await.into_iter();
+        for front in self.fronts {
+            match settled.next().unwrap_or(0).min(front.tells.len()) {
+                0 => session.spawn(front.deliver(session.clone())),
+                count => front.end(&session, count).await,
+            }
+        }
+    }
+}
+
+impl Front {
+    /// A single tell of a recorded trace goes alone, so that it has its own span.
+    fn suits_batch(&self, session: &Session) -> bool {
+        let Some((first, _)) = self.tells.first() else { return false };
+        let is_traced = self.tells.len() == 1
+            && first.traceparent.is_some_and(|trace| trace.sampled)
+            && tracing::span_enabled!(tracing::Level::DEBUG);
+        first.chain.length <= session.options.chain_max && !is_traced
+    }
+
+    /// Delivers the tells through the pipeline, or else the first one alone.
+    async fn deliver(mut self, session: Arc<Session>) {
+        if let Some(settled) = deliver(&session, &self.pair, std::mem::take(&mut self.tells)).await {
+            self.end(&session, settled).await;
+        }
+    }
+
+    /// Ends the delivery, which has settled this number of tells.
+    async fn end(mut self, session: &Session, settled: usize) {
+        // The next delivery of the lane can use the permits.
+        self.tells.clear();
+        self.numbers.truncate(settled);
+        session.outbox.lanes.end_delivery(&self.pair, &self.numbers);
+        session.outbox.note(self.numbers).await;
     }
 }
 
@@ -67,24 +144,13 @@ async fn deliver(session: &Arc<Session>, pair: &Pair, mut tells: Vec<(Tell, Perm
         let why = format!("it follows {chain_max} effects in a row that one command has led to (`shard.chain_max`)");
         return give_up(session, number, why).await.then_some(1);
     }
-    if session.others.group_of(&pair.to) == session.group_id {
-        if let Some(pipeline) = session.outbox.lanes.enter_pipeline(pair, tells.len()) {
-            for (tell, permit) in tells {
-                LocalTell::send(session, pair.clone(), tell, pipeline.clone(), permit);
-            }
-            return Some(0);
+    if session.others.group_of(&pair.to) == session.group_id
+        && let Some(pipeline) = session.outbox.lanes.enter_pipeline(pair, tells.len())
+    {
+        for (tell, permit) in tells {
+            LocalTell::send(session, pair.clone(), tell, pipeline.clone(), permit);
         }
-    } else if tells.len() > 1 {
-        let batch = TellBatch {
-            to: pair.to.clone(),
-            source: session.group_id,
-            done_below: done_below(session),
-            tells: tells.iter().map(|(tell, _)| tell.clone()).collect(),
-        };
-        let settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await;
-        if settled > 0 {
-            return Some(settled.min(tells.len()));
-        }
+        return Some(0);
     }
     tells.truncate(1);
     let (tell, permit) = tells.pop()?;

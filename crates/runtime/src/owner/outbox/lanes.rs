@@ -19,7 +19,10 @@ use std::{
     collections::{BTreeMap, hash_map::Entry},
     time::Duration,
 };
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
 /// A sender and a receiver of tells.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -44,6 +47,8 @@ struct State {
     committed: u64,
     /// Number of tells that a held-back tell [`blocks`], by their root.
     blocked: HashMap<u32, usize>,
+    /// Each is notified when the tell with its number is settled.
+    watchers: HashMap<u64, Vec<oneshot::Sender<()>>>,
 }
 
 #[derive(Default)]
@@ -110,6 +115,7 @@ impl Lanes {
         lane.pipelined -= 1;
         if is_settled {
             lane.tells.remove(&number);
+            notify(&mut state.watchers, number);
         } else {
             lane.pipeline.fail(number);
         }
@@ -154,6 +160,7 @@ impl Lanes {
         }
         for number in settled {
             lane.tells.remove(number);
+            notify(&mut state.watchers, *number);
         }
         if !settled.is_empty() && lane.pipeline.has_failed() {
             lane.pipeline = Pipeline::default();
@@ -190,6 +197,20 @@ impl Lanes {
         self.state.lock().blocked.get(&root).copied().unwrap_or_default()
     }
 
+    /// Watches a tell until it is settled; `None` if it is settled already. Call it while the applied state is locked
+    /// and has the tell in its outbox.
+    pub fn watch(&self, pair: &Pair, number: u64) -> Option<oneshot::Receiver<()>> {
+        let state = &mut *self.state.lock();
+        let is_in_lane = state.lanes.get(pair).is_some_and(|lane| lane.tells.contains_key(&number));
+        (is_in_lane || number > state.committed).then(|| {
+            let (watcher, settled) = oneshot::channel();
+            let watchers = state.watchers.entry(number).or_default();
+            watchers.retain(|earlier| !earlier.is_closed());
+            watchers.push(watcher);
+            settled
+        })
+    }
+
     /// Schedules a lane if it needs a delivery, and removes it if it is empty.
     fn advance(&self, state: &mut State, pair: &Pair) {
         let Some(lane) = state.lanes.get_mut(pair) else { return };
@@ -224,6 +245,13 @@ impl Lane {
     /// The root of each tell that `first` blocks.
     fn blocked_by(&self, first: CausalChain) -> impl Iterator<Item = u32> {
         self.tells.values().filter(move |tell| blocks(first, tell.chain)).map(|tell| tell.chain.root)
+    }
+}
+
+fn notify(watchers: &mut HashMap<u64, Vec<oneshot::Sender<()>>>, number: u64) {
+    for watcher in watchers.remove(&number).into_iter().flatten() {
+        // The watcher may no longer wait.
+        let _ = watcher.send(());
     }
 }
 
@@ -264,6 +292,19 @@ mod tests {
         lanes.end_delivery(&a, &[2, 4]);
         lanes.end_delivery(&b, &[3]);
         assert!(lanes.state.lock().lanes.is_empty());
+    }
+
+    #[test]
+    fn watch_ends_when_its_tell_is_settled() {
+        let (lanes, a) = (Lanes::new(Turns::new(8)), pair("a"));
+        let mut unread = lanes.watch(&a, 1).expect("the lane will get it");
+        (1..=2).for_each(|number| lanes.add_committed(&a, number, CHAIN));
+        let mut later = lanes.watch(&a, 2).expect("it waits");
+        assert_eq!(next_delivery(&lanes), Some(vec![1, 2]));
+        assert!(unread.try_recv().is_err());
+        lanes.end_delivery(&a, &[1]);
+        assert_eq!([unread.try_recv().is_ok(), later.try_recv().is_ok()], [true, false]);
+        assert!(lanes.watch(&a, 1).is_none());
     }
 
     #[test]
