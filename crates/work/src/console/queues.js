@@ -81,9 +81,9 @@ function showQueue(queue) {
     card("Workers", workers.length === 0 ? empty("No worker has asked for tasks lately.") : workerTable(workers)),
     card("Settings", facts([
       ...LIMITS.map(([key, label]) => [label, queue[key]?.toLocaleString() ?? "No limit"]),
-      ["Lease", lease ?? "Default"],
-      ["Attempts", retry.attempts_max ?? "Default"],
-      ["Ended tasks are kept for", retention ?? "Default"],
+      ["Lease", lease ?? "1m (default)"],
+      ["Attempts", retry.attempts_max ?? "10 (default)"],
+      ["Ended tasks are kept for", retention ?? "24h (default)"],
     ])),
     h("p", { "data-key": "tasks" }, h("a", { href: link(["tasks"], { queue: name }) }, "All tasks of this queue")),
   ];

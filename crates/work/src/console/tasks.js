@@ -88,17 +88,16 @@ function taskTable(tasks) {
   return table("Tasks, newest first", tasks, (task) => task.id, [
     ["Task", title, "lead"],
     ["Queue", (task) => h("span", { class: "name" }, task.queue)],
-    ["Status", taskBadge, "short"],
-    ["Outcome", outcomeOf, "medium"],
-    ["Worker", (task) => h("span", { class: "name" }, workerOf(task) ?? "–"), "labelled"],
+    ["Status", (task) => [taskBadge(task), task.attempts > 1 && h("small", {}, `Attempt ${task.attempts}`)], "short"],
+    ["Outcome", (task) => [outcomeOf(task), workerOf(task) && h("small", { class: "line" }, `On ${workerOf(task)}`)], "medium"],
     ["Run time", (task) => runTimeOf(task) ?? "–", "number labelled"],
-    ["Attempts", (task) => task.attempts, "number labelled"],
     ["Created", (task) => time(task.created_at, true), "number end"],
   ], "linked");
 }
 
 function outcomeOf({ status, result, last_error: error, next_attempt_at: next }) {
   if (status === "succeeded") return result !== undefined && preview(JSON.stringify(result));
+  if (status === "running") return null;
   if (error !== undefined) return preview(errorSummary(error), "bad");
   return next && h("span", { class: "quiet" }, "Starts ", time(next, true));
 }
