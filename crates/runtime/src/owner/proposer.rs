@@ -204,6 +204,7 @@ impl Proposer {
         let (_, mut tail): (_, Tail) = watch::channel(Some(true));
         let mut held_over = None;
         let mut number = 0;
+        let inline = std::env::var_os("QX_FINISH_INLINE").is_some();
         loop {
             let first = match held_over.take() {
                 Some(work) => work,
@@ -241,12 +242,17 @@ impl Proposer {
                 }
             };
             let proposer = proposer.clone();
-            proposer.tasks.clone().spawn(async move {
+            let tasks = proposer.tasks.clone();
+            let finish = async move {
                 if !proposer.finish(proposed, works, before, done).await {
                     proposer.lost.tell();
                 }
                 drop(slot);
-            });
+            };
+            match inline {
+                true => finish.await,
+                false => drop(tasks.spawn(finish)),
+            }
         }
     }
 
