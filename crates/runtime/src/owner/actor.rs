@@ -129,7 +129,11 @@ impl EntityActor {
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
         // Not a part of the worker's own span, which lasts as long as the session.
-        let span = tracing::info_span!(parent: None, "command", entity = %key, trace_id);
+        let span = if outbox::QX.no_span {
+            Span::none()
+        } else {
+            tracing::info_span!(parent: None, "command", entity = %key, trace_id)
+        };
         let trace = Traceparent::join(cause, &span);
         let code = Code::Decide(key.entity_type.clone());
         let call = session.machine.app_code().begin(&code, &key).await;

@@ -147,6 +147,9 @@ pub fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) -> impl Future
                 }
             }
             deliveries.send(&session);
+            if QX.linger_ms > 0 && session.options.tells_in_flight - outbox.window.available_permits() > 8 {
+                tokio::time::sleep(Duration::from_millis(QX.linger_ms)).await;
+            }
         }
     }
 }
@@ -199,7 +202,11 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         }
         if numbers.len() < DONE_MAX {
             // Later deliveries do not wake this task.
-            _ = tokio::time::timeout(NOTE_AFTER, session.outbox.room_wanted.notified()).await;
+            _ = tokio::time::timeout(
+                NOTE_AFTER + Duration::from_millis(QX.note_ms),
+                session.outbox.room_wanted.notified(),
+            )
+            .await;
             let room = DONE_MAX - numbers.len();
             numbers.extend(std::iter::from_fn(|| delivered.try_recv().ok()).take(room));
         }
@@ -213,3 +220,23 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         numbers.clear();
     }
 }
+
+/// The values of the switches for measurements.
+pub struct Switches {
+    pub no_size: bool,
+    pub no_span: bool,
+    pub no_batch: bool,
+    pub note_ms: u64,
+    pub linger_ms: u64,
+}
+
+pub static QX: std::sync::LazyLock<Switches> = std::sync::LazyLock::new(|| {
+    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    Switches {
+        no_size: number("QX_NO_SIZE").is_some(),
+        no_span: number("QX_NO_SPAN").is_some(),
+        no_batch: number("QX_NO_BATCH").is_some(),
+        note_ms: number("QX_NOTE_MS").unwrap_or(0),
+        linger_ms: number("QX_TELL_LINGER_MS").unwrap_or(0),
+    }
+});
