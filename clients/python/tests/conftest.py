@@ -10,13 +10,14 @@ import socket
 import subprocess
 import sys
 import time
+import uuid
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 
 import httpx
 import pytest
 
-from quorate_client import Quorate
+from quorate_client import Quorate, TaskFailedError
 
 HERE = Path(__file__).parent
 BINARY = Path(os.environ.get("QUORATE_BIN", HERE.parents[2] / "target/debug/quorate"))
@@ -169,3 +170,45 @@ def start_worker(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cal
         if worker.process.poll() is None:
             worker.process.kill()
             worker.process.wait()
+
+
+class Lab:
+    """A queue of its own, and workers with the tasks of `faulty`."""
+
+    def __init__(self, app, start_worker, folder):
+        self.app, self._start_worker, self.folder = app, start_worker, folder
+        self.queue = f"lab-{uuid.uuid4().hex[:8]}"
+
+    def worker(self, *options, module="faulty"):
+        return self._start_worker(f"--queues={self.queue}", *options, module=module)
+
+    def send(self, task, *args, **options):
+        return on(self.app, task).with_options(queue=self.queue, **options).delay(*args)
+
+    def info(self, result):
+        return self.app.sync.tasks.get(result.id)
+
+    def error(self, result):
+        with pytest.raises(TaskFailedError) as raised:
+            result.wait(timeout=60)
+        return raised.value.task["last_error"]
+
+    def notes(self, name):
+        return (self.folder / name).read_text().splitlines() if (self.folder / name).exists() else []
+
+    def started(self, name, count=1):
+        wait_until(lambda: len(self.notes(name)) >= count, f"{count} of `{name}` have started")
+        return [int(pid) for pid in self.notes(name)]
+
+    def open(self, gate):
+        (self.folder / gate).touch()
+
+    def assert_first_attempts_succeed(self, results):
+        for result in results:
+            result.wait(timeout=60)
+        assert {self.info(result)["attempts"] for result in results} == {1}
+
+
+@pytest.fixture
+def lab(app, start_worker, tmp_path):
+    return Lab(app, start_worker, tmp_path)

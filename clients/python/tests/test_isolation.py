@@ -6,55 +6,13 @@ import signal
 import threading
 import uuid
 
+import httpx
 import pytest
 
 import faulty
 import threaded
 from conftest import descendants, is_alive, on, wait_until
-from quorate_client import TaskFailedError
 from quorate_client.worker import Worker
-
-
-class Lab:
-    """A queue of its own, and workers with the tasks of `faulty`."""
-
-    def __init__(self, app, start_worker, folder):
-        self.app, self._start_worker, self.folder = app, start_worker, folder
-        self.queue = f"lab-{uuid.uuid4().hex[:8]}"
-
-    def worker(self, *options, module="faulty"):
-        return self._start_worker(f"--queues={self.queue}", *options, module=module)
-
-    def send(self, task, *args, **options):
-        return on(self.app, task).with_options(queue=self.queue, **options).delay(*args)
-
-    def info(self, result):
-        return self.app.sync.tasks.get(result.id)
-
-    def error(self, result):
-        with pytest.raises(TaskFailedError) as raised:
-            result.wait(timeout=60)
-        return raised.value.task["last_error"]
-
-    def notes(self, name):
-        return (self.folder / name).read_text().splitlines() if (self.folder / name).exists() else []
-
-    def started(self, name, count=1):
-        wait_until(lambda: len(self.notes(name)) >= count, f"{count} of `{name}` have started")
-        return [int(pid) for pid in self.notes(name)]
-
-    def open(self, gate):
-        (self.folder / gate).touch()
-
-    def assert_first_attempts_succeed(self, results):
-        for result in results:
-            result.wait(timeout=60)
-        assert {self.info(result)["attempts"] for result in results} == {1}
-
-
-@pytest.fixture
-def lab(app, start_worker, tmp_path):
-    return Lab(app, start_worker, tmp_path)
 
 
 def assert_ended(pids):
@@ -283,3 +241,13 @@ async def test_a_worker_whose_threads_hang_leaves_tasks_to_others(app):
         stuck.stop()
         idle.stop()
         await asyncio.gather(*running)
+
+
+def test_a_payload_that_python_reads_only_with_difficulty_harms_no_other_task(lab):
+    task = b'{"queue":"%b","payload":{"task":"healthy_async","note":%b}}' % (lab.queue.encode(), b"7" * 5000)
+    headers = {"content-type": "application/json"}
+    httpx.post(f"{lab.app.nodes[0]}/v1/tasks", content=task, headers=headers).raise_for_status()
+    neighbour = lab.send(faulty.healthy_async)
+    lab.worker()
+    lab.assert_first_attempts_succeed([neighbour])
+    lab.started("healthy_async", 2)

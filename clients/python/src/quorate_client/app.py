@@ -107,6 +107,7 @@ class Quorate:
         rate: str | float | None = None,
         retry_for: tuple[type[Exception], ...] = (Exception,),
         timeout: Span | None = None,
+        isolated: bool | None = None,
         **options: Unpack[TaskOptions],
     ) -> TaskDecorator: ...
     def task(  # type: ignore[misc] # mypy does not compare Unpack[…] of an overload with **options
@@ -118,13 +119,15 @@ class Quorate:
         rate: str | float | None = None,
         retry_for: tuple[type[Exception], ...] = (Exception,),
         timeout: Span | None = None,
+        isolated: bool | None = None,
         **options: Any,
     ) -> Any:
         """Makes a function a task: `@app.task` or `@app.task(queue="mail", retries=5)`.
 
         `name` identifies it in the cluster; by default it is the function's. `rate` limits how many tasks of the queue
         start, such as `"20/s"`; without `queue`, the task then has a queue of its own. Only exceptions in `retry_for`
-        are tried again. `timeout` limits one attempt.
+        are tried again. `timeout` limits one attempt. With `isolated=True` each attempt has a process to itself, and
+        with `False` it shares the memory of other tasks. By default `quorate-worker` chooses.
         """
 
         def declare(function: Callable[..., Any]) -> Task[..., Any, Any]:
@@ -133,7 +136,13 @@ class Quorate:
                 self._limit(options.setdefault("queue", resource_name(chosen)), per_second(rate))
             limit = None if timeout is None else seconds(timeout)
             task: Task[..., Any, Any] = Task(
-                self, function, chosen, cast(TaskOptions, options), retry_for=retry_for, timeout=limit
+                self,
+                function,
+                chosen,
+                cast(TaskOptions, options),
+                retry_for=retry_for,
+                timeout=limit,
+                isolated=isolated,
             )
             if (other := self.functions.get(chosen)) is not None:
                 check_unambiguous(chosen, other.function, function)

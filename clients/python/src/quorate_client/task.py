@@ -97,6 +97,7 @@ class Task(Generic[P, C, R]):
         *,
         retry_for: tuple[type[Exception], ...] = (Exception,),
         timeout: float | None = None,
+        isolated: bool | None = None,
     ) -> None:
         check(options)
         functools.update_wrapper(self, function)
@@ -107,6 +108,7 @@ class Task(Generic[P, C, R]):
         self.options = options
         self.retry_for = retry_for
         self.timeout = timeout
+        self.isolated = isolated
         self.parameters = Parameters(function)
 
     @property

@@ -282,6 +282,7 @@ class LeasedTask(TypedDict):
     id: str
     payload: Json
     attempt: int
+    attempts_max: NotRequired[int]
     lease_token: str
     lease_until: str
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import functools
 import logging
 import os
 import signal
@@ -16,7 +17,7 @@ from ..spans import seconds
 from .launch import Launcher
 from .loading import configure_logging
 from .loading import load as load
-from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool
+from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool, SecondImportError
 from .worker import Worker
 
 log = logging.getLogger("quorate.worker")
@@ -89,22 +90,20 @@ def supervise(options: argparse.Namespace) -> NoReturn:
         pool = Pool(
             app, launcher, Limits(options.processes, options.max_isolated, options.max_tasks_per_process, blocked)
         )
-        worker = Worker(
+        new_worker = functools.partial(
+            Worker,
             app,
             queues=[queue.strip() for queue in options.queues.split(",") if queue.strip()],
             concurrency=places,
             name=options.name,
             lease=options.lease,
             grace=options.grace,
-            runner=pool,
         )
-
-        def stop() -> None:
-            pool.is_stopping = True
-            worker.stop()
-
-        # The app may have chosen another kind of loop for its functions. This one is known to survive forks.
-        asyncio.SelectorEventLoop().run_until_complete(run(worker, stop))
+        if not _run_with_pool(new_worker(runner=pool), pool):
+            log.warning(
+                "a second process cannot import the app, so all tasks run in this one, and a crash ends them all"
+            )
+            asyncio.run(run(new_worker()))
     except (QuorateError, ValueError) as error:
         raise SystemExit(f"error: {error}") from error
     # Threads that the app has started would keep the process alive.
@@ -112,6 +111,23 @@ def supervise(options: argparse.Namespace) -> NoReturn:
     sys.stdout.flush()
     sys.stderr.flush()
     os._exit(0)
+
+
+def _run_with_pool(worker: Worker, pool: Pool) -> bool:
+    """False if the pool cannot start. The worker has then leased nothing."""
+
+    def stop() -> None:
+        pool.is_stopping = True
+        worker.stop()
+
+    # The app may have chosen another kind of loop for its functions. This one is known to survive forks.
+    loop = asyncio.SelectorEventLoop()
+    try:
+        loop.run_until_complete(run(worker, stop))
+    except SecondImportError:
+        loop.close()
+        return pool.is_stopping
+    return True
 
 
 def main() -> None:

@@ -38,6 +38,10 @@ class Launcher:
             log.info("each process imports the app itself, because %s", self._obstacle)
         signals.reset_in_forks()
 
+    @property
+    def imports_again(self) -> bool:
+        return self._obstacle is not None
+
     def start(self, descriptors: Descriptors) -> int:
         """Returns the process id. Call it outside of asyncio tasks: a fork would count as being inside that task."""
         return self._spawn(descriptors) if self._obstacle else self._fork(descriptors)

@@ -36,6 +36,8 @@ class Leased:
     """True when its outcome is being reported."""
     is_given_back: bool = False
     """True if its result is of no use: the lease is lost, or the worker stops."""
+    attempts_max: int | None = None
+    """`None` if the node has not said it."""
 
     @property
     def names_a_function(self) -> bool:

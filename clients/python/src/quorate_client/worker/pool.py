@@ -5,12 +5,15 @@ A task runs in one of two kinds of processes:
 - An *isolated* process runs one task at a time. A crash or a kill harms no other task.
 - A *shared* process runs many tasks in one event loop. If it dies, each of them starts again in an isolated process,
   in the same attempt. Only a task that dies alone is blamed.
+
+Functions that share memory stay in the first shared processes for as long as those live.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import os
 import signal
 from collections.abc import Callable
@@ -25,6 +28,9 @@ from .functions import Failed, Outcome
 from .launch import Launcher
 from .leased import Leased
 from .process import STOP_SECONDS, NotStarted, Process, Suspect
+from .sharing import shared_variables
+
+log = logging.getLogger("quorate.worker")
 
 CHECK_SECONDS = 0.25
 
@@ -45,6 +51,10 @@ class Limits:
     """Time for which one task may block the others of a shared process."""
 
 
+class SecondImportError(Exception):
+    """Child processes cannot import the app, for example because its import binds a port."""
+
+
 class Pool:
     """Needs the event loop of the main thread. It reaps all children of this process."""
 
@@ -59,24 +69,33 @@ class Pool:
         self._processes: list[Process] = []
         self._crashing: set[str] = set()
         """The functions that were running in a shared process when it died."""
+        self._sharing = _sharing(app)
+        """The functions that need the memory of other tasks."""
         self._changed = asyncio.Event()
         self._checking: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
         asyncio.get_running_loop().add_signal_handler(signal.SIGCHLD, self._reap)
-        self._checking = asyncio.create_task(self._check())
         for _ in range(self._limits.shared):
             self._add()
+        while self._launcher.imports_again and not self.is_stopping and not any(p.is_ready for p in self._processes):
+            if not self._processes:
+                raise SecondImportError
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._change(), CHECK_SECONDS)
+        self._checking = asyncio.create_task(self._check())
 
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
         function = find(self._app.functions, task.name)
-        wants_isolation, needs_isolation = self._wants_isolation(function), False
+        needs_isolation = function is not None and function.isolated is True
+        shares = function is not None and function.name in self._sharing
+        wants_isolation = not shares and self._wants_isolation(task, function)
         while True:
-            while (process := self._choose(wants_isolation, needs_isolation)) is None:
+            while (process := self._choose(wants_isolation, needs_isolation, shares)) is None:
                 await self._change()
-            ending = await process.run(task, function)
+            ending = await process.run(task, function, stays=shares)
             if isinstance(ending, NotStarted):
-                wants_isolation = True
+                wants_isolation = not shares
             elif not isinstance(ending, Suspect):
                 return report(ending)
             elif await self._may_run_twice(task):
@@ -98,23 +117,26 @@ class Pool:
         if self._checking is not None:
             self._checking.cancel()
 
-    def _wants_isolation(self, function: Task[..., Any, Any] | None) -> bool:
+    def _wants_isolation(self, task: Leased, function: Task[..., Any, Any] | None) -> bool:
         """True if the function may have to be killed, or could not start again after the crash of another one."""
         return function is not None and (
             not function.is_async
             or function.timeout is not None
             or function.options.get("retries") == 0
+            or task.attempts_max == 1
             or function.name in self._crashing
         )
 
     async def _may_run_twice(self, task: Leased) -> bool:
-        """Only the cluster knows if the call or the queue has limited the task to one attempt."""
+        """The call or the queue may have limited the task to one attempt. Older nodes do not say so in a lease."""
+        if task.attempts_max is not None:
+            return task.attempts_max > 1
         try:
             return (await self._app.tasks.get(task.id))["attempts_max"] > 1
         except QuorateError:
             return False
 
-    def _choose(self, wants_isolation: bool, needs_isolation: bool) -> Process | None:
+    def _choose(self, wants_isolation: bool, needs_isolation: bool, shares: bool) -> Process | None:
         limit = max(self._limits.isolated, 1) if needs_isolation else self._limits.isolated
         if limit and (wants_isolation or needs_isolation):
             isolated = [process for process in self._processes if process.is_shared is False]
@@ -124,14 +146,18 @@ class Pool:
                 return self._fresh(is_shared=False)
         if needs_isolation:
             return None
-        shared = self._responsive()
+        shared = self._shared()[: self._limits.shared] if shares else self._responsive()
         least = min(shared, key=lambda process: len(process.attempts), default=None)
         if least is None or (least.attempts and len(shared) < self._limits.shared):
             return self._fresh(is_shared=True)
         return least
 
+    def _shared(self) -> list[Process]:
+        """The oldest comes first."""
+        return [one for one in self._processes if one.is_shared and not one.is_retired]
+
     def _responsive(self) -> list[Process]:
-        return [one for one in self._processes if one.is_shared and not one.is_retired and not one.is_blocked]
+        return [one for one in self._shared() if not one.is_blocked]
 
     def _fresh(self, *, is_shared: bool) -> Process:
         process = next((one for one in self._processes if one.is_shared is None and not one.is_retired), None)
@@ -171,3 +197,14 @@ class Pool:
             # These took the place of processes that are no longer blocked.
             for process in self._responsive()[self._limits.shared :]:
                 process.retire()
+
+
+def _sharing(app: Quorate) -> set[str]:
+    """A plain function with a timeout keeps its own process, because a thread cannot be killed."""
+    names = {name for name, function in app.functions.items() if function.isolated is False}
+    for name, variable in shared_variables(app.functions).items():
+        function = app.functions[name]
+        if function.isolated is None and (function.is_async or function.timeout is None):
+            names.add(name)
+            log.info("`%s` runs in a shared process, because it uses `%s`; isolated= overrides that", name, variable)
+    return names

@@ -51,6 +51,8 @@ class Attempt:
     task: Leased
     function: Task[..., Any, Any] | None
     ending: asyncio.Future[Ending]
+    stays: bool
+    """True if it waits for a blocked event loop, because it needs the memory of this process."""
     number: int = 0
     """0 until it is sent."""
     start_by: float = float("inf")
@@ -63,18 +65,18 @@ class Process:
     """Every attempt that it gets has exactly one ending, whatever the process does."""
 
     def __init__(self, launcher: Launcher, tasks_max: int | None, changed: Callable[[Process], None]) -> None:
-        """`changed` is called when an attempt or the process has ended."""
+        """`changed` is called when the process is ready, and when it or an attempt has ended."""
         self.pid = 0
         self.is_shared: bool | None = None
         """`None` until its first task."""
         self.attempts: list[Attempt] = []
         self.is_retired = False
         """True if it gets no further task, and ends after its last one."""
+        self.is_ready = False
         self.has_ended = False
         self._loop = asyncio.get_running_loop()
         self._tasks_left = float("inf") if tasks_max is None else tasks_max
         self._changed = changed
-        self._is_ready = False
         self._has_hung_function = False
         self._kill_reason: str | None = None
         self._blocked_for = 0.0
@@ -86,15 +88,15 @@ class Process:
 
     @property
     def is_blocked(self) -> bool:
-        return bool(self.is_shared) and self._is_ready and self._status.silence > BLOCKED_SECONDS
+        return bool(self.is_shared) and self.is_ready and self._status.silence > BLOCKED_SECONDS
 
-    async def run(self, task: Leased, function: Task[..., Any, Any] | None) -> Ending:
+    async def run(self, task: Leased, function: Task[..., Any, Any] | None, *, stays: bool) -> Ending:
         """A cancellation stops the function, and waits for that."""
-        attempt = Attempt(task, function, self._loop.create_future())
+        attempt = Attempt(task, function, self._loop.create_future(), stays)
         self.attempts.append(attempt)
         self._tasks_left -= 1
         self.is_retired |= self._tasks_left <= 0
-        if self._is_ready:
+        if self.is_ready:
             self._send_attempt(attempt)
         try:
             return await asyncio.shield(attempt.ending)
@@ -107,7 +109,7 @@ class Process:
         self.is_retired = True
         if self.attempts or self.has_ended:
             return
-        if self._has_hung_function or not self._is_ready:
+        if self._has_hung_function or not self.is_ready:
             self.kill("was killed, because a function did not stop")
         else:
             with contextlib.suppress(OSError):
@@ -121,7 +123,7 @@ class Process:
 
     def check(self, elapsed: float, *, blocked_max: float, is_stopping: bool) -> None:
         """Looks at the shared status. Call it regularly."""
-        if not self._is_ready:
+        if not self.is_ready:
             return
         if self._status.signal and not is_stopping:
             self.kill(f"was ended by {signal.Signals(self._status.signal).name}")
@@ -177,8 +179,8 @@ class Process:
         self._files.callback(self._loop.remove_writer, self._socket)
 
     def _close(self, reason: str) -> None:
-        was_ready, accepted = self._is_ready, self._status.accepted if self._is_ready else 0
-        self.has_ended, self.is_retired, self._is_ready = True, True, False
+        was_ready, accepted = self.is_ready, self._status.accepted if self.is_ready else 0
+        self.has_ended, self.is_retired, self.is_ready = True, True, False
         self._files.close()
         is_only_cause = sum(attempt.number <= accepted for attempt in self.attempts) + self._has_hung_function == 1
         for attempt in list(self.attempts):
@@ -200,7 +202,7 @@ class Process:
     def _send_attempt(self, attempt: Attempt) -> None:
         self._sent += 1
         attempt.number = self._sent
-        if self.is_shared:
+        if self.is_shared and not attempt.stays:
             attempt.start_by = time.monotonic() + BLOCKED_SECONDS
         task = attempt.task
         fields = task.id, task.queue, task.payload, task.attempt
@@ -279,9 +281,10 @@ class Process:
             self._loop.call_later(STOP_SECONDS, self.kill, "closed its connection to the worker")
         for kind, *details in self._frames.feed(received):
             if kind == channel.READY:
-                self._is_ready = True
+                self.is_ready = True
                 for attempt in self.attempts:
                     self._send_attempt(attempt)
+                self._changed(self)
             elif ended := next((one for one in self.attempts if one.number == details[0]), None):
                 self._end(ended, _ending(details[1]))
         return bool(received)

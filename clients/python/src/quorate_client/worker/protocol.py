@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import time
+from decimal import Decimal
 from typing import TypedDict, cast
 
 from typing_extensions import NotRequired
@@ -52,11 +54,7 @@ class Protocol:
             "lease": span_text(self.lease_seconds),
         }
         response = await self._caller.send("POST", f"/v1/queues/{queue}/lease", content=encode(body), wait=wait)
-        tasks = cast("list[LeasedTask]", response.json()["tasks"])
-        until = asked_at + self.lease_seconds
-        return [
-            Leased(task["id"], queue, task["payload"], task["attempt"], task["lease_token"], until) for task in tasks
-        ]
+        return [_leased(task, queue, asked_at + self.lease_seconds) for task in _tasks_in(response.content)]
 
     async def complete(self, queue: str, results: list[bytes]) -> list[Completed]:
         """`results` are made by `completion`. A task may be completed again with the same token."""
@@ -103,6 +101,20 @@ class Protocol:
 def completion(task: Leased, result: bytes) -> bytes:
     """A completed task as the API reads it. `result` is JSON already."""
     return b'{"id":"%b","lease_token":"%b","result":%b}' % (task.id.encode(), task.token.encode(), result)
+
+
+def _tasks_in(answer: bytes) -> list[LeasedTask]:
+    try:
+        document = json.loads(answer)
+    except ValueError:
+        # `int` refuses more than 4,300 digits. One such payload must not cost the other tasks their attempts.
+        document = json.loads(answer, parse_int=lambda digits: int(Decimal(digits)))
+    return cast("list[LeasedTask]", document["tasks"])
+
+
+def _leased(task: LeasedTask, queue: str, until: float) -> Leased:
+    fields = task["id"], queue, task["payload"], task["attempt"], task["lease_token"], until
+    return Leased(*fields, attempts_max=task.get("attempts_max"))
 
 
 def _shortened(text: str, bytes_max: int) -> str:
