@@ -51,6 +51,23 @@ async def test_a_schedule_runs_at_each_of_its_times(quorate_test, app):
     assert len(runs) == 3
 
 
+async def test_the_clock_moves_to_the_next_due_time_and_no_further(quorate_test, app):
+    attempts = []
+
+    @app.task
+    def remind():
+        attempts.append(current_task().attempt)
+        if len(attempts) == 1:
+            raise Retry(after=timedelta(days=1))
+
+    async with quorate_test(app) as env:
+        began = await env.now()
+        await remind.apply_async(countdown="3d")
+        for days, expected in ((3, [1]), (4, [1, 2]), (4, [1, 2])):
+            await env.advance("next")
+            assert ((await env.now() - began).days, attempts) == (days, expected)
+
+
 async def test_settling_names_a_task_that_does_not_end(quorate_test, app):
     @app.task
     async def forever():

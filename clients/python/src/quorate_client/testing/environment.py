@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ..scalars import SCALARS
 from ..spans import Span, seconds, span_text
@@ -45,7 +45,15 @@ class Environment:
         await self._settled(timeout)
 
     async def advance(self, by: Span, timeout: float = 60.0) -> None:
-        """Moves the node's clock from one due time to the next, and settles at each. So no lease runs out."""
+        """Moves the node's clock from one due time to the next, and settles at each. So no lease runs out.
+
+        `advance("next")` takes one such step, however long it is. The clock stays if nothing will be due.
+        """
+        if by == "next":
+            await self._settled(timeout)
+            await self._move("next")
+            await self._settled(timeout)
+            return
         end = await self.now() + timedelta(seconds=seconds(by))
         while True:
             due = await self._settled(timeout)
@@ -54,8 +62,8 @@ class Environment:
                 return
             await self._move(max((min(due or end, end) - now).total_seconds(), 0.0))
 
-    async def _move(self, by: float) -> datetime:
-        body = {"advance": span_text(by)}
+    async def _move(self, by: float | Literal["next"]) -> datetime:
+        body = {"advance": by if by == "next" else span_text(by)}
         return _time((await self._app.caller.write(dict, "POST", "/admin/v1/test/clock", body))["now"])
 
     async def _settled(self, timeout: float) -> datetime | None:
