@@ -47,8 +47,18 @@ def test_only_the_cause_pays_for_the_death_of_a_shared_process(lab):
     assert len(lab.notes("healthy_once")) == 1
 
 
-def test_a_call_with_one_attempt_does_not_start_again_after_a_crash(lab):
+def test_a_call_with_one_attempt_has_a_process_to_itself(lab):
     lab.worker()
+    once = lab.send(faulty.healthy_async, "gate", retries=0)
+    lab.started("healthy_async")
+    assert "code 7" in lab.error(lab.send(faulty.crash_async, "exit", retries=1))
+    lab.open("gate")
+    lab.assert_first_attempts_succeed([once])
+    assert len(lab.notes("healthy_async")) == 1
+
+
+def test_a_call_with_one_attempt_does_not_start_again_after_a_crash(lab):
+    lab.worker("--max-isolated=0")
     once = lab.send(faulty.healthy_async, "gate", retries=0)
     lab.started("healthy_async")
     lab.send(faulty.crash_async, "exit", retries=0)
@@ -197,6 +207,8 @@ def test_an_app_that_a_fork_would_break_is_imported_by_each_process(lab):
     worker = lab.worker(module="threaded")
     assert lab.send(threaded.inspect).wait(timeout=60) == [True, True]
     assert "has started a thread" in worker.text()
+    assert worker.stop() == 0
+    assert len(lab.notes("exits")) == 1, "a handler such as that of a trace exporter has run"
 
 
 async def test_a_worker_in_the_programs_process_keeps_leases_while_its_loop_is_blocked(app):

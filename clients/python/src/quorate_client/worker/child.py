@@ -44,7 +44,9 @@ class Descriptors(NamedTuple):
     """A pipe that nobody writes to. It closes when the supervisor ends, in whatever way."""
 
 
-def main(load: Callable[[], Quorate], descriptors: Descriptors, threads_max: int) -> NoReturn:
+def main(
+    load: Callable[[], Quorate], descriptors: Descriptors, threads_max: int, finish: Callable[[], None] = lambda: None
+) -> NoReturn:
     """Serves until the supervisor closes the channel. Never returns: a fork must not unwind its parent's stack."""
     code = 1
     try:
@@ -54,6 +56,7 @@ def main(load: Callable[[], Quorate], descriptors: Descriptors, threads_max: int
             os.set_inheritable(descriptor, False)
         _end_with_supervisor(descriptors.lifeline)
         Child(load(), descriptors, threads_max).serve()
+        finish()
         code = 0
     except BaseException:
         traceback.print_exc()

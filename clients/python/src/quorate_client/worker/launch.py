@@ -7,6 +7,7 @@ the app itself.
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import fcntl
 import gc
@@ -112,7 +113,9 @@ def _serve_spawned(text: str) -> None:
     settings = json.loads(text)
     sys.path[:] = settings["path"]
     configure_logging(settings["log_level"])
-    child.main(lambda: load(settings["name"]), Descriptors(*settings["descriptors"]), settings["threads_max"])
+    descriptors = Descriptors(*settings["descriptors"])
+    # Exporters of traces and errors send their last batch at exit. A fork would run the supervisor's handlers.
+    child.main(lambda: load(settings["name"]), descriptors, settings["threads_max"], atexit._run_exitfuncs)
 
 
 if __name__ == "__main__":
