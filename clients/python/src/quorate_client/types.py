@@ -256,6 +256,12 @@ class Reservation(TypedDict):
 TaskStatus: TypeAlias = Literal["scheduled", "queued", "running", "succeeded", "failed", "cancelled"]
 
 
+class LastAttempt(TypedDict):
+    worker: str
+    started_at: str
+    ended_at: NotRequired[str]
+
+
 class TaskInfo(TypedDict):
     id: str
     queue: str
@@ -273,6 +279,7 @@ class TaskInfo(TypedDict):
     deadline_at: NotRequired[str]
     worker: NotRequired[str]
     lease_until: NotRequired[str]
+    last_attempt: NotRequired[LastAttempt]
     version: int
     created_at: str
     updated_at: str

@@ -33,7 +33,13 @@ def arguments() -> argparse.ArgumentParser:
 def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
     add("--concurrency", type=count, default=16, metavar="N", help="tasks at a time, for each of --processes (16)")
-    add("--processes", type=count, default=1, metavar="N", help="processes that async functions share (1)")
+    add(
+        "--processes",
+        type=lambda text: max(count(text, least=0), 1),
+        default=1,
+        metavar="N",
+        help="processes that async functions share (1)",
+    )
     add(
         "--max-isolated",
         type=lambda text: count(text, least=0),
