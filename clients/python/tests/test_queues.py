@@ -67,3 +67,13 @@ def test_generated_keys_begin_with_the_prefix_that_the_cluster_names(app, queue,
     ids = {app.send_task("mail", queue=queue, idempotency_key=key).id for key in (None, None, queue)}
     assert len(ids) == 3
     assert (queue in keys[0], queue in keys[1], keys[2]) == (False, True, queue)
+
+
+def test_a_client_sends_tasks_to_the_owner_of_their_queue(app, cluster):
+    for queue in (f"owned-{number}" for number in range(6)):
+
+        def reaches_owner(queue=queue):
+            sent = app.send_task("mail", queue=queue)
+            return app.sync.caller.nodes.of(queue) == cluster.urls[cluster.owner(f"task/{sent.id}")]
+
+        wait_until(reaches_owner, f"the client has found the owner of {queue}")

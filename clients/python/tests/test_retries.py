@@ -14,7 +14,7 @@ from quorate_client import (
 )
 from quorate_client.errors import ApiError
 from quorate_client.http import Caller, run_blocking
-from quorate_client.retries import PAUSE_MAX, Nodes, Retries
+from quorate_client.retries import PAUSE_MAX, SEARCH_SECONDS, Nodes, Retries
 
 NODES = ["http://a", "http://b", "http://c"]
 
@@ -157,3 +157,25 @@ def test_the_next_request_leaves_a_node_that_used_up_the_time_of_one():
         run_blocking(caller.send("GET", "/v1/tasks"))
     run_blocking(caller.send("GET", "/v1/tasks"))
     assert len(set(answers.hosts)) == 2
+
+
+def test_requests_about_a_queue_find_its_owner_and_try_no_node_that_has_failed():
+    nodes = Nodes(NODES)
+    first = nodes.current
+    failed, owner = (url for url in NODES if url != first)
+    nodes.leave(failed, now=0.0)
+    nodes.forwarded("mail", first, now=1.0)
+    nodes.forwarded("mail", first, now=1.0)  # the answer to a concurrent request
+    assert (nodes.of("mail"), nodes.of("other")) == (owner, first)
+    nodes.leave(owner, now=2.0)
+    assert nodes.of("mail") == first
+
+
+def test_the_search_for_an_owner_that_is_not_in_the_list_pauses():
+    nodes, visited = Nodes(NODES), []
+    for _ in range(6):
+        visited.append(nodes.of("mail"))
+        nodes.forwarded("mail", visited[-1], now=0.0)
+    assert (sorted(visited[:3]), set(visited[2:])) == (NODES, {visited[2]})
+    nodes.forwarded("mail", visited[-1], now=SEARCH_SECONDS + 1)
+    assert nodes.of("mail") != visited[-1]

@@ -153,7 +153,7 @@ def test_sigterm_lets_tasks_finish(app, start_worker, tmp_path):
 
 def test_sigterm_returns_tasks_that_have_not_started(app, start_worker):
     worker = start_worker("--queues=prefetched", "--concurrency=1", "--grace=0.1")
-    sleep = on(app, work.sleep).with_options(queue="prefetched", retries=0)
+    sleep = on(app, work.sleep).with_options(queue="prefetched", retries=1)
     # After a quick task, the worker leases others in advance.
     sleep.delay(0).wait(timeout=20)
     sent = app.sync.enqueue_all([sleep.s(60) for _ in range(3)])

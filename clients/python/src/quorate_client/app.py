@@ -226,7 +226,7 @@ class Quorate:
         # It is sent now, also if the caller does not await it.
         if key is None:
             return AsyncResult(self, None, self._new_tasks.add(signature.queue, task), parameters=parameters)
-        sending = asyncio.create_task(enqueue(self.caller, task, key))
+        sending = asyncio.create_task(enqueue(self.caller, task, key, queue=signature.queue))
         self._sending.add(sending)
         sending.add_done_callback(self._sending.discard)
         return AsyncResult(self, None, sending, parameters=parameters)

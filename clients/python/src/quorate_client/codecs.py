@@ -62,6 +62,8 @@ class Codec:
 
 def plain(value: Any) -> Any:
     """Returns a value that needs no conversion. A tuple counts as a list."""
+    if type(value) in _JSON_TYPES:
+        return value
     if isinstance(value, dict):
         for key, item in value.items():
             if not isinstance(key, str):

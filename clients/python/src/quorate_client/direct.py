@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import httpx
 
-from .wire import read_response
+from .wire import Answer, read_response
 
 IDLE_MAX = 128
 """Unused connections that stay open, for each node."""
@@ -60,7 +60,9 @@ class Connections:
     """Open connections to nodes. Usable from several threads and event loops, and after a fork."""
 
     def __init__(self) -> None:
-        self._idle: dict[Origin, collections.deque[tuple[socket.socket, float]]] = {}
+        self._idle: dict[Origin, collections.deque[tuple[socket.socket, float]]] = collections.defaultdict(
+            collections.deque
+        )
         self._process = os.getpid()
 
     def __del__(self) -> None:
@@ -72,7 +74,7 @@ class Connections:
                 while True:
                     idle.pop()[0].close()
 
-    def send(self, exchange: Exchange) -> httpx.Response:
+    def send(self, exchange: Exchange) -> Answer:
         """Blocks. Raises the exceptions of httpx."""
         origin, connection = exchange.origin, self._take(exchange.origin)
         try:
@@ -96,7 +98,7 @@ class Connections:
             if connection is not None:
                 connection.close()
 
-    async def send_async(self, exchange: Exchange) -> httpx.Response:
+    async def send_async(self, exchange: Exchange) -> Answer:
         """Raises the exceptions of httpx."""
         origin, connection = exchange.origin, self._take(exchange.origin)
         try:
@@ -116,16 +118,17 @@ class Connections:
             # These are the parent's connections.
             self.close()
             self._process = os.getpid()
-        with contextlib.suppress(KeyError, IndexError):
-            while True:
+        while True:
+            try:
                 connection, since = self._idle[origin].pop()
-                if time.monotonic() - since < IDLE_SECONDS and _is_open(connection):
-                    return connection
-                connection.close()
-        return None
+            except IndexError:
+                return None
+            if time.monotonic() - since < IDLE_SECONDS and _is_open(connection):
+                return connection
+            connection.close()
 
-    def _finish(self, origin: Origin, connection: Any, response: httpx.Response, stays_open: bool) -> httpx.Response:
-        idle = self._idle.setdefault(origin, collections.deque())
+    def _finish(self, origin: Origin, connection: Any, response: Answer, stays_open: bool) -> Answer:
+        idle = self._idle[origin]
         if stays_open and len(idle) < IDLE_MAX:
             idle.append((connection, time.monotonic()))
         else:
@@ -165,7 +168,7 @@ async def _connect(origin: Origin) -> socket.socket:
     raise failure
 
 
-async def _converse(connection: socket.socket, request: bytes) -> tuple[httpx.Response, bool]:
+async def _converse(connection: socket.socket, request: bytes) -> tuple[Answer, bool]:
     loop = asyncio.get_running_loop()
     with contextlib.suppress(BrokenPipeError, ConnectionResetError):
         await loop.sock_sendall(connection, request)

@@ -17,7 +17,7 @@ async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue:
     """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
     prefixes = caller.key_prefixes
     headers = {"idempotency-key": key or prefixes.get(queue, "") + fresh_key()}
-    answer = await caller.send("POST", "/v1/tasks", content=task, headers=headers)
+    answer = await caller.request("POST", "/v1/tasks", content=task, headers=headers, queue=queue)
     if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
         prefixes[queue] = answer.headers.get("idempotency-key-prefix", "")
     return cast(TaskInfo, answer.json())
@@ -31,7 +31,7 @@ async def enqueue_batch(
         return [await enqueue(caller, tasks[0], key, queue=queue)]
     content = b'{"tasks":[' + b",".join(tasks) + b"]}"
     headers = {"idempotency-key": key or fresh_key()}
-    answer = await caller.send("POST", "/v1/tasks/batch", content=content, headers=headers)
+    answer = await caller.request("POST", "/v1/tasks/batch", content=content, headers=headers, queue=queue)
     return cast("list[TaskInfo]", answer.json()["tasks"])
 
 

@@ -10,6 +10,7 @@ import asyncio
 import json
 import math
 import os
+import re
 import ssl
 import threading
 import time
@@ -23,7 +24,7 @@ from .direct import Connections, Exchange, origin_of
 from .errors import ApiError, NodesUnreachableError
 from .keys import header_key
 from .retries import RETRIED, Nodes, Retries
-from .wire import request_bytes
+from .wire import Answer, as_response, request_bytes
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -39,6 +40,10 @@ CONNECTIONS_MAX = 20
 WAITING_MAX = 200
 """The same for requests that wait on purpose."""
 
+FORWARDED = "x-forwarded-to-owner"
+"""The header of an answer from a node that does not own the queue."""
+
+_PLAIN_PATH = re.compile(r"[A-Za-z0-9/_.-]*")
 
 _encoder = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
 
@@ -127,7 +132,7 @@ class AsyncIO:
         async with pool.places:
             return await pool.client.send(request)
 
-    async def send_direct(self, exchange: Exchange, *, waits: bool) -> httpx.Response:
+    async def send_direct(self, exchange: Exchange, *, waits: bool) -> Answer:
         async with self._state().places[waits]:
             return await self._connections.send_async(exchange)
 
@@ -163,7 +168,7 @@ class BlockingIO:
     async def send(self, request: httpx.Request, *, waits: bool) -> httpx.Response:
         return self._open().send(request)
 
-    async def send_direct(self, exchange: Exchange, *, waits: bool) -> httpx.Response:
+    async def send_direct(self, exchange: Exchange, *, waits: bool) -> Answer:
         return self._connections.send(exchange)
 
     def _open(self) -> httpx.Client:
@@ -207,7 +212,7 @@ class Caller:
     ) -> T:
         """GET. `wait` is the time in seconds that the node may wait for a final state."""
         params = {name: value for name, value in (params or {}).items() if value is not None}
-        response = await self.send("GET", path, params=params, headers=prefer(wait), wait=wait, timeout=timeout)
+        response = await self.request("GET", path, params=params, headers=prefer(wait), wait=wait, timeout=timeout)
         return cast(T, response.json())
 
     async def write(
@@ -224,7 +229,7 @@ class Caller:
         """Any other method. Leaves out members of the body that are `None`."""
         body = {name: value for name, value in (body or {}).items() if value is not None}
         headers = {**conditions(key, if_version), **prefer(wait)}
-        response = await self.send(method, path, content=encode(body), headers=headers, wait=wait)
+        response = await self.request(method, path, content=encode(body), headers=headers, wait=wait)
         return cast(T, response.json())
 
     async def send(
@@ -238,7 +243,29 @@ class Caller:
         wait: float = 0.0,
         timeout: float | None = None,
     ) -> httpx.Response:
-        """`timeout` limits all attempts together. `wait` is time that the node waits on purpose; it comes on top."""
+        """Like `request`, with the whole response."""
+        return as_response(
+            await self.request(
+                method, path, params=params, content=content, headers=headers, wait=wait, timeout=timeout
+            )
+        )
+
+    async def request(
+        self,
+        method: str,
+        path: str,
+        *,
+        params: Mapping[str, Any] | None = None,
+        content: bytes | None = None,
+        headers: Mapping[str, str] | None = None,
+        wait: float = 0.0,
+        timeout: float | None = None,
+        queue: str = "",
+    ) -> Answer | httpx.Response:
+        """`timeout` limits all attempts together. `wait` is time that the node waits on purpose; it comes on top.
+
+        A request about a `queue` prefers the node that owns it.
+        """
         headers = {**self._headers, **(headers or {})}
         if content is not None:
             headers.setdefault("content-type", "application/json")
@@ -247,20 +274,23 @@ class Caller:
         target = _target(path, params)
         attempt = ATTEMPT_TIMEOUT if timeout is None else min(ATTEMPT_TIMEOUT, max(timeout, 1.0))
         deadline = time.monotonic() + (self.timeout if timeout is None else timeout) + wait
-        retries = Retries(deadline=deadline, nodes=len(self.nodes.urls))
+        retries = None
         while True:
-            node = self.nodes.current
+            node = self.nodes.of(queue)
             error: ApiError | NodesUnreachableError
             try:
                 response = await self._attempt(node, method, target, headers, content, attempt, wait)
-                if response.is_success:
+                if 200 <= response.status_code < 300:
+                    if queue and FORWARDED in response.headers:
+                        self.nodes.forwarded(queue, node, time.monotonic())
                     return response
-                error = ApiError.of(response)
+                error = ApiError.of(as_response(response))
                 if response.status_code not in RETRIED:
                     raise error
             except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
                 error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
-            self.nodes.leave(node)
+            self.nodes.leave(node, time.monotonic())
+            retries = retries or Retries(deadline=deadline, nodes=len(self.nodes.urls))
             pause = retries.pause(error, time.monotonic())
             if pause is None:
                 raise error
@@ -276,7 +306,7 @@ class Caller:
         content: bytes | None,
         timeout: float,
         wait: float,
-    ) -> httpx.Response:
+    ) -> Answer | httpx.Response:
         connect = min(CONNECT_TIMEOUT, timeout)
         if isinstance(self.io, (AsyncIO, BlockingIO)) and (origin := origin_of(node)):
             sent = request_bytes(method, origin.prefix + target, origin.authority, headers, content)
@@ -288,7 +318,7 @@ class Caller:
 
 def _target(path: str, params: Mapping[str, Any] | None) -> str:
     """The path and the query of a request."""
-    target = urllib.parse.quote(path, safe="/%?&=:@+,;")
+    target = path if _PLAIN_PATH.fullmatch(path) else urllib.parse.quote(path, safe="/%?&=:@+,;")
     if "/." in target:
         # An id that consists of dots is no step in the path.
         target = "/".join(part.replace(".", "%2E") if part in (".", "..") else part for part in target.split("/"))

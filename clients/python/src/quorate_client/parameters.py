@@ -15,6 +15,7 @@ Arguments = tuple[list[Any], dict[str, Any]]
 
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+_SHAPES_MAX = 64
 
 
 class Parameters:
@@ -27,9 +28,22 @@ class Parameters:
         """Differs from `_inner` if a decorator wraps the function."""
         if inspect.isfunction(function) and hasattr(function, "__wrapped__"):
             self._outer = signature_of(function, follow_wrapped=False)
+        parameters = self._inner.parameters.values()
+        self._names = [one.name for one in parameters if one.kind in _POSITIONAL]
+        self._more = [next((one.name for one in parameters if one.kind is kind), "*") for kind in _VARIABLE]
+        """The names of `*args` and `**kwargs`."""
+        self._fitting: set[tuple[object, ...]] = set()
+        """The counts and names of arguments that have passed `check`."""
 
     def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         """Raises `TypeError` if the function cannot take these arguments."""
+        shape = len(args), *kwargs
+        if shape not in self._fitting:
+            self._bind(args, kwargs)
+            if len(self._fitting) < _SHAPES_MAX:
+                self._fitting.add(shape)
+
+    def _bind(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         try:
             self._inner.bind(*args, **kwargs)
         except TypeError:
@@ -87,21 +101,18 @@ class Parameters:
                 raise TypeError(f"`{name}`: {error}") from error
 
         names = self._positional(args, kwargs)
-        more, more_named = (self._variable(kind) for kind in _VARIABLE)
+        more, more_named = self._more
         return (
             [one(names[at] if at < len(names) else more, value) for at, value in enumerate(args)],
             {name: one(name if name in self._codecs else more_named, value) for name, value in kwargs.items()},
         )
 
-    def _variable(self, kind: object) -> str:
-        return next((name for name, one in self._inner.parameters.items() if one.kind is kind), "*")
-
     def _positional(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:
         """The parameters that positional arguments go to."""
-        inner = [one for one in self._inner.parameters.values() if one.kind in _POSITIONAL]
-        names = [one.name for one in inner]
+        names = self._names
         if self._outer is self._inner:
             return names
+        inner = [self._inner.parameters[name] for name in names]
         supplied = sum(one.default is one.empty and one.name not in kwargs for one in inner) - len(args)
         if supplied <= 0:
             return names

@@ -2,13 +2,35 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Generator, Mapping
+from typing import Any, NamedTuple
 
 import httpx
 
 HEAD_BYTES_MAX = 64 * 1024
 
-Reading = Generator[None, bytes, tuple[httpx.Response, bool]]
+
+class Answer(NamedTuple):
+    """The part of `httpx.Response` that most calls need. Making one of those takes a third of a call's time."""
+
+    status_code: int
+    headers: dict[str, str]
+    """Their names are in lower case."""
+    content: bytes
+
+    def json(self) -> Any:
+        return json.loads(self.content.decode())
+
+
+def as_response(answer: Answer | httpx.Response) -> httpx.Response:
+    if isinstance(answer, httpx.Response):
+        return answer
+    headers = httpx.Headers(answer.headers, encoding="latin-1")
+    return httpx.Response(answer.status_code, headers=headers, content=answer.content)
+
+
+Reading = Generator[None, bytes, tuple[Answer, bool]]
 """Is sent the received bytes, and empty bytes at the end of the stream. Returns the response, and whether the
 connection can take another request."""
 
@@ -29,22 +51,25 @@ def read_response() -> Reading:
     try:
         status = 100
         while status < 200:
-            first, *lines = (yield from stream.until(b"\r\n\r\n")).split(b"\r\n")
-            version, code, *_ = first.split(b" ")
+            first, *lines = (yield from stream.until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+            version, code, *_ = first.split(" ")
             status = int(code)
-        headers = {name.lower(): value.strip() for name, _, value in (line.partition(b":") for line in lines)}
-        stays_open = version == b"HTTP/1.1" and b"close" not in headers.get(b"connection", b"").lower()
+        headers = {}
+        for line in lines:
+            name, _, value = line.partition(":")
+            headers[name.lower()] = value.strip()
+        stays_open = version == "HTTP/1.1" and "close" not in headers.get("connection", "").lower()
         if status in (204, 304):
             body = b""
-        elif b"chunked" in headers.pop(b"transfer-encoding", b"").lower():
+        elif "chunked" in headers.pop("transfer-encoding", "").lower():
             body = yield from stream.chunks()
-        elif b"content-length" in headers:
-            body = yield from stream.exactly(int(headers[b"content-length"]))
+        elif "content-length" in headers:
+            body = yield from stream.exactly(int(headers["content-length"]))
         else:
             body, stays_open = (yield from stream.rest()), False
     except ValueError as error:
         raise httpx.RemoteProtocolError(f"the answer is no HTTP: {error}") from error
-    return httpx.Response(status, headers=headers, content=body), stays_open and not stream.buffer
+    return Answer(status, headers, body), stays_open and not stream.buffer
 
 
 class _Stream:

@@ -53,14 +53,16 @@ class Protocol:
             "wait": span_text(wait),
             "lease": span_text(self.lease_seconds),
         }
-        response = await self._caller.send("POST", f"/v1/queues/{queue}/lease", content=encode(body), wait=wait)
+        response = await self._caller.request(
+            "POST", f"/v1/queues/{queue}/lease", content=encode(body), wait=wait, queue=queue
+        )
         return [_leased(task, queue, asked_at + self.lease_seconds) for task in _tasks_in(response.content)]
 
     async def complete(self, queue: str, results: list[bytes]) -> list[Completed]:
         """`results` are made by `completion`. A task may be completed again with the same token."""
         content = b'{"tasks":[' + b",".join(results) + b"]}"
-        response = await self._caller.send(
-            "POST", f"/v1/queues/{queue}/complete", content=content, timeout=self.lease_seconds
+        response = await self._caller.request(
+            "POST", f"/v1/queues/{queue}/complete", content=content, timeout=self.lease_seconds, queue=queue
         )
         return cast("list[Completed]", response.json()["tasks"])
 
@@ -94,7 +96,7 @@ class Protocol:
 
     async def _change(self, task: Leased, action: str, body: object, timeout: float | None = None) -> TaskInfo:
         path = f"/v1/tasks/{task.id}/{action}"
-        response = await self._caller.send("POST", path, content=encode(body), timeout=timeout)
+        response = await self._caller.request("POST", path, content=encode(body), timeout=timeout, queue=task.queue)
         return cast(TaskInfo, response.json())
 
 

@@ -21,6 +21,9 @@ log = logging.getLogger("quorate.worker")
 REPEAT_SECONDS = 10.0
 """The log names a task that is handed back at most once in this time."""
 
+GATHER_SECONDS = 0.005
+"""Time for which a result waits for those of the same lease. Each request costs the cluster a log entry."""
+
 
 class Counts(typing.Protocol):
     done: int
@@ -37,12 +40,18 @@ class Reports:
         self._results = Batches[Completed](self._complete)
         self._requests: set[asyncio.Task[None]] = set()
         self._quiet_until = 0.0
+        self._expected: set[Leased] = set()
+        self._gathered: list[tuple[Leased, bytes]] = []
+        self._timer: asyncio.TimerHandle | None = None
+
+    def expect(self, tasks: list[Leased]) -> None:
+        """These tasks were leased together, so their results may share a request."""
+        self._expected = set(tasks)
 
     def report(self, task: Leased, outcome: Outcome) -> None:
         task.is_done = True
         if isinstance(outcome, Succeeded):
-            answer = self._results.add(task.queue, completion(task, outcome.result))
-            answer.add_done_callback(functools.partial(self._completed, task))
+            self._gather(task, outcome.result)
         elif isinstance(outcome, HandedBack):
             # It takes no place from tasks that this worker can run.
             self._holdings.remove(task)
@@ -62,6 +71,23 @@ class Reports:
             await self._holdings.wait_for_change(left)
         if self._requests:
             await asyncio.wait(self._requests, timeout=max(end - time.monotonic(), 0.0))
+
+    def _gather(self, task: Leased, result: bytes) -> None:
+        self._gathered.append((task, result))
+        has_company = task in self._expected and len(self._expected) > 1
+        self._expected.discard(task)
+        if not has_company:
+            self._send_gathered()
+        elif self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(GATHER_SECONDS, self._send_gathered)
+
+    def _send_gathered(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        gathered, self._gathered, self._timer = self._gathered, [], None
+        for task, result in gathered:
+            answer = self._results.add(task.queue, completion(task, result))
+            answer.add_done_callback(functools.partial(self._completed, task))
 
     def _start(self, request: Coroutine[Any, Any, None]) -> None:
         started = asyncio.create_task(request)

@@ -36,6 +36,9 @@ log = logging.getLogger("quorate.worker")
 WAIT = 5.0
 """Time for which an idle worker waits for a task before it asks again. It notices a frozen node only after that."""
 
+BUSY_WAIT = 0.05
+"""Time for which a worker with several queues offers all its room to one that has just had tasks."""
+
 REPORT_SECONDS = 5.0
 """Time to report the last outcomes when the worker stops."""
 
@@ -137,25 +140,28 @@ class Worker:
 
     async def _lease(self, queue: str) -> None:
         """Leases tasks of one queue when there is room for them."""
-        # If the worker is killed, a task that it has leased in advance loses an attempt. Some have only one.
-        in_advance = all(
+        # If the worker is killed, a task that it has leased in advance loses an attempt. For some it is the last one.
+        may_repeat = all(
             task.options.get("retries") != 0 for task in self.app.functions.values() if task.queue == queue
         )
-        has_more = False
+        in_advance, has_more = may_repeat, False
         while True:
             while (room := self._room(in_advance)) <= 0:
                 await self._holdings.wait_for_change()
             # While it waits for one queue, the room may be needed for another.
-            waits = not has_more or len(self.queues) == 1
             max_tasks = room if has_more or len(self.queues) == 1 else 1
+            wait = BUSY_WAIT if has_more and len(self.queues) > 1 else WAIT
             try:
-                tasks = await self._ask(queue, max_tasks, WAIT if waits else 0.0, is_busy=has_more)
+                tasks = await self._ask(queue, max_tasks, wait, is_busy=has_more)
             except (QuorateError, ValueError, RecursionError) as error:
                 log.warning("no tasks of `%s` can be leased: %s", queue, error)
                 await asyncio.sleep(1.0)
                 continue
             has_more = bool(tasks)
+            if tasks:
+                in_advance = may_repeat and all(task.attempt != task.attempts_max for task in tasks)
             known = [task for task in tasks if self._admit(task)]
+            self._reports.expect(known)
             self._start_waiting()
             if tasks and not known:
                 await asyncio.sleep(UNKNOWN_PAUSE)
