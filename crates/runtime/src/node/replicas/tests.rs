@@ -38,7 +38,7 @@ async fn reads_of_few_large_entities_do_not_stay_in_memory() {
     assert_eq!(cluster.node().config().storage.cache_bytes_max, ByteSize::mib(48));
     let ids: Vec<String> = (0..20).map(|n| n.to_string()).collect();
     for id in &ids {
-        cluster.entity::<Text>(id.as_str()).ask(500_000).await.unwrap();
+        cluster.entity::<Text>(id.as_str()).ask(500_000_usize).await.unwrap();
     }
     let host = cluster.node().router(PATIENCE).await.unwrap().host(SHARD).unwrap();
     host.machine().checkpoint().await.unwrap();
