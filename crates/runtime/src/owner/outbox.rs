@@ -18,11 +18,13 @@ mod lanes;
 mod pipeline;
 mod room;
 mod settling;
+mod undecided;
 
 pub use batch::BatchedTell;
 pub use lanes::Pair;
 pub use pipeline::Pipeline;
 pub use room::{Claim, has_room};
+pub use undecided::{Undecided, UndecidedTell};
 
 use super::{
     session::Session,
@@ -224,6 +226,7 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
 /// The values of the switches for measurements.
 pub struct Switches {
     pub no_size: bool,
+    pub no_gate: bool,
     pub no_span: bool,
     pub no_batch: bool,
     pub note_ms: u64,
@@ -233,6 +236,7 @@ pub struct Switches {
 pub static QX: std::sync::LazyLock<Switches> = std::sync::LazyLock::new(|| {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     Switches {
+        no_gate: number("QX_NO_GATE").is_some(),
         no_size: number("QX_NO_SIZE").is_some(),
         no_span: number("QX_NO_SPAN").is_some(),
         no_batch: number("QX_NO_BATCH").is_some(),

@@ -8,7 +8,7 @@ use super::{
     cut::Pause,
     host::OwnerLost,
     local_tells::LocalTell,
-    outbox::BatchedTell,
+    outbox::{BatchedTell, Undecided},
 };
 use crate::{
     replica::{
@@ -102,6 +102,7 @@ pub struct Submitter {
     queue: mpsc::Sender<Work>,
     /// The last effect number that the items in the queue use up.
     last_effect: Arc<Mutex<u64>>,
+    pub undecided: Undecided,
 }
 
 /// An encoded item, with its [`Item::effect_numbers`] and [`Item::is_empty`].
@@ -189,16 +190,18 @@ impl Proposer {
     pub fn start(self, stop: tokio_util::sync::CancellationToken) -> Submitter {
         let (queue, rx) = mpsc::channel(QUEUE_MAX);
         let last_effect = Arc::new(Mutex::new(self.session.last_effect));
+        let undecided = Undecided::default();
+        let submitter = Submitter { queue, last_effect, undecided: undecided.clone() };
         self.tasks.clone().spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = self.run(rx) => {}
+                () = self.run(rx, undecided) => {}
             }
         });
-        Submitter { queue, last_effect }
+        submitter
     }
 
-    async fn run(self, mut queue: mpsc::Receiver<Work>) {
+    async fn run(self, mut queue: mpsc::Receiver<Work>, undecided: Undecided) {
         let proposer = Arc::new(self);
         let slots = Arc::new(Semaphore::new(proposer.options.entries_in_flight));
         let (_, mut tail): (_, Tail) = watch::channel(Some(true));
@@ -221,6 +224,7 @@ impl Proposer {
             // Let other tasks that are ready submit their items first. Under load, that makes entries larger. Otherwise
             // it costs nothing.
             quorate_net::yielding::yield_now().await;
+            undecided.wait().await;
             let (mut pack, works) = proposer.gather(first, &mut queue, &mut held_over);
             let (done, next_tail) = watch::channel(None);
             let before = std::mem::replace(&mut tail, next_tail);
