@@ -96,9 +96,9 @@ mod tests {
     /// The time for which a worker waits after a lease, while a client sends `count` more tasks at this interval.
     fn waited_ms(interval_ms: u64, count: u64, max: usize, is_all: bool) -> u64 {
         let (mut recent, began, leased_ms) = (Recent::default(), Instant::now(), interval_ms);
-        for ms in 0..1000 {
+        for ms in 0..1000_u64 {
             let now = began + Duration::from_millis(ms);
-            if ms % interval_ms == 0 && ms / interval_ms < count + 2 {
+            if ms.is_multiple_of(interval_ms) && ms / interval_ms < count + 2 {
                 recent.begin_enqueue(1, now);
                 recent.end_enqueue(now);
             }

@@ -1,18 +1,19 @@
 //! Runs the sweeps of the shard's queues: purges, and retries of all failed tasks.
 //!
-//! A sweep reads a list of tasks in steps, and sends a command to each that is below its bound. It stores no position:
+//! A sweep reads a list of tasks in steps, and sends each a command with its bound. It stores no position:
 //! a task that is done has left the list, so the next owner begins again with those that are left.
 
 use super::{Dispatcher, Refused, Reply, Request};
 use crate::{
     queues::sweep::{Command, Kind, Sweeps, UNFINISHED},
     tasks::{
-        self, State, Status, Task,
+        self, Rejection, Status, Task,
         id::queue_of,
         rows::{QUEUE_STATUS, queue_status},
     },
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use quorate_entity::Place;
 use quorate_runtime::cluster::{AskError, AskOptions, ChangesOf, Cluster, Idempotency, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::HashSet, sync::Arc, time::Duration};
@@ -99,7 +100,9 @@ impl Dispatcher {
             let (list, mut after) = (queue_status(queue, *status), None);
             loop {
                 let mut found = self.shard.places::<Task>((QUEUE_STATUS, &list), after.as_ref(), STEP)?;
-                let swept = join_all(found.iter().map(|place| self.sweep_task(&cluster, kind, bound, &place.id))).await;
+                let asked = found.iter().filter(|place| *status != Status::Queued || self.may_be_purged(place, bound));
+                let asked: Vec<_> = asked.map(|place| self.sweep_task(&cluster, kind, bound, &place.id)).collect();
+                let swept = join_all(asked).await;
                 swept.into_iter().collect::<Result<(), Refused>>()?;
                 if found.len() < STEP {
                     break;
@@ -115,24 +118,23 @@ impl Dispatcher {
         Ok(())
     }
 
+    /// False for a queued task that came after the purge. New ones join the end of their list, and the purge must pass
+    /// them faster than they come. Only those are read here, because the command would read the task again.
+    fn may_be_purged(&self, queued: &Place, bound: u64) -> bool {
+        queued.order.saturating_mul(1000) < bound
+            || self.shard.look::<Task, _>(&queued.id, |task| task.is_purged_by(bound)) != Ok(Some(false))
+    }
+
     async fn sweep_task(self: &Arc<Self>, cluster: &Cluster, kind: Kind, bound: u64, id: &str) -> Result<(), Refused> {
-        let is_below = |task: &State| match kind {
-            Kind::Purge => task.is_purged_by(bound),
-            // The task of a job runs again only through the job's dead letter.
-            Kind::RetryFailed => {
-                task.updated_at_ms.saturating_mul(1000) < bound
-                    && task.spec.as_ref().is_some_and(|spec| spec.requested_by.is_none())
-            }
+        let command = match kind {
+            Kind::Purge => tasks::Command::Purge { bound },
+            Kind::RetryFailed => tasks::Command::RetryBefore { bound },
         };
-        if self.shard.look::<Task, _>(id, is_below)? != Some(true) {
-            return Ok(());
-        }
-        let swept = match kind {
-            Kind::Purge => match self.ask(cluster, id, tasks::Command::Purge { bound }, AskOptions::default()).await {
-                Ok(_) | Err(AskError::Rejected(_)) => Ok(()),
-                Err(error) => Err(Refused::from(error)),
-            },
-            Kind::RetryFailed => self.clone().retry(id.to_owned()).await.map(drop),
+        let swept = match self.ask(cluster, id, command, AskOptions::default()).await {
+            // It has a unique key.
+            Err(AskError::Rejected(Rejection::NotReady)) => self.clone().retry(id.to_owned()).await.map(drop),
+            Ok(_) | Err(AskError::Rejected(_)) => Ok(()),
+            Err(error) => Err(Refused::from(error)),
         };
         match swept {
             // One task that takes no commands must not hold up the others.

@@ -119,6 +119,12 @@ pub enum Command {
         /// The time at which the shard took writes again.
         resumed_at_ms: u64,
     },
+    /// Retry the task if it failed before the sequence number `bound` was given, and belongs to no job. A task with a
+    /// unique key refuses with [`Rejection::NotReady`]: it needs [`Command::Retry`] under the lock of that key.
+    RetryBefore {
+        /// The sequence number that was given when the retry of all failed tasks began.
+        bound: u64,
+    },
 }
 
 /// The task that had a unique key when another one asked for it.

@@ -90,19 +90,20 @@ impl Entity for Task {
                 Phase::Ended(_) => Decision::reject(Rejection::Ended { status: present.state.status() }),
                 _ => step.change(Fact::Cancelled),
             },
-            Command::Retry if present.state.phase == Phase::Ended(End::Failed) => step.retry(),
+            Command::Retry if present.state.phase == Phase::Ended(End::Failed) => step.change(step.retried()),
             Command::Retry => step.unchanged(),
             Command::RetryFailed { holder } => match (present.state.status(), &spec.requested_by, holder) {
                 (Status::Failed, Some(entity), _) => Decision::reject(Rejection::OfJob { entity: entity.clone() }),
                 (Status::Failed, None, Some(by)) => Decision::reject(Rejection::KeyTaken { by }),
-                (Status::Failed, None, None) => step.retry(),
+                (Status::Failed, None, None) => step.change(step.retried()),
                 (status, ..) => Decision::reject(Rejection::NotFailed { status }),
             },
-            Command::Purge { bound } if present.state.is_purged_by(bound) => {
-                let cancelled = Event { at_ms: now_ms, fact: Fact::Cancelled };
-                Decision::accept(present.overdue.iter().cloned().chain([cancelled]).collect(), Reply::Nothing)
-            }
-            Command::Purge { .. } => Decision::reply(Reply::Nothing),
+            Command::RetryBefore { bound } if state.is_retried_by(bound) => match spec.unique_key {
+                Some(_) => Decision::reject(Rejection::NotReady),
+                None => step.change_silently(step.retried()),
+            },
+            Command::Purge { bound } if present.state.is_purged_by(bound) => step.change_silently(Fact::Cancelled),
+            Command::RetryBefore { .. } | Command::Purge { .. } => Decision::reply(Reply::Nothing),
             Command::Delete => step.delete(),
             Command::HandBack { token, reason } => match step.lease_of(token) {
                 Some(_) => step.hand_back(reason),
@@ -184,6 +185,12 @@ impl Step<'_> {
         Decision::accept(self.present.overdue.iter().cloned().chain([event]).collect(), Reply::Task(Box::new(after)))
     }
 
+    /// Like [`Step::change`], without the state in the reply.
+    fn change_silently(&self, fact: Fact) -> Decision<Task> {
+        let event = Event { at_ms: self.context.now_ms, fact };
+        Decision::accept(self.present.overdue.iter().cloned().chain([event]).collect(), Reply::Nothing)
+    }
+
     fn unchanged(&self) -> Decision<Task> {
         Decision::reply(Reply::Task(Box::new(self.state.clone())))
     }
@@ -247,9 +254,9 @@ impl Step<'_> {
     }
 
     /// The task gets as much time as it had at first.
-    fn retry(&self) -> Decision<Task> {
+    fn retried(&self) -> Fact {
         let time_ms = self.spec.deadline_ms.map(|deadline| deadline.saturating_sub(self.spec.created_at_ms));
-        self.change(Fact::Retried { deadline_ms: time_ms.map(|time_ms| self.context.now_ms.saturating_add(time_ms)) })
+        Fact::Retried { deadline_ms: time_ms.map(|time_ms| self.context.now_ms.saturating_add(time_ms)) }
     }
 
     fn hand_back(&self, reason: String) -> Decision<Task> {

@@ -244,6 +244,14 @@ impl State {
             && self.spec.as_ref().is_some_and(|spec| spec.sequence < bound)
     }
 
+    /// True if the task failed before the sequence number `bound` was given. The task of a job is left out: it runs again
+    /// only through the job's dead letter.
+    pub(super) fn is_retried_by(&self, bound: u64) -> bool {
+        self.phase == Phase::Ended(End::Failed)
+            && self.updated_at_ms.saturating_mul(1000) < bound
+            && self.spec.as_ref().is_some_and(|spec| spec.requested_by.is_none())
+    }
+
     /// The time at which the task changes by itself, if nothing else changes it before.
     pub fn due_at_ms(&self) -> Option<u64> {
         let deadline_ms = self.spec.as_ref().and_then(|spec| spec.deadline_ms);

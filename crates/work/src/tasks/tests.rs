@@ -361,3 +361,16 @@ fn purge_leaves_a_task_that_returns_to_its_queue_after_the_bound() {
         }
     }
 }
+
+#[test]
+fn retry_of_all_failed_tasks_leaves_later_failures_and_tasks_of_jobs() {
+    for (job, bound_ms, status) in
+        [(None, 1001, Status::Queued), (None, 999, Status::Failed), (Some("order/1"), 1001, Status::Failed)]
+    {
+        let mut task = Bench::with(|spec| spec.requested_by = job.map(str::to_owned));
+        let token = task.start("w");
+        task.ask(Command::Fail { token, error: "no".into(), retry: false, delay_ms: None }).expect("its worker");
+        assert_eq!(task.ask(Command::RetryBefore { bound: bound_ms * 1000 }), Ok(Reply::Nothing));
+        assert_eq!(task.status(), status, "{job:?}, {bound_ms}");
+    }
+}
