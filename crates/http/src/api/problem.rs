@@ -283,6 +283,11 @@ impl Problem {
             AskError::IdempotencyKeyReused => Self::key_reused(),
             AskError::VersionMismatch { actual } => Self::version_mismatch(actual),
             AskError::Unavailable(unavailable) => match unavailable {
+                why if why.is_owner_too_old() => Self::new(
+                    Code::Upgrading,
+                    "the node that owns the resource runs a build that is too old; nothing happened",
+                )
+                .retry_after(5),
                 U::NoQuorum { shard } => Self::new(
                     Code::NoQuorum,
                     format!("shard {shard} currently has no quorum or no owner; nothing happened"),
@@ -311,11 +316,6 @@ impl Problem {
                 U::Restoring { shard } => Self::new(
                     Code::Restoring,
                     format!("a backup is being restored into shard {shard}; nothing happened"),
-                )
-                .retry_after(5),
-                U::OwnerTooOld { .. } => Self::new(
-                    Code::Upgrading,
-                    "the node that owns the resource runs a build that is too old; nothing happened",
                 )
                 .retry_after(5),
                 U::InvalidDecision { .. } => {
@@ -419,7 +419,7 @@ mod tests {
         let key = || "k".to_owned();
         let defect = Unavailable::InvalidDecision { key: key(), detail: "x".into() };
         assert_eq!(status_of(defect), (500, "entity-failed", None));
-        let old = Unavailable::OwnerTooOld { key: key(), detail: "x".into() };
+        let old = Unavailable::owner_too_old(key(), "x");
         assert_eq!(status_of(old), (503, "upgrading", Some(5)));
         let large = Unavailable::DecisionTooLarge { key: key(), bytes: 2, limit: 1 };
         assert_eq!(status_of(large), (413, "decision-too-large", None));

@@ -52,7 +52,7 @@ pub fn refusal(reply: &CommandReply) -> Option<(&'static str, String)> {
         Unavailable::Stopped { .. } => "stopped",
         Unavailable::InvalidDecision { .. } => "invalid_decision",
         Unavailable::DecisionTooLarge { .. } => "decision_too_large",
-        Unavailable::OwnerTooOld { .. } => "owner_too_old",
+        why if why.is_owner_too_old() => "owner_too_old",
         Unavailable::NoQuorum { .. }
         | Unavailable::OutcomeUnknown { .. }
         | Unavailable::Overloaded { .. }

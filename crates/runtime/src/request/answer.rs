@@ -30,6 +30,7 @@ pub struct Idempotency {
 }
 
 /// The reason why the runtime could not answer.
+// Programs match it without a `_` arm, so it gets no further variant: see `refusals.rs`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Unavailable {
     /// No majority of the shard's replicas can be reached; nothing happened.
@@ -45,7 +46,9 @@ pub enum Unavailable {
         shard: ShardId,
     },
     /// A limit was reached; nothing happened. Try again later.
-    #[error("overloaded: {limit} is at its limit")]
+    ///
+    /// Two other reasons to wait have this variant: [`Unavailable::is_owner_too_old`] and [`Unavailable::is_held`].
+    #[error("{}", super::refusals::describe_overload(.limit))]
     Overloaded {
         /// The configuration key of the limit, or a description of it.
         limit: String,
@@ -114,21 +117,13 @@ pub enum Unavailable {
         /// The shard that the request was for.
         shard: ShardId,
     },
-    /// The owner runs a build that does not know the entity's type, the command, or one of the entity's events. Nothing
-    /// happened. Try again: it succeeds when the owner is upgraded.
-    #[error("the owner of entity {key} runs a build that is too old: {detail}")]
-    OwnerTooOld {
-        /// The entity's type and id.
-        key: String,
-        /// Names the thing that the owner does not know.
-        detail: String,
-    },
 }
 
 impl Unavailable {
     /// The error for an owner's reply that does not fit the request.
+    #[deprecated(note = "use `Unavailable::unexpected_reply`")]
     pub fn mixed_up() -> Self {
-        Self::Invalid { detail: "the owner sent an unexpected reply".into() }
+        Self::unexpected_reply()
     }
 }
 

@@ -7,6 +7,7 @@ use super::Unavailable;
 use std::fmt::Display;
 
 // Nodes send these texts to each other: never change them.
+const OWNER_TOO_OLD: &str = "the owner runs a build that is too old";
 const HELD: &str = "an operator has held the cluster";
 
 impl Unavailable {
@@ -17,13 +18,13 @@ impl Unavailable {
 
     /// The error of an owner that is too old for the entity `key`. `detail` names the thing that it does not know.
     pub fn owner_too_old(key: impl Display, detail: impl Display) -> Self {
-        Self::OwnerTooOld { key: key.to_string(), detail: detail.to_string() }
+        Self::Overloaded { limit: format!("{OWNER_TOO_OLD} for entity {key}: {detail}") }
     }
 
     /// True if the owner runs a build that does not know the entity's type, the command, or one of the entity's events.
     /// Nothing happened. Try again: it succeeds when the owner is upgraded.
     pub fn is_owner_too_old(&self) -> bool {
-        matches!(self, Self::OwnerTooOld { .. })
+        matches!(self, Self::Overloaded { limit } if limit.starts_with(OWNER_TOO_OLD))
     }
 
     /// The error for a write to a cluster that an operator has held.
@@ -34,5 +35,33 @@ impl Unavailable {
     /// True if an operator has held the cluster. Nothing happened. Try again: it succeeds when the hold has ended.
     pub fn is_held(&self) -> bool {
         matches!(self, Self::Overloaded { limit } if limit == HELD)
+    }
+}
+
+/// The text of [`Unavailable::Overloaded`].
+pub(super) fn describe_overload(limit: &str) -> String {
+    match limit == HELD || limit.starts_with(OWNER_TOO_OLD) {
+        true => limit.to_owned(),
+        false => format!("overloaded: {limit} is at its limit"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_to_wait_are_told_apart_and_have_their_own_texts() {
+        let full = Unavailable::Overloaded { limit: "shard.mailbox".into() };
+        let reasons = [Unavailable::owner_too_old("seat/a", "no such command"), Unavailable::held(), full];
+        assert!(reasons.iter().all(Unavailable::is_retryable));
+        assert_eq!(reasons.each_ref().map(Unavailable::is_owner_too_old), [true, false, false]);
+        assert_eq!(reasons.each_ref().map(Unavailable::is_held), [false, true, false]);
+        let texts = [
+            "the owner runs a build that is too old for entity seat/a: no such command",
+            "an operator has held the cluster",
+            "overloaded: shard.mailbox is at its limit",
+        ];
+        assert_eq!(reasons.map(|reason| reason.to_string()), texts);
     }
 }

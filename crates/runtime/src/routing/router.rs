@@ -178,7 +178,7 @@ impl Router {
                 CommandReply::Unavailable(why) if request.cause == Cause::Client => {
                     return match self.0.registry.explain_refusal(&request.key, &request.command, why) {
                         // An earlier attempt may have taken effect at another owner.
-                        Unavailable::OwnerTooOld { .. } if unknown => CommandReply::Unknown,
+                        why if unknown && why.is_owner_too_old() => CommandReply::Unknown,
                         why => CommandReply::Unavailable(why),
                     };
                 }
