@@ -12,7 +12,14 @@ use quorate::{
     entity::{Row, TaskOutcome},
 };
 use serde::{Deserialize, Serialize};
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{task::JoinHandle, time::Instant};
 
 /// More calls than the runtime watches with extra care when code is new.
@@ -194,6 +201,62 @@ async fn long_rebuild_delays_only_its_own_entity_on_owner_and_replicas() {
         assert_eq!((listed("1").await, listed("2").await), (None, Some(2)));
     }
     nodes.shutdown().await;
+}
+
+/// Its state is the name of a latch, which the function of that name passes.
+struct Sticky;
+
+impl Entity for Sticky {
+    const TYPE: &'static str = "sticky";
+    const LISTS_VERSION: u16 = 1;
+    type State = String;
+    type Command = String;
+    type Event = String;
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(_: &String, name: String, _: &Context<'_>) -> Decision<Self> {
+        Decision::accept(vec![name], ())
+    }
+
+    fn evolve(state: &mut String, name: &String) {
+        state.clone_from(name);
+        // The owner's own call comes first.
+        static OWNER_HAS_EVOLVED: AtomicBool = AtomicBool::new(false);
+        if name == "evolve" && OWNER_HAS_EVOLVED.swap(true, Ordering::Relaxed) {
+            latch::pass(name);
+        }
+    }
+
+    fn rows(state: &String) -> Vec<Row> {
+        if state == "rows" {
+            latch::pass(state);
+        }
+        Vec::new()
+    }
+
+    fn check(state: &String) -> Result<(), String> {
+        if state == "check" {
+            latch::pass(state);
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blocking_evolve_rows_and_check_are_counted_by_type() {
+    let metrics = quorate_telemetry::metrics();
+    for kind in ["evolve", "rows", "check"] {
+        let (nodes, latch) = (Nodes::start(1, Builder::entity::<Sticky>).await, Latch::close(kind));
+        let sticky = nodes.node(0).entity::<Sticky>("a");
+        let patient = AskOptions { timeout: Some(PATIENCE), ..AskOptions::default() };
+        let asked = tokio::spawn(async move { sticky.ask_with(kind.to_owned(), patient).await });
+        let series = format!(r#"quorate_slow_calls_total{{kind="{kind}",type="sticky"}}"#);
+        until(&series, async || metrics.render().contains(&series)).await;
+        drop(latch);
+        asked.await.expect("no panic").expect("it is answered");
+        nodes.shutdown().await;
+    }
 }
 
 #[derive(Clone, Default)]

@@ -2,6 +2,7 @@
 //! snapshots.
 
 mod rebuilds;
+mod state_lock;
 
 use super::{
     applied::{AppliedState, Outgoing, Timer},
@@ -27,6 +28,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, GroupId, ShardId};
 use quorate_storage::{Error, Storage, Write};
+use state_lock::StateLock;
 use std::{
     collections::HashMap,
     sync::{
@@ -49,7 +51,7 @@ struct Inner {
     entities_cached: usize,
     /// Number of entries in the index of applied entries.
     receipts_kept: AtomicU64,
-    state: Mutex<AppliedState>,
+    state: StateLock<AppliedState>,
     /// Held for reading while a snapshot is sent, and for writing while a checkpoint is written.
     checkpoint_lock: Arc<CheckpointLock>,
     /// Progress of the last durable checkpoint.
@@ -108,7 +110,7 @@ impl ShardMachine {
             app_code: AppCode::current(),
             entities_cached,
             receipts_kept: AtomicU64::new(Options::default().receipts_kept),
-            state: Mutex::new(state),
+            state: StateLock::new(state),
             checkpoint_lock: Arc::default(),
             checkpoint: Mutex::new(checkpoint),
             auditor: Auditor::default(),
@@ -254,6 +256,7 @@ impl ShardMachine {
     }
 
     /// The lowest number of a waiting effect, or the next number if none waits.
+    #[deprecated(note = "use `outbox_len` and `outgoing`")]
     pub fn outbox_first(&self) -> u64 {
         let state = self.0.state.lock();
         state.outbox.keys().next().copied().unwrap_or(state.meta.next_effect + 1)
