@@ -1,5 +1,6 @@
 //! The programming model on three in-process nodes.
 
+mod crowds;
 mod dead_ends;
 mod large_events;
 mod latch;
