@@ -2,9 +2,9 @@
 
 use super::{
     AppCluster, AskError, Builder, Consistency, CutLink, DeadLetterStatus, EffectId, EntityRef, EntityStatus,
-    Environment, FaultError, FaultSwitch, Feed, Finding, Idempotency, Listed, Listing, MemberStatus, Network,
-    NodeStatus, OwnerService, Page, Phase, Receipt, ReceiptStatus, Removal, RemoveError, ResolveError, Resolved,
-    ShardHash, ShardStatus, TaskStatus, Unavailable,
+    Environment, FaultError, FaultSwitch, Feed, Finding, Held, HoldError, HoldStatus, Idempotency, Listed, Listing,
+    MemberStatus, Network, NodeStatus, OwnerService, Page, Phase, Receipt, ReceiptStatus, Removal, RemoveError,
+    ResolveError, Resolved, ShardHash, ShardStatus, TaskStatus, Unavailable,
     backup::{Backup, Lineage, RestoreError, RestoredBackup},
 };
 use crate::config::Config;
@@ -111,6 +111,12 @@ impl Cluster {
     /// Also if an effect is still due after 30 seconds, such as a tell that its receiver refuses.
     pub async fn advance(&self, by: Duration) {
         self.0.advance(by).await;
+    }
+
+    /// Waits as [`Cluster::advance`] does, but moves no clock. Returns the time of the next timer or attempt, in
+    /// milliseconds since the epoch. All nodes must be in this process.
+    pub async fn settle(&self) -> Result<Option<u64>, Unavailable> {
+        self.0.settle().await
     }
 
     /// Waits until this node is [`Phase::Ready`].
@@ -312,6 +318,22 @@ impl Cluster {
         self.0.discard_dead_letter(id, idempotency).await
     }
 
+    /// Holds the cluster until [`Cluster::end_hold`], also through restarts. Commands get [`Unavailable::held`], and
+    /// timers, jobs and tells wait. Reads and backups go on. Jobs in progress get `wait` to end.
+    pub async fn hold(&self, wait: Duration) -> Result<Held, HoldError> {
+        self.0.hold(wait).await
+    }
+
+    /// Ends a hold. Does nothing if the cluster is not held.
+    pub async fn end_hold(&self) -> Result<(), HoldError> {
+        self.0.end_hold().await
+    }
+
+    /// The hold, as this node knows it. `None` if the cluster is not held.
+    pub async fn hold_status(&self) -> Option<HoldStatus> {
+        self.0.hold_status().await
+    }
+
     /// Takes a backup of all shards at one moment. Read it at once: a part that is not requested within a minute is lost.
     pub async fn backup(&self) -> Result<Backup, Unavailable> {
         self.0.backup().await
@@ -343,7 +365,7 @@ impl From<Cluster> for AppCluster {
     }
 }
 
-/// Only for released programs that pass `&cluster` as an [`AppCluster`]. No method needs it.
+/// For released programs that pass `&cluster` as an [`AppCluster`], and for the methods that only included apps need.
 impl Deref for Cluster {
     type Target = AppCluster;
 
