@@ -168,6 +168,11 @@ pub enum Ask {
     },
     /// A step of an operator's hold. Needs protocol 3.
     Hold(HoldAsk),
+    /// Chunks of a restore with their numbers, for one log entry. Needs protocol 3.
+    RestoreChunks {
+        backup: BackupId,
+        chunks: Vec<(u64, Bytes)>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -218,9 +223,12 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
                 .await
         }
         // The host handles these.
-        Ask::StateHash | Ask::Cut { .. } | Ask::Restore { .. } | Ask::Service { .. } | Ask::Hold(_) => {
-            Ok(Answer::NotOwner { hint: None })
-        }
+        Ask::StateHash
+        | Ask::Cut { .. }
+        | Ask::Restore { .. }
+        | Ask::Service { .. }
+        | Ask::Hold(_)
+        | Ask::RestoreChunks { .. } => Ok(Answer::NotOwner { hint: None }),
     }
 }
 
@@ -392,6 +400,7 @@ impl ShardHost {
             Ask::Restore { backup, step } => return Box::pin(self.restore(backup, step)).await,
             Ask::Service { name, request } => return self.ask_service(&name, request).await,
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
+            Ask::RestoreChunks { backup, chunks } => return Box::pin(self.restore_chunks(backup, chunks)).await,
             ask => ask,
         };
         let session = match self.leading().await {

@@ -1,4 +1,4 @@
-//! Proposes the steps of a restore on the leader of a shard. Each is one log entry. There is no session meanwhile, so
+//! Proposes the steps of a restore on the leader of a shard. Each request is one log entry. There is no session meanwhile, so
 //! there are no other proposals.
 
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
     },
     replication::{Capacity, ProposeError},
 };
+use bytes::Bytes;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
 
 /// Nodes with this protocol version read [`Restore::OpenAbove`].
@@ -21,24 +22,13 @@ const CHECKPOINTS_WAITING: usize = 4;
 impl ShardHost {
     /// Carries out a step of a restore, if this node leads the shard.
     pub async fn restore(&self, backup: BackupId, step: Restore) -> Answer {
-        // After this check, everything that any leader has committed is applied here.
-        if !self.leadership().is_me || self.group().read_barrier().await.is_err() {
-            return Answer::NotOwner { hint: self.not_owner() };
-        }
-        // A restore writes much data, so it needs free disk space.
-        if self.group().capacity() != Capacity::Enough && !matches!(step, Restore::Clear { .. }) {
-            return Answer::NotOwner { hint: None };
+        if let Err(refused) = self.may_restore(matches!(step, Restore::Clear { .. })).await {
+            return refused;
         }
         let answer = match step {
             Restore::Begin { .. } => self.begin_restore(backup, step).await,
             Restore::Clear { .. } => self.take_back(backup).await,
-            Restore::Chunk { ref chunk, .. } => match self.machine().look(|state| state.refusal(backup, chunk)) {
-                Some(refused) => Ok(refused),
-                None => {
-                    self.room().await;
-                    self.step(backup, step).await
-                }
-            },
+            Restore::Chunk { number, chunk } => self.add_chunks(backup, vec![(number, chunk)]).await,
             Restore::Probe => {
                 let probed = self.machine().look_mut(|state| state.probe(backup));
                 probed.map_err(|error| ProposeError::Stopped(error.to_string()))
@@ -46,13 +36,36 @@ impl ShardHost {
             Restore::End { .. } => self.step(backup, step).await,
             Restore::Open | Restore::OpenAbove { .. } => self.step(backup, self.last_step()).await,
         };
-        match answer {
-            Ok(Outcome::Declined(why)) => Answer::Restore(RestoreAnswer::Declined(why)),
-            Ok(Outcome::Duplicate) => Answer::Restore(RestoreAnswer::Before),
-            Ok(_) => Answer::Restore(RestoreAnswer::Done),
-            Err(ProposeError::NotLeader { leader }) => Answer::NotOwner { hint: leader },
-            Err(ProposeError::Unknown | ProposeError::Stopped(_)) => Answer::Unknown,
+        answer_of(answer)
+    }
+
+    /// Like [`ShardHost::restore`], for chunks with their numbers.
+    pub async fn restore_chunks(&self, backup: BackupId, chunks: Vec<(u64, Bytes)>) -> Answer {
+        match self.may_restore(false).await {
+            Ok(()) => answer_of(self.add_chunks(backup, chunks).await),
+            Err(refused) => refused,
         }
+    }
+
+    async fn may_restore(&self, only_deletes: bool) -> Result<(), Answer> {
+        // After this check, everything that any leader has committed is applied here.
+        if !self.leadership().is_me || self.group().read_barrier().await.is_err() {
+            return Err(Answer::NotOwner { hint: self.not_owner() });
+        }
+        // A restore writes much data, so it needs free disk space.
+        if self.group().capacity() != Capacity::Enough && !only_deletes {
+            return Err(Answer::NotOwner { hint: None });
+        }
+        Ok(())
+    }
+
+    async fn add_chunks(&self, backup: BackupId, chunks: Vec<(u64, Bytes)>) -> Result<Outcome, ProposeError> {
+        let refusal = chunks.iter().find_map(|(_, chunk)| self.machine().look(|state| state.refusal(backup, chunk)));
+        if let Some(refused) = refusal {
+            return Ok(refused);
+        }
+        self.room().await;
+        self.steps(backup, chunks.into_iter().map(|(number, chunk)| Restore::Chunk { number, chunk }).collect()).await
     }
 
     /// RELEASED-IS-FOREVER: a shard gets a version floor only if every member reads it.
@@ -95,10 +108,31 @@ impl ShardHost {
     }
 
     async fn step(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
-        let mut pack = Pack::new(Proposal::WITHOUT_SESSION);
-        let item = entry::encode(&Item::Restore { backup, step });
-        pack.push(&item.map_err(|error| ProposeError::Stopped(error.to_string()))?);
+        self.steps(backup, vec![step]).await
+    }
+
+    /// Proposes the steps in one entry. Returns the first outcome that is not `Done`.
+    async fn steps(&self, backup: BackupId, steps: Vec<Restore>) -> Result<Outcome, ProposeError> {
+        let (mut pack, count) = (Pack::new(Proposal::WITHOUT_SESSION), steps.len());
+        for step in steps {
+            let item = entry::encode(&Item::Restore { backup, step });
+            pack.push(&item.map_err(|error| ProposeError::Stopped(error.to_string()))?);
+        }
         let (_, outcomes) = self.group().propose(pack.finish()).await?.done().await?;
-        entry::decode_outcomes(&outcomes).first().copied().ok_or(ProposeError::Unknown)
+        let outcomes = entry::decode_outcomes(&outcomes);
+        if outcomes.len() != count {
+            return Err(ProposeError::Unknown);
+        }
+        Ok(outcomes.into_iter().find(|outcome| *outcome != Outcome::Done).unwrap_or(Outcome::Done))
+    }
+}
+
+fn answer_of(outcome: Result<Outcome, ProposeError>) -> Answer {
+    match outcome {
+        Ok(Outcome::Declined(why)) => Answer::Restore(RestoreAnswer::Declined(why)),
+        Ok(Outcome::Duplicate) => Answer::Restore(RestoreAnswer::Before),
+        Ok(_) => Answer::Restore(RestoreAnswer::Done),
+        Err(ProposeError::NotLeader { leader }) => Answer::NotOwner { hint: leader },
+        Err(ProposeError::Unknown | ProposeError::Stopped(_)) => Answer::Unknown,
     }
 }

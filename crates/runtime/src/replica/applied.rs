@@ -21,7 +21,7 @@ use super::{
     hold::{ShardHold, Stage},
     keys, lists,
     overlay::Overlay,
-    registry::Registry,
+    registry::{Registry, app_code::hand_off},
     running_hash::RunningHash,
 };
 use crate::{
@@ -183,7 +183,8 @@ impl AppliedState {
 
     fn apply_item(&mut self, item: Item) -> Result<Outcome, Error> {
         match item {
-            Item::Restore { backup, step } => self.restore(backup, step),
+            // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
+            Item::Restore { backup, step } => hand_off(|| self.restore(backup, step)),
             // The owner proposed these before the restore began.
             Item::Change(_) | Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),

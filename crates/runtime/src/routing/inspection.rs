@@ -18,7 +18,11 @@ impl Router {
         let (group, deadline) = (request.group, Instant::now() + timeout);
         let changes = matches!(
             request.ask,
-            Ask::Resolve { .. } | Ask::SetStopped { .. } | Ask::Restore { .. } | Ask::Service { .. }
+            Ask::Resolve { .. }
+                | Ask::SetStopped { .. }
+                | Ask::Restore { .. }
+                | Ask::RestoreChunks { .. }
+                | Ask::Service { .. }
         );
         let may_repeat = !matches!(&request.ask, Ask::Resolve { idempotency: None, .. });
         let (mut attempt, mut unknown) = (0, false);

@@ -11,6 +11,8 @@
 //!
 //! A backup of format 1 is read and converted as a whole before the first shard begins.
 
+mod batches;
+
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
 use crate::{
     cluster::handle::Cluster,
@@ -23,8 +25,9 @@ use crate::{
     request::Unavailable,
     routing::Router,
 };
+use batches::{Batch, Batches};
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, future::try_join_all};
 use quorate_entity::{ClusterId, GroupId, ShardId};
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -33,6 +36,9 @@ const PROBE_WAIT: Duration = Duration::from_secs(30);
 /// Timeout for one step. The step may wait for a checkpoint, which may wait for a snapshot that is being sent to
 /// another replica.
 const STEP_WAIT: Duration = Duration::from_secs(150);
+
+/// The first protocol version whose nodes take several chunks in one request.
+const BATCHES_PROTOCOL: u16 = 3;
 
 /// Maximum size of a backup of format 1, which is converted in memory.
 const FORMAT_1_BYTES_MAX: usize = u32::MAX as usize;
@@ -106,6 +112,8 @@ impl Cluster {
             header: None,
             format_1: None,
             reshard: None,
+            batches: Batches::default(),
+            sends_batches: self.common_protocol() >= BATCHES_PROTOCOL,
             pairs: 0,
             was_before: false,
         };
@@ -116,6 +124,8 @@ impl Cluster {
                 Box::pin(restore.take(section)).await?;
             }
         }
+        // A file that is cut short leaves its good part, so that a repetition has less to do.
+        Box::pin(restore.flush()).await?;
         match restore.header {
             Some(header) if reader.is_whole() => Ok(RestoredBackup {
                 backup: header.backup,
@@ -155,6 +165,8 @@ struct Restoring {
     format_1: Option<Collected>,
     /// Used if the number of shards differs.
     reshard: Option<Reshard>,
+    batches: Batches,
+    sends_batches: bool,
     pairs: u64,
     was_before: bool,
 }
@@ -235,14 +247,18 @@ impl Restoring {
                         let chunks = reshard.add(shard, pairs).map_err(unreadable)?;
                         self.send_all(chunks).await?;
                     }
-                    None => self.step(shard, Restore::Chunk { number, chunk }).await?,
+                    None => self.send_all(vec![NewChunk { shard, number, chunk }]).await?,
                 }
             }
             Section::End { .. } if self.reshard.is_some() => {}
-            Section::End { shard, sum } => self.step(shard, Restore::End { sum }).await?,
+            Section::End { shard, sum } => {
+                self.flush().await?;
+                self.step(shard, Restore::End { sum }).await?;
+            }
             Section::Trailer => {
                 if let Some(mut reshard) = self.reshard.take() {
                     self.send_all(reshard.finish().map_err(unreadable)?).await?;
+                    self.flush().await?;
                     for shard in self.shards() {
                         self.step(shard, Restore::End { sum: reshard.sum(shard) }).await?;
                     }
@@ -255,8 +271,29 @@ impl Restoring {
         Ok(())
     }
 
-    async fn send_all(&self, chunks: Vec<NewChunk>) -> Result<(), RestoreError> {
-        for NewChunk { shard, number, chunk } in chunks {
+    /// Some of the chunks may wait for [`Restoring::flush`].
+    async fn send_all(&mut self, chunks: Vec<NewChunk>) -> Result<(), RestoreError> {
+        for chunk in chunks {
+            if !self.batches.has_room_for(&chunk) {
+                self.flush().await?;
+            }
+            self.batches.add(chunk);
+        }
+        Ok(())
+    }
+
+    /// Sends the collected chunks to all shards at once.
+    async fn flush(&mut self) -> Result<(), RestoreError> {
+        let (batches, this) = (self.batches.take(), &*self);
+        let sent: Vec<_> = batches.into_iter().map(|(shard, batch)| this.send_batch(shard, batch)).collect();
+        try_join_all(sent).await.map(drop)
+    }
+
+    async fn send_batch(&self, shard: ShardId, chunks: Batch) -> Result<(), RestoreError> {
+        if let Some(header) = self.header.as_ref().filter(|_| self.sends_batches) {
+            return self.ask(shard, Ask::RestoreChunks { backup: header.backup, chunks }, STEP_WAIT).await.map(drop);
+        }
+        for (number, chunk) in chunks {
             self.step(shard, Restore::Chunk { number, chunk }).await?;
         }
         Ok(())
@@ -341,7 +378,11 @@ impl Restoring {
 
     async fn send(&self, backup: BackupId, shard: ShardId, step: Restore) -> Result<RestoreAnswer, RestoreError> {
         let wait = if step == Restore::Probe { PROBE_WAIT } else { STEP_WAIT };
-        let request = ShardRequest { group: GroupId(shard.0), ask: Ask::Restore { backup, step } };
+        self.ask(shard, Ask::Restore { backup, step }, wait).await
+    }
+
+    async fn ask(&self, shard: ShardId, ask: Ask, wait: Duration) -> Result<RestoreAnswer, RestoreError> {
+        let request = ShardRequest { group: GroupId(shard.0), ask };
         let declined = match self.router.ask_shard(request, wait).await? {
             Answer::Restore(RestoreAnswer::Declined(why)) => why,
             Answer::Restore(done) => return Ok(done),

@@ -10,7 +10,7 @@ use crate::replica::{
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_entity::SKIPPED_VERSIONS_MIN;
+use quorate_entity::{SKIPPED_VERSIONS_MIN, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
@@ -39,13 +39,28 @@ pub struct Pinned {
     entities: Mutex<Entities>,
 }
 
-/// The keys of all entities. They are collected in steps, so that no read takes long.
+/// All entities. They are collected in steps, so that no read takes long.
 struct Entities {
-    /// With the time of the last change; sorted when all are found.
-    found: Vec<(u64, Vec<u8>)>,
+    /// Sorted when all are found.
+    found: Vec<Found>,
     /// Where the search goes on; `None` at its end.
     next: Option<Vec<u8>>,
 }
+
+/// An entity, without its history. Entities are sent in another order than they are stored, so each further read of a
+/// record would load a block of the store.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Found {
+    changed_at_ms: u64,
+    key: Box<[u8]>,
+    /// The record without its state, which follows from the history in any version of the software.
+    record: Box<[u8]>,
+    /// Size of the record with its state.
+    bytes: usize,
+}
+
+/// Rows for a backup, each with the work of folding it in another cluster.
+type Rows = Vec<(Vec<u8>, Bytes, Folded)>;
 
 /// A place between two rows.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -78,11 +93,9 @@ impl Pinned {
             return part(Vec::new(), Some(&place));
         }
         let mut chunk = Chunk::default();
-        while let Some((start, end)) = range(place.range, &entities) {
-            let rows = self.state.scan(place.from.as_ref().unwrap_or(&start), &end, ROWS_PER_LOOK)?;
+        while let Some(rows) = self.rows(&place, &entities)? {
             let has_more = rows.len() == ROWS_PER_LOOK;
-            for (key, value) in rows {
-                let (value, folded) = portable(&self.state, &key, value)?;
+            for (key, value, folded) in rows {
                 let (may_end, next) = (may_end(&key), [key.as_slice(), &[0]].concat());
                 if !chunk.take(key, value, folded) {
                     return part(chunk.pairs, Some(&place));
@@ -101,6 +114,68 @@ impl Pinned {
         }
         part(chunk.pairs, None)
     }
+
+    /// The next rows of one range, up to [`ROWS_PER_LOOK`]. `None` after the last range.
+    fn rows(&self, Place { range, from }: &Place, entities: &Entities) -> Result<Option<Rows>, Error> {
+        let from = from.as_deref();
+        let Some(number) = range.checked_sub(ROWS.len()) else {
+            let (start, end) = ROWS[*range];
+            return self.scan(from.unwrap_or(start), end).map(Some);
+        };
+        let Some(entity) = entities.found.get(number / 2) else { return Ok(None) };
+        Ok(Some(match (number % 2, from) {
+            (0, _) => self.history(entity, from)?,
+            (_, None) => vec![self.record(entity)?],
+            (_, Some(_)) => Vec::new(),
+        }))
+    }
+
+    fn scan(&self, start: &[u8], end: &[u8]) -> Result<Rows, Error> {
+        let portable = |(key, value): (Vec<u8>, Bytes)| {
+            // The value of such a row is a position in this cluster's log.
+            let value = if key.starts_with(b"x") { Bytes::new() } else { value };
+            (key, value, Folded::default())
+        };
+        Ok(self.state.scan(start, end, ROWS_PER_LOOK)?.into_iter().map(portable).collect())
+    }
+
+    /// Reads a short history by its keys. A scan would load a block of every run of the store.
+    fn history(&self, entity: &Found, from: Option<&[u8]>) -> Result<Rows, Error> {
+        let ((start, end), (forgotten, version)) = (history_of(&entity.key), entity.versions()?);
+        let from = from.unwrap_or(&start);
+        if version.saturating_sub(forgotten) >= ROWS_PER_LOOK as u64 {
+            return self.scan(from, &end);
+        }
+        let mut rows = Vec::new();
+        for sequence in forgotten + 1..=version {
+            let key = [start.as_slice(), &sequence.to_be_bytes()].concat();
+            if key.as_slice() >= from
+                && let Some(event) = self.state.get(&key)?
+            {
+                rows.push((key, event, Folded::default()));
+            }
+        }
+        Ok(rows)
+    }
+
+    fn record(&self, entity: &Found) -> Result<(Vec<u8>, Bytes, Folded), Error> {
+        let (forgotten, version) = entity.versions()?;
+        let mut events = version.saturating_sub(forgotten);
+        // Its history has a gap, so the record does not tell the number.
+        if events >= SKIPPED_VERSIONS_MIN {
+            let (start, end) = history_of(&entity.key);
+            events = self.state.scan(&start, &end, FOLDED_EVENTS as usize + 1)?.len() as u64;
+        }
+        Ok((entity.key.to_vec(), Bytes::copy_from_slice(&entity.record), Folded { bytes: entity.bytes, events }))
+    }
+}
+
+impl Found {
+    /// The number of the last deleted event, and of the last event.
+    fn versions(&self) -> Result<(u64, u64), Error> {
+        let (version, forgotten, _at_ms, _state): (u64, u64, u64, Option<Versioned>) = decode(&self.record)?;
+        Ok((forgotten, version))
+    }
 }
 
 impl Entities {
@@ -108,26 +183,15 @@ impl Entities {
         let Some(from) = self.next.take() else { return Ok(()) };
         for (key, record) in state.scan(&from, b"f", ENTITIES_PER_LOOK)? {
             self.next = Some([key.as_slice(), &[0]].concat());
-            self.found.push((changed_at_ms(&record)?, key));
+            let (bytes, (record, _)) = (record.len(), without_state(&record)?);
+            let changed_at_ms = changed_at_ms(&record)?;
+            self.found.push(Found { changed_at_ms, key: key.into(), record: record[..].into(), bytes });
         }
         if self.next.is_none() {
             self.found.sort_unstable();
         }
         Ok(())
     }
-}
-
-/// The first and the last key of a range; `None` after the last range.
-fn range(number: usize, entities: &Entities) -> Option<(Vec<u8>, Vec<u8>)> {
-    let Some(number) = number.checked_sub(ROWS.len()) else {
-        let (start, end) = ROWS[number];
-        return Some((start.to_vec(), end.to_vec()));
-    };
-    let (_, record) = entities.found.get(number / 2)?;
-    Some(match number % 2 {
-        0 => history_of(record),
-        _ => (record.clone(), [record.as_slice(), &[0]].concat()),
-    })
 }
 
 /// The key range of the history that belongs to the key of an entity's record.
@@ -179,23 +243,4 @@ fn part(pairs: Pairs, next: Option<&Place>) -> Result<Part, Error> {
     let count = u32::try_from(pairs.len()).unwrap_or(u32::MAX);
     let chunk = if pairs.is_empty() { Bytes::new() } else { encode_chunk(&pairs).map_err(corrupt)? };
     Ok(Part { chunk, pairs: count, next: next.map(encode).transpose()? })
-}
-
-/// The part of a value that is valid in another cluster, and the work of folding it there.
-fn portable(state: &Overlay, key: &[u8], value: Bytes) -> Result<(Bytes, Folded), Error> {
-    match key.first() {
-        // The state follows from the history, in any version of the software.
-        Some(b'e') => {
-            let (record, mut events) = without_state(&value)?;
-            // Its history has a gap, so the record does not tell the number.
-            if events >= SKIPPED_VERSIONS_MIN {
-                let (start, end) = history_of(key);
-                events = state.scan(&start, &end, FOLDED_EVENTS as usize + 1)?.len() as u64;
-            }
-            Ok((record, Folded { bytes: value.len(), events }))
-        }
-        // The value is a position in this cluster's log.
-        Some(b'x') => Ok((Bytes::new(), Folded::default())),
-        _ => Ok((value, Folded::default())),
-    }
 }
