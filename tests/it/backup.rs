@@ -3,7 +3,7 @@
 mod salvage;
 mod stores;
 
-use futures::{StreamExt, future::join_all, stream};
+use futures::{FutureExt, StreamExt, future::join_all, stream};
 use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
     cluster::{
@@ -176,6 +176,15 @@ async fn take(cluster: &Cluster) -> Vec<u8> {
             Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_of_local_shards_lets_other_tasks_run() {
+    let cluster = start(1).await;
+    let mut parts = cluster.backup().await.expect("one node has a quorum").into_stream();
+    parts.next().await.expect("the header").expect("it is encoded");
+    assert!(parts.next().now_or_never().is_none(), "each chunk begins with a yield");
+    cluster.shutdown().await;
 }
 
 fn sections(file: &[u8]) -> Vec<Section> {

@@ -300,6 +300,8 @@ impl Reading {
             self.pins.keep_from(self.shard).await;
             self.kept = Instant::now();
         }
+        // A shard of this node answers without waiting. Its backup would keep heartbeats from running on this thread.
+        tokio::task::yield_now().await;
         let (id, part) = self.pins.part(self.shard, self.after.take()).await?;
         let mut bytes = match part.chunk.is_empty() {
             true => Bytes::new(),

@@ -21,7 +21,7 @@ const CHUNK_ENDS: u32 = 32;
 /// Number of rows read at once. Each may be an entity with a large state.
 const ROWS_PER_LOOK: usize = 16;
 /// Number of entities that are found in one step.
-const ENTITIES_PER_LOOK: usize = 4096;
+const ENTITIES_PER_LOOK: usize = 1024;
 /// Maximum size of the present states of one chunk's entities, in bytes. States that are folded in one step are written
 /// in one checkpoint.
 const FOLDED_BYTES: usize = 2 << 20;
