@@ -8,7 +8,7 @@ from pathlib import Path
 
 SHARDS_PER_NODE = 2
 CONNECTIONS_PER_NODE = 85
-# With more connections, the requests of a small machine wait longer than `http.write_timeout`.
+# With more connections, the requests of a small machine wait for many seconds.
 CONNECTIONS_MAX = 765
 
 # The name of each value, its heading in the table, and its format.
@@ -21,6 +21,7 @@ COLUMNS = [
     ("busiest_share", "busiest node", "{:.1%}"),
     ("busiest_ratio", "of an even share", "{:.2f}"),
     ("failed_requests", "failed requests", "{:,.0f}"),
+    ("other_cores", "other processes", "{:.0%}"),
     ("idle_cores", "idle", "{:.1%}"),
     ("forming_s", "forming", "{:.1f} s"),
     ("failover_s", "failover", "{:.2f} s"),

@@ -14,12 +14,13 @@ from local import Nodes
 from peers.common import until
 
 from scale.figures import Figures, Shape
-from scale.usage import Counters, cpu_seconds
+from scale.usage import Counters, cpu_seconds, other_cores
 
 PARTS = ["idle", "load", "failover"]
 # The time in which the work of the start ends, and the length of the measurement after it.
 SETTLE_SECONDS, IDLE_SECONDS = 2, 3
 WARMUP_SECONDS = 2
+LOAD_ATTEMPTS = 3
 KILLS = 3
 
 
@@ -34,7 +35,9 @@ class Plan:
 
 
 def measure(binary: Path, shape: Shape, plan: Plan) -> Figures:
-    nodes = Nodes(binary.resolve(), [f"cluster.shards={shape.shards}", *plan.settings], count=shape.nodes)
+    # Many nodes on few cores answer slowly, and an order that times out would be work without a result.
+    settings = [f"cluster.shards={shape.shards}", "http.write_timeout=9s", *plan.settings]
+    nodes = Nodes(binary.resolve(), settings, count=shape.nodes)
     with nodes:
         try:
             values = {"forming_s": form(nodes)}
@@ -78,22 +81,37 @@ def idle_cores(nodes: Nodes) -> float:
     return (sum(cpu_seconds(process.pid) for process in nodes.processes) - before) / (time.monotonic() - began)
 
 
-def under_load(nodes: Nodes, shape: Shape, plan: Plan) -> dict[str, float]:
+def start_load(nodes: Nodes, shape: Shape, plan: Plan) -> subprocess.Popen[str]:
+    """Returns `quorate bench` after its warm-up.
+
+    It gives up if an owner is lost while it creates the stock. That happens when a node waits for a core for longer
+    than `replication.election_max`."""
     urls = ",".join(nodes.url(i) for i in range(shape.nodes))
     command = [str(plan.generator.resolve()), "bench", "--url", urls, "--concurrency", str(shape.connections)]
     # One more second keeps the load up while the counters are read.
     command += ["--warmup", "0s", "--duration", f"{WARMUP_SECONDS + plan.seconds + 1}s", "--json", "-"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as load:
+    for _ in range(LOAD_ATTEMPTS):
+        load = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        nodes.running.append(load)
         assert load.stderr
         # It prints one line before it creates the stock, and then one after each second of load.
         notes = [load.stderr.readline() for _ in range(1 + WARMUP_SECONDS)]
-        before = counters(nodes)
-        time.sleep(plan.seconds)
-        rates = [now.since(then) for then, now in zip(before, counters(nodes), strict=True)]
-        report, later_notes = load.communicate()
+        if all(notes):
+            return load
+        load.communicate()
+        print(f"{shape}: the load did not start: {[note for note in notes if note][-1:]}", flush=True)
+    raise RuntimeError(f"the load did not start in {LOAD_ATTEMPTS} attempts")
+
+
+def under_load(nodes: Nodes, shape: Shape, plan: Plan) -> dict[str, float]:
+    load = start_load(nodes, shape, plan)
+    before = counters(nodes)
+    others = other_cores([load.pid, *(process.pid for process in nodes.processes)], plan.seconds)
+    rates = [now.since(then) for then, now in zip(before, counters(nodes), strict=True)]
+    report, notes = load.communicate()
     orders, cores = sum(rate.orders for rate in rates), sum(rate.cores for rate in rates)
     if load.returncode != 0 or orders == 0:
-        raise RuntimeError(f"the load failed, or confirmed no order in time:\n{''.join(notes)}{later_notes}")
+        raise RuntimeError(f"the load failed, or confirmed no order in time:\n{notes}")
     result = json.loads(report)
     if result["errors"]:
         print(f"{shape}: requests failed: {result['errors']}", flush=True)
@@ -106,6 +124,7 @@ def under_load(nodes: Nodes, shape: Shape, plan: Plan) -> dict[str, float]:
         "busiest_share": busiest,
         "busiest_ratio": busiest * shape.nodes,
         "failed_requests": result["failed"] + result["unanswered"],
+        "other_cores": others,
     }
 
 

@@ -1,5 +1,6 @@
 """The counters of a node's process, from Linux and from its metrics."""
 
+import os
 import re
 import time
 from contextlib import suppress
@@ -54,6 +55,19 @@ def cpu_seconds(pid: int) -> float:
     """The processor time of a process. /proc has it only in steps of 10 ms, which is too coarse for an idle node."""
     clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) computes it; Python lacks that function
     return time.clock_gettime(clock)
+
+
+def other_cores(pids: list[int], seconds: float) -> float:
+    """Waits for so many seconds. Returns the cores that were busy with anything but these processes meanwhile."""
+
+    def used() -> float:
+        user, nice, system, _, _, irq, softirq, steal = map(int, Path("/proc/stat").read_text().split()[1:9])
+        busy = (user + nice + system + irq + softirq + steal) / os.sysconf("SC_CLK_TCK")
+        return busy - sum(map(cpu_seconds, pids))
+
+    before = used()
+    time.sleep(seconds)
+    return max(0.0, (used() - before) / seconds)
 
 
 def switches_by_thread(pid: int) -> dict[str, int]:
