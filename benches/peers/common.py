@@ -37,6 +37,7 @@ class Servers:
         folder.mkdir(parents=True, exist_ok=True)
 
     def __enter__(self) -> "Servers":
+        os.sync()  # or the servers' fsyncs would wait for what a build has left unwritten
         return self
 
     def start(self, name: str, *command: str | Path, env: dict[str, str] | None = None, cwd: Path | None = None):
