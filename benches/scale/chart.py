@@ -1,6 +1,7 @@
 """Draws a panel for each main figure: python -m scale.chart FIGURES.json CHART.svg"""
 
 import sys
+from dataclasses import astuple
 from pathlib import Path
 
 from peers.chart import GREEN, RED, plt, save
@@ -21,7 +22,7 @@ COLORS = [GREEN, RED, "#3b6bb5", "#8a8a8a"]
 
 
 def draw(rows: list[Figures], path: Path) -> None:
-    shapes = list(dict.fromkeys(row.shape for row in rows))
+    shapes = sorted({row.shape for row in rows}, key=astuple)
     builds = list(dict.fromkeys(row.binary for row in rows))
     names = [name for name in PANELS if any(name in row.values for row in rows)]
     formats = {name: form for name, _, form in COLUMNS}
@@ -40,10 +41,10 @@ def draw(rows: list[Figures], path: Path) -> None:
         axes.set_xticks(range(len(shapes)), [f"{s.nodes}\n{s.shards}\n{s.connections}" for s in shapes], fontsize=8)
         axes.set_xlabel("nodes, shards, connections", fontsize=8)
         axes.set_yticks([])
-        axes.margins(y=0.15)
+        axes.margins(y=0.15 if len(builds) == 1 else 0.2 * len(builds))  # room for labels, and for the legend
         axes.spines[["top", "left", "right"]].set_visible(False)
         if number == 0 and len(builds) > 1:
-            axes.legend(fontsize=8, frameon=False)
+            axes.legend(fontsize=8, frameon=False, loc="upper left")
     save(figure, path)
 
 
