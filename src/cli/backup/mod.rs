@@ -122,8 +122,8 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
         output::note("warning: the backup is empty: its cluster had no data");
     }
     output::note(&format!(
-        "changes after {} are not in the backup: compare the card gateway's records with the payments since then \
-         (docs/backup.md, \"After a restore\")",
+        "changes after {} are not in the backup: unless its cluster was held, compare the card gateway's records with \
+         the payments since then (docs/backup.md, \"After a restore\")",
         summary.taken_at()
     ));
     Ok(())

@@ -89,6 +89,19 @@ async fn command_line_holds_the_cluster_and_status_shows_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn every_node_shows_a_hold_and_its_end_at_once() {
+    let shop = Shop::start(3).await;
+    for held in [true, false] {
+        set_held(&shop, held).await;
+        for node in 0..3 {
+            let status = shop.send_to(node, "GET", "/admin/v1/status").await_answer().await.is(200).body;
+            assert_eq!(status["hold"]["complete"].as_bool(), held.then_some(true), "{status}");
+        }
+    }
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn status_warns_of_more_nodes_than_the_shards_can_use() {
     for (shards, replicas, warnings) in [(2, 1, 1), (3, 1, 0), (1, 3, 0)] {
         let builder = Cluster::in_memory(3).configure(move |config| {

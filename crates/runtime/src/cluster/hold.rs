@@ -26,7 +26,7 @@ use std::time::Duration;
 const HOLD_PROTOCOL: u16 = 3;
 /// Time limit for one step in one shard, without the wait for jobs.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time limit for a node without replicas to learn of a hold.
+/// Time limit for a request about the status of a hold.
 const LOOK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum wait for the jobs in progress.
 pub const HOLD_WAIT_MAX: Duration = Duration::from_secs(600);
@@ -122,16 +122,26 @@ impl Cluster {
         status_of(&holds.collect::<Vec<_>>())
     }
 
-    /// Like [`Cluster::local_hold`], but a node without replicas asks the owner of one shard.
+    /// The hold, as the owners of the shards know it. Like [`Cluster::local_hold`] if they do not answer at once.
     pub async fn hold_status(&self) -> Option<HoldStatus> {
-        let has_replicas = self.node().hosts().into_iter().any(|host| host.group().id() != GroupId::CATALOG);
-        if has_replicas || self.shards().is_empty() || self.common_protocol() < HOLD_PROTOCOL {
-            return self.local_hold();
+        let local = self.local_hold();
+        let is_owner =
+            self.node().hosts().iter().any(|host| host.group().id() != GroupId::CATALOG && host.is_serving());
+        // An owner learns of a hold at once, so the usual case needs no request.
+        if local.is_none() && is_owner || self.shards().is_empty() || self.common_protocol() < HOLD_PROTOCOL {
+            return local;
         }
-        let router = self.node().router(LOOK_TIMEOUT).await.ok()?;
-        let hold = ask_shard(&router, ShardId(0), HoldAsk::Look, LOOK_TIMEOUT).await.ok()?;
-        status_of(&[(hold.stage, hold.since_ms)])
+        let Ok(router) = self.node().router(LOOK_TIMEOUT).await else { return local };
+        let known = match local {
+            Some(local) => local,
+            None => status_at_owners(&[ask_shard(&router, ShardId(0), HoldAsk::Look, LOOK_TIMEOUT).await.ok()?])?,
+        };
+        ask_all(&router, HoldAsk::Look, LOOK_TIMEOUT).await.map_or(Some(known), |shards| status_at_owners(&shards))
     }
+}
+
+fn status_at_owners(shards: &[HoldAnswer]) -> Option<HoldStatus> {
+    status_of(&shards.iter().map(|shard| (shard.stage, shard.since_ms)).collect::<Vec<_>>())
 }
 
 fn status_of(shards: &[(Stage, u64)]) -> Option<HoldStatus> {
