@@ -103,7 +103,7 @@ pub async fn write<E: Shown>(
     let Change { api, headers, conditions, value: command, .. } = change;
     let (entity, condition) = (api.cluster.entity::<E>(id), conditions.condition());
     let wait = prefer_wait(&headers, api.options.prefer_wait_max);
-    let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none() && !*QX_NO_SETTLE) {
+    let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
         Some((followers, wait)) => {
             let settling = entity.ask_and_settle(command, options, followers, wait).await;
             settling.map(|settling| (settling.answer, settling.events, settling.waited))
@@ -221,6 +221,3 @@ impl<E: Shown> Written<E> {
         }
     }
 }
-
-static QX_NO_SETTLE: std::sync::LazyLock<bool> =
-    std::sync::LazyLock::new(|| std::env::var_os("QX_NO_SETTLE").is_some());

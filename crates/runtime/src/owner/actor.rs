@@ -125,16 +125,11 @@ impl EntityActor {
         delivery: Delivery,
         may_have_woken: bool,
     ) -> Result<Box<Self>, String> {
-        let Delivery { request, mut sender, ticket } = delivery;
-        let _undecided = if let Sender::Outbox(tell) = &mut sender { tell.undecided.take() } else { None };
+        let Delivery { request, sender, ticket } = delivery;
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
         // Not a part of the worker's own span, which lasts as long as the session.
-        let span = if outbox::QX.no_span {
-            Span::none()
-        } else {
-            tracing::info_span!(parent: None, "command", entity = %key, trace_id)
-        };
+        let span = tracing::info_span!(parent: None, "command", entity = %key, trace_id);
         let trace = Traceparent::join(cause, &span);
         let code = Code::Decide(key.entity_type.clone());
         let call = session.machine.app_code().begin(&code, &key).await;
@@ -163,9 +158,6 @@ impl EntityActor {
             Step::AfterPending(then) => session.submitter.barrier(answer, then).await,
             Step::Propose { item, effects, pending_reply, marks } => {
                 answer.commit = tracing::debug_span!(parent: &span, "commit");
-                // Keeps the proposer waiting until the tells are counted themselves.
-                let has_tells = effects.iter().any(|effect| matches!(effect, Effect::Tell { .. }));
-                let _undelivered = has_tells.then(|| session.submitter.undecided.add());
                 if let Some(last_effect) = session.submitter.propose(item, answer, pending_reply, marks).await {
                     if let Some(trace) = trace {
                         session.outbox.traces.add(last_effect, effects.len(), trace);

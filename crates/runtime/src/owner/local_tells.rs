@@ -17,7 +17,7 @@
 //! [`super::outbox`].
 
 use super::{
-    outbox::{Pair, Permit, Pipeline, UndecidedTell},
+    outbox::{Pair, Permit, Pipeline},
     session::Session,
 };
 use crate::request::{CausalChain, CommandReply, Tell};
@@ -34,19 +34,16 @@ pub struct LocalTell {
     pipeline: Pipeline,
     is_settled: bool,
     permit: Option<Permit>,
-    /// The receiver takes it, and drops it after its proposal.
-    pub undecided: Option<UndecidedTell>,
 }
 
 impl LocalTell {
     /// Passes a tell that has entered `pipeline` to its receiver.
     pub fn send(session: &Arc<Session>, pair: Pair, tell: Tell, pipeline: Pipeline, permit: Permit) {
         let (number, permit) = (tell.number, Some(permit));
-        let undecided = Some(session.submitter.undecided.add());
         let request = tell.into_request(pair.to.clone(), session.group_id, 0);
         session.tell(
             request,
-            Self { session: Arc::downgrade(session), pair, number, pipeline, is_settled: false, permit, undecided },
+            Self { session: Arc::downgrade(session), pair, number, pipeline, is_settled: false, permit },
         );
     }
 

@@ -18,13 +18,11 @@ mod lanes;
 mod pipeline;
 mod room;
 mod settling;
-mod undecided;
 
 pub use batch::BatchedTell;
 pub use lanes::Pair;
 pub use pipeline::Pipeline;
 pub use room::{Claim, has_room};
-pub use undecided::{Undecided, UndecidedTell};
 
 use super::{
     session::Session,
@@ -149,9 +147,6 @@ pub fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) -> impl Future
                 }
             }
             deliveries.send(&session);
-            if QX.linger_ms > 0 && session.options.tells_in_flight - outbox.window.available_permits() > 8 {
-                tokio::time::sleep(Duration::from_millis(QX.linger_ms)).await;
-            }
         }
     }
 }
@@ -204,11 +199,7 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         }
         if numbers.len() < DONE_MAX {
             // Later deliveries do not wake this task.
-            _ = tokio::time::timeout(
-                NOTE_AFTER + Duration::from_millis(QX.note_ms),
-                session.outbox.room_wanted.notified(),
-            )
-            .await;
+            _ = tokio::time::timeout(NOTE_AFTER, session.outbox.room_wanted.notified()).await;
             let room = DONE_MAX - numbers.len();
             numbers.extend(std::iter::from_fn(|| delivered.try_recv().ok()).take(room));
         }
@@ -222,25 +213,3 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
         numbers.clear();
     }
 }
-
-/// The values of the switches for measurements.
-pub struct Switches {
-    pub no_size: bool,
-    pub no_gate: bool,
-    pub no_span: bool,
-    pub no_batch: bool,
-    pub note_ms: u64,
-    pub linger_ms: u64,
-}
-
-pub static QX: std::sync::LazyLock<Switches> = std::sync::LazyLock::new(|| {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    Switches {
-        no_gate: number("QX_NO_GATE").is_some(),
-        no_size: number("QX_NO_SIZE").is_some(),
-        no_span: number("QX_NO_SPAN").is_some(),
-        no_batch: number("QX_NO_BATCH").is_some(),
-        note_ms: number("QX_NOTE_MS").unwrap_or(0),
-        linger_ms: number("QX_TELL_LINGER_MS").unwrap_or(0),
-    }
-});

@@ -8,7 +8,7 @@ use super::{
     cut::Pause,
     host::OwnerLost,
     local_tells::LocalTell,
-    outbox::{BatchedTell, Undecided},
+    outbox::BatchedTell,
 };
 use crate::{
     replica::{
@@ -102,7 +102,6 @@ pub struct Submitter {
     queue: mpsc::Sender<Work>,
     /// The last effect number that the items in the queue use up.
     last_effect: Arc<Mutex<u64>>,
-    pub undecided: Undecided,
 }
 
 /// An encoded item, with its [`Item::effect_numbers`] and [`Item::is_empty`].
@@ -190,24 +189,21 @@ impl Proposer {
     pub fn start(self, stop: tokio_util::sync::CancellationToken) -> Submitter {
         let (queue, rx) = mpsc::channel(QUEUE_MAX);
         let last_effect = Arc::new(Mutex::new(self.session.last_effect));
-        let undecided = Undecided::default();
-        let submitter = Submitter { queue, last_effect, undecided: undecided.clone() };
         self.tasks.clone().spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = self.run(rx, undecided) => {}
+                () = self.run(rx) => {}
             }
         });
-        submitter
+        Submitter { queue, last_effect }
     }
 
-    async fn run(self, mut queue: mpsc::Receiver<Work>, undecided: Undecided) {
+    async fn run(self, mut queue: mpsc::Receiver<Work>) {
         let proposer = Arc::new(self);
         let slots = Arc::new(Semaphore::new(proposer.options.entries_in_flight));
         let (_, mut tail): (_, Tail) = watch::channel(Some(true));
         let mut held_over = None;
         let mut number = 0;
-        let inline = std::env::var_os("QX_FINISH_INLINE").is_some();
         loop {
             let first = match held_over.take() {
                 Some(work) => work,
@@ -224,7 +220,6 @@ impl Proposer {
             // Let other tasks that are ready submit their items first. Under load, that makes entries larger. Otherwise
             // it costs nothing.
             quorate_net::yielding::yield_now().await;
-            undecided.wait().await;
             let (mut pack, works) = proposer.gather(first, &mut queue, &mut held_over);
             let (done, next_tail) = watch::channel(None);
             let before = std::mem::replace(&mut tail, next_tail);
@@ -246,17 +241,12 @@ impl Proposer {
                 }
             };
             let proposer = proposer.clone();
-            let tasks = proposer.tasks.clone();
-            let finish = async move {
+            proposer.tasks.clone().spawn(async move {
                 if !proposer.finish(proposed, works, before, done).await {
                     proposer.lost.tell();
                 }
                 drop(slot);
-            };
-            match inline {
-                true => finish.await,
-                false => drop(tasks.spawn(finish)),
-            }
+            });
         }
     }
 

@@ -43,7 +43,7 @@ pub(crate) async fn until_committed<E: Entity>(
 ) {
     let wait = (deadline.saturating_duration_since(Instant::now()) / 2).min(TOLD_WAIT);
     let commits: Vec<_> = skus.map(|sku| one(cluster, owner, sku, deadline)).collect();
-    if *QX_NO_SETTLE || !cluster.entity::<E>(id).until_told(version, Stock::TYPE, wait).await {
+    if !cluster.entity::<E>(id).until_told(version, Stock::TYPE, wait).await {
         join_all(commits).await;
     }
 }
@@ -61,6 +61,3 @@ async fn one(cluster: &Cluster, owner: &Owner, sku: &str, deadline: Instant) {
         }
     }
 }
-
-static QX_NO_SETTLE: std::sync::LazyLock<bool> =
-    std::sync::LazyLock::new(|| std::env::var_os("QX_NO_SETTLE").is_some());

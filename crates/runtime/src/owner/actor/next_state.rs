@@ -62,7 +62,7 @@ impl EntityActor {
             return Ok(());
         }
         let forgets = change.base_version > 0 && change.effects.contains(&Effect::ForgetHistory);
-        if !forgets && (crate::owner::outbox::QX.no_size || !self.size.is_due(bytes)) {
+        if !forgets && !self.size.is_due(bytes) {
             self.entity_type.evolve_decided(&mut self.state, events).expect(SAME_TYPE);
             self.size.changed_bytes += bytes;
             return Ok(());

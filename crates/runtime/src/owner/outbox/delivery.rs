@@ -93,7 +93,7 @@ impl Front {
         let is_traced = self.tells.len() == 1
             && first.traceparent.is_some_and(|trace| trace.sampled)
             && tracing::span_enabled!(tracing::Level::DEBUG);
-        first.chain.length <= session.options.chain_max && !is_traced && !super::QX.no_batch
+        first.chain.length <= session.options.chain_max && !is_traced
     }
 
     /// Delivers the tells through the pipeline, or else the first one alone.
