@@ -115,24 +115,6 @@ fn multi_threaded() -> Result<tokio::runtime::Runtime, Failure> {
     if is_single_core && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         builder.worker_threads(2);
     }
-    if let Some(micros) = std::env::var("QX_LAZY_US").ok().and_then(|micros| micros.parse().ok()) {
-        static AWAKE: parking_lot::Mutex<usize> = parking_lot::Mutex::new(0);
-        static ALL_PARKED: parking_lot::Condvar = parking_lot::Condvar::new();
-        builder.on_thread_unpark(move || {
-            let mut awake = AWAKE.lock();
-            if *awake > 0 {
-                ALL_PARKED.wait_for(&mut awake, std::time::Duration::from_micros(micros));
-            }
-            *awake += 1;
-        });
-        builder.on_thread_park(|| {
-            let mut awake = AWAKE.lock();
-            *awake = awake.saturating_sub(1);
-            if *awake == 0 {
-                ALL_PARKED.notify_one();
-            }
-        });
-    }
     builder.enable_all().build().map_err(no_runtime)
 }
 

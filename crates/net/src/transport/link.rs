@@ -158,12 +158,8 @@ impl Link {
     /// Sends queued frames until the link closes. It yields between two batches, so that under load many frames gather
     /// in the next one. On an idle link, a frame is sent at once.
     pub async fn send_loop(self: Arc<Self>) {
-        let mode = std::env::var("QX_LINK_YIELD").unwrap_or_default();
         loop {
             self.wake.notified().await;
-            if mode == "before" {
-                crate::yielding::yield_now().await;
-            }
             loop {
                 let batch = {
                     let mut state = self.state.lock();
@@ -177,9 +173,7 @@ impl Link {
                     break;
                 }
                 self.room.notify_waiters();
-                if mode.is_empty() {
-                    crate::yielding::yield_now().await;
-                }
+                crate::yielding::yield_now().await;
             }
         }
     }

@@ -20,7 +20,7 @@ pub(crate) mod log_store;
 pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod options;
-pub(crate) mod pacing;
+mod pacing;
 pub(crate) mod quiet;
 pub(crate) mod read_barrier;
 pub(crate) mod replicas;

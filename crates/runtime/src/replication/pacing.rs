@@ -20,20 +20,15 @@ use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, LazyLock},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{sync::watch, time::Instant};
 
 /// Time between two flushes. A follower learns of entries and commits at most this late.
-static FLUSH_INTERVAL: LazyLock<Duration> = LazyLock::new(|| Duration::from_millis(switch("QX_FLUSH_MS", 25)));
-static SPARES: LazyLock<bool> = LazyLock::new(|| switch("QX_SPARES", 1) == 1);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(25);
 /// A larger request does not wait for a flush, so that a follower can catch up at full speed.
 const HELD_BYTES_MAX: usize = 16 << 10;
-
-pub(crate) fn switch(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
-}
 
 type Request = AppendEntriesRequest<Types>;
 
@@ -73,7 +68,7 @@ impl Pacing {
         state.acknowledged.remove(&follower);
         let has_it = |voter: &&u64| state.acknowledged.get(&NodeId(**voter)).is_some_and(|theirs| *theirs >= last);
         // The leader is the remaining member of the quorum.
-        let is_spare = *SPARES && matches!(voters, [set] if set.iter().filter(has_it).count() >= set.len() / 2);
+        let is_spare = matches!(voters, [set] if set.iter().filter(has_it).count() >= set.len() / 2);
         state.acknowledged.insert(follower, last);
         _ = if is_spare { state.spare.insert(follower) } else { state.spare.remove(&follower) };
     }
@@ -106,13 +101,13 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
         let is_spare = self.pacing.0.lock().spare.contains(&self.follower);
         if self.had_entries && !is_spare {
             // The commit of those entries can travel with the next ones. The log exists as long as its replica.
-            let flush = self.pacing.next_multiple(*FLUSH_INTERVAL);
+            let flush = self.pacing.next_multiple(FLUSH_INTERVAL);
             let _ = tokio::time::timeout_at(flush, self.appended.changed()).await;
         }
         self.appended.mark_unchanged();
         let mut request = self.requests.next().await?;
         if is_spare && request.entries.iter().map(weight).sum::<usize>() <= HELD_BYTES_MAX {
-            tokio::time::sleep_until(self.pacing.next_multiple(*FLUSH_INTERVAL)).await;
+            tokio::time::sleep_until(self.pacing.next_multiple(FLUSH_INTERVAL)).await;
             // Each request of a stream continues where the one before it ends.
             if let Some(Some(later)) = self.requests.next().now_or_never() {
                 request.entries.extend(later.entries);
