@@ -57,13 +57,13 @@ def test_a_queue_shows_its_worker_and_the_task_that_it_hands_back(app, queue, st
 
 
 def test_generated_keys_begin_with_the_prefix_that_the_cluster_names(app, queue, monkeypatch):
-    keys, send = [], app.sync.caller.send
+    keys, send = [], app.sync.caller.request
 
     def recording(*args, headers, **kwargs):
         keys.append(headers["idempotency-key"])
         return send(*args, headers=headers, **kwargs)
 
-    monkeypatch.setattr(app.sync.caller, "send", recording)
+    monkeypatch.setattr(app.sync.caller, "request", recording)
     ids = {app.send_task("mail", queue=queue, idempotency_key=key).id for key in (None, None, queue)}
     assert len(ids) == 3
     assert (queue in keys[0], queue in keys[1], keys[2]) == (False, True, queue)
