@@ -57,6 +57,7 @@ install_programs() {
     need cc:build-essential make:make curl:curl git:git nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy \
         chromium:chromium npm:npm
     python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3 python3-venv
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql
     need_prometheus
     need_cargo_deny
 }

@@ -205,6 +205,17 @@ tests:
       - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="QuorateDiskFull"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
+  - name: QuoratePurgeFailing
+    interval: 1m
+    input_series:
+      # Purges fail from the 10th minute on, and one succeeds in the 60th.
+      - { series: 'quorate_purges_total{job="quorate", instance="a", outcome="failed"}', values: "0x9 1x9 2x60" }
+      - { series: 'quorate_purges_total{job="quorate", instance="a", outcome="done"}', values: "0x59 1x20" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 39m, exp_samples: [] }
+      - { expr: *firing, eval_time: 41m, exp_samples: [{ labels: '{alertname="QuoratePurgeFailing"}', value: 1 }] }
+      - { expr: *firing, eval_time: 61m, exp_samples: [] }
+
   - name: QuorateOpenFiles
     interval: 1m
     input_series:

@@ -161,6 +161,17 @@ groups:
           summary: "The disk of {{ $labels.instance }} is full, and the node takes no writes"
           runbook: docs/operations.md#quoratediskfull
 
+      - alert: QuoratePurgeFailing
+        # With the default `storage.purge_after`, a node repeats a failed purge within 6 hours.
+        expr: >
+          increase(quorate_purges_total{outcome="failed"}[6h]) > 0
+          unless ignoring (outcome) increase(quorate_purges_total{outcome="done"}[6h]) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot remove deleted data from its files"
+          runbook: docs/operations.md#quoratepurgefailing
+
       - alert: QuorateOpenFiles
         expr: process_open_fds{job="quorate"} / process_max_fds > 0.8
         for: 5m

@@ -9,6 +9,14 @@
 #
 # Without access tokens administration is for requests from inside of a node's container. docker-compose.secure.yml adds
 # tokens and certificates.
+#
+# The profile `sql` adds a copy in PostgreSQL, on 127.0.0.1:5432 (docs/sql.md):
+#
+#   export POSTGRES_PASSWORD=$(openssl rand -hex 16)      # keep it: the database takes it only at its first start
+#   docker compose -f cluster-config/docker-compose.yml --profile sql up --detach
+#   docker compose -f cluster-config/docker-compose.yml exec postgres psql -U quorate -c 'TABLE orders'
+#
+# It turns the feed on, and then the cluster is not empty: restore a backup before you add the profile.
 
 x-node: &node
   image: quorate:local
@@ -66,8 +74,48 @@ services:
       - ./grafana-dashboard.json:/var/lib/grafana/dashboards/quorate.json:ro
     restart: unless-stopped
 
+  postgres:
+    profiles: [sql]
+    image: postgres:17
+    environment: { POSTGRES_USER: quorate, POSTGRES_PASSWORD: "${POSTGRES_PASSWORD:-}" }
+    ports: ["127.0.0.1:5432:5432"]
+    volumes: ["postgres:/var/lib/postgresql/data"]
+    restart: unless-stopped
+  # Turns the feed on, and ends. It shares the network of n1, because that is administration.
+  feed:
+    profiles: [sql]
+    image: curlimages/curl:8.15.0
+    network_mode: service:n1
+    command:
+      - --fail-with-body
+      - --retry
+      - "30"
+      - --retry-delay
+      - "2"
+      - --retry-all-errors
+      - --request
+      - PUT
+      - --json
+      - '{"types": ["order", "payment", "stock", "document"]}'
+      - http://127.0.0.1:8080/admin/v1/feed
+  mirror:
+    profiles: [sql]
+    image: quorate:local
+    command: [mirror, --url, "http://n1:8080,http://n2:8080,http://n3:8080", --to, "postgresql://quorate@postgres/quorate"]
+    environment: { PGPASSWORD: "${POSTGRES_PASSWORD:-}" }
+    depends_on:
+      postgres: { condition: service_started }
+      feed: { condition: service_completed_successfully }
+    # The image's check is for a node.
+    healthcheck: { disable: true }
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    restart: unless-stopped
+
 volumes:
   n1:
   n2:
   n3:
   prometheus:
+  postgres:

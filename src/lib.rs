@@ -59,6 +59,7 @@
 //! | `quorate_http` | the HTTP interface of a node |
 //! | `quorate_work` | tasks, schedules and documents for programs in any language, an app on all of this |
 //! | `quorate_shop` | orders, payments and stock, an app on all of this |
+//! | `quorate_erasure` | requests that remove a person from the entities of both apps |
 //! | `quorate_grpc` | gRPC for tasks, documents and orders |
 //! | `quorate_backup` | stores of backups, and their schedule |
 //! | `quorate_chaos` | fault injection: a cluster of real processes under load, and the checks of its guarantees |
@@ -78,6 +79,8 @@ pub mod cli;
 pub mod cluster;
 pub mod config;
 mod deprecated;
+#[cfg(feature = "http")]
+mod erasure;
 mod format_1;
 pub mod prelude;
 #[cfg(feature = "shop")]
@@ -93,7 +96,7 @@ pub use cluster::{
 };
 pub use config::Config;
 pub use deprecated::root::*;
-pub use entity::{Context, Decision, Draft, Effect, Entity};
+pub use entity::{Context, Decision, Draft, Effect, Entity, Published};
 #[cfg(feature = "shop")]
 pub use quorate_client::outbound;
 pub use quorate_entity as entity;
@@ -111,3 +114,8 @@ struct Guide;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/testing-entities.md")]
 struct TestingEntities;
+
+/// Compiles the Rust block of the page about the feed.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/feed.md")]
+struct FeedGuide;

@@ -34,12 +34,13 @@ def main() -> None:
 def measure_all(args: argparse.Namespace, stored: Path) -> list[Figures]:
     """Stores the figures after each cluster, so that a failure loses none."""
     plan = Plan(generator=args.binary[0], parts=args.only, seconds=args.seconds, settings=args.set)
+    builds = [(binary, has_feed) for binary in args.binary for has_feed in ([False, True] if args.feed else [False])]
     runs = []
     for turn in range(args.rounds):
         for shape in args.shapes:
             # The builds run in reverse order in every second round.
-            for binary in args.binary if turn % 2 == 0 else args.binary[::-1]:
-                runs.append(measure(binary, shape, plan))
+            for binary, has_feed in builds if turn % 2 == 0 else builds[::-1]:
+                runs.append(measure(binary, shape, plan, has_feed))
                 print(runs[-1].summary(), flush=True)
                 figures.write(stored, runs)
     return runs
@@ -56,6 +57,7 @@ def arguments() -> argparse.Namespace:
     add("--seconds", type=int, default=8, help="length of the measurement under load")
     add("--rounds", type=int, default=1, help="the table has the medians")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="as of quorate node")
+    add("--feed", action="store_true", help="measure each build with the feed of changes on, too")
     add("--folder", type=Path, default=ROOT / "target/scale", help="for the results")
     add("--join", type=Path, nargs="+", metavar="FIGURES.json", help="measure nothing, and report these runs as one")
     add("--no-chart", action="store_true", help="the chart needs matplotlib, which is installed from PyPI")

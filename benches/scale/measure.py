@@ -22,6 +22,7 @@ SETTLE_SECONDS, IDLE_SECONDS = 2, 3
 WARMUP_SECONDS = 2
 LOAD_ATTEMPTS = 3
 KILLS = 3
+FEED_TYPES = ["order", "payment", "stock"]
 
 
 @dataclass(frozen=True)
@@ -34,7 +35,7 @@ class Plan:
     settings: list[str]
 
 
-def measure(binary: Path, shape: Shape, plan: Plan) -> Figures:
+def measure(binary: Path, shape: Shape, plan: Plan, has_feed: bool) -> Figures:
     # Many nodes on few cores answer slowly, and an order that times out would be work without a result.
     settings = [f"cluster.shards={shape.shards}", "http.write_timeout=9s", *plan.settings]
     nodes = Nodes(binary.resolve(), settings, count=shape.nodes)
@@ -42,6 +43,8 @@ def measure(binary: Path, shape: Shape, plan: Plan) -> Figures:
         try:
             values = {"forming_s": form(nodes)}
             until("every shard is with its preferred owner", lambda: is_balanced(nodes))
+            if has_feed:
+                turn_feed_on(nodes)
             if "idle" in plan.parts:
                 values["idle_cores"] = idle_cores(nodes)
             if "load" in plan.parts:
@@ -56,7 +59,7 @@ def measure(binary: Path, shape: Shape, plan: Plan) -> Figures:
             for process in nodes.running:
                 process.kill()
     shutil.rmtree(nodes.folder)
-    return Figures(str(binary), shape, values)
+    return Figures(f"{binary} with the feed" if has_feed else str(binary), shape, values)
 
 
 def form(nodes: Nodes) -> float:
@@ -64,6 +67,12 @@ def form(nodes: Nodes) -> float:
     nodes.start_all()
     nodes.all_shards_owned()
     return time.monotonic() - began
+
+
+def turn_feed_on(nodes: Nodes) -> None:
+    status, answer = nodes.call(0, "PUT", "/admin/v1/feed", {"types": FEED_TYPES}, timeout=30)
+    if status != 200:
+        raise RuntimeError(f"the feed was not turned on: {answer}")
 
 
 def is_balanced(nodes: Nodes) -> bool:

@@ -54,12 +54,17 @@ pub(super) enum Command {
     DeadLetters(DeadLetters),
     /// Stop all writes, timers and jobs of the cluster, or let them go on; reads and backups still work
     Hold(Hold),
+    /// Remove a person from orders, payments, documents and tasks; amounts stay
+    Erase(super::erase::Erase),
     /// Write a consistent backup of the whole cluster to a file
     Backup(Backup),
     /// Restore a backup into a new cluster
     Restore(Restore),
     /// Write a backup from the data directory of one stopped node, and say what may be missing
     Salvage(Salvage),
+    /// Keep a copy of orders, payments, stock and documents in PostgreSQL, for queries in SQL
+    #[cfg(feature = "mirror")]
+    Mirror(super::mirror::Mirror),
     /// Check a configuration file, or show the configuration in effect
     Config(Config),
     /// Create certificates: an authority, one for the links of each node, and one for HTTPS
@@ -422,11 +427,15 @@ pub(super) struct BackupSource {
   quorate restore s3://shop-backups/quorate --cluster 0c5c1bd0      if the store has the backups of several clusters
 Restores into a NEW cluster without data. The number of its shards may differ. Checks the whole backup before it
 sends anything. The cluster serves no requests until the restore is complete. To continue after an
-interruption, repeat the command. Make sure that the old cluster never runs again: both would send the same effects."
+interruption, repeat the command. Make sure that the old cluster never runs again: both would send the same effects.
+Then it repeats the erasures that the backup lacks, from the record in the store. A file has no such record."
 )]
 pub(super) struct Restore {
     #[command(flatten)]
     pub source: BackupSource,
+    /// The store with the record of erasures (`backup.to`), if the backup is not in it
+    #[arg(long, value_name = "STORE")]
+    pub erasures: Option<String>,
     #[command(flatten)]
     pub operator: Operator,
 }
@@ -700,7 +709,7 @@ pub(super) enum ChaosNetwork {
     Namespace,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     // Uses humantime through humantime_serde, which avoids a direct dependency.
     let value = serde_json::Value::String(text.to_owned());
     humantime_serde::deserialize(value).map_err(|_| "write a number with a unit, as in 500ms, 10s or 2m".into())

@@ -4,10 +4,11 @@
 //! ```text
 //! main ─▶ args (clap) ─┬─ node ──▶ config ─▶ cluster + HTTP interface, until a signal
 //!                      ├─ dev ───▶ N × `quorate node`, watched
-//!                      ├─ status, ready, members, leave, remove, hold, shards, entity, tasks, queues, sagas, dead-letters
+//!                      ├─ status, ready, members, leave, remove, hold, erase, shards, entity, tasks, queues, sagas, …
 //!                      │     └─▶ http ─▶ a running node
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
 //!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
+//!                      ├─ mirror ─▶ the feed of running nodes ─▶ PostgreSQL
 //!                      ├─ config check | show
 //!                      ├─ certs init | node ─▶ PEM files
 //!                      ├─ verify ─▶ receipts compared with every replica
@@ -28,9 +29,12 @@ mod chaos;
 mod config;
 mod credentials;
 mod dev;
+mod erase;
 mod failure;
 mod hold;
 mod leave;
+#[cfg(feature = "mirror")]
+mod mirror;
 mod node;
 mod open_files;
 mod operator;
@@ -89,9 +93,12 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Sagas(args) => single_threaded()?.block_on(tasks::sagas(&args)),
         Command::DeadLetters(args) => single_threaded()?.block_on(tasks::dead_letters(&args.command)),
         Command::Hold(args) => single_threaded()?.block_on(hold::run(&args)),
+        Command::Erase(args) => single_threaded()?.block_on(erase::run(&args)),
         Command::Backup(args) => single_threaded()?.block_on(backup::backup(&args)),
         Command::Restore(args) => single_threaded()?.block_on(backup::restore(&args)),
         Command::Salvage(args) => backup::salvage(&args),
+        #[cfg(feature = "mirror")]
+        Command::Mirror(args) => single_threaded()?.block_on(mirror::run(args)),
         Command::Config(args) => config::run(&args),
         Command::Certs(args) => certs::run(&args),
         Command::Verify(args) => single_threaded()?.block_on(verify::run(&args)),

@@ -69,6 +69,12 @@ impl Builder {
         self.map(|runtime| runtime.entity::<E>())
     }
 
+    /// Registers an entity type, and lets the feed of changes show it. [`Cluster::set_feed`] chooses the types that it
+    /// does show. Do the same on every node.
+    pub fn publish<E: quorate_entity::Published>(self) -> Self {
+        self.map(|runtime| runtime.publish::<E>())
+    }
+
     /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
     /// that can be decoded, its output any type that can be encoded; `Vec<u8>` is passed unchanged. The handler's
     /// queue sets the concurrency, rate and retries: see [`Builder::task_queue`].
@@ -202,6 +208,8 @@ impl Builder {
         for register in std::mem::take(&mut parts.at_start) {
             runtime = register(runtime, &parts.config)?;
         }
+        #[cfg(feature = "http")]
+        let runtime = crate::erasure::register(runtime, &parts.config)?;
         Ok(Self { runtime, parts })
     }
 

@@ -2,15 +2,16 @@
 
 use super::{
     AppCluster, AskError, Builder, Consistency, CutLink, DeadLetterStatus, EffectId, EntityRef, EntityStatus,
-    Environment, FaultError, FaultSwitch, Feed, Finding, Held, HoldError, HoldStatus, Idempotency, Listed, Listing,
-    MemberStatus, Network, NodeStatus, OwnerService, Page, Phase, Receipt, ReceiptStatus, Removal, RemoveError,
-    ResolveError, Resolved, ShardHash, ShardStatus, TaskStatus, Unavailable,
+    Environment, FaultError, FaultSwitch, Feed, FeedError, FeedSettings, FeedStatus, Finding, Held, HoldError,
+    HoldStatus, Idempotency, Listed, Listing, MemberStatus, Network, NodeStatus, OwnerService, Page, Phase, Receipt,
+    ReceiptStatus, Removal, RemoveError, ResolveError, Resolved, ShardFeed, ShardHash, ShardStatus, TaskStatus,
+    Unavailable,
     backup::{Backup, Lineage, RestoreError, RestoredBackup},
 };
 use crate::config::Config;
 use bytes::Bytes;
 use futures::Stream;
-use quorate_entity::{Entity, NodeId};
+use quorate_entity::{Entity, NodeId, ShardId};
 use std::{collections::BTreeMap, convert::Infallible, fmt::Display, ops::Deref, path::PathBuf, time::Duration};
 use tokio::sync::watch;
 
@@ -92,6 +93,22 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Vec<S::Reply>, Unavailable> {
         self.0.ask_owners::<S>(request, timeout).await
+    }
+
+    /// Chooses the types in the feed of changes: see [`Builder::publish`]. Every change that is committed after the call
+    /// is in the feed. Without types, it turns the feed off.
+    pub async fn set_feed(&self, settings: FeedSettings) -> Result<FeedStatus, FeedError> {
+        self.0.set_feed(settings).await
+    }
+
+    /// The settings of the feed of changes, and its bounds in each shard.
+    pub async fn feed_status(&self) -> Result<FeedStatus, Unavailable> {
+        self.0.feed_status().await
+    }
+
+    /// The committed changes of one shard.
+    pub fn shard_feed(&self, shard: ShardId) -> ShardFeed {
+        self.0.shard_feed(shard)
     }
 
     /// The cluster's time, which entities see, in milliseconds since the Unix epoch.

@@ -16,13 +16,15 @@ pub(super) struct Mounted {
     has_shop: bool,
     #[cfg(feature = "work")]
     has_work: bool,
+    /// Absent if nothing can be erased.
+    erasures: Option<App>,
 }
 
 impl Mounted {
     /// The routes of an included app follow its entities, so it does not matter which function has registered them.
-    #[cfg_attr(not(any(feature = "shop", feature = "work")), expect(unused_variables, reason = "no app is included"))]
     pub fn new(runtime: &AppBuilder, config: Config, own: App) -> Self {
         Self {
+            erasures: crate::erasure::app(runtime, &config),
             config,
             own,
             #[cfg(feature = "shop")]
@@ -39,6 +41,7 @@ impl Mounted {
             self.has_shop.then(|| quorate_shop::app(&self.config.gateway)),
             #[cfg(feature = "work")]
             self.has_work.then(quorate_work::app),
+            self.erasures.clone(),
         ];
         apps.into_iter().flatten()
     }

@@ -69,6 +69,9 @@ pub struct Config {
     /// The card gateway behind payments.
     #[cfg(feature = "shop")]
     pub gateway: quorate_shop::gateway::Options,
+    /// The retention of orders, payments and the histories of stocks.
+    #[cfg(feature = "shop")]
+    pub shop: quorate_shop::Options,
     /// Requests to card gateways and webhook receivers.
     #[cfg(feature = "shop")]
     pub outbound: quorate_client::outbound::Options,

@@ -16,7 +16,7 @@ pub(super) fn check(config: &Config, sources: &Sources) -> Result<(), Error> {
     #[cfg(feature = "http")]
     let invalid = invalid.chain(config.http.problems());
     #[cfg(feature = "shop")]
-    let invalid = invalid.chain(config.gateway.problems());
+    let invalid = invalid.chain(config.gateway.problems()).chain(config.shop.retention.problems());
     let mut refused = Vec::new();
     for Invalid { keys, what, fix } in invalid {
         checker.refuse(&keys, what, fix);

@@ -98,10 +98,13 @@ async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
     let mut cluster = Some(Cluster::start_with(3, &["--set", &to, "--set", "backup.every=1s"]).await);
     let node = |index: usize| cluster.as_ref().expect("it runs").node(index);
     assert_eq!(node(0).put("/v1/inventory/mug", &json!({"on_hand": 7})).await.status, 200);
+    assert_eq!(node(0).put("/v1/documents/carts/ada", &json!({})).await.status, 201);
     let listed = || async { list(&store).await.len() };
-    // A backup in progress may predate the stock change. The next one cannot.
+    // A backup in progress may predate these changes. The next one cannot.
     let before = listed().await;
     wait_until("there are two more backups", PATIENCE, || async { listed().await >= before + 2 }).await;
+    let with_cart = list(&store).await[0]["name"].as_str().expect("a name").to_owned();
+    succeed(&["erase", "--document", "carts/ada", "--url", &node(0).url]).await;
     let shards = node(0).http_get("/admin/v1/shards").await.json();
     let owner = shards["data"][0]["owner"].as_u64().expect("an owner") as usize - 1;
     node(owner).kill9();
@@ -112,9 +115,10 @@ async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
     let verified = run(&["backup", "verify", &store]).await;
     assert_eq!(verified.status.code(), Some(0), "{}", text(&verified.stderr));
     let into = Cluster::start_with(1, &["--set", "cluster.shards=4"]).await;
-    let restored = run(&["restore", &store, "--url", &into.node(0).url]).await;
-    assert_eq!(restored.status.code(), Some(0), "{}", text(&restored.stderr));
+    let restored = succeed(&["restore", &store, "--backup", &with_cart, "--json", "--url", &into.node(0).url]).await;
+    assert_eq!(serde_json::from_str::<Value>(&restored).expect("JSON")["erasures"], 1);
     assert_eq!(into.node(0).http_get("/v1/inventory/mug").await.json()["on_hand"], 7);
+    assert_eq!(into.node(0).http_get("/v1/documents/carts/ada").await.status, 404);
 }
 
 /// The backups in a store, latest first.

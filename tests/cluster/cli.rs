@@ -1,6 +1,6 @@
 //! Command-line errors: each prints one line and sets an exit code.
 
-use crate::harness::{assert_one_line, free_ports, run};
+use crate::harness::{Cluster, assert_one_line, free_ports, run};
 use quorate::{
     cluster::backup::{BackupHeader, BackupId, BackupWriter, STATE_FORMAT, ShardHead},
     entity::{ClusterId, ShardId},
@@ -239,4 +239,19 @@ async fn dev_says_which_port_is_taken_before_it_starts_anything() {
     let output = run(&["dev", "--nodes", "1", "--data-dir", data, "--http", &taken.to_string()]).await;
     assert_one_line(&output, 1, &[&taken.port().to_string(), "is taken", "--http"]);
     assert!(!dir.path().join("n1/log").exists(), "nothing was started");
+}
+
+#[tokio::test]
+async fn erase_lists_a_document_in_a_dry_run_and_then_deletes_it() {
+    let cluster = Cluster::start(1).await;
+    let (node, cart) = (cluster.node(0), "/v1/documents/carts/ada");
+    assert_eq!(node.put(cart, &serde_json::json!({"street": "1 High Street"})).await.status, 201);
+    let erase = ["erase", "--url", node.url.as_str(), "--customer", "ada", "--document", "carts/ada", "--dry-run"];
+    let listed = run(&erase).await;
+    assert!(stdout(&listed).contains("erase   document  carts:ada"), "{listed:?}");
+    assert_eq!(node.http_get(cart).await.status, 200);
+    let erased = run(&erase[..7]).await;
+    assert!(erased.status.success() && stdout(&erased).contains("is done: 0 redacted, 1 erased"), "{erased:?}");
+    assert_eq!(node.http_get(cart).await.status, 404);
+    assert_eq!(run(&erase[..3]).await.status.code(), Some(2), "it names nothing");
 }

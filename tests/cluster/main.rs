@@ -16,7 +16,9 @@ mod harness;
 #[path = "../it/http/https.rs"]
 #[allow(dead_code, reason = "it can do more than these scenarios ask of it")]
 mod https;
+mod marks;
 mod metrics;
+mod purge;
 mod quorum;
 mod resources;
 mod restart;

@@ -17,8 +17,8 @@ EACH = 6
 lease_tokens = {}
 
 
-def send(method, path, body=None, key=None):
-    headers = {"content-type": "application/json", "prefer": "wait=10"}
+def send(method, path, body=None, key=None, wait=10):
+    headers = {"content-type": "application/json", "prefer": f"wait={wait}"}
     if key:
         headers["idempotency-key"] = key
     # Retry with the same key until the cluster is available, as a client would.
@@ -95,15 +95,21 @@ def document(key):
     return key
 
 
+def erasure(key):
+    return send("POST", "/admin/v1/erasures", {"customer_id": key}, key)["id"]
+
+
 def keep(name, ids):
     (DIRECTORY / name).write_text("".join(f'"{one}"\n' for one in ids), encoding="utf-8")
 
 
+send("PUT", "/v1/collections/users", {"indexes": [["email"]]})
 skus = ["mug-blue", "cup"]
 for sku in skus:
     send("PUT", f"/v1/inventory/{sku}", {"on_hand": 1_000_000})
 keep("skus", skus)
 
+send("PUT", "/admin/v1/feed", {"types": ["order", "payment", "stock", "reservation", "document"]})
 # Each route that consumes resources gets its own list, so that routes do not take each other's.
 for name, make in {
     "orders": order,
@@ -128,6 +134,7 @@ for name, make in {
     "tasks-to-release": leased_task,
     "tasks-to-retry": failed_task,
     "tasks-to-delete": failed_task,
+    "erasures": erasure,
     "schedules": schedule,
     "schedules-to-delete": schedule,
     "documents": document,

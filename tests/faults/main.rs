@@ -24,6 +24,11 @@ mod hold;
 mod https;
 mod kills;
 mod members;
+mod mirror;
+#[path = "../cluster/mirrored.rs"]
+mod mirrored;
+#[path = "../cluster/postgres.rs"]
+mod postgres;
 mod replace;
 mod rolling;
 mod routes;

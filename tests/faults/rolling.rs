@@ -70,6 +70,10 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                     assert_eq!(refused.json()["code"], "upgrading", "protocol 2 cannot read a count");
                     let hold = node.put("/admin/v1/hold", &serde_json::json!({"held": true})).await;
                     assert!(hold.status == 503 && hold.text().contains("n2, n3"), "{}", hold.text());
+                    let index = node.put("/v1/collections/users", &serde_json::json!({"indexes": [["a"]]})).await;
+                    assert_eq!(index.json()["code"], "upgrading", "protocol 2 cannot apply an index");
+                    let erasure = node.post("/admin/v1/erasures", &serde_json::json!({"customer_id": "a"}), &[]).await;
+                    assert!(erasure.status == 503 && erasure.text().contains("n2, n3"), "{}", erasure.text());
                 }
             }
         }

@@ -8,6 +8,7 @@ use std::{fs, path::Path};
 const DECLARED: &[(&str, usize)] = &[
     ("crates/runtime/src/config/sections.rs", 2),
     ("crates/shop/src/gateway/options.rs", 1),
+    ("crates/shop/src/retention/options.rs", 2),
     ("crates/http/src/options/mod.rs", 1),
     ("crates/net/src/membership/options.rs", 1),
     ("crates/runtime/src/replication/options.rs", 1),

@@ -9,13 +9,21 @@ mod certified;
 mod console;
 #[path = "../it/http/documented.rs"]
 mod documented;
+mod erasure;
 #[path = "../cluster/exposition.rs"]
 mod exposition;
 mod full_disk;
 #[path = "../cluster/harness.rs"]
 mod harness;
 mod ignored;
+#[path = "../cluster/marks.rs"]
+mod marks;
+mod mirror;
+#[path = "../cluster/mirrored.rs"]
+mod mirrored;
 mod patches;
+#[path = "../cluster/postgres.rs"]
+mod postgres;
 mod programs;
 mod prometheus;
 mod readme;

@@ -4,6 +4,7 @@
 //! ```text
 //! backups/2026-12-24T03-00-00Z-1f2e3d4c   a backup file, with a reference in place of each block
 //! blocks/<BLAKE3>                         a block, named by its contents
+//! erasures/<cluster>-<erasure>-<part>.json  the keys of entities that were erased
 //! ```
 //!
 //! Invariant: a backup is written after its blocks, so what is listed is whole. [`Store::read`] gives the file that a node
@@ -22,4 +23,4 @@ mod tests;
 pub use check::{Check, Contents};
 pub use schedule::{Options, run};
 pub use series::{Entry, Series};
-pub use store::{Added, Error, Store, Stored};
+pub use store::{Added, Erased, Error, Store, Stored};

@@ -1,5 +1,9 @@
 //! The contents of a store.
 
+mod erasures;
+
+pub use erasures::Erased;
+
 use crate::{
     check::{Check, Contents},
     place::{Place, S3},
@@ -330,7 +334,7 @@ impl Store {
 
     /// Deletes the backups in a cluster's series that were taken more than `keep` ago, and the blocks that only they
     /// need. The latest two stay, and the last one of each ancestor. Returns the number of deleted backups. No block is
-    /// deleted while a backup of a newer format stays.
+    /// deleted while a backup of a newer format stays. Records of erasures go after `keep`, once no backup needs them.
     pub async fn prune_for(&self, lineage: &Lineage, keep: Duration) -> Result<usize, Error> {
         let now = SystemTime::now();
         let is_older = |time: SystemTime, than| now.duration_since(time).is_ok_and(|age| age > than);
@@ -350,6 +354,7 @@ impl Store {
                 self.delete(&name).await?;
             }
         }
+        self.prune_erasures(keep).await?;
         Ok(old.len())
     }
 

@@ -1,5 +1,7 @@
 //! A store in a directory.
 
+mod erasures;
+
 use crate::{Error, Store};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};

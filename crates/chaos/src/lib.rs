@@ -15,6 +15,7 @@
 //! | `faults` | the execution of each fault, from its start until the cluster has recovered |
 //! | `suspended_clock` | a monotonic clock that stands still while its process is stopped |
 //! | `load`, `history`, `check`, `verdict` | the client load, its recorded history, and the checks of that history |
+//! | `feed` | a consumer that follows the feed of changes through the faults |
 //! | `run`, `quiet`, `timeline`, `progress`, `report` | the sequence of a run, its live output and its report |
 //!
 //! This crate uses only what any operator has: HTTP, signals, the nodes' disks and their network. No production crate
@@ -24,6 +25,7 @@ pub mod check;
 mod cluster;
 mod fault;
 mod faults;
+mod feed;
 pub mod history;
 pub mod load;
 pub mod local;

@@ -5,6 +5,7 @@ use super::{
     cluster::Cluster,
     fault::{Fault, Kind},
     faults::{self, Moment, Stage, Times, Trouble},
+    feed::{self, Follower},
     load::{self, Load, Workload},
     local::describe,
     network::{Network, Place, Way},
@@ -62,6 +63,7 @@ pub enum Error {
 /// The run ended without a verdict. A violation is not an error: it is in the report.
 pub async fn run(settings: Settings) -> Result<(Report, super::history::History), Error> {
     let run = Arc::new(Run::start(settings).await?);
+    let follower = Follower::start(&run.cluster.urls(), READY_WITHIN).await.map_err(Error::NotStarted)?;
     let started = Instant::now();
     run.note(format!("network: {}", run.network.about));
     run.note("the cluster is ready; load begins");
@@ -76,6 +78,7 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
     run.network.restore_all().await.map_err(Error::Environment)?;
     run.note("all faults have ended; waiting until the cluster is quiet");
     let history = load.stop().await;
+    let readers = follower.stop().await.map_err(Error::Environment)?;
     let quiet = quiet::wait(&run.cluster, run.settings.plan.recover_within).await;
     run.own.lock().heals.expect(
         quiet.is_ok(),
@@ -85,7 +88,12 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
     run.note("checking");
     // 1.5 times the recovery limit: 90 s by default.
     let quiet_max = run.settings.plan.recover_within.mul_f64(1.5);
-    let mut verdicts = check::check_with(&history, &run.cluster.urls(), Some(&run.gateway), quiet_max).await;
+    let seen = check::observe::observe(&history, &run.cluster.urls(), quiet_max).await;
+    // Read the ledger and the feed last: until the cluster is idle, orders still change.
+    let ledger = run.gateway.ledger().clone();
+    let parts = feed::finish(readers, run.settings.plan.recover_within).await;
+    let mut verdicts = check::judge(&history, &seen, Some(&ledger));
+    verdicts.push(check::feed::judge(&history, &seen, &parts));
     verdicts.splice(0..0, run.own.lock().clone().verdicts(&run.settings.plan));
     let mut records = run.records.lock().clone();
     report::measure_gaps(&mut records, &timeline::acknowledged_writes(&history));

@@ -24,6 +24,7 @@ mod effect;
 mod ids;
 mod key;
 mod list;
+mod published;
 #[doc(hidden)]
 mod task;
 pub mod wire;
@@ -36,6 +37,7 @@ pub use effect::Effect;
 pub use ids::{ClusterId, GroupId, InstanceId, NodeId, ShardId, bits128};
 pub use key::{EntityKey, InvalidId};
 pub use list::{Place, Row, newest_first};
+pub use published::Published;
 pub use task::{Retry, Task, TaskOutcome, TimedTask, decode_payload, encode_payload};
 
 use serde::{Serialize, de::DeserializeOwned};
@@ -106,6 +108,13 @@ pub trait Entity: Sized + Send + Sync + 'static {
 
     /// The list rows of an entity that has events. Pure. A list shows all changes that its replica has applied.
     fn rows(_state: &Self::State) -> Vec<Row> {
+        Vec::new()
+    }
+
+    /// The keys of an entity in an index that was declared at run time. Pure, and never changed for a `definition`. No key
+    /// begins with another one or with 0xff, and none has more than 1,024 bytes.
+    #[doc(hidden)]
+    fn index_keys(_definition: &str, _state: &Self::State) -> Vec<Vec<u8>> {
         Vec::new()
     }
 

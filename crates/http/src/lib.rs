@@ -11,7 +11,7 @@
 //! | folder | contents |
 //! |---|---|
 //! | [`openapi`] | the description of all routes, and `/docs` |
-//! | `admin`, [`console`] | the routes for operators, and the pages for people |
+//! | `admin`, [`console`], `feed` | the routes for operators, the pages for people, and the feed of changes |
 //! | `server` | [`serve`]: connections, their limit, slow clients, TLS, and the orderly shutdown |
 //! | `middleware`, [`auth`] | request ids, panics, metrics, CORS and unknown paths; access tokens |
 //! | [`mod@routes`] | declares routes with their description |
@@ -26,6 +26,7 @@ mod admin;
 mod api;
 pub mod auth;
 pub mod console;
+mod feed;
 mod middleware;
 pub mod openapi;
 mod options;
@@ -122,11 +123,13 @@ impl Interface {
 
     fn group(&self, group: RouteGroup) -> Router<Api> {
         match group {
+            RouteGroup::App if self.has_feed() => self.app.routes.clone().merge(feed::routes().into_router()),
             RouteGroup::App => self.app.routes.clone(),
             RouteGroup::Probes => admin::probes::routes().into_router(),
             RouteGroup::Metrics => admin::probes::metrics().into_router(),
             RouteGroup::Admin => {
-                let admin = admin::routes().into_router().merge(self.app.admin_routes.clone());
+                let admin =
+                    admin::routes().and(feed::admin_routes()).into_router().merge(self.app.admin_routes.clone());
                 let local = axum::middleware::from_fn(auth::local::check);
                 let admin = if self.options.tokens.is_empty() { admin.route_layer(local) } else { admin };
                 admin.merge(console::routes())
@@ -135,9 +138,15 @@ impl Interface {
         }
     }
 
+    /// An app that publishes nothing may use `/v1/feed` for a route of its own.
+    fn has_feed(&self) -> bool {
+        !self.cluster.publishable_types().is_empty()
+    }
+
     fn finish(self, mut router: Router<Api>) -> Router {
         // Before the first request is counted.
         quorate_telemetry::metrics();
+        let has_feed = self.has_feed();
         let Self { cluster, options, config, app, body_memory } = self;
         let phase = cluster.phase();
         let trusted = cors::Trusted::of(&options.trusted_origins);
@@ -151,7 +160,7 @@ impl Interface {
         }
         let texts = api::Texts {
             config,
-            description: LazyLock::new(Box::new(|| openapi::document(app.description))),
+            description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),
             console: console::Document::new(&app.console).0,
         };
         router.layer(from_fn_with_state(phase, request::wrap)).with_state(Api::new(

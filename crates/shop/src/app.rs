@@ -24,10 +24,10 @@ pub fn register_with(builder: Builder, gateway: impl PaymentGateway) -> Builder 
 /// Like [`register_with`], for webhook receivers whose certificate is signed by an authority in `trust`.
 pub fn register_trusting(builder: Builder, gateway: impl PaymentGateway, trust: Trust) -> Builder {
     let builder = builder
-        .entity::<Order>()
-        .entity::<Payment>()
-        .entity::<Stock>()
-        .entity::<Reservation>()
+        .publish::<Order>()
+        .publish::<Payment>()
+        .publish::<Stock>()
+        .publish::<Reservation>()
         .extend(|node| node.owner_task(in_progress::metrics::measure));
     webhooks::register(gateway::task::register(builder, gateway), trust)
 }

@@ -70,15 +70,23 @@ impl Event {
     }
 
     fn shown<F: Serialize>(id: &str, sequence: u64, at_ms: u64, fact: &F) -> Result<Self, serde_json::Error> {
-        // An enum's JSON is its variant's name, alone or as the only member of an object.
-        let (kind, data) = match serde_json::to_value(fact)? {
-            Value::String(kind) => (kind, Value::Object(Map::new())),
-            Value::Object(members) if members.len() == 1 => members.into_iter().next().unwrap_or_default(),
-            other => ("unknown".to_owned(), other),
-        };
+        let (kind, data) = parts(fact)?;
         let (id, at) = (event_id(id, sequence), rfc3339(at_ms));
-        Ok(Self { id, sequence, kind, step: None, at, data: times_for_people(data) })
+        Ok(Self { id, sequence, kind, step: None, at, data })
     }
+}
+
+/// The type and the data of a fact.
+pub fn parts<F: Serialize>(fact: &F) -> Result<(String, Value), serde_json::Error> {
+    // An enum's JSON is its variant's name, alone or as the only member of an object.
+    let (kind, data) = match serde_json::to_value(fact)? {
+        Value::String(kind) => (kind, Value::Object(Map::new())),
+        Value::Object(members) if members.len() == 1 => members.into_iter().next().unwrap_or_default(),
+        other => ("unknown".to_owned(), other),
+    };
+    // These contain a whole state in its stored form.
+    let data = if matches!(kind.as_str(), "redacted" | "snapshot") { Value::Object(Map::new()) } else { data };
+    Ok((kind, times_for_people(data)))
 }
 
 /// Takes `starting_after` and returns the number of that event of the entity `id`; 0 if it is absent.

@@ -17,6 +17,7 @@
 //! | [`gateway`] | the card gateway interface, the built-in sandbox, and a gateway over HTTP |
 //! | [`webhooks`] | endpoints outside the cluster that receive events |
 //! | [`in_progress`] | orders, payments and reservations that wait for their next step |
+//! | [`erasure`], [`retention`] | redact orders and payments on request; redact and delete by age |
 //! | [`mod@app`] | registers all this with a cluster, and collects the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.
@@ -32,6 +33,7 @@ pub mod app;
 mod console;
 mod currencies;
 mod dry_run;
+pub mod erasure;
 mod exports;
 mod fields;
 mod format;
@@ -46,10 +48,13 @@ pub mod openapi;
 pub mod order;
 pub mod payment;
 mod problem;
+mod published;
 pub mod reservation;
+pub mod retention;
 mod routes;
 pub mod stock;
 pub mod tail;
+pub mod timeline;
 pub mod webhooks;
 
 #[cfg(test)]
@@ -62,6 +67,7 @@ pub use money::{Currency, Money};
 pub use order::{CancelOrder, FulfillOrder, Order, OrderView, PlaceOrder, RefundOrder, ReturnOrder, UpdateOrder};
 pub use payment::{CreatePayment, Payment, PaymentView};
 pub use reservation::{Reservation, ReservationView};
+pub use retention::Options;
 pub use stock::{AdjustStock, PutStock, Stock, StockView};
 
 /// An id without its type's prefix: `ord_1` and `pay_1` are both `1`.

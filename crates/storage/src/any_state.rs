@@ -1,17 +1,18 @@
 //! The state store of a directory, whichever [`StateEngine`] it has.
 
 use super::{
-    Error, Options, StateEngine, StateRead,
+    Done, Error, Options, StateEngine, StateRead,
     faults::Faults,
     journal::index::Index,
     pipeline::{Pipeline, Poison, Shared},
     recover::{RUNS_DIR, SLED_DIR, SLED_FILE, open_sled, sled_error, unusable},
     sled_state::{self, SledEngine, SledState},
     space::DiskSpace,
-    state::{Nothing, RunsEngine, StateStore},
+    state::{Nothing, RunsEngine, StateStore, Work},
     state_engine,
 };
 use bytes::Bytes;
+use crossbeam_channel::Receiver;
 use quorate_entity::GroupId;
 use std::{
     fs::File,
@@ -91,24 +92,28 @@ impl OpenedState {
         }
     }
 
-    /// Starts the writer thread. It notes every durable write in the `journal`.
+    /// Starts the writer thread. It notes every durable write in the `journal`, and rewrites the state for each of the
+    /// `rewrites`.
     pub fn start(
         self,
         options: &Options,
         space: DiskSpace,
         faults: Faults,
         journal: Arc<Shared<Index>>,
+        rewrites: Receiver<Done>,
         poison: Poison,
     ) -> Result<(AnyState, Pipeline<Nothing>), Error> {
         const THREAD: &str = "storage-state";
         match self {
             Self::Runs { db, store, files, .. } => {
-                let engine = RunsEngine::start(db, store.clone(), files, space, faults, journal, poison.clone())?;
+                let [file, theirs] = files;
+                let work = Work { db, store: store.clone(), file: theirs, space, rewrites, poison: poison.clone() };
+                let engine = RunsEngine::start(work, file, faults, journal)?;
                 Ok((AnyState::Runs(store), Pipeline::start(THREAD, Nothing, options, poison, engine)?))
             }
             Self::Sled(writer) => {
                 let state = AnyState::Sled(writer.state().clone());
-                let engine = SledEngine { writer, faults, journal };
+                let engine = SledEngine { writer, faults, journal, rewrites, waiting: None };
                 Ok((state, Pipeline::start(THREAD, Nothing, options, poison, engine)?))
             }
         }
@@ -153,9 +158,9 @@ impl AnyState {
 
     /// sled's tree, for tests that damage it.
     #[cfg(test)]
-    pub fn tree(&self) -> &sled::Tree {
+    pub fn tree(&self) -> sled::Tree {
         match self {
-            Self::Runs(store) => store.tree(),
+            Self::Runs(store) => store.tree().clone(),
             Self::Sled(state) => state.tree(),
         }
     }

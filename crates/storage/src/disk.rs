@@ -1,7 +1,7 @@
 //! The store on disk: the journal in segment files, the state in files of sorted runs or in sled.
 
 use super::{
-    Done, EntryRecord, Error, GroupState, Options, StateEngine, StateRead, Storage, Write,
+    Done, EntryRecord, Error, GroupState, Options, PurgeStep, StateEngine, StateRead, Storage, Write,
     any_state::AnyState,
     faults::Faults,
     format,
@@ -11,12 +11,15 @@ use super::{
         reader::RecordTable,
         record::{Block, corrupt_record},
     },
-    pipeline::Pipeline,
+    pipeline::{Job, NewSegment, Pipeline},
+    purge::no_room,
     recover::{self, DirLock, Recovered},
+    set_aside::delete_set_aside,
     space::DiskSpace,
     state::Nothing,
 };
 use bytes::{Bytes, BytesMut};
+use crossbeam_channel::Sender;
 use quorate_entity::GroupId;
 use std::{
     ops::Range,
@@ -30,6 +33,8 @@ use std::{
 
 /// The journal that is kept for other nodes takes at most 1/10 of the disk.
 const JOURNAL_SHARE: u64 = 10;
+/// Maximum number of waiting rewrites of the state.
+const REWRITES_MAX: usize = 1;
 
 /// A journal and a state store in one directory.
 ///
@@ -40,6 +45,9 @@ pub struct SledStorage {
     journal_pipeline: Pipeline<Index>,
     table: RecordTable,
     state: AnyState,
+    /// The callers that wait for a rewrite of the state.
+    rewrites: Sender<Done>,
+    segment_bytes: u64,
     segments_kept: usize,
     kept_for: Duration,
     space: DiskSpace,
@@ -65,7 +73,8 @@ impl SledStorage {
         let Recovered { journal, index, table, state, space, lock, poison, format } = recovered;
         let journal_pipeline = Pipeline::start("storage-journal", index, options, poison.clone(), journal)?;
         let journal = journal_pipeline.shared();
-        let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, poison)?;
+        let (rewrites, waiting) = crossbeam_channel::bounded(REWRITES_MAX);
+        let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, waiting, poison)?;
         state.allow_format(format);
         let kept = options.journal_kept.as_u64().min(space.size_bytes() / JOURNAL_SHARE);
         let segments_kept = kept.div_ceil(options.segment_bytes.as_u64().max(1)) as usize;
@@ -75,6 +84,8 @@ impl SledStorage {
             journal_pipeline,
             table,
             state,
+            rewrites,
+            segment_bytes: options.segment_bytes.as_u64(),
             segments_kept,
             kept_for,
             space,
@@ -90,6 +101,39 @@ impl SledStorage {
         self.state.engine()
     }
 
+    fn new_segment(&self, reason: NewSegment, done: Done) {
+        match self.space.is_read_only() || !self.space.has_room(self.segment_bytes) {
+            true => done(Err(no_room("a segment of the journal"))),
+            false => self.journal_pipeline.shared().request(Job::NewSegment(reason), done),
+        }
+    }
+
+    fn delete_segments(&self, done: Done) {
+        let before = self.table.purged_before();
+        match self.journal_pipeline.view(|index| index.group_before(before)) {
+            Some(GroupId(group)) => {
+                done(Err(Error::Refused { detail: format!("group {group} still needs old entries of the journal") }));
+            }
+            None => self.new_segment(NewSegment::EndPurge, done),
+        }
+    }
+
+    fn rewrite_state(&self, done: Done) {
+        if let Err(error) = delete_set_aside(&self.dir) {
+            return done(Err(Error::Refused { detail: format!("the store that was set aside stays: {error}") }));
+        }
+        if self.space.is_read_only() {
+            return done(Err(no_room("a copy of the state")));
+        }
+        match self.rewrites.try_send(done) {
+            Ok(()) => self.state_pipeline.shared().note(Job::Rewrite),
+            Err(error) => {
+                let done = error.into_inner();
+                done(Err(Error::Refused { detail: "the state store takes no further rewrite".into() }));
+            }
+        }
+    }
+
     /// The places of the journal's records, for tests that damage them.
     #[cfg(test)]
     pub(super) fn table(&self) -> &RecordTable {
@@ -98,7 +142,7 @@ impl SledStorage {
 
     /// sled's tree, for tests that damage it.
     #[cfg(test)]
-    pub(super) fn state_tree(&self) -> &sled::Tree {
+    pub(super) fn state_tree(&self) -> sled::Tree {
         self.state.tree()
     }
 }
@@ -149,6 +193,19 @@ impl Storage for SledStorage {
             self.state.allow_format(format);
         }
         Ok(())
+    }
+
+    fn purge(&self, step: PurgeStep, done: Done) {
+        match step {
+            PurgeStep::ForgetLogs(groups) => self.new_segment(NewSegment::ForgetLogs(groups), done),
+            PurgeStep::CloseSegment => self.new_segment(NewSegment::BeginPurge, done),
+            PurgeStep::ExpireSegments => {
+                self.table.expire_purged();
+                done(Ok(()));
+            }
+            PurgeStep::DeleteSegments => self.delete_segments(done),
+            PurgeStep::RewriteState => self.rewrite_state(done),
+        }
     }
 }
 

@@ -26,6 +26,7 @@
 //! | `state` | the state engine `runs`: files of sorted runs, and readers that outlive merges |
 //! | `sled_state` | the state engine `sled`: pairs in sled, with atomic writes and pins |
 //! | `state_engine`, `any_state` | choose the engine of a directory, and open it |
+//! | `purge` | the steps that remove deleted data from all files |
 //! | `space` | free disk space: stops writes in time, and keeps a reserve |
 //! | `disk`, `recover` | the store on disk, read, opened and checked |
 //! | `format` | the format of the data directory |
@@ -54,6 +55,7 @@ mod journal;
 mod memory;
 mod options;
 mod pipeline;
+mod purge;
 mod recover;
 mod set_aside;
 mod sled_state;
@@ -72,6 +74,7 @@ pub use format::{FORMAT, FORMAT_MIN};
 pub use journal::record::RECORD_BYTES_MAX;
 pub use memory::{MemoryStorage, Steps};
 pub use options::Options;
+pub use purge::PurgeStep;
 pub use set_aside::set_aside;
 pub use space::{DiskSpace, DiskUsage};
 pub use state_engine::StateEngine;
@@ -240,6 +243,12 @@ pub trait Storage: StateRead {
     /// Marks the store with a newer format, so that older builds refuse it. Blocks until the mark is durable.
     fn raise_format(&self, _format: u16) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// Begins a step of a purge, and calls `done` at its end. It may block while it deletes files. After
+    /// [`Error::Refused`], the step can be repeated. A store without files refuses every step.
+    fn purge(&self, _step: PurgeStep, done: Done) {
+        done(Err(Error::Refused { detail: "this store has no files to purge".into() }));
     }
 }
 

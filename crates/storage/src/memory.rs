@@ -63,7 +63,7 @@ impl Contents {
                 group.entries = group.entries.split_off(&(upto + 1));
                 group.purged = Some((*upto, mark.clone()));
             }
-            Job::Purge { .. } | Job::State(_) | Job::StateReached(_) => {}
+            Job::Purge { .. } | Job::State(_) | Job::StateReached(_) | Job::NewSegment(_) | Job::Rewrite => {}
         }
     }
 

@@ -20,6 +20,10 @@ pub struct Options {
     /// room.
     #[serde(with = "humantime_serde")]
     pub journal_kept_for: Duration,
+    /// Deleted and overwritten data leaves all files of the node within this time. The node rewrites its state twice
+    /// in this time.
+    #[serde(with = "humantime_serde")]
+    pub purge_after: Duration,
     /// Size of the reserve, a file that only occupies disk space. If less than this is free besides the file, the node
     /// takes no more writes. If nothing is free, the node uses the file's space. On a small disk the reserve is
     /// smaller, down to two segments. 0 means no reserve: a full disk then ends the node.
@@ -41,6 +45,7 @@ impl Default for Options {
             segment_bytes: ByteSize::mib(8),
             journal_kept: ByteSize::mib(128),
             journal_kept_for: Duration::from_secs(15 * 60),
+            purge_after: Duration::from_secs(7 * 24 * 3600),
             reserve_bytes: ByteSize::mib(64),
             queue_writes_max: 8192,
             queue_bytes_max: ByteSize::mib(32),

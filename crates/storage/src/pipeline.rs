@@ -47,17 +47,30 @@ pub(super) enum Job {
     State(Vec<StateChange>),
     /// The state store is durable up to this epoch.
     StateReached(u64),
+    /// Ends the journal's segment after this group commit.
+    NewSegment(NewSegment),
+    /// The state store has a rewrite to begin or to continue.
+    Rewrite,
+}
+
+/// The reason for a new segment, although the present one has room.
+pub(super) enum NewSegment {
+    /// Only the head of a segment can drop a purge mark.
+    ForgetLogs(Vec<GroupId>),
+    BeginPurge,
+    /// Only the head of a segment can allow older ones to go.
+    EndPurge,
 }
 
 impl Job {
-    /// The group whose log this changes; `None` for the state store.
+    /// The group whose log this changes; `None` for the state store, and for several groups.
     pub fn group(&self) -> Option<GroupId> {
         match self {
             Job::Append { group, .. }
             | Job::Truncate { group, .. }
             | Job::Vote { group, .. }
             | Job::Purge { group, .. } => Some(*group),
-            Job::State(_) | Job::StateReached(_) => None,
+            Job::State(_) | Job::StateReached(_) | Job::NewSegment(_) | Job::Rewrite => None,
         }
     }
 }
@@ -153,7 +166,17 @@ impl<V: View> Shared<V> {
 
     /// Queues a job of one of the store's own threads. Never waits for room.
     pub fn note(&self, job: Job) {
-        self.push(self.queue.lock(), Ok(job), 1, Box::new(|_| ()));
+        self.request(job, Box::new(|_| ()));
+    }
+
+    /// Like [`Shared::note`], for a caller that waits for the result.
+    pub fn request(&self, job: Job, done: Done) {
+        self.push(self.queue.lock(), Ok(job), 1, done);
+    }
+
+    /// Returns `true` if the pipeline ends once its queue is empty.
+    pub fn is_closing(&self) -> bool {
+        self.queue.lock().closing
     }
 
     fn push(&self, mut queue: MutexGuard<'_, Queue<V>>, job: Result<Job, Error>, weight: usize, done: Done) {

@@ -5,9 +5,13 @@ use super::{
     journal::head_file::FILE,
     recover::{JOURNAL_DIR, RUNS_DIR, SLED_DIR, lock, unusable},
 };
-use std::{fs, io::ErrorKind, path::Path};
+use std::{
+    fs,
+    io::{self, ErrorKind},
+    path::Path,
+};
 
-/// Directory inside the store's that holds the store moved last. The next call replaces it.
+/// Directory inside the store's that holds the store moved last. The next call replaces it, and a purge deletes it.
 const SET_ASIDE_DIR: &str = "set-aside";
 
 /// Moves the store in `dir` into a directory inside `dir`. The store must be closed. Other files in `dir` stay.
@@ -19,10 +23,7 @@ pub fn set_aside(dir: &Path) -> Result<(), Error> {
     format::check(dir)?;
     let _lock = lock(dir)?;
     let aside = dir.join(SET_ASIDE_DIR);
-    match fs::remove_dir_all(&aside) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&aside, &error)),
-        _ => fs::create_dir(&aside).map_err(|e| unusable(&aside, &e))?,
-    }
+    delete_dir(&aside).and_then(|()| fs::create_dir(&aside)).map_err(|e| unusable(&aside, &e))?;
     for name in [SLED_DIR, RUNS_DIR, JOURNAL_DIR, FILE] {
         match fs::rename(dir.join(name), aside.join(name)) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&aside, &error)),
@@ -30,6 +31,18 @@ pub fn set_aside(dir: &Path) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+pub(super) fn delete_set_aside(dir: &Path) -> io::Result<()> {
+    delete_dir(&dir.join(SET_ASIDE_DIR))
+}
+
+/// Deletes a directory with its contents, if it exists.
+pub(super) fn delete_dir(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
 }
 
 #[cfg(test)]

@@ -50,8 +50,7 @@ pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::
         // Builds of format 2 know only runs. The format stays, because it tells what the cluster has stored.
         format::lock_out_format_2(dir)?;
         if !is_marked {
-            File::options().write(true).create_new(true).mode(access::FILE_MODE).open(sled_dir.join(SLED_MARK))?;
-            File::open(sled_dir)?.sync_all()?;
+            mark_sled(&sled_dir)?;
         }
     }
     if engine != wanted {
@@ -62,6 +61,12 @@ pub(super) fn choose(dir: &Path, wanted: StateEngine, has_journal: bool) -> io::
         );
     }
     Ok(engine)
+}
+
+/// Durably marks a directory of sled as the one with the state.
+pub(super) fn mark_sled(sled_dir: &Path) -> io::Result<()> {
+    File::options().write(true).create_new(true).mode(access::FILE_MODE).open(sled_dir.join(SLED_MARK))?;
+    File::open(sled_dir)?.sync_all()
 }
 
 /// Returns `true` if `dir` has a store with the engine `sled`.

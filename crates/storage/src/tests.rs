@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod model;
 mod oracle;
+mod purge;
 mod reopen;
 
 use super::conformance::*;

@@ -103,6 +103,8 @@ pub const DISK_FREE_BYTES: &str = "quorate_disk_free_bytes";
 pub const DISK_FREE_RATIO: &str = "quorate_disk_free_ratio";
 /// Gauge: 1 while this node takes no writes because its disk is full.
 pub const DISK_READ_ONLY: &str = "quorate_disk_read_only";
+/// Counter {outcome}: `done`, `failed`.
+pub const PURGES: &str = "quorate_purges_total";
 /// Gauge {port}: `cluster`, `http`. Seconds since 1970.
 pub const TLS_CERTIFICATE_NOT_AFTER: &str = "quorate_tls_certificate_not_after_timestamp_seconds";
 /// Gauge {files}: 1 while changed certificates or access tokens cannot be used.
@@ -190,6 +192,7 @@ pub(super) fn describe() {
     describe_gauge!(DISK_FREE_BYTES, Unit::Bytes, "Free space on the disk of the data directory");
     describe_gauge!(DISK_FREE_RATIO, "Free space on the disk of the data directory, as a part of its size");
     describe_gauge!(DISK_READ_ONLY, "1 while this node takes no writes because its disk is full");
+    describe_counter!(PURGES, "Attempts to remove deleted data from this node's files, by outcome");
     describe_gauge!(TLS_CERTIFICATE_NOT_AFTER, Unit::Seconds, "End of this node's certificates, by port");
     describe_gauge!(RELOAD_FAILED, "1 while changed files cannot be used, and the previous ones stay in use");
     describe_gauge!(BUILD_INFO, "1, labelled with the version of this build");

@@ -4,7 +4,7 @@ use crate::{
     api::{self, keys::RequestKey},
     console,
     dispatcher::Dispatcher,
-    documents::{Document, collections::Collections},
+    documents::{Document, collections},
     jobs::{effects, occurrences},
     queues::{Queue, sweep::Sweeps},
     schedules::{self, Schedule},
@@ -12,7 +12,6 @@ use crate::{
 };
 use quorate_http::App;
 use quorate_runtime::Builder;
-use std::sync::Arc;
 use utoipa::OpenApi;
 
 /// Registers the entities and the dispatcher. Do the same on every node.
@@ -23,10 +22,9 @@ pub fn register(builder: Builder) -> Builder {
         .entity::<Sweeps>()
         .entity::<RequestKey>()
         .entity::<Schedule>()
-        .entity::<Document>();
-    builder.extend(|node| {
+        .publish::<Document>();
+    collections::register(builder).extend(|node| {
         let handle = node.node();
-        node.owner_service(|shard| Arc::new(Collections(shard)));
         node.owner_service(move |shard| Dispatcher::open(shard, handle.clone()));
         let handle = node.node();
         node.task_fallback(move |context, task| effects::run(handle.clone(), context, task));

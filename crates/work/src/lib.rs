@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`mod@app`] | registers this app with a cluster |
 //! | `api`, `console` | all routes; the console's pages |
+//! | [`erasure`] | the entity types that erasures reach |
 //! | `jobs` | turns the jobs of entities and schedules into tasks |
 //! | `dispatcher` | gives the tasks of a shard to workers |
 //! | [`queues`] | the settings of queues |
@@ -22,6 +23,7 @@ mod console;
 mod dispatcher;
 pub mod documents;
 mod duration;
+pub mod erasure;
 mod jobs;
 pub mod json;
 pub mod queues;

@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! backup    node ─▶ check section by section ─▶ FILE.part, synced ─▶ FILE, or a store (`quorate_backup`)
-//! restore   FILE or store ─▶ check everything ─▶ send it from the beginning ─▶ node ─▶ answer
+//! restore   FILE or store ─▶ check everything ─▶ send it from the beginning ─▶ node ─▶ repeat erasures
 //! ```
 //!
 //! Invariants: FILE is always a complete backup; nothing of a damaged backup is sent.
 
 mod choice;
+mod erasures;
 mod part;
 mod salvage;
 mod source;
@@ -114,12 +115,23 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
         }
         return output::answer(&answer.to_string());
     }
+    let repeated = answer["erasures"].as_u64();
+    if let Some(count @ 1..) = repeated {
+        output::note(&format!("repeated the erasures that the backup lacked: {count}"));
+    }
     if answer["was_before"] == true {
-        return summary.answer(&format!("already restored: {summary}; nothing was changed"));
+        let rest = if repeated.unwrap_or_default() == 0 { "nothing" } else { "nothing else" };
+        return summary.answer(&format!("already restored: {summary}; {rest} was changed"));
     }
     summary.answer(&format!("restored {summary}"))?;
     if summary.contents.pairs == 0 {
         output::note("warning: the backup is empty: its cluster had no data");
+    }
+    if repeated.is_none() {
+        output::note(
+            "people who were erased after this backup are back: to erase them again, repeat the command with \
+             --erasures STORE, the old cluster's `backup.to`",
+        );
     }
     output::note(&format!(
         "changes after {} are not in the backup: unless its cluster was held, compare the card gateway's records with \
@@ -211,18 +223,29 @@ fn interrupted(bytes: u64) -> Failure {
     ))
 }
 
-/// Returns a summary of the backup, and the answer of the node.
+/// Returns a summary of the backup, and the answer of the node. If there is a record of erasures, the answer gets the
+/// number of those that were repeated.
 async fn put_back(args: &args::Restore) -> Result<(Summary, Value), Failure> {
     let client = client(&args.operator.target)?;
     let source = Source::choose(&args.source, !args.operator.json).await?;
     let summary = check(&source).await?;
+    let erased = erasures::read(&source, args.erasures.as_deref(), &summary.contents.header).await?;
+    let mut answer = send(&client, &source).await?;
+    if let (Some(erased), Some(answer)) = (erased, answer.as_object_mut()) {
+        let repeated = erasures::repeat(&client, &erased, args.operator.target.timeout).await?;
+        answer.insert("erasures".into(), repeated.into());
+    }
+    Ok((summary, answer))
+}
+
+async fn send(client: &Client, source: &Source) -> Result<Value, Failure> {
     let key = new_key();
     let headers = [("idempotency-key", key.as_str()), ("content-type", "application/octet-stream")];
     let sent = client.upload(RESTORE, &headers, source.read("sent").await?).await;
     // The connection task that draws the progress line may end after the next line is printed.
     output::redraw("");
     match sent {
-        Ok(response) => Ok((summary, accept(&client.url(), RESTORE, &response).map_err(go_on)?)),
+        Ok(response) => accept(&client.url(), RESTORE, &response).map_err(go_on),
         Err(Error::BadRequest(reason)) => Err(source.unreadable(&reason)),
         Err(error @ Error::Unreachable { .. }) => Err(failure(&error)),
         Err(error) => Err(go_on(failure(&error))),

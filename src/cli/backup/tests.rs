@@ -15,7 +15,15 @@ use quorate_runtime::{
     cluster::backup::{BackupId, BackupWriter, STATE_FORMAT, ShardHead},
     replica::backup::{Pairs, encode_chunk},
 };
-use std::{fs, io, os::unix::fs::PermissionsExt as _, path::PathBuf, sync::Arc};
+use std::{
+    fs, io,
+    os::unix::fs::PermissionsExt as _,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
@@ -285,4 +293,25 @@ fn silence_may_last_longer_than_for_a_question_and_is_still_for_the_operator_to_
     assert_eq!(timeouts(&["backup", "b"]), Duration::from_secs(60));
     assert_eq!(timeouts(&["restore", "b"]), Duration::from_secs(300));
     assert_eq!(timeouts(&["backup", "b", "--timeout", "3s"]), Duration::from_secs(3));
+}
+
+#[tokio::test]
+async fn erasure_is_repeated_although_the_node_is_unavailable_at_first() {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let answer = move || {
+        let (status, said) = match requests.fetch_add(1, Ordering::SeqCst) {
+            0 => (StatusCode::SERVICE_UNAVAILABLE, json!({"code": "no-quorum"})),
+            1 => (StatusCode::NOT_FOUND, json!({"code": "not-found"})),
+            _ => (StatusCode::OK, json!({"id": "era_2", "status": "done"})),
+        };
+        async move { (status, Json(said)) }
+    };
+    let url = serve(Router::new().fallback(answer)).await;
+    let record = json!({
+        "erasure": "era_1", "part": 0, "cluster": ClusterId(0xc), "ancestors": [], "recorded_at": TAKEN_AT,
+        "entities": [],
+    });
+    let records: [quorate_backup::Erased; 1] = [serde_json::from_str(&record.to_string()).expect("a record")];
+    let node = Client::new(&url).expect("a URL");
+    assert_eq!(erasures::repeat(&node, &records, Duration::from_secs(60)).await, Ok(1));
 }

@@ -157,6 +157,7 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
         "/v1/schedules/{name}/pause" => Ready::of_paths(&schedule(shop, tag).await, "pause", "resume"),
         "/v1/schedules/{name}/resume" => Ready::of_paths(&schedule(shop, tag).await, "resume", "pause"),
         "/v1/schedules/{name}/trigger" => Ready::of_paths(&schedule(shop, tag).await, "trigger", "pause"),
+        "/admin/v1/erasures" => Ready::new(post, json!({"customer_id": tag}), json!({"customer_id": "nobody"})),
         "/admin/v1/dead-letters/{id}/retry" => Ready::of_paths(&letter(shop, tag).await, "retry", "discard"),
         "/admin/v1/dead-letters/{id}/discard" => Ready::of_paths(&letter(shop, tag).await, "discard", "retry"),
         "/admin/v1/entities/{type}/{id}/stop" => Ready::of_paths(&stock(shop, tag).await, "stop", "resume"),

@@ -11,6 +11,7 @@ await send_receipt.delay("ord_1")
 """
 
 from .app import Quorate
+from .collection import Collection
 from .errors import (
     ApiError,
     ConflictError,
@@ -27,13 +28,18 @@ from .errors import (
     UnavailableError,
     VersionMismatchError,
 )
+from .feed import Change, CursorGoneError, FeedPage
 from .running import RunningTask, current_task
 from .task import AsyncResult, Signature, Task
 
 __all__ = [
     "ApiError",
     "AsyncResult",
+    "Change",
+    "Collection",
     "ConflictError",
+    "CursorGoneError",
+    "FeedPage",
     "InvalidRequestError",
     "NodesUnreachableError",
     "NotAllowedError",

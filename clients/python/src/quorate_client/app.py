@@ -16,7 +16,11 @@ from typing_extensions import Unpack
 from . import framework
 from .batches import Batches
 from .blocking import Blocking
+from .collection import Collection, Indexes
+from .consumer import Consumer, Handler, Start
 from .enqueue import enqueue, enqueue_all, enqueue_batch
+from .erasures import Erasures
+from .feed import Feed, Include
 from .hooks import Hook, Hooks
 from .http import AsyncIO, BlockingIO, Caller, run_blocking
 from .keys import resource_name
@@ -73,6 +77,9 @@ class Quorate:
         self.queues = Queues(self.caller)
         self.schedules = Schedules(self.caller)
         self.documents = Documents(self.caller)
+        self.feed = Feed(self.caller)
+        self.consumers: dict[str, Consumer] = {}
+        self.erasures = Erasures(self.caller)
         self.functions: dict[str, Task[..., Any, Any]] = {}
         """The functions that run as tasks, by name."""
         self.rates: dict[str, float] = {}
@@ -92,6 +99,10 @@ class Quorate:
     async def close(self) -> None:
         """Closes the connections of this event loop."""
         await self.caller.io.close()
+
+    def collection(self, name: str, *, indexes: Indexes = ()) -> Collection:
+        """The documents of a collection, with queries: `app.collection("users", indexes=[["status", "total"]])`."""
+        return Collection(self.caller, name, indexes)
 
     # Declaring tasks
 
@@ -199,6 +210,42 @@ class Quorate:
             free = next(one for one in names if self.declared_schedules.get(one, declared) == declared)
             self.declared_schedules[free] = declared
             return task
+
+        return declare
+
+    def consumer(
+        self,
+        name: str,
+        *,
+        types: Sequence[str] = (),
+        start: Start = "snapshot",
+        include: Sequence[Include] = ("state",),
+        limit: int = 100,
+        queue: str | None = None,
+        timeout: Span | None = None,
+    ) -> Callable[[Handler], Handler]:
+        """Has workers give each page of the feed to a function: `@app.consumer("search", types=["document"])`.
+
+        The function gets a list of up to `limit` changes of one part. If it raises, it gets them again, and that part
+        waits. `name` identifies the cursors; a new name begins at `start`. `timeout` limits the work on one part, which
+        starts pages for up to 5 s.
+        """
+
+        def declare(function: Handler) -> Handler:
+            if (other := self.consumers.get(name)) is not None and other.source != Consumer.source_of(function):
+                raise ValueError(f"`{other.source}` is the consumer `{name}`, too; give one of them another name")
+            self.consumers[name] = Consumer(
+                self,
+                name,
+                function,
+                types=types,
+                start=start,
+                include=include,
+                limit=limit,
+                queue=queue,
+                timeout=timeout,
+            )
+            return function
 
         return declare
 

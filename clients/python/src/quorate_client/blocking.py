@@ -6,7 +6,10 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, TypeVar
 
 from . import framework
+from .collection import BlockingCollection, Collection, Indexes
 from .enqueue import enqueue_all
+from .erasures import BlockingErasures, Erasures
+from .feed import BlockingFeed, Feed
 from .http import Caller, blocking, run_blocking
 from .resources import Documents, Queues, Schedules, Tasks
 from .shop import Inventory, Orders, Payments
@@ -29,6 +32,12 @@ class Blocking:
         self.queues = BlockingQueues(Queues(caller))
         self.schedules = BlockingSchedules(Schedules(caller))
         self.documents = BlockingDocuments(Documents(caller))
+        self.feed = BlockingFeed(Feed(caller))
+        self.erasures = BlockingErasures(Erasures(caller))
+
+    def collection(self, name: str, *, indexes: Indexes = ()) -> BlockingCollection:
+        """The documents of a collection, with queries."""
+        return BlockingCollection(Collection(self.caller, name, indexes))
 
     def enqueue_all(
         self, signatures: Iterable[Signature[R]], *, idempotency_key: str | None = None

@@ -16,6 +16,7 @@ import threading
 import time
 import urllib.parse
 from collections.abc import AsyncGenerator, Callable, Coroutine, Mapping
+from decimal import Decimal
 from typing import Any, NamedTuple, ParamSpec, Protocol, TypeVar, cast
 
 import httpx
@@ -51,6 +52,15 @@ _encoder = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan
 def encode(value: object) -> bytes:
     """JSON without spaces. `NaN` and infinity are no JSON."""
     return _encoder.encode(value).encode()
+
+
+def decode(content: bytes) -> Any:
+    """Reads JSON that may have values of other programs."""
+    try:
+        return json.loads(content)
+    except ValueError:
+        # `int` refuses more than 4,300 digits. One such value must not make a whole batch or page unreadable.
+        return json.loads(content, parse_int=lambda digits: int(Decimal(digits)))
 
 
 def fresh_key() -> str:
@@ -213,7 +223,7 @@ class Caller:
         """GET. `wait` is the time in seconds that the node may wait for a final state."""
         params = {name: value for name, value in (params or {}).items() if value is not None}
         response = await self.request("GET", path, params=params, headers=prefer(wait), wait=wait, timeout=timeout)
-        return cast(T, response.json())
+        return cast(T, decode(response.content))
 
     async def write(
         self,

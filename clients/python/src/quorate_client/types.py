@@ -137,6 +137,7 @@ class Order(TypedDict):
     return_url: NotRequired[str]
     reason: NotRequired[Reason]
     attention: NotRequired[str]
+    redacted_at: NotRequired[str]
     version: int
     created_at: str
     updated_at: str
@@ -196,6 +197,7 @@ class Payment(TypedDict):
     gateway_reference: NotRequired[str]
     return_url: NotRequired[str]
     dispute: NotRequired[Dispute]
+    redacted_at: NotRequired[str]
     expires_at: NotRequired[str]
     version: int
     created_at: str
@@ -358,6 +360,8 @@ class DocumentInfo(TypedDict):
     id: str
     document: Json
     version: int
+    cursor: NotRequired[str]
+    """In the result of a query: a `starting_after` that stays valid if the document changes or is deleted."""
     expires_at: NotRequired[str]
     created_at: str
     updated_at: str

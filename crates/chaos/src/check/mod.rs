@@ -13,6 +13,7 @@
 
 mod acknowledged;
 mod charges;
+pub(crate) mod feed;
 pub mod idempotency;
 pub mod linearizable;
 mod memory;

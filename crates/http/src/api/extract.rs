@@ -315,6 +315,13 @@ impl Params {
         Ok(Some(value))
     }
 
+    /// All parameters whose names begin with `prefix`, each with the rest of its name. `shown` stands for them in errors.
+    pub fn take_prefixed(&mut self, prefix: &str, shown: &'static str) -> Vec<(String, String)> {
+        self.known.push(shown);
+        let taken = self.left.extract_if(.., |(name, _)| name.starts_with(prefix));
+        taken.map(|(name, value)| (name[prefix.len()..].to_owned(), value)).collect()
+    }
+
     /// A whole number within bounds.
     pub fn number(&mut self, name: &'static str, range: std::ops::RangeInclusive<u64>) -> Result<Option<u64>, Problem> {
         let Some(value) = self.take(name)? else { return Ok(None) };

@@ -129,6 +129,18 @@ codes! {
         "Nothing happened. Upgrade, start or remove the nodes that `detail` names, and send the request again.";
     Held "held" SERVICE_UNAVAILABLE "An operator has held the cluster"
         "Reads still work. Send the request again after `retry-after`, with the same Idempotency-Key; an operator ends the hold with `quorate hold --off`.";
+    InvalidCursor "invalid-cursor" BAD_REQUEST "The cursor is not one of this part of the feed"
+        "Send the `cursor` of a page of the same part unchanged, or `snapshot`, `oldest` or `now`.";
+    FeedOff "feed-off" CONFLICT "The feed of changes is off"
+        "An operator publishes types with `PUT /admin/v1/feed`. Then start with `cursor=snapshot`.";
+    CursorExpired "cursor-expired" GONE "Changes after the cursor were deleted"
+        "Start again with `cursor=snapshot`, and drop what it does not contain. A longer `retention` prevents this.";
+    FeedReset "feed-reset" GONE "The cursor does not continue this feed"
+        "The cluster was restored or the published types changed. Start again with `cursor=snapshot`, and drop what it does not contain.";
+    NoIndex "no-index" UNPROCESSABLE_ENTITY "The collection has no index for this query"
+        "Add the fields in `index` to the collection's indexes with `PUT /v1/collections/{collection}`.";
+    IndexBuilding "index-building" CONFLICT "The index for this query is not ready yet"
+        "Send the query again later; `GET /v1/collections/{collection}` shows when the index is ready.";
 }
 
 impl Code {

@@ -17,7 +17,7 @@ use crate::{
         extract::Params,
         problem::{FieldError, Problem},
     },
-    console, routes,
+    console, feed, routes,
     routes::Routes,
 };
 use axum::{
@@ -40,6 +40,7 @@ use utoipa::OpenApi;
     tags(
         (name = "operations", description = "Probes and metrics"),
         (name = "administration", description = "State and administration of the cluster"),
+        (name = "feed", description = "The feed of committed changes"),
         (name = "documentation", description = "This description, and problem codes"),
     ),
     components(schemas(ProblemResponse, FieldError, events::SnapshotView, events::Missed)),
@@ -62,9 +63,15 @@ fn pages() -> Routes {
 
 /// The description as JSON: that of the app, if there is one, with the routes of the node.
 pub fn document(app: Option<utoipa::openapi::OpenApi>) -> String {
+    document_of(app, true)
+}
+
+/// Like [`document`]. A node whose app publishes no type has no routes that read the feed.
+pub(crate) fn document_of(app: Option<utoipa::openapi::OpenApi>, has_feed: bool) -> String {
+    let feed = if has_feed { feed::admin_routes().and(feed::routes()) } else { feed::admin_routes() };
     let operations =
         admin::probes::routes().and(admin::probes::metrics()).and(console::redirect()).and(console::page());
-    let node = operations.and(admin::routes()).and(documentation()).describe(Description::openapi());
+    let node = operations.and(admin::routes()).and(feed).and(documentation()).describe(Description::openapi());
     let whole = match app {
         Some(app) => app.merge_from(node),
         None => node,

@@ -2,6 +2,7 @@
 
 use super::{
     extension::{Extend, Extended, Extension},
+    feed,
     handle::Cluster,
 };
 use crate::{
@@ -9,9 +10,12 @@ use crate::{
     clock::Clock,
     config::{self, Config},
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
-    replica::{Registry, TaskContext, TaskError, TaskQueue, registry::typed_handler},
+    replica::{
+        Registry, TaskContext, TaskError, TaskQueue,
+        registry::{publisher::Publisher, typed_handler},
+    },
 };
-use quorate_entity::{Entity, NodeId};
+use quorate_entity::{Entity, NodeId, Published};
 use quorate_net::{
     impairment::Impairments,
     membership,
@@ -116,7 +120,7 @@ impl Builder {
             kind,
             changes: Vec::new(),
             clock: Clock::default(),
-            extensions: Vec::new(),
+            extensions: vec![Box::new(feed::register) as Extend],
             allows_faults: false,
             entities: Vec::new(),
             attachment: None,
@@ -144,6 +148,13 @@ impl Builder {
         self.registry.add_entity::<E>();
         self.entities.push(TypeId::of::<E>());
         self
+    }
+
+    /// Registers an entity type, and lets the feed of changes show it. [`Cluster::set_feed`] chooses the types that it
+    /// does show. Do the same on every node.
+    pub fn publish<E: Published>(mut self) -> Self {
+        self.registry.publishers.insert(E::TYPE, Publisher::of::<E>());
+        self.entity::<E>()
     }
 
     /// True if [`Builder::entity`] has registered this type.

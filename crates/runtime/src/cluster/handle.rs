@@ -82,6 +82,11 @@ impl Cluster {
         EntityRef::new(self.node().clone(), id.into())
     }
 
+    /// True if this node has registered `E` itself, and not another type with its name.
+    pub fn has_entity<E: Entity>(&self) -> bool {
+        self.node().registry().has_entity::<E>()
+    }
+
     /// The value from [`Builder::attachment`], if it has this type.
     #[doc(hidden)]
     pub fn attachment<T: Any>(&self) -> Option<&T> {

@@ -7,6 +7,7 @@ pub mod backup;
 pub(crate) mod builder;
 mod entity_ref;
 mod extension;
+mod feed;
 mod handle;
 mod hold;
 mod inspection;
@@ -32,6 +33,10 @@ pub use crate::{
         types::{CutLink, MemberStatus, NodeStatus, Phase, ShardProblem, ShardStatus},
     },
     owner::{
+        feed::{
+            changes::{ChangeKind, FeedChange, FeedEvent, FeedJson},
+            messages::FeedError,
+        },
         gauges::ShardGauge,
         inspection::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
         services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
@@ -40,6 +45,7 @@ pub use crate::{
         applied_entries::LogPlace,
         changed_entities::Changed,
         dead_letters::{EffectId, InvalidEffectId},
+        lists::{IndexSet, IndexWalk},
         registry::{TaskContext, TaskError},
         running_hash::{Mark, StateHash},
         tap::{Tap, Tapped},
@@ -49,6 +55,9 @@ pub use crate::{
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, Settling};
 pub use extension::{Extension, NodeHandle};
+pub use feed::{
+    FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus, ShardFeed,
+};
 pub use handle::Cluster;
 pub use hold::{HOLD_WAIT_MAX, Held, HoldError, HoldStatus};
 pub use inspection::{Page, ResolveError, Resolved};

@@ -6,7 +6,7 @@ use super::{
 };
 use bytesize::ByteSize;
 use quorate_net::Invalid;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 const NAME_LEN_MAX: usize = 63;
 const SHARDS_MAX: u16 = 1024;
@@ -16,6 +16,7 @@ pub const SECRET_LEN_MIN: usize = 16;
 /// A segment must hold at least a few of the largest records. Offsets in it have 32 bits.
 const SEGMENT_BYTES_MIN: ByteSize = ByteSize::mib(1);
 const SEGMENT_BYTES_MAX: ByteSize = ByteSize::gib(1);
+const PURGE_AFTER_MIN: Duration = Duration::from_secs(1);
 /// Number of heartbeats that a replica may miss before it starts an election.
 const HEARTBEATS_PER_ELECTION: u32 = 3;
 
@@ -115,6 +116,10 @@ impl Checker {
             let what = format!("{bytes} is out of range");
             let fix = format!("choose {SEGMENT_BYTES_MIN} to {SEGMENT_BYTES_MAX}; the default suits most nodes");
             self.refuse(&["storage.segment_bytes"], what, fix);
+        }
+        if config.storage.purge_after < PURGE_AFTER_MIN {
+            let fix = "choose at least 1s; the node rewrites its state twice in this time, so days suit most nodes";
+            self.refuse(&["storage.purge_after"], "too short", fix);
         }
     }
 

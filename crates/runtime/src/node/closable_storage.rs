@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_entity::GroupId;
-use quorate_storage::{DiskSpace, Done, EntryRecord, Error, GroupState, StateRead, Storage, Write};
+use quorate_storage::{DiskSpace, Done, EntryRecord, Error, GroupState, PurgeStep, StateRead, Storage, Write};
 use std::{ops::Range, sync::Arc};
 
 /// Passes all calls to a store until it is closed. After that, reads and writes fail.
@@ -74,6 +74,13 @@ impl Storage for ClosableStorage {
 
     fn raise_format(&self, format: u16) -> Result<(), Error> {
         self.with(|storage| storage.raise_format(format))?
+    }
+
+    fn purge(&self, step: PurgeStep, done: Done) {
+        match self.open.read_recursive().as_deref() {
+            Some(storage) => storage.purge(step, done),
+            None => done(Err(closed())),
+        }
     }
 }
 

@@ -23,6 +23,7 @@ mod health;
 mod leadership;
 mod parts;
 mod peer_requests;
+mod purge;
 mod replicas;
 mod restart;
 mod roster;
@@ -40,6 +41,7 @@ use self::{
     health::Health,
     parts::{InCluster, KnownView, Spawner},
     peer_requests::PeerRequestHandler,
+    purge::Purger,
     restart::UsedDirectory,
     types::Phase,
 };
@@ -140,6 +142,8 @@ pub struct Node {
     /// The newest view from another node, until it is processed.
     view_from_peer: Mutex<Option<View>>,
     groups: RwLock<HashMap<GroupId, Arc<Group>>>,
+    /// Locked while replicas are opened or closed, and while a purge relies on that they are not.
+    fitting: Arc<tokio::sync::Mutex<()>>,
     gossip: Mutex<Option<Arc<Membership>>>,
     differences: Differences,
     feed: Arc<Feed>,
@@ -204,6 +208,7 @@ impl Node {
             view: KnownView::default(),
             view_from_peer: Mutex::default(),
             groups: RwLock::default(),
+            fitting: Arc::default(),
             gossip: Mutex::default(),
             differences: Differences::default(),
             feed: Arc::new(Feed::new(boot_id)),
@@ -360,6 +365,11 @@ impl Node {
         self.spawn(self.clone().announce(self.hello().member(member.node)));
         let (differences, feed) = (self.differences.clone(), self.feed.clone());
         self.spawn(audit::run(member.clone(), differences, feed, config.shard.audit_interval));
+        if self.directory.is_some() {
+            let (storage, clock, fitting) = (self.storage.clone(), self.clock.clone(), self.fitting.clone());
+            let purger = Purger { member: member.clone(), storage, clock, options: config.storage.clone(), fitting };
+            self.spawn(purger.run(self.clock.now_ms()));
+        }
         self.spawn(self.clone().become_ready());
     }
 

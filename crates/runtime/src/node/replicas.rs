@@ -33,6 +33,7 @@ const INITIALIZE_PATIENCE: Duration = Duration::from_secs(3);
 impl Node {
     /// Opens the replicas that belong on this node, and closes those that no group depends on any more.
     pub(super) async fn fit_replicas(self: &Arc<Self>, member: &InCluster, view: &View) -> Result<(), String> {
+        let _fitting = self.fitting.lock().await;
         for group in view.placements.iter().map(|placement| placement.group) {
             match (view.may_hold(member.node, group), member.router.host(group)) {
                 (true, None) => self.open_replica(member, group, view).await?,
@@ -91,7 +92,7 @@ impl Node {
         }
     }
 
-    /// Closes a replica. Its data stays on disk, so that it can continue if the group returns to this node.
+    /// Closes a replica. Its data stays on disk until the next purge, so that it can continue if the group returns to this node.
     async fn close_replica(&self, member: &InCluster, host: &ShardHost) -> Result<(), String> {
         let id = host.group().id();
         member.router.remove_host(id);

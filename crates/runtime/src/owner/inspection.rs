@@ -3,6 +3,7 @@
 
 use super::{
     cut::{CutAnswer, CutAsk},
+    feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
     session::Session,
@@ -173,6 +174,8 @@ pub enum Ask {
         backup: BackupId,
         chunks: Vec<(u64, Bytes)>,
     },
+    /// A request about the feed of changes. Needs protocol 3.
+    Feed(FeedAsk),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -200,6 +203,7 @@ pub enum Answer {
     Hold(HoldAnswer),
     /// Nothing happened. Needs protocol 3.
     Unavailable(Unavailable),
+    Feed(FeedAnswer),
 }
 
 /// Handles a request as the owner.
@@ -228,6 +232,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::Restore { .. }
         | Ask::Service { .. }
         | Ask::Hold(_)
+        | Ask::Feed(_)
         | Ask::RestoreChunks { .. } => Ok(Answer::NotOwner { hint: None }),
     }
 }
@@ -401,6 +406,7 @@ impl ShardHost {
             Ask::Service { name, request } => return self.ask_service(&name, request).await,
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
             Ask::RestoreChunks { backup, chunks } => return Box::pin(self.restore_chunks(backup, chunks)).await,
+            Ask::Feed(ask) => return Box::pin(self.ask_feed(ask)).await,
             ask => ask,
         };
         let session = match self.leading().await {

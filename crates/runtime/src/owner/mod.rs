@@ -12,6 +12,7 @@
 
 pub mod actor;
 pub mod cut;
+pub mod feed;
 pub mod gauges;
 pub mod hold;
 pub mod host;

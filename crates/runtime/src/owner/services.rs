@@ -7,6 +7,8 @@
 //! A service keeps its data in memory and builds it from the shard's entities when it is opened. It ends with the
 //! session; callers then continue with the next owner.
 
+mod indexes;
+
 use super::{
     gauges::ShardGauge,
     inspection::{Answer, discard_letters},
@@ -138,15 +140,33 @@ impl OwnedShard {
     /// The list cannot be read.
     pub fn places<E: Entity>(
         &self,
+        list: (&str, &str),
+        after: Option<&Place>,
+        limit: usize,
+    ) -> Result<Vec<Place>, Unavailable> {
+        self.places_up_to::<E>(list, after, u64::MAX, limit)
+    }
+
+    /// Like [`OwnedShard::places`], and ends with the order `last`. It does not read the rows after that, which takes
+    /// time even if they are deleted.
+    ///
+    /// # Errors
+    /// The list cannot be read.
+    pub fn places_up_to<E: Entity>(
+        &self,
         (list, of): (&str, &str),
         after: Option<&Place>,
+        last: u64,
         limit: usize,
     ) -> Result<Vec<Place>, Unavailable> {
         let list = keys::list(E::TYPE, list, of);
         let start = after.map_or_else(|| list.clone(), |after| keys::place(&list, after.order, &after.id));
         let start = if after.is_some() { [start, vec![0]].concat() } else { start };
         // Ids are ASCII.
-        let end = [keys::place(&list, u64::MAX, ""), vec![0xff]].concat();
+        let end = [keys::place(&list, last, ""), vec![0xff]].concat();
+        if start >= end {
+            return Ok(Vec::new());
+        }
         let rows = self.0.machine.look_mut(|state| state.scan_rows(&start, &end, limit)).map_err(unreadable)?;
         let places = rows.iter().filter_map(|(key, _)| keys::parse_place(&list, key));
         Ok(places.map(|(order, id)| Place { order, id: id.to_owned() }).collect())

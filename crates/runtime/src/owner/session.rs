@@ -1,7 +1,9 @@
 //! A session of an owner: everything that runs for a shard while this node leads it in one term.
 
 use super::{
-    OtherShards, gauges,
+    OtherShards,
+    feed::{self, OwnedFeed},
+    gauges,
     host::OwnerLost,
     local_tells::LocalTell,
     outbox::{self, Outbox},
@@ -44,6 +46,7 @@ pub struct Session {
     pub stop: CancellationToken,
     /// True if the hold of the shard was complete when the session began: see [`super::hold`].
     pub(super) is_held: bool,
+    pub(super) feed: OwnedFeed,
     pub(super) running: TaskTracker,
     pub(super) scheduler: Scheduler,
     /// Empty before they are opened and after the session has ended.
@@ -113,6 +116,7 @@ impl Session {
             by_operator: tokio::sync::Mutex::default(),
             stop,
             is_held,
+            feed: OwnedFeed::default(),
             running,
             scheduler,
             services: Mutex::default(),
@@ -128,6 +132,7 @@ impl Session {
             session.spawn(outbox::run(session.clone(), delivered));
             session.spawn(timers::run(session.clone()));
             session.spawn(timers::forget_answers(session.clone()));
+            session.spawn(feed::trim(session.clone()));
         }
         session.spawn(gauges::measure(session.clone()));
         Ok(session)

@@ -5,6 +5,7 @@
 
 mod answers;
 mod entities;
+pub mod feed;
 mod history;
 mod outbox;
 mod timers;
@@ -81,11 +82,13 @@ pub struct AppliedState {
     /// Versions of the stored list rows. Written with a checkpoint if they changed.
     pub lists: lists::Versions,
     pub lists_changed: bool,
+    pub(super) indexes: lists::Indexes,
     /// The entities that wait for [`AppliedState::update_rows`].
     pub(super) with_outdated_rows: Vec<EntityKey>,
     pub registry: Arc<Registry>,
     pub restores: Restores,
     pub(crate) hold: ShardHold,
+    pub(crate) feed: feed::AppliedFeed,
     pub entities: HashMap<EntityKey, Entity>,
     rebuilds: entities::PendingRebuilds,
     received: HashMap<GroupId, ReceivedEffects>,
@@ -116,18 +119,22 @@ impl AppliedState {
             next_timer: None,
             lists: lists::Versions::new(),
             lists_changed: false,
+            indexes: lists::Indexes::default(),
             with_outdated_rows: Vec::new(),
             applied_entries,
             current_entry: LogPlace::default(),
             restores: Restores::default(),
             hold: ShardHold::default(),
+            feed: feed::AppliedFeed::default(),
             entities: HashMap::default(),
             rebuilds: entities::PendingRebuilds::default(),
             received: HashMap::default(),
         };
         state.load_restores()?;
         state.load_hold()?;
+        state.load_feed()?;
         state.load()?;
+        state.load_indexes()?;
         state.open_lists()?;
         Ok(state)
     }
@@ -168,6 +175,7 @@ impl AppliedState {
     /// Ends the log entry.
     pub fn end(&mut self) -> Result<(), Error> {
         self.write_effects()?;
+        self.write_feed_row()?;
         self.applied_entries.record(self.current_entry);
         self.overlay.running_hash.end(self.current_entry);
         self.meta.progress.position = Some(Position { term: self.current_entry.term, index: self.current_entry.index });
@@ -193,7 +201,8 @@ impl AppliedState {
                 Ok(Outcome::Done)
             }
             _ if self.hold.stage == Stage::Complete => Ok(Outcome::Refused { actual: 0 }),
-            Item::Change(change) => self.apply_change(change),
+            Item::Change(change) => self.apply_indexed(change, Self::apply_change),
+            Item::Index(step) => hand_off(|| self.step_indexes(step)),
             Item::EffectsDone(numbers) => {
                 for number in numbers {
                     self.drop_outgoing(number);
@@ -218,6 +227,10 @@ impl AppliedState {
             }
             Item::ForgetKeys { before_ms, limit } => {
                 self.forget_answers(before_ms, limit as usize)?;
+                Ok(Outcome::Done)
+            }
+            Item::Feed(step) => {
+                self.step_feed(step)?;
                 Ok(Outcome::Done)
             }
             Item::GiveUp { number, at_ms, error } => {
@@ -245,6 +258,7 @@ impl AppliedState {
             return Ok(Outcome::Refused { actual });
         }
         let version = self.fold(&change)?;
+        self.note_in_feed(&change, version);
         self.take_cause(&change.cause, change.at_ms)?;
         if let Some(answer) = change.answer {
             self.keep_answer(&change.key, answer)?;

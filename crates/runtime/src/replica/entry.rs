@@ -6,8 +6,10 @@
 //! the next session has begun. So an item can rely on all items that its session proposed before it.
 
 use super::{
+    applied::feed::FeedStep,
     backup::{BackupId, Declined, Restore},
     hold::HoldStep,
+    lists::IndexStep,
 };
 use crate::{
     replication::COMMAND_TAG,
@@ -85,6 +87,10 @@ pub enum Item {
     },
     /// A step of an operator's hold. Needs format 3.
     Hold(HoldStep),
+    /// Sets or trims the feed of changes. Needs format 3.
+    Feed(FeedStep),
+    /// Declares or builds indexes. Needs format 3.
+    Index(IndexStep),
 }
 
 impl Item {

@@ -18,8 +18,12 @@
 //! | `s` entity | exists if an operator has stopped the entity |
 //! | `l` type, list, of, order, id | a row of a list |
 //! | `l` type, 0xff, list, of | the number of rows of a counted list |
+//! | `q` 0, type, scope | the declared indexes of a scope, and their progress |
+//! | `q` 1, type, scope, number, key, id | a row of a declared index |
 //! | `v` | versions of the lists, by type |
 //! | `g` number | a page of the index of applied entries: term and hash of 64 entries |
+//! | `f` index | the changes of a log entry that the feed shows |
+//! | `F` | settings and bounds of the feed, once it was on |
 //! | `c` | the running hash over replicated rows |
 //! | `br` | progress of a restore, while there is one |
 //! | `bo` | for a restored shard: the numbers that another cluster gave to effects |
@@ -36,6 +40,7 @@ pub const RESTORING: &[u8] = b"br";
 pub const ORIGINS: &[u8] = b"bo";
 pub const VERSION_FLOOR: &[u8] = b"bf";
 pub const HOLD: &[u8] = b"bh";
+pub const FEED: &[u8] = b"F";
 /// Maximum length of a key without the prefix of its group, in bytes.
 pub const BYTES_MAX: usize = STATE_KEY_BYTES_MAX - 6;
 /// Longer subjects of a list are replaced by their hash in its keys.
@@ -100,6 +105,11 @@ pub fn outbox(number: u64) -> Vec<u8> {
 /// The key of a dead letter, by the number that its effect had.
 pub fn dead_letter(number: u64) -> Vec<u8> {
     numbered(b'd', number)
+}
+
+/// The key of the feed's row for a log entry.
+pub fn feed_row(index: u64) -> Vec<u8> {
+    numbered(b'f', index)
 }
 
 pub fn applied_entries(page: u64) -> Vec<u8> {
@@ -244,7 +254,7 @@ pub fn split_entity(kind: u8, key: &[u8]) -> Option<(EntityKey, &[u8])> {
     Some((EntityKey { entity_type: entity_type.into(), id: id.into() }, &rest[read + read_too..]))
 }
 
-/// The number at the end of an outbox, dead-letter or applied-entries key.
+/// The number at the end of an outbox, dead-letter, feed or applied-entries key.
 pub fn parse_number(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?))
 }

@@ -4,6 +4,7 @@
 //! would make its entity unusable forever.
 
 pub mod app_code;
+pub mod publisher;
 
 use super::{
     backup::{Convert, TypeVersions},
@@ -19,7 +20,7 @@ use quorate_entity::{
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{Any, TypeId, type_name},
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     marker::PhantomData,
     sync::Arc,
 };
@@ -78,6 +79,10 @@ pub trait EntityType: Send + Sync + 'static {
     /// The version of the list rows; 0 for a type without lists.
     fn lists_version(&self) -> u16;
     fn rows(&self, state: &State) -> Result<Vec<Row>, codec::Error>;
+    /// See [`Entity::index_keys`].
+    fn index_keys(&self, _definition: &str, _state: &State) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
     /// Like `save`, for the part of the state that lists contain.
     fn save_listed(&self, state: &State) -> Result<Versioned, codec::Error>;
     /// Checks the invariants of a state.
@@ -234,6 +239,10 @@ impl<E: Entity> EntityType for Typed<E> {
         Ok(E::rows(self.state(state)?))
     }
 
+    fn index_keys(&self, definition: &str, state: &State) -> Vec<Vec<u8>> {
+        self.state(state).map(|state| E::index_keys(definition, state)).unwrap_or_default()
+    }
+
     fn save_listed(&self, state: &State) -> Result<Versioned, codec::Error> {
         let listed = E::listed(self.state(state)?);
         Ok(Versioned { version: E::STATE_VERSION, bytes: codec::encode_state::<E>(&*listed)? })
@@ -315,6 +324,8 @@ pub struct Registry {
     payloads: HashMap<String, RecodePayload>,
     /// Converts backups of format 1.
     pub(crate) convert: Option<Convert>,
+    /// The types that the feed can show.
+    pub(crate) publishers: BTreeMap<&'static str, publisher::Publisher>,
     fallback: Option<TaskFallback>,
     queues: HashMap<String, TaskQueue>,
     /// The first two types with the same name.
@@ -433,6 +444,11 @@ impl Registry {
     /// The entity type with this name, if it is registered.
     pub fn entity_type(&self, name: &str) -> Option<&Arc<dyn EntityType>> {
         self.types.get(name)
+    }
+
+    /// True if `E` itself is registered, and not another type with its name.
+    pub fn has_entity<E: Entity>(&self) -> bool {
+        self.entity_type(E::TYPE).is_some_and(|known| known.rust_type().0 == TypeId::of::<E>())
     }
 
     /// The part of the entity's id that selects its shard.

@@ -1,6 +1,11 @@
 //! Snapshots: the rows of one generation, read and staged in bounded chunks.
 
-use super::{checkpoint_lock::ReadGuard, keys, overlay::first_event::whole_row};
+use super::{
+    ShardMachine,
+    checkpoint_lock::ReadGuard,
+    keys,
+    overlay::{first_event::whole_row, read_generation},
+};
 use crate::replication::{Applied, SnapshotSink, SnapshotSource};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -76,11 +81,44 @@ impl SnapshotSink for Sink {
 /// Deletes all rows of one generation, in steps.
 pub async fn delete_generation(storage: &Arc<dyn Storage>, group: GroupId, generation: u32) -> Result<(), Error> {
     let prefix = keys::prefix(group, generation);
+    let end = end_of(&prefix);
+    delete_rows(storage, prefix, &end).await
+}
+
+/// Deletes the rows of all generations before this one.
+pub async fn delete_generations_before(
+    storage: &Arc<dyn Storage>,
+    group: GroupId,
+    generation: u32,
+) -> Result<(), Error> {
+    delete_rows(storage, keys::prefix(group, 0), &keys::prefix(group, generation)).await
+}
+
+/// The generation that a replica reads. `machine` is `None` if the replica is closed.
+pub fn generation_in_use(storage: &dyn Storage, group: GroupId, machine: Option<&ShardMachine>) -> Result<u32, Error> {
+    match machine {
+        Some(machine) => Ok(machine.look(|state| state.overlay.generation())),
+        None => read_generation(storage, group),
+    }
+}
+
+/// True if a closed replica has state, or a part of a snapshot.
+pub fn has_rows(storage: &dyn Storage, group: GroupId) -> Result<bool, Error> {
+    let generation = read_generation(storage, group)?;
+    Ok(!storage.scan(&keys::prefix(group, generation), &keys::prefix(group, generation + 2), 1)?.is_empty())
+}
+
+/// Moves a closed replica to an empty generation, in one write. The next one may have a part of a snapshot.
+pub async fn abandon_rows(storage: &Arc<dyn Storage>, group: GroupId) -> Result<(), Error> {
+    let empty = read_generation(&**storage, group)? + 2;
+    storage.write(Write::State(vec![(keys::generation(group), Some(empty.to_be_bytes().to_vec().into()))])).await
+}
+
+async fn delete_rows(storage: &Arc<dyn Storage>, mut start: Vec<u8>, end: &[u8]) -> Result<(), Error> {
     loop {
-        let pairs = storage.scan(&prefix, &end_of(&prefix), SCAN_STEP)?;
-        if pairs.is_empty() {
-            return Ok(());
-        }
+        let pairs = storage.scan(&start, end, SCAN_STEP)?;
+        let Some((last, _)) = pairs.last() else { return Ok(()) };
+        start.clone_from(last);
         let deletions = pairs.into_iter().map(|(key, _)| (key, None)).collect();
         storage.write(Write::State(deletions)).await?;
     }

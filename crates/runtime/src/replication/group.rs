@@ -3,6 +3,7 @@
 use super::{
     Options,
     capacity::{Capacity, Replicas},
+    emptied,
     log_store::{LogStore, VotedTerm},
     machine::{Machine, Position, SnapshotSink},
     network::{Appended, Factory, PeerClient, RpcKind, SnapshotChunk, SnapshotEnd, Transfer, check_commit},
@@ -25,7 +26,15 @@ use openraft::{
 };
 use quorate_entity::{GroupId, NodeId};
 use quorate_storage::Storage;
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -53,6 +62,10 @@ pub struct Group {
     read_barrier: ReadBarrier,
     /// The snapshot in transfer, if any. A new transfer replaces an old one.
     incoming: tokio::sync::Mutex<Option<Incoming>>,
+    /// True from the last chunk of a snapshot until it is installed. Set under the lock of `incoming`.
+    is_installing: AtomicBool,
+    /// The end of the log before a purge emptied this replica.
+    pub(super) former_log_end: Option<Position>,
     /// Locked for reading by each peer request while it is answered. False once the replica stops.
     takes_requests: tokio::sync::RwLock<bool>,
 }
@@ -61,6 +74,7 @@ struct Incoming {
     transfer: u64,
     next: u32,
     sink: Box<dyn SnapshotSink>,
+    heard_at: Instant,
 }
 
 /// The leader of a group, as far as this node knows.
@@ -151,6 +165,7 @@ impl Group {
     ) -> Result<Self, String> {
         let bytes = |size: bytesize::ByteSize| usize::try_from(size.as_u64()).unwrap_or(usize::MAX);
         let replicas = Replicas::new(id, me, storage.space().clone(), peers.transport.links());
+        let former_log_end = emptied::former_log_end(&*storage, id).map_err(|e| format!("group {}: {e}", id.0))?;
         let log = LogStore::open(id, storage, bytes(options.log_cache), bytes(options.append_bytes_max), alive.clone())
             .map_err(|e| format!("log of group {}: {e}", id.0))?;
         let voted_term = log.voted_term();
@@ -166,7 +181,7 @@ impl Group {
             snapshot_chunk: bytes(options.snapshot_chunk),
             snapshot_timeout: options.snapshot_timeout,
         };
-        let config = Arc::new(config(id, options)?);
+        let config = Arc::new(Config { enable_elect: former_log_end.is_none(), ..config(id, options)? });
         let raft = Raft::new(me.0, config, factory.clone(), log, StateMachine::new(machine.clone(), alive))
             .await
             .map_err(|e| format!("group {}: {e}", id.0))?;
@@ -175,7 +190,7 @@ impl Group {
         let leader_leases = options.leader_leases;
         let leader_check = Arc::new(LeaderCheck { raft: raft.clone(), network: factory, leader_leases });
         let read_barrier = ReadBarrier::start(leader_check.clone());
-        Ok(Self {
+        let group = Self {
             id,
             me,
             raft,
@@ -190,8 +205,12 @@ impl Group {
             pacing,
             rest,
             incoming: tokio::sync::Mutex::new(None),
+            is_installing: AtomicBool::new(false),
+            former_log_end,
             takes_requests: tokio::sync::RwLock::new(true),
-        })
+        };
+        group.allow_elections_when_refilled();
+        Ok(group)
     }
 
     /// The group's number.
@@ -329,7 +348,7 @@ impl Group {
     /// Starts an election without waiting for the timeout. The pre-vote makes this harmless while the other replicas
     /// still hear from a leader.
     pub async fn elect(&self) {
-        if self.rest.follows(self.voted_term.get(), Duration::ZERO) {
+        if self.rest.follows(self.voted_term.get(), Duration::ZERO) || !self.is_refilled() {
             return;
         }
         if let Err(error) = self.raft.trigger().elect(true).await {
@@ -382,7 +401,8 @@ impl Group {
             }
             RpcKind::Vote | RpcKind::PreVote => {
                 let request: VoteRequest<Types> = decode(&body)?;
-                let response = match self.refusal_to_vote().filter(|_| !request.leadership_transfer) {
+                let refusal = self.refusal_to_vote().filter(|_| !request.leadership_transfer);
+                let response = match refusal.or_else(|| self.refusal_of_older_log(&request)) {
                     Some(refusal) => Ok(refusal),
                     None if kind == RpcKind::Vote => self.quiet.run(self.raft.vote(request)).await,
                     None => self.quiet.run(self.raft.pre_vote(request)).await,
@@ -415,25 +435,44 @@ impl Group {
         let mut incoming = self.incoming.lock().await;
         if chunk.sequence == 0 {
             let sink = self.machine.receive().await.map_err(io::Error::other)?;
-            *incoming = Some(Incoming { transfer: chunk.transfer, next: 0, sink });
+            *incoming = Some(Incoming { transfer: chunk.transfer, next: 0, sink, heard_at: Instant::now() });
         }
         let current = incoming.as_mut().filter(|i| i.transfer == chunk.transfer && i.next == chunk.sequence);
         let current = current.ok_or_else(|| io::Error::other("a chunk of another transfer, or out of order"))?;
         current.sink.put(chunk.bytes).await.map_err(io::Error::other)?;
         current.next += 1;
+        current.heard_at = Instant::now();
         Ok(())
     }
 
     async fn install(&self, end: SnapshotEnd) -> io::Result<SnapshotResponse<Types>> {
-        let incoming = self.incoming.lock().await.take();
-        let incoming = incoming.filter(|i| i.transfer == end.transfer && i.next == end.chunks);
-        let incoming = incoming.ok_or_else(|| io::Error::other("an incomplete snapshot"))?;
+        let incoming = {
+            let mut slot = self.incoming.lock().await;
+            let incoming = slot.take().filter(|i| i.transfer == end.transfer && i.next == end.chunks);
+            let incoming = incoming.ok_or_else(|| io::Error::other("an incomplete snapshot"))?;
+            self.is_installing.store(true, Ordering::SeqCst);
+            incoming
+        };
         let meta =
             openraft::alias::SnapshotMetaOf::<Types> { last_log_id: end.last_log_id, last_membership: end.membership };
         let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Staged(incoming.sink) };
         tracing::info!(group = self.id.0, chunks = end.chunks, "installing a snapshot");
         metrics::counter!("quorate_snapshots_installed_total").increment(1);
-        self.quiet.run(self.raft.install_full_snapshot(end.vote, snapshot)).await.map_err(io::Error::other)
+        let installed = self.quiet.run(self.raft.install_full_snapshot(end.vote, snapshot)).await;
+        self.is_installing.store(false, Ordering::SeqCst);
+        installed.map_err(io::Error::other)
+    }
+
+    /// Deletes the rows of a snapshot whose last chunk came `silence` ago or earlier. Returns `false` if a transfer is in
+    /// progress.
+    pub(crate) async fn delete_broken_transfer(&self, silence: Duration) -> Result<bool, quorate_storage::Error> {
+        let mut incoming = self.incoming.lock().await;
+        incoming.take_if(|incoming| incoming.heard_at.elapsed() >= silence);
+        if incoming.is_some() || self.is_installing.load(Ordering::SeqCst) {
+            return Ok(false);
+        }
+        // Every transfer begins with that deletion.
+        self.machine.receive().await.map(|_| true)
     }
 
     /// The id of this node.

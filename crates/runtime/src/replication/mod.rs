@@ -12,6 +12,7 @@
 //! ```
 
 pub(crate) mod capacity;
+pub(crate) mod emptied;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub(crate) mod group;

@@ -1,12 +1,12 @@
 //! The bytes that openraft's types have on links and disks, and the behaviour of a group when a leader changes.
 
 use super::{
-    COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind,
-    network::{Appended, SnapshotEnd, Transfer},
+    COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind, emptied,
+    network::{Appended, SnapshotChunk, SnapshotEnd, Transfer},
     parse_raft,
     types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id},
 };
-use crate::replica::{Registry, ShardMachine};
+use crate::replica::{Registry, ShardMachine, snapshot::has_rows};
 use bytes::Bytes;
 use futures::future::{BoxFuture, select_all};
 use openraft::{
@@ -16,7 +16,7 @@ use openraft::{
 };
 use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Counterpart, Handler, Peer, memory::Network};
-use quorate_storage::MemoryStorage;
+use quorate_storage::{EntryRecord, MemoryStorage, Storage, Write};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     sync::{Arc, OnceLock},
@@ -99,12 +99,16 @@ impl Handler for Node {
 }
 
 async fn start(network: &Network, me: NodeId) -> Arc<Group> {
+    start_on(network, me, Arc::new(MemoryStorage::new())).await
+}
+
+async fn start_on(network: &Network, me: NodeId, storage: Arc<dyn Storage>) -> Arc<Group> {
     let peer = |node: NodeId| Peer { node, name: format!("n{node}"), address: format!("n{node}:1") };
     let node = Arc::new(Node::default());
     let transport = network.join(&peer(me).name, &peer(me).address, node.clone());
     transport.set_peers(me, NODES.into_iter().filter(|other| *other != me).map(peer).collect());
     let peers = PeerClient { transport, cluster: ClusterId(7) };
-    let (id, storage) = (GroupId(3), Arc::new(MemoryStorage::new()));
+    let id = GroupId(3);
     let machine = Arc::new(ShardMachine::open(id, storage.clone(), Arc::new(Registry::default()), 100).unwrap());
     let alive = TaskTracker::new().token();
     let group = Group::open(id, me, &Options::default(), peers.clone(), storage, machine, alive).await.unwrap();
@@ -160,4 +164,36 @@ async fn lost_transfer_of_leadership_ends_in_an_election() {
         next.raft.wait(Some(PATIENCE)).applied_index_at_least(Some(2), "the entry of the new term").await.unwrap();
         next.read_barrier().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn emptied_replica_votes_for_no_log_that_is_older_than_its_own_was() {
+    let (group, storage) = (GroupId(3), Arc::new(MemoryStorage::new()) as Arc<dyn Storage>);
+    let entries = vec![EntryRecord { index: 7, term: 2, payload: Bytes::from_static(&[0]) }];
+    storage.write(Write::Append { group, entries }).await.unwrap();
+    emptied::note_log_end(&storage, group).await.unwrap();
+    storage.write(Write::Truncate { group, from: 0 }).await.unwrap();
+    emptied::note_log_end(&storage, group).await.unwrap();
+    let replica = start_on(&Network::new(), NODES[1], storage).await;
+    assert!(!replica.is_refilled());
+    for (last, is_granted) in [(None, false), (Some(at(1, 9)), false), (Some(at(2, 6)), false), (Some(at(2, 7)), true)]
+    {
+        let request = VoteRequest::<Types>::new(Vote::new(4, 1), last);
+        let answer = replica.handle(RpcKind::Vote, encode(&request).unwrap().into()).await.unwrap();
+        assert_eq!(decode::<VoteResponse<Types>>(&answer).unwrap().vote_granted, is_granted, "{last:?}");
+    }
+}
+
+#[tokio::test]
+async fn rows_of_a_snapshot_are_deleted_only_after_its_transfer_has_broken_off() {
+    let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new());
+    let replica = start_on(&Network::new(), NODES[1], storage.clone()).await;
+    let rows = vec![(b"e".to_vec(), Bytes::from_static(b"row"))];
+    let chunk =
+        SnapshotChunk { transfer: 1, sequence: 0, bytes: quorate_entity::wire::encode("rows", &rows).unwrap().into() };
+    replica.handle(RpcKind::SnapshotChunk, encode(&chunk).unwrap().into()).await.unwrap();
+    assert!(!replica.delete_broken_transfer(Duration::MAX).await.unwrap());
+    assert!(has_rows(&*storage, GroupId(3)).unwrap());
+    assert!(replica.delete_broken_transfer(Duration::ZERO).await.unwrap());
+    assert!(!has_rows(&*storage, GroupId(3)).unwrap());
 }

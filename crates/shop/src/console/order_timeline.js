@@ -67,6 +67,7 @@ const STEPS = {
   reversal_failed: ["A refund failed after it was paid", "bad"],
   dispute_changed: ["The customer disputes the payment", "bad"],
   updated: ["Customer's details changed"],
+  redacted: ["Personal data removed"],
 };
 
 function showTimeline(order, { events, owners }) {

@@ -4,6 +4,7 @@ use super::{Event as Decided, Fact, State};
 use crate::{
     Order,
     history::Event,
+    timeline::unfold,
     webhooks::events::{apply, type_of},
 };
 use quorate_http::problem::Problem;
@@ -35,13 +36,13 @@ impl Events {
     /// Waits for the next events, but no longer than `wait`.
     pub async fn wait(&mut self, wait: Duration) -> Result<Vec<Event>, Problem> {
         let found = self.order.new_events(self.read, PAGE, wait).await?;
-        found.iter().map(|recorded| self.shown(recorded)).collect()
+        unfold::<Order>(found, self.read)?.iter().map(|recorded| self.shown(recorded)).collect()
     }
 
     /// The next events, none if there are no more.
     async fn next(&mut self, consistency: Consistency) -> Result<Vec<Event>, Problem> {
         let found = self.order.history(self.read, PAGE, consistency).await?;
-        found.iter().map(|recorded| self.shown(recorded)).collect()
+        unfold::<Order>(found, self.read)?.iter().map(|recorded| self.shown(recorded)).collect()
     }
 
     /// The events after number `after`: `count` of them or more, unless there are fewer. `None` if there is no such order.
@@ -74,7 +75,7 @@ impl Events {
 }
 
 /// Clients see one kind of step for a placed order, and one for a return, whatever the stored form.
-fn fact_json(fact: &Fact) -> Value {
+pub(crate) fn fact_json(fact: &Fact) -> Value {
     match fact {
         Fact::PlacedWith(details, extras) => {
             let mut data = json!(details);

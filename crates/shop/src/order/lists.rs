@@ -22,10 +22,12 @@ impl State {
         let order = newest_first(details.created_at_ms);
         let mut rows = vec![
             Row::new(ALL, "", order),
-            Row::new(CUSTOMER, details.customer_id.clone(), order),
             Row::new(STATUS, self.status.name(), order),
             Row::new(NUMBER, details.number.clone(), order),
         ];
+        if self.later.redacted_at_ms.is_none() {
+            rows.push(Row::new(CUSTOMER, details.customer_id.clone(), order));
+        }
         let skus: BTreeSet<&str> = details.items.iter().map(|item| item.sku.as_str()).collect();
         rows.extend(skus.into_iter().map(|sku| Row::new(SKU, sku.to_owned(), order)));
         rows.extend(details.metadata.iter().map(|(key, value)| Row::new(METADATA, format!("{key}={value}"), order)));

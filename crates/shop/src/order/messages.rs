@@ -7,6 +7,7 @@ use super::{Action, Contact, Details, Extras, NewOrder, State, Status};
 use crate::{
     Money,
     stock::{Answer, Leg},
+    timeline::Timeline,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
@@ -113,6 +114,10 @@ pub enum Command {
         /// The client's reason for the cancellation.
         reason: String,
     },
+    /// From an erasure or the retention: drop the personal data, and replace the history by this timeline.
+    Redact(Timeline),
+    /// From the retention: delete the order. Units that it has not shipped count as shipped.
+    Delete,
 }
 
 /// The choices of a return.
@@ -353,6 +358,13 @@ pub enum Fact {
     ReservationExpired {
         /// The SKU whose reservation expired.
         sku: String,
+    },
+    /// Replaces the history and the state, without personal data.
+    Redacted {
+        /// The events before this one.
+        timeline: Timeline,
+        /// The whole state. Must stay the last field.
+        state: Box<State>,
     },
 }
 

@@ -34,6 +34,7 @@ mod messages;
 mod parcel_requests;
 pub(crate) mod parcel_routes;
 mod plain;
+mod redaction;
 mod request;
 mod returns;
 pub(crate) mod routes;
@@ -48,6 +49,7 @@ mod view;
 
 pub use amounts::{Adjustment, AdjustmentForm, AdjustmentKind, On};
 pub use contact::{Address, Contact};
+pub(crate) use events::fact_json;
 pub use extras::{Extras, Target};
 pub use messages::{
     Command, Ending, Event, Fact, GivenBack, Reason, RefundOutcome, Refusal, Rejection, Reply, ReturnTerms, Reversal,

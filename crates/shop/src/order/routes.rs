@@ -1,10 +1,10 @@
 //! `/v1/orders`.
 
-use super::{CancelForm, OrderForm, events::Events, returns::OTHER_CURRENCY, stream};
+use super::{CancelForm, OrderForm, events::Events, redaction::NO_UPDATES, returns::OTHER_CURRENCY, stream};
 use crate::{
     FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
     dry_run::{self, DryRun},
-    format, history,
+    erasure, format, history,
     openapi::{
         ConsistencyParam, CreateHeaders, PageParams, ProblemResponse, SettleHeaders, StreamHeaders, StreamedEvent,
         WriteHeaders,
@@ -209,7 +209,7 @@ pub(super) async fn change_or_preview<T>(
 }
 
 async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<Response, Problem> {
-    let cluster = &change.api.cluster;
+    let cluster = &change.api.cluster.clone();
     match &change.value {
         Command::Place(order) => allow_skus(cluster, order.items.iter().map(|item| item.sku.as_str()))?,
         Command::PlaceWith(..) => {
@@ -223,7 +223,8 @@ async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    resource::write::<Order>(id, change, shown, rejected).await
+    let response = resource::write::<Order>(id, change, shown, rejected).await?;
+    Ok(erasure::redact_replay::<Order>(cluster, id, response).await)
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {
@@ -240,6 +241,9 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         }
         Rejection::Invalid { detail } if detail.starts_with(OTHER_CURRENCY) => {
             Problem::field(Code::ValidationFailed, "amount.currency", detail.as_str())
+        }
+        Rejection::Invalid { detail } if detail == NO_UPDATES => {
+            Problem::new(Code::Conflict, NO_UPDATES).with("reason", json!("redacted"))
         }
         Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
         Rejection::NotInOrder { .. } => Problem::field(Code::ValidationFailed, "items", reason.to_string()),

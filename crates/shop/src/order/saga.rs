@@ -6,7 +6,7 @@
 
 use super::{
     Action, Command, Details, Ending, Event, Extras, Fact, ID_BYTES_MAX, NewOrder, Order, PaymentTrack, Rejection,
-    Reply, ReturnTerms, State, Status, StockTrack, Update, payment_id,
+    Reply, ReturnTerms, State, Status, StockTrack, Update, payment_id, redaction,
 };
 use crate::{
     fields::Checks,
@@ -49,6 +49,7 @@ pub(super) struct Saga<'a> {
 impl Saga<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
         match command {
+            Command::Delete => return self.delete(),
             Command::Place(order) => return self.place(*order, None),
             Command::PlaceWith(order, extras) => return self.place(*order, Some(*extras)),
             _ if self.draft.state.details.is_none() => return Err(Rejection::NotFound),
@@ -65,6 +66,7 @@ impl Saga<'_> {
             Command::ReturnWith { items, reason, terms } => return self.take_back(items, reason, terms),
             Command::Refund { amount, reason } => return self.refund(amount, reason),
             Command::Update(update) => return self.update(*update),
+            Command::Redact(timeline) => return self.redact(timeline),
             Command::ReturnRestocked { return_id } => self.return_restocked(return_id),
             Command::RefundSettled { refund_id, outcome } => self.refund_settled(&refund_id, outcome),
             Command::RefundFailedLate { refund_id, reason } => self.refund_failed_late(refund_id, reason),
@@ -139,6 +141,9 @@ impl Saga<'_> {
     }
 
     fn update(&mut self, update: Update) -> Result<(), Rejection> {
+        if self.draft.state.later.redacted_at_ms.is_some() {
+            return Err(Rejection::Invalid { detail: redaction::NO_UPDATES.to_owned() });
+        }
         let details = self.details().ok_or(Rejection::NotFound)?;
         let (mut contact, mut metadata) = (details.contact.clone(), details.metadata.clone());
         let Update { email, shipping_address, billing_address, metadata: changes } = update;
@@ -296,7 +301,11 @@ impl Saga<'_> {
         self.draft.state.details.clone()
     }
 
-    pub(super) fn emit(&mut self, fact: Fact) {
+    pub(super) fn emit(&mut self, mut fact: Fact) {
+        // No erasure finds a redacted order again, so it takes no new texts.
+        if self.draft.state.later.redacted_at_ms.is_some() {
+            fact.drop_client_texts();
+        }
         self.draft.emit(Event { at_ms: self.context.now_ms, fact });
     }
 

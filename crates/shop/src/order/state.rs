@@ -53,6 +53,9 @@ pub struct Later {
     pub refunded: Option<i64>,
     /// Why a dispute needs attention.
     pub dispute: Option<String>,
+    /// The time at which the personal data was dropped, in milliseconds since the epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redacted_at_ms: Option<u64>,
 }
 
 /// The order as it was placed.
@@ -281,6 +284,7 @@ impl State {
                 let expired = self.reservations.iter_mut().filter(|leg| leg.sku == *sku);
                 expired.for_each(|leg| leg.status = ReservationStatus::Expired);
             }
+            Fact::Redacted { state, .. } => *self = State::clone(state),
         }
     }
 

@@ -99,6 +99,10 @@ pub struct OrderView {
     /// Why it needs attention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attention: Option<String>,
+    /// When its personal data was dropped. `customer_id` is then `redacted`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub redacted_at: Option<String>,
     /// Increases with every change of the order.
     pub version: u64,
     /// When the order was placed.
@@ -267,6 +271,7 @@ impl OrderView {
             return_url: payer.and_then(|payer| payer.return_url.clone()),
             reason: state.ending.as_ref().map(|ending| ending.reason.clone()),
             attention: state.attention.clone(),
+            redacted_at: state.later.redacted_at_ms.map(rfc3339),
             version,
             created_at: rfc3339(details.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),

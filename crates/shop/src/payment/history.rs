@@ -8,6 +8,7 @@ use crate::{
         Progress,
         messages::{self as gateway, Operation},
     },
+    timeline::unfold,
 };
 use quorate_runtime::cluster::{Cluster, Consistency, Unavailable};
 use std::{collections::BTreeMap, time::Duration};
@@ -40,6 +41,7 @@ impl History {
         loop {
             // A page can be short because of its size, so only an empty one is the end.
             let page = payment.history(after, PAGE_SIZE, consistency).await?;
+            let page = unfold::<Payment>(page, after)?;
             let Some(last) = page.last() else { return Ok(history) };
             after = last.sequence;
             page.iter().for_each(|recorded| history.apply(&recorded.event));

@@ -7,6 +7,7 @@ use super::{Action, Dispute, Notice, Payer, State, Status};
 use crate::{
     Currency, Money,
     gateway::messages::{GatewayResponse, NextAction, Operation},
+    timeline::Timeline,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -63,6 +64,10 @@ pub enum Command {
         /// The fact that the gateway reports.
         notice: Notice,
     },
+    /// From an erasure or the retention: drop the personal data, and replace the history by this timeline.
+    Redact(Timeline),
+    /// From the retention: delete the payment.
+    Delete,
 }
 
 /// A client's request for a standalone payment.
@@ -268,6 +273,13 @@ pub enum Fact {
     /// The authorization in progress does not capture; a capture of its own follows. Format 1 sent it so, and its key
     /// must keep that meaning.
     CaptureDeferred,
+    /// Replaces the history and the state, without personal data.
+    Redacted {
+        /// The events before this one.
+        timeline: Timeline,
+        /// The whole state. Must stay the last field.
+        state: Box<State>,
+    },
 }
 
 /// Other entities get their answer from a payment as a separate command.
@@ -386,6 +398,8 @@ impl Command {
             | Self::QueryDue { .. }
             | Self::GatewayNotified { .. }
             | Self::Ask(_)
+            | Self::Redact(_)
+            | Self::Delete
             | Self::ExpiryDue
             | Self::RefundQueryDue { .. } => None,
         }

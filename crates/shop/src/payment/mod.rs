@@ -40,6 +40,7 @@ mod messages;
 mod notice;
 mod parts;
 mod payer;
+mod redaction;
 mod refund;
 mod request;
 pub(crate) mod routes;
@@ -131,6 +132,8 @@ impl Entity for Payment {
             Command::RefundQueryDue { number, round } => step.refund_query_due(number, round),
             Command::RefundPart { order_id, refund_id, amount } => step.refund_part(order_id, refund_id, amount),
             Command::ExpiryDue => step.expiry_due(),
+            Command::Redact(timeline) => return redaction::redact(state, timeline, context),
+            Command::Delete => return redaction::delete(state),
             Command::Ask(ask) => {
                 return match step.ask(ask) {
                     Ok(()) => step.draft.accept_with(|after| Reply::Payment(Box::new(after.clone()))),

@@ -169,7 +169,9 @@ async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<
         Reply::Payment(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    resource::write::<Payment>(id, change, shown, rejected).await
+    let cluster = change.api.cluster.clone();
+    let response = resource::write::<Payment>(id, change, shown, rejected).await?;
+    Ok(crate::erasure::redact_replay::<Payment>(&cluster, id, response).await)
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {

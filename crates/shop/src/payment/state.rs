@@ -78,6 +78,9 @@ pub struct Extra {
     pub disputes: Vec<Dispute>,
     /// A capture follows as soon as the payment is authorized.
     pub is_capture_deferred: bool,
+    /// The time at which the personal data was dropped, in milliseconds since the epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redacted_at_ms: Option<u64>,
 }
 
 /// One gateway operation in progress.
@@ -184,6 +187,7 @@ impl State {
             Fact::RefundFailedLate { number, reason } => self.take_refund_back(*number, reason),
             Fact::DisputeChanged(dispute) => self.note_dispute(dispute),
             Fact::CaptureDeferred => (self.capture_at_once, self.tail.is_capture_deferred) = (false, true),
+            Fact::Redacted { state, .. } => *self = State::clone(state),
         }
         self.prune_pending();
     }

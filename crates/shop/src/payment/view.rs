@@ -63,6 +63,10 @@ pub struct PaymentView {
     /// Why it was declined, or why its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// When its personal data was dropped. `payment_method` is then `redacted`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub redacted_at: Option<String>,
     /// Increases with every change. It is also the `ETag`.
     pub version: u64,
     /// The time at which the payment was requested.
@@ -118,6 +122,7 @@ impl PaymentView {
             next_action: state.next_action.clone(),
             expires_at: state.expires_at_ms.filter(|_| state.is_open()).map(rfc3339),
             reason: state.reason.clone(),
+            redacted_at: state.tail.redacted_at_ms.map(rfc3339),
             version,
             created_at: rfc3339(state.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),

@@ -29,6 +29,8 @@ pub enum Command {
     Due,
     /// From stock.
     Stock(Answer),
+    /// From the retention: delete a reservation that has ended.
+    Delete,
 }
 
 /// An event of a reservation: a fact and its time.

@@ -53,7 +53,7 @@ impl Entity for Reservation {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let mut decider = ReservationDecider { draft: Draft::new(state), context };
-        let from_client = !matches!(command, Command::Due | Command::Stock(_));
+        let from_client = !matches!(command, Command::Due | Command::Stock(_) | Command::Delete);
         match decider.handle(command) {
             Err(rejection) => Decision::Reject(rejection),
             Ok(()) if from_client => decider.draft.accept_with(|after| Reply::Reservation(Box::new(after.clone()))),
@@ -93,6 +93,7 @@ impl ReservationDecider<'_> {
             Command::Release => self.release()?,
             Command::Extend { ttl_ms } => self.extend(ttl_ms)?,
             Command::Due => self.due(),
+            Command::Delete => self.delete()?,
             Command::Stock(answer) => self.heard(answer),
         }
         Ok(())
@@ -145,6 +146,14 @@ impl ReservationDecider<'_> {
             self.emit(Fact::Extended { until_ms });
             self.draft.effect(due_at(until_ms));
         }
+        Ok(())
+    }
+
+    fn delete(&mut self) -> Result<(), Rejection> {
+        if !self.draft.state.has_ended() {
+            return Err(Rejection::Invalid { detail: "the reservation has not ended".to_owned() });
+        }
+        self.draft.effect(Effect::erase());
         Ok(())
     }
 

@@ -127,6 +127,11 @@ impl State {
         matches!(self.stock, StockTrack::Held | StockTrack::Committed | StockTrack::Clear)
     }
 
+    /// True if nothing can change it any more.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.status.allowed().is_empty() && self.is_settled()
+    }
+
     /// Newest first. While it waits for the stocks, a reservation is also in the lists of what is in progress.
     pub(super) fn rows(&self) -> Vec<Row> {
         if !self.exists() {

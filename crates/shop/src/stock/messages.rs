@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Levels, Owner, Survey};
+use super::{Levels, Owner, State, Survey};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -63,6 +63,11 @@ pub enum Command {
     },
     /// Begin to keep track of the unshipped units.
     Track(Survey),
+    /// Replace the history by a snapshot, unless people have changed the stock since this event.
+    Snapshot {
+        /// The number of the last change by people that is archived.
+        last_supply: u64,
+    },
 }
 
 /// A change that people make to a stock.
@@ -276,6 +281,8 @@ pub enum Event {
         /// The number of this event. Later events count on from it.
         number: u64,
     },
+    /// The whole state. It replaces the events before it.
+    Snapshot(Box<State>),
 }
 
 /// A stock's reply to a command.

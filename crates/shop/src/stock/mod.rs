@@ -24,6 +24,7 @@
 //! | `supply` | decides changes by people |
 //! | `change` | sends those changes, for routes and imports |
 //! | `shelf`, `survey` | the units that are sold and not shipped |
+//! | `snapshots`, `archive` | limit the history; keep the changes by people that it loses |
 //! | `sku` | valid SKUs, and their entity ids |
 //! | `legs` | decides one leg of a chain |
 //! | `commits` | waits for commits, for the responses to clients |
@@ -36,6 +37,7 @@
 //! `backordered = Σ waiting`. A decision costs O(log n) in the number of open reservations and
 //! backorders, plus the cost of those that it opens or ends itself.
 
+pub(crate) mod archive;
 pub mod change;
 mod commits;
 pub(crate) mod import;
@@ -50,6 +52,7 @@ pub(crate) mod routes;
 mod serve;
 mod shelf;
 pub mod sku;
+pub(crate) mod snapshots;
 mod state;
 mod supply;
 mod survey;
@@ -114,6 +117,7 @@ impl Entity for Stock {
             Command::Reserve { route, may_wait } => legs::reserve(state, route, may_wait, context),
             Command::Commit(owner) => legs::commit(state, owner, context),
             Command::Undo(undo) => legs::give_back(state, undo, context),
+            Command::Snapshot { last_supply } => return snapshots::decide(state, last_supply, context),
             Command::Serve => serve::go_on(state, context),
             Command::Restock(returned) => restock::restock(state, returned, context),
         };

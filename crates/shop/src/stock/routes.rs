@@ -8,7 +8,7 @@ use crate::{
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
     problem::invalid,
     stock::{
-        Event, Rejection, SetStock, Setting,
+        Event, Rejection, SetStock, Setting, archive,
         change::{self, Changed},
         sku,
     },
@@ -160,8 +160,10 @@ impl Trail<'_> {
                 }
             }
             if next == looked_for {
-                // A lagging replica does not have the event yet.
-                break;
+                // Otherwise a lagging replica does not have the event yet, or the retention has deleted it.
+                let Some(Recorded { sequence, at_ms, event }) = self.archived(next).await? else { break };
+                next = event.supply().unwrap_or(0);
+                changes.extend(ManualChange::of(event).map(|change| (sequence, at_ms, change)));
             }
         }
         changes.truncate(limit);
@@ -170,13 +172,21 @@ impl Trail<'_> {
 
     async fn start(&self, after: u64) -> Result<u64, Problem> {
         if after > 0 {
-            let seen = self.window(after).await?.pop().filter(|seen| seen.sequence == after);
+            let seen = match self.window(after).await?.pop().filter(|seen| seen.sequence == after) {
+                None => self.archived(after).await?,
+                seen => seen,
+            };
             let previous = seen.and_then(|seen| seen.event.supply());
             return previous.ok_or_else(|| invalid_parameter("starting_after", "is no adjustment of this stock item"));
         }
         let stock = self.api.cluster.entity::<Stock>(sku::entity_id(self.sku)).state(self.consistency).await?.state;
         let listed = stock.levels.listed.then_some(stock.last_supply);
         listed.ok_or_else(|| Problem::not_found("stock item", self.sku))
+    }
+
+    /// A change that a snapshot has removed from the history.
+    async fn archived(&self, sequence: u64) -> Result<Option<Recorded<Event>>, Problem> {
+        Ok(archive::read(&self.api.cluster, &sku::entity_id(self.sku), sequence, self.consistency).await?)
     }
 
     /// The last [`WINDOW`] events up to number `last`.

@@ -158,6 +158,7 @@ impl State {
             }
             Event::Cleared { id, quantity } => self.shelf.clear(id, *quantity),
             Event::Tracked { unshipped } => self.shelf.track(*unshipped),
+            Event::Snapshot(state) => *self = State::clone(state),
             Event::Renumbered { number } => self.version = *number,
             Event::Expired { owners } => {
                 let quantity = owners.iter().map(|owner| self.close(owner)).sum();

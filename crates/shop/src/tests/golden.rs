@@ -11,12 +11,14 @@ use crate::{
     payment,
     reservation::{self, Reservation},
     stock::{self, Leg, Owner},
+    timeline::Timeline,
 };
 use quorate_entity::{
     Context, Decision, Entity, Versioned,
     codec::{self, decode},
     decode_event, encode_event,
 };
+use quorate_runtime::cluster::Recorded;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
@@ -24,6 +26,13 @@ const AT_MS: u64 = 1_800_000_000_123;
 
 fn money(amount: i64) -> Money {
     Money::new(amount, "USD".parse().expect("known")).expect("in range")
+}
+
+fn timeline() -> Timeline {
+    let event = order::Event { at_ms: AT_MS, fact: Fact::StockReserved };
+    let mut timeline = Timeline::default();
+    assert_eq!(timeline.extend::<Order>(&[Recorded { sequence: 2, at_ms: 3, event }]), Ok(true));
+    timeline
 }
 
 fn order_events() -> Vec<crate::order::Event> {
@@ -108,6 +117,7 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::CaptureDeclined { reason: reason() },
         Fact::CommitRefused { done: 1 },
         Fact::ReservationExpired { sku: "apple".into() },
+        Fact::Redacted { timeline: timeline(), state: Box::default() },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -173,6 +183,7 @@ fn payment_events() -> Vec<payment::Event> {
             amount: Some(money(3998)),
         }),
         CaptureDeferred,
+        Redacted { timeline: Timeline::default(), state: Box::default() },
     ];
     facts.into_iter().map(|fact| payment::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -197,6 +208,7 @@ fn stock_events() -> Vec<stock::Event> {
         Tracked { unshipped: 4 },
         Expired { owners: vec![order()] },
         Renumbered { number: 1 << 50 },
+        Snapshot(Box::default()),
     ]
 }
 

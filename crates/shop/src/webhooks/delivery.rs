@@ -110,7 +110,7 @@ pub enum Progress {
         /// The types of the events that were sent.
         sent: Vec<String>,
     },
-    /// The endpoint was deleted or disabled.
+    /// The endpoint was deleted or disabled, or the subject was deleted.
     Stopped,
     /// The endpoint did not accept a test event. It is not sent again.
     TestFailed {
@@ -149,6 +149,8 @@ pub enum Command {
         /// The number of the endpoint's queue.
         slot: u8,
     },
+    /// From the retention: delete the delivery, because its subject is deleted.
+    Delete,
 }
 
 /// A change to a delivery.
@@ -209,6 +211,7 @@ impl Entity for Delivery {
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let mut step = Step { state: state.clone(), events: Vec::new(), start: None, ended: None };
         match command {
+            Command::Delete => return Decision::reply(()).with(Effect::erase()),
             Command::Poke { first, last, slot } => step.poke(first, last, slot),
             Command::RoundEnded { tag, result } if state.is_under_way(&tag) => step.end(result),
             Command::RoundDiscarded { tag } if state.is_under_way(&tag) => step.skip(),

@@ -7,7 +7,10 @@ use super::{
     events::{self, Announced, TEST, type_of},
     secret::signatures,
 };
-use crate::{Order, Payment, Reservation};
+use crate::{
+    Order, Payment, Reservation,
+    timeline::{Folded, unfold},
+};
 use bytes::Bytes;
 use hyper::{Request, header};
 use quorate_client::outbound::{Client, Trust};
@@ -71,11 +74,16 @@ impl Sender {
         })
     }
 
-    async fn send_of<E: Announced>(&self, cluster: &Cluster, round: &Round) -> Result<Progress, TaskError> {
+    async fn send_of<E: Announced + Folded>(&self, cluster: &Cluster, round: &Round) -> Result<Progress, TaskError> {
         let begun = Instant::now();
         let (mut state, mut reached, mut too_old, mut sent_from) = (E::State::default(), round.after, false, None);
         let (mut skip, mut moved, mut sent) = (round.skip, false, Vec::new());
-        for recorded in history::<E>(cluster, &round.subject_id).await? {
+        let history = history::<E>(cluster, &round.subject_id).await?;
+        if history.is_empty() {
+            // The retention has deleted the subject.
+            return Ok(Progress::Stopped);
+        }
+        for recorded in history {
             let word = events::apply::<E>(&mut state, &recorded.event);
             if recorded.sequence <= round.after {
                 continue;
@@ -151,14 +159,14 @@ impl Sender {
     }
 }
 
-async fn history<E: Entity>(cluster: &Cluster, id: &str) -> Result<Vec<Recorded<E::Event>>, TaskError> {
+async fn history<E: Folded>(cluster: &Cluster, id: &str) -> Result<Vec<Recorded<E::Event>>, TaskError> {
     let entity = cluster.entity::<E>(id);
     let mut history = Vec::new();
     loop {
         let after = history.last().map_or(0, |last: &Recorded<E::Event>| last.sequence);
         let page = entity.history(after, PAGE, Consistency::Linearizable).await.map_err(again)?;
         let complete = page.len() < PAGE;
-        history.extend(page);
+        history.extend(unfold::<E>(page, after).map_err(again)?);
         if complete {
             return Ok(history);
         }

@@ -17,10 +17,10 @@ use super::{
 use crate::{
     Error,
     faults::Faults,
-    pipeline::{Backend, Job, Shared},
+    pipeline::{Backend, Job, NewSegment, Shared},
 };
 use quorate_entity::GroupId;
-use std::time::Instant;
+use std::{io, time::Instant};
 
 /// Everything the journal's writer thread owns.
 pub(crate) struct Engine {
@@ -46,11 +46,35 @@ impl Backend for Engine {
         self.faults.before_sync()?;
         self.journal.sync().map_err(|e| failed("fdatasync", e))?;
         metrics::histogram!("quorate_journal_sync_seconds").record(began.elapsed());
+        for (_, job) in jobs {
+            if let Job::NewSegment(reason) = job {
+                self.new_segment(reason).map_err(|e| failed("a new segment", e))?;
+            }
+        }
         Ok(())
     }
 }
 
 impl Engine {
+    /// Call this when all records are durable.
+    fn new_segment(&mut self, reason: &NewSegment) -> io::Result<()> {
+        // A segment is named by its first record, so the one that ends needs one.
+        let mut packer = Packer::new(self.journal.next_seq(), 0);
+        packer.mark(GroupId(0), Kind::State, self.meta.state_epoch, 0, &[]);
+        self.live_entries.open(packer.next_seq() - 1);
+        let oldest_live = self.live_entries.oldest_live();
+        self.journal.append(packer.finish(), &self.meta, oldest_live)?;
+        match reason {
+            NewSegment::ForgetLogs(groups) => {
+                // No earlier: the entries that follow a mark must be gone for good before the mark is.
+                self.meta.purged.retain(|group, _| !groups.contains(group));
+                self.journal.end_segment(&self.meta, oldest_live)
+            }
+            NewSegment::BeginPurge => self.journal.begin_purge(&self.meta, oldest_live),
+            NewSegment::EndPurge => self.journal.end_purge(&self.meta, oldest_live),
+        }
+    }
+
     fn plan(&mut self, jobs: &[(u64, Job)]) -> (Vec<Draft>, Places) {
         let mut packer = Packer::new(self.journal.next_seq(), expected_bytes(jobs));
         let mut places = Vec::new();
@@ -89,8 +113,14 @@ impl Engine {
                 packer.mark(GroupId(0), Kind::State, *epoch, 0, &[]);
                 self.meta.set_state_epoch(*epoch);
             }
-            // The state store has its own pipeline.
-            Job::State(_) => {}
+            Job::NewSegment(NewSegment::ForgetLogs(groups)) => {
+                for group in groups {
+                    packer.mark(*group, Kind::Truncate, 0, 0, &[]);
+                    self.live_entries.truncate(*group, 0);
+                }
+            }
+            // A new segment follows the records. The state store has its own pipeline.
+            Job::NewSegment(_) | Job::State(_) | Job::Rewrite => {}
         }
     }
 }
@@ -99,7 +129,7 @@ fn expected_bytes(jobs: &[(u64, Job)]) -> usize {
     let appended = jobs.iter().map(|(_, job)| match job {
         Job::Append { entries, .. } => entries.iter().map(|e| e.payload.len() + 40).sum(),
         Job::Vote { vote: mark, .. } | Job::Purge { mark, .. } => mark.len() + 40,
-        Job::Truncate { .. } | Job::State(_) | Job::StateReached(_) => 40,
+        Job::Truncate { .. } | Job::State(_) | Job::StateReached(_) | Job::NewSegment(_) | Job::Rewrite => 40,
     });
     appended.sum()
 }

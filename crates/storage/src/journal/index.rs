@@ -8,7 +8,7 @@ use super::{
 use crate::{
     EntryRecord, GroupState,
     admission::Bounds,
-    pipeline::{Job, View},
+    pipeline::{Job, NewSegment, View},
 };
 use bytes::Bytes;
 use quorate_entity::GroupId;
@@ -78,6 +78,11 @@ impl Index {
         self.groups.get(&group)?.runs.end_of(is_before).map(|end| end - 1)
     }
 
+    /// A group that has an entry in a record before `seq`.
+    pub fn group_before(&self, seq: u64) -> Option<GroupId> {
+        self.groups.keys().copied().find(|group| self.last_before(*group, seq).is_some())
+    }
+
     /// Replaces the queued entries of `ticket` by their places in the journal.
     pub fn settle(&mut self, group: GroupId, ticket: u64, stored: Vec<Run<At>>) {
         let (Some(first), Some(last)) = (stored.first().map(|run| run.first), stored.last().map(|run| run.end - 1))
@@ -107,6 +112,12 @@ impl View for Index {
     }
 
     fn admit(&mut self, ticket: u64, job: &Job) {
+        if let Job::NewSegment(NewSegment::ForgetLogs(groups)) = job {
+            for group in groups {
+                let group = self.group_mut(*group);
+                (group.runs, group.purged) = (Runs::default(), None);
+            }
+        }
         let Some(group) = job.group() else { return };
         let group = self.group_mut(group);
         match job {
@@ -121,7 +132,12 @@ impl View for Index {
                 group.runs.purge(*upto, |_, _| ());
                 group.purged = Some((*upto, mark.clone()));
             }
-            Job::Append { .. } | Job::Purge { .. } | Job::State(_) | Job::StateReached(_) => {}
+            Job::Append { .. }
+            | Job::Purge { .. }
+            | Job::State(_)
+            | Job::StateReached(_)
+            | Job::NewSegment(_)
+            | Job::Rewrite => {}
         }
     }
 }

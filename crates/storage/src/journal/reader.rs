@@ -23,6 +23,16 @@ use std::{
 pub(crate) struct RecordTable {
     dir: Arc<Path>,
     segments: Arc<RwLock<VecDeque<Segment>>>,
+    purge: Arc<RwLock<Purge>>,
+}
+
+/// The records that purges remove.
+#[derive(Debug, Default)]
+struct Purge {
+    /// The first record after the beginning of the last purge.
+    from: u64,
+    /// Earlier records are not kept for other nodes.
+    kept_from: u64,
 }
 
 #[derive(Debug)]
@@ -38,7 +48,7 @@ struct Segment {
 impl RecordTable {
     /// An empty table for the segments in `dir`.
     pub fn new(dir: &Path) -> Self {
-        Self { dir: dir.into(), segments: Arc::default() }
+        Self { dir: dir.into(), segments: Arc::default(), purge: Arc::default() }
     }
 
     /// Adds a segment without records after the present ones.
@@ -89,13 +99,29 @@ impl RecordTable {
     }
 
     /// The first record of the segments to keep: the newest `count` of them, except those that were completed longer
-    /// than `kept_for` ago. The newest segment is always kept.
+    /// than `kept_for` ago, or that a purge has expired. The newest segment is always kept.
     pub fn kept_from(&self, count: usize, kept_for: Duration) -> Option<u64> {
         let segments = self.segments.read();
         let too_many = segments.len().saturating_sub(count.max(1));
         // A segment is complete when the next one begins.
         let too_old = segments.iter().skip(1).take_while(|next| next.begun.elapsed() >= kept_for).count();
-        segments.get(too_many.max(too_old)).map(|segment| segment.first)
+        segments.get(too_many.max(too_old)).map(|segment| segment.first.max(self.purge.read().kept_from))
+    }
+
+    /// Records that a purge removes all records before `seq`.
+    pub(super) fn begin_purge(&self, seq: u64) {
+        self.purge.write().from = seq;
+    }
+
+    /// Stops keeping the records that the purge removes.
+    pub fn expire_purged(&self) {
+        let mut purge = self.purge.write();
+        purge.kept_from = purge.from;
+    }
+
+    /// The first record that the purge leaves.
+    pub fn purged_before(&self) -> u64 {
+        self.purge.read().from
     }
 
     /// Removes the segments before the one that begins with `oldest`, and returns their first sequence numbers.

@@ -98,6 +98,8 @@ pub(crate) struct SegmentDir {
     path: PathBuf,
     spares: Vec<PathBuf>,
     next_spare: u64,
+    /// False during a purge, because a reused file keeps old bytes behind its last record.
+    reuses: bool,
     segment_bytes: u64,
 }
 
@@ -108,7 +110,7 @@ impl SegmentDir {
     /// Opens or creates the directory. Returns the first sequence numbers of its segments, in order.
     pub fn open(path: PathBuf, segment_bytes: u64) -> io::Result<(Self, Vec<u64>)> {
         access::create_data_dir(&path)?;
-        let mut dir = Self { path, spares: Vec::new(), next_spare: 0, segment_bytes };
+        let mut dir = Self { path, spares: Vec::new(), next_spare: 0, reuses: true, segment_bytes };
         let mut segments = Vec::new();
         for item in fs::read_dir(&dir.path)? {
             let item = item?;
@@ -159,7 +161,7 @@ impl SegmentDir {
     /// Retires a segment: it becomes a spare, or is deleted if there are enough.
     pub fn retire(&mut self, first: u64) -> io::Result<()> {
         let path = self.segment_path(first);
-        if self.spares.len() >= SPARES_MAX {
+        if !self.reuses || self.spares.len() >= SPARES_MAX {
             return fs::remove_file(path);
         }
         let spare = self.path.join(format!("{}{SPARE_SUFFIX}", self.next_spare));
@@ -167,6 +169,16 @@ impl SegmentDir {
         fs::rename(path, &spare)?;
         self.spares.push(spare);
         Ok(())
+    }
+
+    /// Deletes all spares, and keeps no new ones until [`SegmentDir::resume_reuse`].
+    pub fn stop_reuse(&mut self) -> io::Result<()> {
+        self.reuses = false;
+        self.spares.drain(..).try_for_each(fs::remove_file)
+    }
+
+    pub fn resume_reuse(&mut self) {
+        self.reuses = true;
     }
 
     pub fn sync(&self) -> io::Result<()> {

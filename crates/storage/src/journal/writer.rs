@@ -85,6 +85,26 @@ impl Journal {
         self.head.sync()
     }
 
+    /// Ends the present segment, which must have a record.
+    pub fn end_segment(&mut self, meta: &Meta, oldest_live: u64) -> io::Result<()> {
+        self.rotate(meta, oldest_live).map(drop)
+    }
+
+    /// Ends the present segment. Later ones have no bytes of it or of earlier ones.
+    pub fn begin_purge(&mut self, meta: &Meta, oldest_live: u64) -> io::Result<()> {
+        self.dir.stop_reuse()?;
+        self.end_segment(meta, oldest_live)?;
+        self.table.begin_purge(self.next_seq());
+        Ok(())
+    }
+
+    /// Ends the present segment, and durably deletes those that are no longer needed.
+    pub fn end_purge(&mut self, meta: &Meta, oldest_live: u64) -> io::Result<()> {
+        self.end_segment(meta, oldest_live)?;
+        self.dir.resume_reuse();
+        self.dir.sync()
+    }
+
     /// Begins a new segment, and retires those that are no longer needed.
     fn rotate(&mut self, meta: &Meta, oldest_live: u64) -> io::Result<Arc<File>> {
         self.sync()?;

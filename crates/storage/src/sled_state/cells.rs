@@ -17,7 +17,11 @@ use crate::{
     pipeline::Poison,
 };
 use bytes::Bytes;
-use std::ops::{Bound, Range};
+use parking_lot::RwLock;
+use std::{
+    ops::{Bound, Range},
+    sync::Arc,
+};
 
 /// Maximum size of one part of a value.
 const PART_BYTES: usize = 8 << 10;
@@ -31,9 +35,10 @@ pub(super) type CellChange = (Vec<u8>, Option<Vec<u8>>);
 /// Reads pairs from their cells. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Cells {
-    pub tree: sled::Tree,
+    /// A rewrite replaces it by one with the same cells, so one read may use both.
+    tree: Arc<RwLock<sled::Tree>>,
     /// A failed read closes the store.
-    pub poison: Poison,
+    poison: Poison,
 }
 
 /// The number of the last write, and a checksum over all pairs.
@@ -45,8 +50,22 @@ pub(super) struct Root {
 }
 
 impl Cells {
+    pub fn new(tree: sled::Tree, poison: Poison) -> Self {
+        Self { tree: Arc::new(RwLock::new(tree)), poison }
+    }
+
+    pub fn tree(&self) -> sled::Tree {
+        self.tree.read().clone()
+    }
+
+    pub fn replace_tree(&self, tree: sled::Tree) {
+        let old = std::mem::replace(&mut *self.tree.write(), tree);
+        // It may flush, so it is dropped without the lock.
+        drop(old);
+    }
+
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let first = self.tree.get(pair_key(key)).map_err(|e| self.unreadable(e))?;
+        let first = self.tree().get(pair_key(key)).map_err(|e| self.unreadable(e))?;
         first.map(|first| self.join(key, &first)).transpose()
     }
 
@@ -62,7 +81,7 @@ impl Cells {
             return Ok(found);
         }
         let mut above = layer.range::<[u8], _>((Bound::Included(range.start), Bound::Excluded(range.end))).peekable();
-        let mut cells = self.tree.range(pair_key(range.start)..pair_key(range.end));
+        let mut cells = self.tree().range(pair_key(range.start)..pair_key(range.end));
         let mut next_cell = || cells.next().transpose().map_err(|e| self.unreadable(e));
         let mut cell = next_cell()?;
         while found.len() < limit {
@@ -84,7 +103,7 @@ impl Cells {
     }
 
     pub fn root(&self) -> Result<Root, Error> {
-        match self.tree.get(ROOT).map_err(|e| self.unreadable(e))? {
+        match self.tree().get(ROOT).map_err(|e| self.unreadable(e))? {
             None => Ok(Root::default()),
             Some(bytes) if bytes.len() == 16 => Ok(Root { epoch: u64_at(&bytes, 0), sum: u64_at(&bytes, 8) }),
             Some(_) => Err(corrupt("its root is damaged")),
@@ -94,7 +113,7 @@ impl Cells {
     /// Reads all pairs, and checks that they are those that `root` was made from.
     pub fn check(&self, root: Root) -> Result<(), Error> {
         let mut found = Root::default();
-        for cell in self.tree.scan_prefix([PAIR]) {
+        for cell in self.tree().scan_prefix([PAIR]) {
             let (key, first) = cell.map_err(|e| self.unreadable(e))?;
             found.replace(&key[1..], None, Some(&self.join(&key[1..], &first)?));
         }
@@ -107,13 +126,13 @@ impl Cells {
         let (further, first) = first.split_first_chunk().ok_or_else(incomplete)?;
         let mut value = first.to_vec();
         for number in 1..=u16::from_le_bytes(*further) {
-            let part = self.tree.get(part_key(key, number)).map_err(|e| self.unreadable(e))?;
+            let part = self.tree().get(part_key(key, number)).map_err(|e| self.unreadable(e))?;
             value.extend_from_slice(&part.ok_or_else(incomplete)?);
         }
         Ok(value.into())
     }
 
-    fn unreadable(&self, error: sled::Error) -> Error {
+    pub fn unreadable(&self, error: sled::Error) -> Error {
         self.close(match error {
             sled::Error::Io(error) => failed("a read of state", error),
             other => corrupt(other.to_string()),

@@ -12,11 +12,13 @@
 //! | has no snapshots | a [`pin`] saves the values that later writes replace |
 //! | never syncs the files in which it keeps large pages | [`cells`] splits large values, so no page is large |
 //! | reuses space without an fsync | the [`writer`] syncs whenever sled has written |
+//! | keeps deleted values in its file | a purge does a [`rewrite`] into a new database |
 //! | skips damaged parts of its log without an error | opening checks a sum over all pairs |
 
 mod cells;
 mod pin;
 mod redo;
+mod rewrite;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -97,8 +99,8 @@ impl SledState {
     }
 
     #[cfg(test)]
-    pub fn tree(&self) -> &sled::Tree {
-        &self.0.cells.tree
+    pub fn tree(&self) -> sled::Tree {
+        self.0.cells.tree()
     }
 }
 

@@ -108,7 +108,7 @@ fn old_and_missing_cells_are_noticed_at_open() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = open(dir.path());
         (0..2).for_each(|number| write(&mut writer, &round(number)));
-        change(writer.state().tree());
+        change(&writer.state().tree());
         writer.state().tree().flush().unwrap();
         drop(writer);
         try_open(dir.path()).err().expect("not noticed").to_string()

@@ -8,17 +8,24 @@ use super::{
     Layer, SledState,
     cells::{self, Cells, Root},
     redo::{Record, RedoFile},
+    rewrite::{self, Rewrite},
 };
 use crate::{
-    Error, StateChange,
+    Done, Error, StateChange,
     faults::Faults,
     journal::{engine::failed, index::Index},
     pipeline::{Backend, Job, Poison, Shared},
+    purge::no_room,
     recover::{SLED_FILE, open_sled, sled_error, unusable},
     space::DiskSpace,
     state::Nothing,
 };
-use std::{fs::File, path::Path, sync::Arc};
+use crossbeam_channel::Receiver;
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 /// A quarter of it holds sled's largest page: an index of 256 of the longest keys.
 const SEGMENT_BYTES: usize = 4 << 20;
@@ -33,6 +40,10 @@ pub(crate) struct SledEngine {
     pub faults: Faults,
     /// The journal, which notes that a state write is durable.
     pub journal: Arc<Shared<Index>>,
+    /// The callers that wait for a rewrite.
+    pub rewrites: Receiver<Done>,
+    /// The caller of the rewrite in progress.
+    pub waiting: Option<Done>,
 }
 
 /// The only writer of a store. After an error it must not be used again.
@@ -46,12 +57,43 @@ pub(crate) struct Writer {
     /// The position in sled's log up to which the file is synced.
     synced: i64,
     space: DiskSpace,
+    dir: PathBuf,
+    cache_bytes_max: u64,
+    rewrite: Option<Rewrite>,
 }
 
 impl Backend for SledEngine {
     type View = Nothing;
 
-    fn commit(&mut self, jobs: &[(u64, Job)], _: &Shared<Nothing>) -> Result<(), Error> {
+    fn commit(&mut self, jobs: &[(u64, Job)], shared: &Shared<Nothing>) -> Result<(), Error> {
+        if jobs.iter().any(|(_, job)| matches!(job, Job::State(_))) {
+            self.write(jobs)?;
+        }
+        if jobs.iter().any(|(_, job)| matches!(job, Job::Rewrite)) && !shared.is_closing() {
+            self.continue_rewrite(shared)?;
+        }
+        Ok(())
+    }
+}
+
+impl SledEngine {
+    /// Takes one step. The next one waits in the queue, behind the writes that have come meanwhile.
+    fn continue_rewrite(&mut self, shared: &Shared<Nothing>) -> Result<(), Error> {
+        let Some(done) = self.waiting.take().or_else(|| self.rewrites.try_recv().ok()) else { return Ok(()) };
+        match self.writer.rewrite_step() {
+            Ok(false) => self.waiting = Some(done),
+            Ok(true) => done(Ok(())),
+            Err(refused @ Error::Refused { .. }) => done(Err(refused)),
+            Err(error) => {
+                done(Err(error.clone()));
+                return Err(error);
+            }
+        }
+        shared.note(Job::Rewrite);
+        Ok(())
+    }
+
+    fn write(&mut self, jobs: &[(u64, Job)]) -> Result<(), Error> {
         self.faults.before_write()?;
         let writes =
             jobs.iter().filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes) } else { None });
@@ -67,22 +109,21 @@ impl Backend for SledEngine {
 impl Writer {
     /// Opens or creates the store in sled's directory `dir`. Completes an interrupted write, and checks all pairs.
     pub fn open(dir: &Path, cache_bytes_max: u64, space: DiskSpace, poison: Poison) -> Result<Self, Error> {
-        let config = sled::Config::new()
-            .path(dir)
-            .segment_size(SEGMENT_BYTES)
-            .cache_capacity(cache_bytes_max.max(CACHE_BYTES_MIN))
-            .flush_every_ms(None);
-        let db = open_sled(dir, &config)?;
-        let cells = Cells { tree: db.open_tree("pairs").map_err(|e| sled_error(dir, e))?, poison };
+        let (db, tree) = open_pairs(dir, cache_bytes_max)?;
+        let cells = Cells::new(tree, poison);
         let file = File::open(dir.join(SLED_FILE)).map_err(|e| unusable(dir, &e))?;
         let (redo, last) = RedoFile::open(dir).map_err(|e| unusable(dir, &e))?;
         let (root, state) = (cells.root()?, SledState::new(cells.clone()));
-        let mut writer = Self { db, state, root, redo, file, synced: i64::MIN, space };
+        // A rewrite must replace the directory, and not a link to it.
+        let dir = dir.canonicalize().map_err(|e| unusable(dir, &e))?;
+        let mut writer =
+            Self { db, state, root, redo, file, synced: i64::MIN, space, dir, cache_bytes_max, rewrite: None };
         if let Some(interrupted) = last.filter(|last| last.epoch() > root.epoch) {
             writer.complete(&interrupted)?;
             writer.root = cells.root()?;
         }
         cells.check(writer.root)?;
+        rewrite::delete_leftover(&writer.dir).map_err(|e| unusable(&writer.dir, &e))?;
         Ok(writer)
     }
 
@@ -129,12 +170,44 @@ impl Writer {
 
     pub(super) fn set(&mut self, cell: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         self.sync_written()?;
-        let tree = &self.state.0.cells.tree;
+        if let Some(rewrite) = &mut self.rewrite {
+            rewrite.follow(cell, value);
+        }
+        let tree = self.state.0.cells.tree();
         let changed = match value {
             Some(value) => tree.insert(cell, value),
             None => tree.remove(cell),
         };
         changed.map(drop).map_err(|e| failed("a write of state", e))
+    }
+
+    /// Begins or continues a rewrite. Returns `true` when the old database is deleted. After [`Error::Refused`] the
+    /// rewrite is abandoned, and the store works on.
+    pub(super) fn rewrite_step(&mut self) -> Result<bool, Error> {
+        let step = self.copy_or_replace();
+        if matches!(step, Ok(true) | Err(Error::Refused { .. })) {
+            rewrite::delete_leftover(&self.dir).map_err(rewrite::refused)?;
+        }
+        step
+    }
+
+    fn copy_or_replace(&mut self) -> Result<bool, Error> {
+        // A new rewrite needs room for everything. The disk may fill up later, so each step looks again.
+        let whole = if self.rewrite.is_some() { 0 } else { self.file.metadata().map_err(rewrite::refused)?.len() };
+        let rewrite = self.rewrite.take();
+        if !self.space.has_room(whole + 2 * GROWTH_BYTES) {
+            return Err(no_room("a copy of the state"));
+        }
+        let mut rewrite = rewrite.map_or_else(|| Rewrite::begin(&self.dir, self.cache_bytes_max), Ok)?;
+        if !rewrite.copy_more(&self.state.0.cells)? {
+            self.rewrite = Some(rewrite);
+            return Ok(false);
+        }
+        rewrite.take_place_of(&self.dir)?;
+        let Rewrite { db, tree, file, redo, .. } = rewrite;
+        self.state.0.cells.replace_tree(tree);
+        (self.db, self.file, self.redo, self.synced) = (db, file, redo, i64::MIN);
+        Ok(true)
     }
 
     /// Syncs the file if sled has written to it since the last sync.
@@ -148,4 +221,16 @@ impl Writer {
         }
         Ok(())
     }
+}
+
+/// Opens or creates the database in `dir`.
+pub(super) fn open_pairs(dir: &Path, cache_bytes_max: u64) -> Result<(sled::Db, sled::Tree), Error> {
+    let config = sled::Config::new()
+        .path(dir)
+        .segment_size(SEGMENT_BYTES)
+        .cache_capacity(cache_bytes_max.max(CACHE_BYTES_MIN))
+        .flush_every_ms(None);
+    let db = open_sled(dir, &config)?;
+    let tree = db.open_tree("pairs").map_err(|e| sled_error(dir, e))?;
+    Ok((db, tree))
 }

@@ -1,4 +1,5 @@
-//! Merges runs on its own thread, and checks them in between ([`super::scrub`]).
+//! Merges runs on its own thread, and checks them in between ([`super::scrub`]). For a purge, it merges all runs of each
+//! partition.
 //!
 //! No list names a merged run any more, so no new reader can get it. Its file is deleted after its last reader has
 //! finished, or at the next open.
@@ -12,11 +13,12 @@ use super::{
     run::{Run, Source},
     scrub::Scrub,
 };
-use crate::{Error, journal::engine::failed, pipeline::Poison, space::DiskSpace};
+use crate::{Done, Error, journal::engine::failed, pipeline::Poison, purge::no_room, space::DiskSpace};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use std::{
     fs::File,
     io::{self, ErrorKind},
+    ops::Range,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -36,13 +38,15 @@ pub(super) struct Compactor {
 }
 
 /// The data that the thread works with.
-pub(super) struct Work {
+pub(crate) struct Work {
     pub db: sled::Db,
     pub store: StateStore,
     /// sled's database file, for the sync that sled omits. Opened for this thread alone, because the kernel reports
     /// lost data only to the first sync of each open file.
     pub file: File,
     pub space: DiskSpace,
+    /// The callers that wait for a rewrite of all partitions.
+    pub rewrites: Receiver<Done>,
     pub poison: Poison,
 }
 
@@ -84,6 +88,11 @@ impl Work {
         let (mut scrub, mut scrubbed) = (Scrub::default(), Instant::now());
         while woken.recv_timeout(SCRUB_PAUSE) != Err(RecvTimeoutError::Disconnected) {
             self.merge_all(closing)?;
+            for done in self.rewrites.try_iter() {
+                let rewritten = self.rewrite_all(closing);
+                done(rewritten.clone());
+                rewritten.or_else(|error| if matches!(error, Error::Refused { .. }) { Ok(()) } else { Err(error) })?;
+            }
             if scrubbed.elapsed() >= SCRUB_PAUSE {
                 scrub.step(&self.store)?;
                 scrubbed = Instant::now();
@@ -94,13 +103,32 @@ impl Work {
 
     fn merge_all(&self, closing: &AtomicBool) -> Result<(), Error> {
         for partition in self.store.partitions() {
-            while !closing.load(Ordering::Relaxed) && self.merge(partition, closing)? {}
+            while !closing.load(Ordering::Relaxed) && self.merge(partition, pick, closing)? {}
         }
         Ok(())
     }
 
-    /// Merges some runs of a partition into one. Returns `false` if there is nothing to do.
-    fn merge(&self, partition: Partition, closing: &AtomicBool) -> Result<bool, Error> {
+    /// Leaves no deleted or overwritten pair in any run that exists now. A partition without room is left as it is.
+    fn rewrite_all(&self, closing: &AtomicBool) -> Result<(), Error> {
+        let mut outcome = Ok(());
+        for partition in self.store.partitions() {
+            let has_garbage = !self.store.list(partition).iter().all(|run| run.is_clean());
+            if has_garbage && !self.merge(partition, |sizes| Some(0..sizes.len()), closing)? {
+                outcome = Err(no_room(&format!("a copy of the state of group {}", u16::from_be_bytes(partition))));
+            }
+            // Checkpoints go on, and their runs must not pile up.
+            self.merge_all(closing)?;
+        }
+        outcome
+    }
+
+    /// Merges the runs of a partition that `pick` selects from their sizes. Returns `false` if it has merged nothing.
+    fn merge(
+        &self,
+        partition: Partition,
+        pick: fn(&[u64]) -> Option<Range<usize>>,
+        closing: &AtomicBool,
+    ) -> Result<bool, Error> {
         let list = self.store.list(partition);
         let sizes: Vec<u64> = list.iter().map(|run| run.entry.plain_bytes).collect();
         let Some(range) = pick(&sizes) else { return Ok(false) };
@@ -111,6 +139,9 @@ impl Work {
         }
         let compresses = self.store.may_compress() && is_worth_compressing(&sizes, range.clone());
         let Some(output) = self.write(inputs, range.start == 0, compresses, closing)? else { return Ok(false) };
+        if let Some(run) = output.as_ref().filter(|_| range.start == 0) {
+            run.set_clean();
+        }
         // Order: the durable output, then the durable list that names it, then the deletion of the inputs.
         self.check_others()?;
         self.store.replace(0, || {

@@ -13,7 +13,7 @@ use crate::{
     admission::Bounds,
     faults::Faults,
     journal::{engine::failed, index::Index},
-    pipeline::{Backend, Job, Poison, Shared, View},
+    pipeline::{Backend, Job, Shared, View},
     space::DiskSpace,
 };
 use bytes::Bytes;
@@ -51,18 +51,9 @@ impl View for Nothing {
 }
 
 impl RunsEngine {
-    /// `files` are two handles of sled's database file, one for each thread that syncs it.
-    pub fn start(
-        db: sled::Db,
-        store: StateStore,
-        files: [File; 2],
-        space: DiskSpace,
-        faults: Faults,
-        journal: Arc<Shared<Index>>,
-        poison: Poison,
-    ) -> Result<Self, Error> {
-        let [file, theirs] = files;
-        let work = Work { db: db.clone(), store: store.clone(), file: theirs, space: space.clone(), poison };
+    /// `file` is a second handle of sled's database file: each thread that syncs it has its own.
+    pub fn start(work: Work, file: File, faults: Faults, journal: Arc<Shared<Index>>) -> Result<Self, Error> {
+        let (db, store, space) = (work.db.clone(), work.store.clone(), work.space.clone());
         let compactor = Compactor::start(work)?;
         compactor.wake();
         Ok(Self { db, store, file, space, faults, journal, compactor })
@@ -73,6 +64,10 @@ impl Backend for RunsEngine {
     type View = Nothing;
 
     fn commit(&mut self, jobs: &[(u64, Job)], _: &Shared<Nothing>) -> Result<(), Error> {
+        if jobs.iter().all(|(_, job)| matches!(job, Job::Rewrite)) {
+            self.compactor.wake();
+            return Ok(());
+        }
         self.faults.before_write()?;
         let writes =
             jobs.iter().filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes) } else { None });

@@ -37,6 +37,7 @@ mod scrub;
 mod tests;
 mod writer;
 
+pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
 
 use super::{Error, StateChange, journal::engine::failed, pipeline::Poison, recover::unusable};

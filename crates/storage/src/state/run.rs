@@ -20,12 +20,13 @@ pub(super) struct Run {
     pub entry: Entry,
     files: Arc<RunFiles>,
     is_merged: AtomicBool,
+    is_clean: AtomicBool,
 }
 
 impl Run {
     /// A run whose file is complete and durable.
     pub fn new(entry: Entry, files: Arc<RunFiles>) -> Arc<Self> {
-        Arc::new(Self { entry, files, is_merged: AtomicBool::new(false) })
+        Arc::new(Self { entry, files, is_merged: AtomicBool::new(false), is_clean: AtomicBool::new(false) })
     }
 
     /// Opens a run that the manifest names. Reads it only if damage was found in it before.
@@ -46,6 +47,15 @@ impl Run {
     /// in memory.
     pub fn delete_when_unread(&self) {
         self.is_merged.store(true, Ordering::Relaxed);
+    }
+
+    /// Records that this is the oldest run of its list, and has no deletions.
+    pub fn set_clean(&self) {
+        self.is_clean.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_clean(&self) -> bool {
+        self.is_clean.load(Ordering::Relaxed)
     }
 
     /// Looks up `key`, which has this hash. `None` if the run does not contain it, `Some(None)` if it is deleted.

@@ -27,7 +27,8 @@ fn compactor(dir: &Path, db: &sled::Db, store: &StateStore) -> (Compactor, Poiso
     let (db, store, poison) = (db.clone(), store.clone(), Poison::default());
     let file = File::open(dir.join("db")).unwrap();
     let space = DiskSpace::in_memory(&Options::default(), Faults::none());
-    (Compactor::start(Work { db, store, file, space, poison: poison.clone() }).unwrap(), poison)
+    let rewrites = crossbeam_channel::never();
+    (Compactor::start(Work { db, store, file, space, rewrites, poison: poison.clone() }).unwrap(), poison)
 }
 
 fn any_change(random: &mut StdRng) -> StateChange {

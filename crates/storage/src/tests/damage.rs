@@ -255,7 +255,7 @@ fn old_or_missing_parts_of_the_state_store_are_noticed() {
     let damage = |what: &str, old: &[&[u8]], change: &dyn Fn(&sled::Tree, &Path), expected: &str| {
         let dir = dir.path().join(what);
         let store = filled(&dir);
-        let tree = store.state_tree().clone();
+        let tree = store.state_tree();
         let before: Vec<_> = old.iter().map(|key| (*key, tree.get(key).unwrap().unwrap())).collect();
         let records = store.table().all().len();
         write(&store, Write::State(vec![(b"k\x05".to_vec(), Some(Bytes::from_static(b"new")))])).unwrap();

@@ -1,5 +1,8 @@
 //! `/v1/documents`. The body of a document's route is the document itself.
 
+mod find;
+mod indexes;
+
 use super::openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders};
 use super::upgrade;
 use crate::{
@@ -31,7 +34,7 @@ use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
-    routes![put, read, patch, delete, list, list_collections]
+    routes![put, read, patch, delete, list, list_collections].and(indexes::routes())
 }
 
 /// The longest `ttl`.
@@ -53,6 +56,10 @@ pub struct DocumentView {
     pub created_at: String,
     #[schema(format = DateTime)]
     pub updated_at: String,
+    /// In the answer to a query: a value for `starting_after` that stays valid if the document changes or is deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cursor: Option<String>,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -239,12 +246,17 @@ pub async fn delete(
     Ok(reply::deleted(&deleted, answer.replayed, answer.receipt))
 }
 
-/// List the documents of a collection, sorted by id.
+/// List the documents of a collection by id, or find some by an index.
+///
+/// A query has a parameter `eq.<field>=<value>` for each leading field of an index, such as `eq.status=open`. A value is
+/// JSON if it parses as JSON, and otherwise text. `order` and the bounds apply to the last field of the index. The owners
+/// of all shards must answer a query, whatever `consistency` is.
 #[utoipa::path(
     get, operation_id = "list_documents", path = "/v1/documents/{collection}", tag = "documents",
-    params(("collection" = String, Path, example = "users"), PageParams, ConsistencyParam),
+    params(("collection" = String, Path, example = "users"), find::QueryParams, PageParams, ConsistencyParam),
     responses(
         (status = 200, description = "A page of documents", body = List<DocumentView>),
+        (status = 409, response = ProblemResponse),
         (status = 422, response = ProblemResponse),
     )
 )]
@@ -255,8 +267,12 @@ pub async fn list(
 ) -> Result<JsonBody<List<DocumentView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
+    let query = find::query(&mut params)?;
     params.finish()?;
     let collection = checked("collection", collection)?;
+    if let Some(query) = query {
+        return Box::pin(find::page(&api, &collection, &query, &asked)).await.map(JsonBody);
+    }
     let after = asked.starting_after.as_ref().map(|id| format!("{collection}:{id}"));
     if after.as_ref().is_some_and(|id| EntityKey::check_id(id).is_err()) {
         return Err(no_place(asked.starting_after.as_deref().unwrap_or_default(), "document"));
@@ -301,6 +317,7 @@ impl Shown for Document {
             expires_at: state.expires_at_ms.map(rfc3339),
             created_at: rfc3339(state.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
+            cursor: None,
         })
     }
 }

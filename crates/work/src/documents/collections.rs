@@ -1,11 +1,38 @@
-//! The names and sizes of the collections.
+//! Collections: their names and sizes, their indexes, and queries.
+//!
+//! ```text
+//! declaration ─▶ builder of each shard ─▶ rows in every replica ◀─ finder of each shard ◀─ query
+//! ```
+
+pub mod builder;
+pub mod declaration;
+pub mod finder;
+pub mod index;
+pub mod query;
+pub mod value;
 
 use super::Document;
-use quorate_runtime::cluster::{Cluster, OwnedShard, OwnerService, Unavailable};
+use quorate_runtime::{
+    Builder,
+    cluster::{Cluster, OwnedShard, OwnerService, Unavailable},
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The counted list of the documents, by collection.
 pub(super) const SIZES: &str = "#collection";
+
+/// Registers the declarations of indexes, and the services of the collections.
+pub fn register(app: Builder) -> Builder {
+    app.entity::<declaration::Declaration>().extend(|node| {
+        node.owner_service(|shard| Arc::new(Collections(shard)));
+        node.owner_service(|shard| Arc::new(finder::Positions(shard)));
+        node.owner_service(|shard| Arc::new(finder::Finder(shard)));
+        node.owner_service(|shard| Arc::new(builder::Progress(shard)));
+        node.owner_service(builder::IndexBuilder::open);
+        let handle = node.node();
+        node.owner_task(move |shard| builder::announce_changes(shard, handle.clone()));
+    })
+}
 
 /// Counts the documents of one shard.
 pub struct Collections(pub OwnedShard);

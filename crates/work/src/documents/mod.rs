@@ -4,6 +4,7 @@
 //! created again, its versions are higher than all before.
 
 pub(crate) mod collections;
+mod published;
 #[cfg(test)]
 mod tests;
 
@@ -150,6 +151,10 @@ impl Entity for Document {
 
     fn exists(state: &State, now_ms: u64) -> bool {
         state.exists_at(now_ms)
+    }
+
+    fn index_keys(definition: &str, state: &State) -> Vec<Vec<u8>> {
+        state.json.as_ref().map(|json| collections::index::keys(definition, json.as_str())).unwrap_or_default()
     }
 
     fn rows(state: &State) -> Vec<Row> {

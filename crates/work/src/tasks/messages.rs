@@ -125,6 +125,8 @@ pub enum Command {
         /// The sequence number that was given when the retry of all failed tasks began.
         bound: u64,
     },
+    /// From an erasure: delete the task in any status. A running task loses its lease.
+    Erase,
 }
 
 /// The task that had a unique key when another one asked for it.

@@ -105,6 +105,7 @@ impl Entity for Task {
             Command::Purge { bound } if present.state.is_purged_by(bound) => step.change_silently(Fact::Cancelled),
             Command::RetryBefore { .. } | Command::Purge { .. } => Decision::reply(Reply::Nothing),
             Command::Delete => step.delete(),
+            Command::Erase => step.erase(),
             Command::HandBack { token, reason } => match step.lease_of(token) {
                 Some(_) => step.hand_back(reason),
                 None => step.lost(),
@@ -266,8 +267,6 @@ impl Step<'_> {
         self.change(Fact::HandedBack { reason, until_ms })
     }
 
-    /// Drops payload, result and history. A small rest stays for the retention: a batch is recognised by the ids of its
-    /// tasks, and must not create this one again.
     fn delete(&self) -> Decision<Task> {
         let status = self.present.state.status();
         if !status.has_ended() {
@@ -276,8 +275,14 @@ impl Step<'_> {
         if let Some(entity) = self.spec.requested_by.clone() {
             return Decision::reject(Rejection::OfJob { entity });
         }
+        self.erase()
+    }
+
+    /// Drops payload, result and history. A small rest stays for the retention: a batch is recognised by the ids of its
+    /// tasks, and must not create this one again.
+    fn erase(&self) -> Decision<Task> {
         let spec = Box::new(Spec { payload: JsonText::from_checked("null"), unique_key: None, ..self.spec.clone() });
-        let completed_by = self.state.settled_token.filter(|_| status == Status::Succeeded);
+        let completed_by = self.state.settled_token.filter(|_| self.present.state.status() == Status::Succeeded);
         let event = Event { at_ms: self.context.now_ms, fact: Fact::Deleted { spec, completed_by } };
         Decision::accept(vec![event], Reply::Nothing).with(Effect::forget_history())
     }

@@ -1,5 +1,8 @@
 //! `/v1/documents`.
 
+mod find;
+mod model;
+
 use super::*;
 
 const ADA: &str = "/v1/documents/users/ada";

@@ -21,6 +21,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..app import Quorate
+from ..consumer import served_by
 from ..errors import QuorateError
 from ..names import find
 from .functions import Failed, HandedBack, Outcome, describe
@@ -106,6 +107,7 @@ class Worker:
         leases = Leases(self._protocol, self._holdings, self._lost)
         leasing = [asyncio.create_task(self._lease(queue)) for queue in self.queues]
         leasing.append(asyncio.create_task(self._release_overdue()))
+        leasing += [asyncio.create_task(consumer.watch()) for consumer in served_by(self.app, self.queues)]
         extending = asyncio.create_task(leases.keep_in_thread() if self._runner.shares_loop else leases.keep())
         stopped = asyncio.create_task(self._stop.wait())
         try:
@@ -129,6 +131,8 @@ class Worker:
             await self.app.queues.configure(queue, rate_per_second=rate)
         for name, schedule in self.app.declared_schedules.items():
             await self.app.schedules.put(name, schedule.body)
+        for consumer in served_by(self.app, self.queues):
+            await consumer.register()
 
     @staticmethod
     async def _end(tasks: list[asyncio.Task[Any]]) -> None:

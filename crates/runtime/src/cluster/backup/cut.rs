@@ -8,6 +8,7 @@
 use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
 use crate::{
     clock::now_ms,
+    cluster::feed::StoredSettings,
     cluster::handle::Cluster,
     owner::{
         Answer, Ask, ShardRequest,
@@ -84,13 +85,17 @@ impl Cluster {
             tokio::time::sleep(ATTEMPT_PAUSE.mul_f64(share * f64::from(attempt))).await;
             attempt += 1;
         };
+        let state_format = self.node().format();
+        // A build of format 2 refuses a backup that names a type which it does not know.
         let types = self.node().registry().entity_types();
+        let types =
+            types.filter(|of| state_format >= 3 || of.name() != <StoredSettings as quorate_entity::Entity>::TYPE);
         let header = BackupHeader {
             backup: pins.backup,
             cluster: router.cluster(),
             taken_at_ms: now_ms(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            state_format: self.node().format(),
+            state_format,
             entity_types: types.map(|of| (of.name().to_owned(), of.versions())).collect(),
             shards: pins.shards.iter().map(|(head, _)| head.clone()).collect(),
         };

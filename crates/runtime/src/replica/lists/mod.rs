@@ -10,12 +10,14 @@
 //! sees no entity twice and misses none.
 
 mod counts;
+mod indexes;
 mod rows;
 
 use crate::request::{Consistency, StoredState, Unavailable};
 use quorate_entity::{GroupId, NodeId, Place};
 use serde::{Deserialize, Serialize};
 
+pub use indexes::{IndexSet, IndexStep, IndexWalk, Indexes};
 pub use rows::{Versions, of};
 
 /// Maximum number of entries in one answer.

@@ -1,0 +1,263 @@
+"""`Consumer`: gives the changes of the feed to a function, in workers.
+
+```text
+each worker: watches each part ──a change──▶ task with the part's `unique_key` ──▶ page, function, cursor, page, …
+```
+
+A part has at most one task, whose lease selects the reader. The task ends when it has caught up, so a consumer without
+changes takes no place in a worker. The cursors are documents, written on the condition of their version.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import logging
+import math
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
+
+from .errors import NotFoundError, QuorateError, VersionMismatchError
+from .feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
+from .http import Caller, run_blocking
+from .keys import resource_name
+from .resources import Documents
+from .spans import Span
+
+if TYPE_CHECKING:
+    from .app import Quorate
+
+log = logging.getLogger("quorate.worker")
+
+Handler = TypeVar("Handler", bound=Callable[[list[Change]], Any])
+Start = Literal["snapshot", "oldest", "now"]
+
+COLLECTION = "quorate.consumers"
+"""Holds the cursors. Consumers do not get its changes, because each would cause the next one."""
+
+TURN_SECONDS = 5.0
+"""A task starts no page after this time, so that a backlog lets other tasks run and the worker stop."""
+
+IDLE_STORE_SECONDS = 60.0
+"""Without changes for the consumer, its cursor is stored this often, so that it does not expire."""
+
+WATCHING_MAX = 32
+"""Requests of one consumer that wait for changes at a time. More parts take turns, with a shorter wait."""
+
+PARTS_SECONDS = 30.0
+"""Interval at which a worker looks for new parts, which a restore can bring."""
+
+RETRY_SECONDS = 1.0
+
+WARNING_SECONDS = 10.0
+"""A consumer that waits says so this often, not once for each part and retry."""
+
+
+class Consumer:
+    def __init__(
+        self,
+        app: Quorate,
+        name: str,
+        function: Callable[[list[Change]], Any],
+        *,
+        types: Sequence[str],
+        start: Start,
+        include: Sequence[Include],
+        limit: int,
+        queue: str | None,
+        timeout: Span | None,
+    ) -> None:
+        if not name or resource_name(name) != name:
+            raise ValueError(f"`{name}` is no name of a consumer; use up to 64 letters, digits, `_`, `.` and `-`")
+        if start not in ("snapshot", "oldest", "now"):
+            raise ValueError(f'start is "snapshot", "oldest" or "now", not {start!r}')
+        if not 1 <= limit <= 1000:
+            raise ValueError(f"limit is 1 to 1000 changes, not {limit}")
+        self.app = app
+        self.name = name
+        self.function = function
+        self.source = self.source_of(function)
+        self.types = names(types)
+        self.start = start
+        self.include = include
+        self.limit = limit
+        self._warned_at = -math.inf
+        self._is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
+
+        async def in_loop(part: int) -> None:
+            await self._catch_up(app.caller, part)
+
+        def in_thread(part: int) -> None:
+            run_blocking(self._catch_up(app.sync.caller, part))
+
+        declare = app.task(
+            name=f"consumer.{name}",
+            queue=queue or resource_name(f"consumer.{name}"),
+            timeout=timeout,
+            retries=20,
+            backoff_min=0.2,
+            backoff_max=30,
+        )
+        self.task = declare(in_loop if self._is_async else in_thread)
+
+    @staticmethod
+    def source_of(function: Callable[..., Any]) -> str:
+        """It is the same if a module declares the function again."""
+        return f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
+
+    # In the task
+
+    async def _catch_up(self, caller: Caller, part: int) -> None:
+        feed, cursor = Feed(caller), _Cursor(caller, self, part)
+        await cursor.load()
+        ends = time.monotonic() + TURN_SECONDS
+        while True:
+            try:
+                page = await feed.page(part, cursor.text, types=self.types, include=self.include, limit=self.limit)
+            except CursorGoneError as error:
+                log.warning("the consumer `%s` loads part %s again: %s", self.name, part, error)
+                if not await cursor.store("snapshot"):
+                    return
+                continue
+            if changes := _visible(page):
+                outcome = self.function(changes)
+                if self._is_async:
+                    await outcome
+                elif inspect.iscoroutine(outcome):
+                    # A plain decorator around an `async def` function returns its coroutine.
+                    asyncio.run(outcome)
+            if not await cursor.store(page["cursor"]) or not page["has_more"] or time.monotonic() > ends:
+                return
+
+    # In the worker
+
+    async def register(self) -> int:
+        """Stores the cursors of a new consumer, and returns the number of parts. It is 0 if the feed cannot be read."""
+        try:
+            parts = len((await self.app.feed.get())["parts"])
+            with contextlib.suppress(VersionMismatchError):
+                await self.app.documents.put(COLLECTION, self.name, {"first_parts": parts}, if_version=0)
+            for part in range(parts):
+                await _Cursor(self.app.caller, self, part).load()
+        except QuorateError as error:
+            self._warn(error)
+            return 0
+        return parts
+
+    async def watch(self) -> None:
+        """Sends a task for each part with changes, until it is cancelled."""
+        watching: list[asyncio.Task[None]] = []
+        places = asyncio.Semaphore(WATCHING_MAX)
+        try:
+            while True:
+                parts = await self.register()
+                if parts and parts != len(watching):
+                    await _cancel(watching)
+                    wait = WAIT if parts <= WATCHING_MAX else 0.25
+                    watching = [asyncio.create_task(self._watch(part, places, wait)) for part in range(parts)]
+                if not watching:
+                    await asyncio.sleep(RETRY_SECONDS)
+                    continue
+                # A part's watcher ends only by a defect.
+                for ended in (await asyncio.wait(watching, timeout=PARTS_SECONDS))[0]:
+                    ended.result()
+        finally:
+            await _cancel(watching)
+
+    async def _watch(self, part: int, places: asyncio.Semaphore, wait: float) -> None:
+        while True:
+            try:
+                if await self._has_work(part, places, wait):
+                    sent = await self.task.with_options(unique_key=f"{self.name}:{part}").delay(part)
+                    await sent.get()
+            except (QuorateError, TimeoutError, ValueError) as error:
+                self._warn(f"part {part}: {error}")
+                await asyncio.sleep(RETRY_SECONDS)
+
+    def _warn(self, reason: object) -> None:
+        if time.monotonic() - self._warned_at >= WARNING_SECONDS:
+            self._warned_at = time.monotonic()
+            log.warning("the consumer `%s` waits: %s", self.name, reason)
+
+    async def _has_work(self, part: int, places: asyncio.Semaphore, wait: float) -> bool:
+        """Waits for a change after the stored cursor. False if somebody else has moved the cursor."""
+        cursor = _Cursor(self.app.caller, self, part)
+        await cursor.load()
+        ahead, stored_at = cursor.text, -math.inf if cursor.text in ("snapshot", "oldest") else time.monotonic()
+        while True:
+            try:
+                async with places:
+                    page = await self.app.feed.page(part, ahead, types=self.types, wait=wait)
+            except CursorGoneError:
+                return True
+            if _visible(page):
+                return True
+            ahead = page["cursor"]
+            if time.monotonic() - stored_at > IDLE_STORE_SECONDS:
+                if not await cursor.store(ahead):
+                    return False
+                stored_at = time.monotonic()
+
+
+class _Cursor:
+    """The place of a consumer in one part."""
+
+    def __init__(self, caller: Caller, consumer: Consumer, part: int) -> None:
+        self._caller, self._consumer, self._part = caller, consumer, part
+        self._documents = Documents(caller)
+        self._id = f"{consumer.name}@{part}"
+        self._version = 0
+        self.text = ""
+
+    async def load(self) -> None:
+        """Reads the stored cursor. If there is none, it stores the consumer's start."""
+        while True:
+            try:
+                stored, self._version = await self._documents.get_with_version(COLLECTION, self._id)
+            except NotFoundError:
+                if await self.store(await self._start()):
+                    return
+            else:
+                self.text = cast("dict[str, str]", stored)["cursor"]
+                return
+
+    async def store(self, text: str) -> bool:
+        """False if another reader has moved the cursor."""
+        if text != self.text:
+            try:
+                self._version = await self._documents.put(
+                    COLLECTION, self._id, {"cursor": text}, if_version=self._version
+                )
+            except VersionMismatchError:
+                return False
+            self.text = text
+        return True
+
+    async def _start(self) -> str:
+        consumer = self._consumer
+        with contextlib.suppress(NotFoundError):
+            first = cast("dict[str, int]", await self._documents.get(COLLECTION, consumer.name))
+            # A restore has added this part, and has moved things there that the consumer may not have seen.
+            if self._part >= first["first_parts"]:
+                return "snapshot"
+        if consumer.start != "now":
+            return consumer.start
+        return (await Feed(self._caller).page(self._part, "now", types=consumer.types))["cursor"]
+
+
+def served_by(app: Quorate, queues: Sequence[str]) -> list[Consumer]:
+    """The consumers whose tasks are in these queues."""
+    return [consumer for consumer in app.consumers.values() if consumer.task.queue in queues]
+
+
+def _visible(page: FeedPage) -> list[Change]:
+    own = f"{COLLECTION}:"
+    return [change for change in page["data"] if not (change["type"] == "document" and change["id"].startswith(own))]
+
+
+async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)

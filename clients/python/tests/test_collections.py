@@ -1,0 +1,52 @@
+"""Indexes and queries on documents."""
+
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+
+import pytest
+
+from quorate_client import InvalidRequestError
+
+
+def ids(page):
+    return [entry["id"] for entry in page["data"]]
+
+
+async def test_first_query_declares_the_indexes_and_pages_follow_cursors(app):
+    bills = app.collection("bills", indexes=[["status", "total"], "to.city"])
+    for total in range(5):
+        await bills.put(f"b{total}", {"status": "open" if total else "paid", "total": total, "to": {"city": "A&B"}})
+    page = await bills.find(status="open", order="-total", limit=2)
+    assert (ids(page), page["has_more"]) == (["b4", "b3"], True)
+    await bills.delete("b3")
+    assert ids(await bills.find(status="open", order="-total", starting_after=page["data"][-1]["cursor"])) == [
+        "b2",
+        "b1",
+    ]
+    assert ids(await bills.find(status="open", gt=1, lte=Decimal("2.0"))) == ["b2"]
+    assert (await bills.find_one({"to.city": "A&B"}))["document"]["status"] == "paid"
+    assert await bills.find_one(status="void") is None
+    with pytest.raises(InvalidRequestError, match=r'no-index.*\["total"\]'):
+        await bills.find(total=1)
+
+
+def test_values_keep_their_types(app):
+    things = app.sync.collection("things", indexes=[["value"]])
+    values = {"number": 1, "text": "1", "true": True, "null": None, "word": "null", "time": "2026-01-01T00:00:00Z"}
+    for name, value in values.items():
+        things.put(name, {"value": value})
+    assert {name: ids(things.find(value=value)) for name, value in values.items()} == {name: [name] for name in values}
+    assert ids(things.find(gte=datetime(2026, 1, 1, 2, tzinfo=timezone(timedelta(hours=2))))) == ["time"]
+    with pytest.raises(ValueError, match="time zone"):
+        things.find(gte=datetime.fromisoformat("2026-01-01"))
+
+
+def test_declaration_keeps_the_indexes_of_other_programs_unless_it_drops_them(app):
+    def declared(*indexes, **options):
+        return [
+            index["fields"] for index in app.sync.collection("shared", indexes=indexes).declare(**options)["indexes"]
+        ]
+
+    assert declared("a") == [["a"]]
+    assert declared("b") == [["a"], ["b"]]
+    assert declared("b", drop_others=True) == [["b"]]

@@ -1,0 +1,156 @@
+"""The feed, and consumers of it."""
+
+import asyncio
+import contextlib
+
+import httpx
+import pytest
+
+from conftest import wait_until
+from quorate_client import ConflictError, CursorGoneError, InvalidRequestError, Quorate
+from quorate_client.consumer import COLLECTION
+from quorate_client.testing.node import node_in_memory
+from quorate_client.worker import Worker
+
+JSON = {"content-type": "application/json"}
+
+
+@pytest.fixture
+async def alone():
+    """An app with a node of its own, because the feed's settings are for the whole cluster."""
+    with node_in_memory() as url:
+        app = Quorate(url)
+        yield app
+        await app.close()
+        app.sync.close()
+
+
+@contextlib.asynccontextmanager
+async def working(app, concurrency=1):
+    worker = Worker(app, concurrency=concurrency)
+    await worker.register()
+    running = asyncio.create_task(worker.run())
+    try:
+        yield worker
+    finally:
+        worker.stop()
+        await running
+
+
+async def until(condition, why):
+    await asyncio.to_thread(wait_until, condition, why)
+
+
+async def test_one_loop_loads_and_then_follows_and_bad_cursors_have_their_errors(alone):
+    with pytest.raises(ConflictError, match="feed-off"):
+        await alone.feed.page(0)
+    for number in range(20):
+        await alone.documents.put("notes", str(number), {"number": number})
+    parts = [part["part"] for part in (await alone.feed.configure(["document"], retention="1h"))["parts"]]
+    seen, cursors = {}, {}
+
+    async def follow(part):
+        async for page in alone.feed.read(part, cursor="snapshot", types=["document"], include=["state"], limit=2):
+            seen.update({change["id"]: (change["change"], change["state"]) for change in page["data"]})
+            if not page["has_more"]:
+                cursors[part] = page["cursor"]
+
+    following = [asyncio.create_task(follow(part)) for part in parts]
+    await until(lambda: len(cursors) == len(parts), "all parts are loaded")
+    assert seen == {f"notes:{number}": ("snapshot", {"number": number}) for number in range(20)}
+    await alone.documents.put("notes", "3", {"number": -3})
+    await until(lambda: seen["notes:3"] == ("updated", {"number": -3}), "the change has come")
+    for task in following:
+        task.cancel()
+
+    pages = [page for part in parts for page in alone.sync.feed.read(part, "snapshot", limit=2, follow=False)]
+    assert sorted(change["id"] for page in pages for change in page["data"]) == sorted(seen)
+    with pytest.raises(InvalidRequestError, match="invalid-cursor"):
+        await alone.feed.page(0, "forged")
+    await alone.feed.configure(["document", "order"])
+    with pytest.raises(CursorGoneError, match="feed-reset"):
+        await alone.feed.page(0, cursors[0])
+
+
+def test_a_number_with_too_many_digits_for_int_does_not_halt_a_reader():
+    with node_in_memory() as url, contextlib.closing(Quorate(url).sync) as app:
+        httpx.put(f"{url}/v1/documents/notes/long", content=f"[1, 1{'0' * 5000}]", headers=JSON).raise_for_status()
+        parts = app.feed.configure(["document"])["parts"]
+        pages = [app.feed.page(part["part"], "snapshot", include=["state"]) for part in parts]
+    assert [change["state"] for page in pages for change in page["data"]] == [[1, 10**5000]]
+
+
+async def test_a_consumer_gets_a_page_again_after_an_exception_and_a_snapshot_after_a_reset(alone):
+    await alone.documents.put("notes", "old", 1)
+    await alone.feed.configure(["document"])
+    failed, seen = [], []
+
+    @alone.consumer("search", types=["document"])
+    async def index(changes):
+        if not failed and any(change["id"] == "notes:new" for change in changes):
+            failed.append(changes)
+            raise RuntimeError("the index is down")
+        seen.extend((change["id"], change["state"]) for change in changes)
+
+    @alone.task
+    async def other():
+        return "a consumer without changes takes no place"
+
+    async with working(alone):
+        await until(lambda: seen, "the snapshot has come")
+        await alone.documents.put("notes", "new", 2)
+        await until(lambda: ("notes:new", 2) in seen, "the page was repeated")
+        assert failed
+        assert await other.delay().get(timeout=30)
+    async with working(alone):
+        await alone.documents.put("notes", "later", 3)
+        await until(lambda: ("notes:later", 3) in seen, "the next worker goes on")
+    assert seen.count(("notes:old", 1)) == 1
+    assert not [name for name, _ in seen if name.startswith(COLLECTION)]
+
+    await alone.feed.configure([])
+    await alone.documents.put("notes", "unpublished", 4)
+    await alone.feed.configure(["document"])
+    async with working(alone):
+        await until(lambda: ("notes:unpublished", 4) in seen, "the consumer has loaded everything again")
+
+
+async def test_a_consumer_warns_once_that_the_feed_is_off_and_begins_when_it_is_on(alone, caplog, monkeypatch):
+    monkeypatch.setattr("quorate_client.consumer.WARNING_SECONDS", 3600)
+    monkeypatch.setattr("quorate_client.consumer.RETRY_SECONDS", 0.05)
+    seen = []
+    alone.consumer("search")(lambda changes: seen.extend(changes))
+    async with working(alone):
+        await until(lambda: "feed-off" in caplog.text, "the worker has warned")
+        await alone.documents.put("notes", "a", 1)
+        await alone.feed.configure(["document"])
+        await until(lambda: seen, "the snapshot has come")
+    assert caplog.text.count("feed-off") == 1
+
+
+def test_another_worker_repeats_the_page_of_a_killed_one(app, lab, start_worker):
+    app.sync.feed.configure(["document"])
+    try:
+        app.sync.documents.put(lab.queue, "before-the-start", {})
+        first = start_worker("--lease=1s", module="consumers")
+        app.sync.documents.put(lab.queue, "stuck", {})
+        wait_until(lambda: f"{lab.queue}:stuck" in lab.notes("consumed"), "the first worker has the page")
+        first.process.kill()
+        first.process.wait()
+        start_worker(module="consumers")
+        wait_until(lambda: lab.notes("consumed").count(f"{lab.queue}:stuck") == 2, "the second worker has the page")
+        assert f"{lab.queue}:before-the-start" not in lab.notes("consumed")
+    finally:
+        lab.open("gate")
+        app.sync.feed.configure([])
+
+
+def test_a_wrong_declaration_is_refused():
+    app = Quorate()
+    with pytest.raises(ValueError, match="no name of a consumer"):
+        app.consumer("two words")(print)
+    with pytest.raises(ValueError, match="start is"):
+        app.consumer("search", start="yesterday")(print)
+    app.consumer("search")(print)
+    with pytest.raises(ValueError, match="another name"):
+        app.consumer("search")(repr)

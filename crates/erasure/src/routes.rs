@@ -1,0 +1,166 @@
+//! `/admin/v1/erasures`.
+
+use crate::{
+    Delays, Kinds, Mode,
+    entity::{self, Command, Erasure, LIST, Rejection, Status},
+    job,
+    request::{CreateErasure, NAMED_MAX, Request},
+    view::{AcceptedErasure, AffectedEntity, ErasureView},
+};
+use axum::{
+    Extension, Json,
+    extract::{Path, State},
+    http::{StatusCode, Uri},
+    response::{IntoResponse, Response},
+};
+use quorate_entity::newest_first;
+use quorate_http::{
+    Api, Routes,
+    change::Change,
+    extract::{Params, entity_id},
+    identity,
+    lists::{Asked, Part, no_place, place_by, time},
+    openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse},
+    problem::{Code, Problem},
+    reply::{self, List},
+    routes,
+};
+use quorate_runtime::{
+    Cluster,
+    cluster::{AskOptions, Consistency, Listing},
+};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+
+const ROUTE: &str = "/admin/v1/erasures";
+/// Nodes with this protocol version read erasures and redacted entities.
+const PROTOCOL: u16 = 3;
+const RETRY_SECONDS: u32 = 5;
+
+/// The fields of a request depend on the kinds.
+type Body = Map<String, Value>;
+
+pub fn routes() -> Routes {
+    routes![create, read, list]
+}
+
+/// Erase a person.
+///
+/// Orders and payments are redacted: their amounts stay. All other entities are deleted. An order that is in progress is
+/// redacted when it has settled. A dry run lists the named entities, and up to 1,000 of the customer's with their payments.
+#[utoipa::path(
+    post, operation_id = "create_erasure", path = "/admin/v1/erasures", tag = "administration",
+    params(KeyHeader),
+    request_body = CreateErasure,
+    responses(
+        (status = 202, description = "The erasure is durable, and has begun", body = AcceptedErasure),
+        (status = 200, description = "The result of a dry run", body = List<AffectedEntity>),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) -> Result<Response, Problem> {
+    change.conditions.refuse_version("a new erasure has no version")?;
+    let options = AskOptions { if_version: None, ..change.ask_options() };
+    let (cluster, request) = (&change.api.cluster, Request::read(change.value, &kinds)?);
+    if request.is_dry_run {
+        return Ok(Json(Box::pin(dry_run(cluster, &kinds, request)).await?).into_response());
+    }
+    require_upgrade(cluster)?;
+    // The key determines the id, so a retry reaches the same erasure through any node, and at any later time.
+    let (id, checksum) = match &options.idempotency {
+        Some(given) => {
+            let checksum = u16::from_be_bytes([given.fingerprint[0], given.fingerprint[1]]);
+            (identity::derived_id("era_", ROUTE, &given.key), checksum)
+        }
+        None => (identity::random_id("era_"), 0),
+    };
+    let begin = Command::Begin { customer_id: request.customer_id, entities: request.entities, checksum };
+    let asked = cluster.entity::<Erasure>(id.as_str()).ask_with(begin, options).await;
+    let answer = asked.map_err(|error| Problem::of_ask(error, |_: Rejection| Problem::key_reused()))?;
+    let mut response = (StatusCode::ACCEPTED, Json(AcceptedErasure { id, status: Status::Running })).into_response();
+    if answer.replayed {
+        reply::mark_replayed(&mut response);
+    }
+    Ok(response)
+}
+
+/// Read an erasure.
+#[utoipa::path(
+    get, operation_id = "read_erasure", path = "/admin/v1/erasures/{id}", tag = "administration",
+    params(("id" = String, Path, example = "era_6h303vaz912sekgbtnhkqjstc6")),
+    responses((status = 200, description = "The erasure", body = ErasureView))
+)]
+pub async fn read(
+    State(api): State<Api>,
+    Extension(delays): Extension<Delays>,
+    Path(id): Path<String>,
+    uri: Uri,
+) -> Result<Json<ErasureView>, Problem> {
+    Params::none(&uri)?;
+    let id = entity_id("erasure", id)?;
+    require_upgrade(&api.cluster)?;
+    let found = api.cluster.entity::<Erasure>(id.as_str()).state(Consistency::Linearizable).await?;
+    ErasureView::of(&id, &found.state, delays).map(Json).ok_or_else(|| Problem::not_found("erasure", &id))
+}
+
+/// List erasures, newest first.
+#[utoipa::path(
+    get, operation_id = "list_erasures", path = "/admin/v1/erasures", tag = "administration",
+    params(
+        ("since" = Option<String>, Query, format = DateTime, description = "Only those requested at this time or later"),
+        PageParams, ConsistencyParam,
+    ),
+    responses((status = 200, description = "A page of erasures", body = List<ErasureView>))
+)]
+pub async fn list(
+    State(api): State<Api>,
+    Extension(delays): Extension<Delays>,
+    uri: Uri,
+) -> Result<Json<List<ErasureView>>, Problem> {
+    let mut params = Params::of(&uri)?;
+    let Asked { limit, starting_after, consistency } = Asked::of(&mut params)?;
+    let since_ms = time(&mut params, "since")?.unwrap_or(0);
+    params.finish()?;
+    require_upgrade(&api.cluster)?;
+    let after = match starting_after {
+        Some(id) => {
+            let id = entity_id("erasure", id.clone()).map_err(|_| no_place(&id, "erasure"))?;
+            let place = place_by::<Erasure>(&api, &id, consistency, |state| state.created_at_ms).await?;
+            Some(place.ok_or_else(|| no_place(&id, "erasure"))?)
+        }
+        None => None,
+    };
+    let listing = Listing::of(LIST, "").orders(0..=newest_first(since_ms)).after(after).limit(limit);
+    let view = move |id: &str, state: &entity::State, _: u64| ErasureView::of(id, state, delays);
+    Ok(Part::read::<Erasure>(&api, &listing, consistency, view).await?.into())
+}
+
+async fn dry_run(cluster: &Cluster, kinds: &Kinds, request: Request) -> Result<List<AffectedEntity>, Problem> {
+    let (mut entities, mut rest) = (request.entities, None);
+    if let Some(customer_id) = &request.customer_id {
+        let limit = entities.len() + NAMED_MAX;
+        loop {
+            let (found, next) = kinds.search(cluster, customer_id, rest.as_ref()).await?;
+            entities.extend(found);
+            rest = next;
+            if rest.is_none() || entities.len() >= limit {
+                break;
+            }
+        }
+    }
+    let groups = job::outcomes(kinds, cluster, &entities, Mode::DryRun).await?;
+    let outcomes: BTreeMap<_, _> = groups.into_iter().flatten().collect();
+    let data = outcomes.into_iter().filter_map(|(key, outcome)| AffectedEntity::of(&key, outcome)).collect();
+    Ok(List { data, has_more: rest.is_some() })
+}
+
+/// RELEASED-IS-FOREVER: an older member could not read a redacted order.
+fn require_upgrade(cluster: &Cluster) -> Result<(), Problem> {
+    if cluster.common_protocol() >= PROTOCOL {
+        return Ok(());
+    }
+    let behind = cluster.members().into_iter().filter(|member| member.protocol.is_none_or(|own| own < PROTOCOL));
+    let names: Vec<_> = behind.map(|member| member.name).collect();
+    let detail = format!("erasures need the new version on all nodes; not known to run it: {}", names.join(", "));
+    Err(Problem::new(Code::Upgrading, detail).retry_after(RETRY_SECONDS))
+}

@@ -1,0 +1,194 @@
+//! The feed of committed changes, as an app reads and sets it.
+//!
+//! ```text
+//! ShardFeed::read ─▶ the shard's owner ─▶ rows of applied entries ─▶ states and events, as `Published` shows them
+//! ```
+
+mod cursor;
+mod settings;
+
+pub use cursor::FeedCursor;
+pub use settings::{FeedPart, FeedSettings, FeedStatus};
+pub(super) use settings::{StoredSettings, register};
+
+use super::handle::Cluster;
+use crate::{
+    clock::millis,
+    owner::{
+        Answer, Ask, ShardRequest,
+        feed::{
+            changes::FeedChange,
+            messages::{FeedAnswer, FeedAsk, FeedError, Page, Read, Start},
+        },
+    },
+    request::Unavailable,
+};
+use quorate_entity::{GroupId, ShardId};
+use settings::FEED_PROTOCOL;
+use std::{pin::pin, time::Duration};
+use tokio::time::Instant;
+
+/// Maximum number of changes in a page.
+pub const FEED_LIMIT_MAX: usize = 1000;
+/// Maximum wait of one read.
+pub const FEED_WAIT_MAX: Duration = Duration::from_secs(60);
+/// Maximum wait of one request to the owner. The owner does not learn that a consumer has left.
+const WAIT_STEP: Duration = Duration::from_secs(5);
+/// Minimum time between two empty pages of one read. Changes of other types end a wait, too.
+const EMPTY_PAUSE: Duration = Duration::from_millis(20);
+
+/// The feed of one shard: see [`Cluster::shard_feed`]. Cheap to create and to clone.
+#[derive(Clone)]
+pub struct ShardFeed {
+    cluster: Cluster,
+    shard: ShardId,
+}
+
+/// Options of a read. [`Default`]: up to 100 changes of all published types, without events and states, at once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FeedOptions {
+    /// Maximum number of changes, from 1 to [`FEED_LIMIT_MAX`]. A page also ends at 1 MiB.
+    pub limit: usize,
+    /// The time to wait for a first change, up to [`FEED_WAIT_MAX`].
+    pub wait: Duration,
+    /// The wanted types; empty for all that are published.
+    pub types: Vec<String>,
+    /// Adds the events of each change.
+    pub events: bool,
+    /// Adds the present state of each change's entity.
+    pub state: bool,
+}
+
+/// One page of a shard's feed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeedPage {
+    /// The changes, in the order of their commits. It can be empty even if `has_more` is set.
+    pub data: Vec<FeedChange>,
+    /// The next read begins here. Store it after an empty page, too.
+    pub cursor: FeedCursor,
+    /// False if the page has reached the end of the feed.
+    pub has_more: bool,
+    /// The age of the next change; zero at the end of the feed. In a snapshot, the time since it began.
+    pub behind: Duration,
+}
+
+impl Default for FeedOptions {
+    fn default() -> Self {
+        Self { limit: 100, wait: Duration::ZERO, types: Vec::new(), events: false, state: false }
+    }
+}
+
+impl Cluster {
+    /// The committed changes of one shard. [`Cluster::set_feed`] turns the feed on, and [`Cluster::feed_status`] lists
+    /// the shards.
+    pub fn shard_feed(&self, shard: ShardId) -> ShardFeed {
+        ShardFeed { cluster: self.clone(), shard }
+    }
+}
+
+impl ShardFeed {
+    /// Reads the page after a cursor. The feed has every change that was acknowledged before the call. A read does not
+    /// wait in a snapshot, or when this node stops.
+    ///
+    /// # Errors
+    /// [`FeedError`]. After [`FeedError::Unavailable`], read again with the same cursor.
+    pub async fn read(&self, cursor: &FeedCursor, options: FeedOptions) -> Result<FeedPage, FeedError> {
+        self.read_until(cursor, options, self.cluster.draining()).await
+    }
+
+    /// Like [`ShardFeed::read`]. When `stop` completes, the wait ends with an empty page.
+    ///
+    /// # Errors
+    /// [`FeedError`].
+    pub async fn read_until(
+        &self,
+        cursor: &FeedCursor,
+        options: FeedOptions,
+        stop: impl Future<Output = ()>,
+    ) -> Result<FeedPage, FeedError> {
+        let deadline = Instant::now() + options.wait.min(FEED_WAIT_MAX);
+        let mut stop = pin!(stop);
+        let mut page = Box::pin(self.first_page(cursor, &options)).await?;
+        while page.changes.is_empty() && !cursor.is_in_snapshot() && Instant::now() < deadline {
+            let next = tokio::select! {
+                biased;
+                () = &mut stop => break,
+                next = Box::pin(self.next_page(&page, &options, deadline)) => next,
+            };
+            page = next?;
+        }
+        Ok(FeedPage {
+            data: page.changes,
+            cursor: FeedCursor::at(self.shard, page.next),
+            has_more: page.has_more,
+            behind: Duration::from_millis(page.behind_ms),
+        })
+    }
+
+    async fn first_page(&self, cursor: &FeedCursor, options: &FeedOptions) -> Result<Page, FeedError> {
+        let parts = self.cluster.founded_way().await?.shards();
+        match (cursor.shard, self.shard.0 < parts) {
+            (Some(shard), _) if shard != self.shard => return Err(FeedError::InvalidCursor),
+            // A cluster with more shards has returned the cursor.
+            (Some(_), false) => return Err(FeedError::Reset),
+            (None, false) => return Err(FeedError::UnknownPart { parts }),
+            (_, true) => {}
+        }
+        if self.cluster.common_protocol() >= FEED_PROTOCOL {
+            match self.page(cursor.start.clone(), options).await {
+                Err(FeedError::Off) => {}
+                page => return page,
+            }
+        }
+        // The stored settings decide. A restored shard gets them a moment late, and this node may not know the versions
+        // of all members.
+        let (_, settings) = self.cluster.feed_settings().await?;
+        if settings.types.is_empty() {
+            return Err(FeedError::Off);
+        }
+        self.send_settings(settings).await?;
+        self.page(cursor.start.clone(), options).await
+    }
+
+    /// Waits for a change after an empty page, and reads again.
+    async fn next_page(&self, empty: &Page, options: &FeedOptions, deadline: Instant) -> Result<Page, FeedError> {
+        if !empty.has_more {
+            // At the deadline, the read shows whether the shard still has an owner.
+            let _ = tokio::time::timeout_at(deadline, self.until_grown(empty.next.index, deadline)).await;
+        }
+        self.page(Start::At(empty.next.clone()), options).await
+    }
+
+    /// Also ends if the owner does not answer.
+    async fn until_grown(&self, index: u64, deadline: Instant) {
+        loop {
+            tokio::time::sleep(EMPTY_PAUSE).await;
+            let wait = deadline.saturating_duration_since(Instant::now()).min(WAIT_STEP);
+            let answer = self.ask(FeedAsk::Wait { index, timeout_ms: millis(wait) }, wait).await;
+            if !matches!(answer, Ok(FeedAnswer::Waited { has_grown: false })) {
+                return;
+            }
+        }
+    }
+
+    async fn page(&self, start: Start, options: &FeedOptions) -> Result<Page, FeedError> {
+        let (types, limit) = (options.types.clone(), options.limit.clamp(1, FEED_LIMIT_MAX));
+        let read = Read { start, types, limit, has_events: options.events, has_state: options.state };
+        match self.ask(FeedAsk::Read(read), Duration::ZERO).await? {
+            FeedAnswer::Page(page) => page,
+            _ => Err(Unavailable::unexpected_reply().into()),
+        }
+    }
+
+    /// The owner may wait for `wait`, in addition to the usual time limit.
+    async fn ask(&self, ask: FeedAsk, wait: Duration) -> Result<FeedAnswer, Unavailable> {
+        let timeout = self.cluster.config().shard.command_timeout;
+        let router = self.cluster.node().router(timeout).await?;
+        let request = ShardRequest { group: GroupId(self.shard.0), ask: Ask::Feed(ask) };
+        match Box::pin(router.ask_shard(request, timeout + wait)).await? {
+            Answer::Feed(answer) => Ok(answer),
+            _ => Err(Unavailable::unexpected_reply()),
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! The settings of the feed.
+//!
+//! ```text
+//! set_feed ─▶ entity `_feed` ─▶ every shard's log
+//! ```
+//!
+//! An ordinary entity keeps them, so they are in backups. The caller of a change sends them to all shards. So does the
+//! entity's owner, because the caller may die, and because restored shards have no settings. Nothing polls.
+
+use super::{FeedCursor, ShardFeed};
+use crate::{
+    clock::millis,
+    cluster::{AskError, Cluster, Extension, NodeHandle},
+    owner::{
+        feed::messages::{FeedAnswer, FeedAsk, FeedError},
+        services::OwnedShard,
+    },
+    replica::applied::feed::Settings,
+    request::{Consistency, Unavailable},
+};
+use futures::future::join_all;
+use quorate_entity::{Context, Decision, Entity, ShardId};
+use serde::{Deserialize, Serialize};
+use std::{ops::RangeInclusive, time::Duration};
+use tokio::time::Instant;
+
+/// The first protocol version whose nodes know the feed.
+pub(super) const FEED_PROTOCOL: u16 = 3;
+const DAY_SECONDS: u64 = 86_400;
+const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * DAY_SECONDS);
+const RETENTIONS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(366 * DAY_SECONDS);
+const ID: &str = "settings";
+/// Maximum wait for the versions of members that this node has not reached yet.
+const VERSIONS_WAIT: Duration = Duration::from_secs(2);
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// The published types, and the time for which their changes are kept.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FeedSettings {
+    /// Names of entity types. Empty if the feed is off.
+    pub types: Vec<String>,
+    /// From 1 second to 366 days.
+    pub retention: Duration,
+}
+
+/// The settings and the parts of the feed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeedStatus {
+    /// The settings, with sorted types.
+    pub settings: FeedSettings,
+    /// One for each shard.
+    pub parts: Vec<FeedPart>,
+}
+
+/// The feed of one shard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeedPart {
+    /// The shard.
+    pub shard: ShardId,
+    /// The cursor before the oldest change that is kept; `None` if the feed is off.
+    pub oldest: Option<FeedCursor>,
+    /// The cursor after the last committed change; `None` if the feed is off.
+    pub newest: Option<FeedCursor>,
+}
+
+impl FeedSettings {
+    /// Publishes these types, with a retention of 7 days.
+    pub fn new(types: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { types: types.into_iter().map(Into::into).collect(), retention: RETENTION_DEFAULT }
+    }
+
+    /// Sets the retention.
+    #[must_use]
+    pub fn with_retention(self, retention: Duration) -> Self {
+        Self { retention, ..self }
+    }
+
+    fn at(&self, revision: u64) -> Settings {
+        Settings { revision, types: self.types.clone(), retention_ms: millis(self.retention) }
+    }
+}
+
+/// The feed is off.
+impl Default for FeedSettings {
+    fn default() -> Self {
+        Self { types: Vec::new(), retention: RETENTION_DEFAULT }
+    }
+}
+
+/// Keeps the settings. Its version is their revision.
+pub(in crate::cluster) struct StoredSettings;
+
+impl Entity for StoredSettings {
+    const TYPE: &'static str = "_feed";
+    type State = FeedSettings;
+    type Command = FeedSettings;
+    type Event = FeedSettings;
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(state: &FeedSettings, settings: FeedSettings, _: &Context<'_>) -> Decision<Self> {
+        if settings == *state { Decision::reply(()) } else { Decision::accept(vec![settings], ()) }
+    }
+
+    fn evolve(state: &mut FeedSettings, settings: &FeedSettings) {
+        state.clone_from(settings);
+    }
+}
+
+impl Cluster {
+    /// The sorted names of the types that [`Builder::publish`](crate::Builder::publish) has registered.
+    pub fn publishable_types(&self) -> Vec<String> {
+        self.node().registry().publishers.keys().map(ToString::to_string).collect()
+    }
+
+    /// Replaces the settings of the feed. Every change that is committed after this call is in the feed. Repeating the
+    /// call changes nothing. Without types, it turns the feed off and deletes its changes.
+    ///
+    /// # Errors
+    /// [`FeedError`]. After [`Unavailable::OutcomeUnknown`], the shards may still get the settings.
+    pub async fn set_feed(&self, mut settings: FeedSettings) -> Result<FeedStatus, FeedError> {
+        let known = self.publishable_types();
+        if let Some(name) = settings.types.iter().find(|name| !known.contains(name)) {
+            return Err(FeedError::UnknownType { name: name.clone(), known });
+        }
+        if !RETENTIONS.contains(&settings.retention) {
+            return Err(FeedError::InvalidRetention);
+        }
+        settings.types.sort_unstable();
+        settings.types.dedup();
+        let shards = self.founded_way().await?.shards();
+        self.check_feed_protocol().await?;
+        let entity = self.entity::<StoredSettings>(ID);
+        let revision = match Box::pin(entity.ask_with(settings.clone(), Default::default())).await {
+            Ok(answer) => answer.version,
+            Err(AskError::Unavailable(why)) => return Err(why.into()),
+            Err(_) => return Err(Unavailable::unexpected_reply().into()),
+        };
+        let parts = self.send_to_shards(&settings.at(revision), shards).await;
+        let parts = parts.map_err(|(shard, _)| Unavailable::OutcomeUnknown { shard })?;
+        Ok(FeedStatus { settings, parts })
+    }
+
+    /// The settings of the feed, and its bounds in each shard.
+    ///
+    /// # Errors
+    /// A shard did not answer.
+    pub async fn feed_status(&self) -> Result<FeedStatus, Unavailable> {
+        let shards = self.founded_way().await?.shards();
+        let (settings, for_shards) = self.feed_settings().await?;
+        let parts = match settings.types.is_empty() {
+            true => (0..shards).map(|shard| FeedPart { shard: ShardId(shard), oldest: None, newest: None }).collect(),
+            false => self.send_to_shards(&for_shards, shards).await.map_err(|(_, why)| why)?,
+        };
+        Ok(FeedStatus { settings, parts })
+    }
+
+    /// The stored settings, also in the form for shards. An owner of an older build answers that there are none.
+    pub(super) async fn feed_settings(&self) -> Result<(FeedSettings, Settings), Unavailable> {
+        let stored = Box::pin(self.entity::<StoredSettings>(ID).state(Consistency::Linearizable)).await?;
+        let for_shards = stored.state.at(stored.version);
+        Ok((stored.state, for_shards))
+    }
+
+    async fn check_feed_protocol(&self) -> Result<(), FeedError> {
+        let deadline = Instant::now() + VERSIONS_WAIT;
+        while self.common_protocol() < FEED_PROTOCOL {
+            let mut old = self.members();
+            old.retain(|member| member.protocol < Some(FEED_PROTOCOL));
+            if old.iter().any(|member| member.protocol.is_some()) || Instant::now() >= deadline {
+                return Err(FeedError::OldMembers(old.into_iter().map(|member| member.name).collect()));
+            }
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+        Ok(())
+    }
+
+    /// Asks all shards, also if one of them fails.
+    async fn send_to_shards(&self, settings: &Settings, shards: u16) -> Result<Vec<FeedPart>, (ShardId, Unavailable)> {
+        let send = |shard: ShardId| async move {
+            self.shard_feed(shard).send_settings(settings.clone()).await.map_err(|why| (shard, why))
+        };
+        let sends: Vec<_> = (0..shards).map(ShardId).map(send).collect();
+        join_all(sends).await.into_iter().collect()
+    }
+}
+
+impl ShardFeed {
+    /// Gives the shard these settings, unless it has them or later ones.
+    pub(super) async fn send_settings(&self, settings: Settings) -> Result<FeedPart, Unavailable> {
+        let FeedAnswer::Bounds(bounds) = self.ask(FeedAsk::Set(settings), Duration::ZERO).await? else {
+            return Err(Unavailable::unexpected_reply());
+        };
+        let shard = self.shard;
+        let cursors = bounds.map(|(oldest, newest)| (FeedCursor::at(shard, oldest), FeedCursor::at(shard, newest)));
+        let (oldest, newest) = cursors.unzip();
+        Ok(FeedPart { shard, oldest, newest })
+    }
+}
+
+/// Registers the entity, and the task of its owner.
+pub(in crate::cluster) fn register(extension: &mut Extension<'_>) {
+    extension.registry.add_entity::<StoredSettings>();
+    let node = extension.node();
+    extension.owner_task(move |shard| keep_shards_set(node.clone(), shard));
+}
+
+/// Sends the settings to all shards when the session begins, and after each change. Ends at once in other shards.
+async fn keep_shards_set(node: NodeHandle, shard: OwnedShard) {
+    let shards = loop {
+        match shard_count(&node).await {
+            Some(shards) => break shards,
+            None => tokio::time::sleep(RETRY_AFTER).await,
+        }
+    };
+    if ShardId::of(ID, shards) != shard.id() {
+        return;
+    }
+    let mut changes = shard.follow::<StoredSettings>();
+    loop {
+        let is_sent = match (shard.look_with_version::<StoredSettings, _>(ID, FeedSettings::clone), node.cluster()) {
+            (Ok(None), _) => true,
+            (Ok(Some((revision, settings))), Some(cluster)) => {
+                cluster.send_to_shards(&settings.at(revision), shards).await.is_ok()
+            }
+            _ => false,
+        };
+        if is_sent {
+            changes.next().await;
+        } else {
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+    }
+}
+
+/// `None` while the node starts.
+async fn shard_count(node: &NodeHandle) -> Option<u16> {
+    let cluster = node.cluster()?;
+    let router = cluster.node().router(Duration::ZERO).await.ok()?;
+    Some(router.shards()).filter(|shards| *shards > 0)
+}

@@ -1,0 +1,237 @@
+//! Removes deleted data from the node's files within `storage.purge_after`.
+//!
+//! ```text
+//! catch up with the owners ─▶ drop closed replicas and broken transfers ─▶ journal ─▶ state ─▶ note the time
+//! ```
+//!
+//! A purge begins half of that time after the last one began, by the cluster's clock. The other half is for the work,
+//! and for retries. The time is stored only after the last step, so an interrupted purge begins again.
+
+use super::parts::InCluster;
+use crate::{
+    clock::{ClusterClock, millis},
+    owner::ShardHost,
+    replica::snapshot,
+    replication::emptied,
+};
+use futures::future::join_all;
+use quorate_entity::GroupId;
+use quorate_storage::{Error, Options, PurgeStep, Storage, Write};
+use quorate_telemetry::names::PURGES;
+use std::{io, sync::Arc, time::Duration};
+use tokio::{
+    sync::{Mutex, oneshot},
+    time::{Instant, sleep, timeout},
+};
+
+/// The key in the state store, beside those of the node's identity.
+const KEY: &[u8] = b"identity:purged";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Longest wait for other nodes. The next purge removes what comes later.
+const PEER_PATIENCE: Duration = Duration::from_secs(5);
+/// Longest wait for the replicas' checkpoints, which may wait for a snapshot that is being sent.
+const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(150);
+/// The transfer of a snapshot has broken off if no chunk came for so long.
+const TRANSFER_SILENCE: Duration = Duration::from_secs(3);
+/// Interval of the checks if the clock was set back.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Owners delete an answer within this time after its expiry.
+const ANSWER_DELAY_MS: u64 = 120_000;
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
+/// Older builds would let an emptied replica vote for any log.
+const EMPTYING_FORMAT: u16 = 3;
+
+pub(super) struct Purger {
+    pub member: InCluster,
+    pub storage: Arc<dyn Storage>,
+    pub clock: ClusterClock,
+    pub options: Options,
+    /// No replica is opened or closed while this is locked.
+    pub fitting: Arc<Mutex<()>>,
+}
+
+impl Purger {
+    /// Runs until the node stops. A directory without a purge counts from `started_ms`.
+    pub async fn run(self, started_ms: u64) {
+        // An alert compares these with earlier values, so they must exist before the first purge.
+        for outcome in ["done", "failed"] {
+            metrics::counter!(PURGES, "outcome" => outcome).increment(0);
+        }
+        let mut last_ms = match self.stored_ms() {
+            Some(stored_ms) => stored_ms,
+            None => self.note(started_ms).await,
+        };
+        self.clock.compared().await;
+        let (purge_after, mut pause) = (self.options.purge_after, RETRY_PAUSE_MIN);
+        let half_ms = millis(purge_after / 2);
+        loop {
+            // A last purge far in the future was timed by a wrong clock, so it may be long ago.
+            let waiting = last_ms.saturating_sub(half_ms / 2)..last_ms.saturating_add(half_ms);
+            while waiting.contains(&self.clock.now_ms()) {
+                _ = timeout(CLOCK_CHECK_INTERVAL, self.clock.sleep_until(waiting.end)).await;
+            }
+            let (began_ms, began) = (self.clock.now_ms(), Instant::now());
+            let hurry_ms = last_ms.min(began_ms).saturating_add(half_ms).saturating_add(half_ms / 2);
+            match Box::pin(self.purge(began_ms, hurry_ms)).await {
+                Ok(()) => {
+                    (last_ms, pause) = (self.note(began_ms).await, RETRY_PAUSE_MIN);
+                    metrics::counter!(PURGES, "outcome" => "done").increment(1);
+                    tracing::info!(took = ?began.elapsed(), "purged deleted data from the data directory");
+                }
+                Err(error) => {
+                    metrics::counter!(PURGES, "outcome" => "failed").increment(1);
+                    tracing::error!(%error, retry_in = ?pause, "deleted data may stay longer than `storage.purge_after`");
+                    _ = timeout(pause, self.clock.sleep_until(self.clock.now_ms().saturating_add(millis(pause)))).await;
+                    pause = pause.saturating_mul(4).min(purge_after / 32).max(RETRY_PAUSE_MIN);
+                }
+            }
+        }
+    }
+
+    /// From `hurry_ms` on, it no longer waits for nodes that are away.
+    async fn purge(&self, began_ms: u64, hurry_ms: u64) -> io::Result<()> {
+        let hosts = self.member.router.hosts();
+        join_all(hosts.iter().map(|host| self.catch_up(host, began_ms))).await;
+        drop(hosts);
+        // A part that fails must not keep the others from being purged.
+        let closed = self.empty_closed_replicas().await;
+        let unused = self.delete_unused_rows().await;
+        let journal = self.purge_journal(hurry_ms).await;
+        let state = self.step(PurgeStep::RewriteState).await;
+        closed.and(unused.and(journal).and(state).map_err(io::Error::other))
+    }
+
+    /// Waits until a replica has applied what its owner has, and what was due at `at_ms`. After a restart or a jump of
+    /// the clock, these may be many deletions.
+    async fn catch_up(&self, host: &ShardHost, at_ms: u64) {
+        let (deadline, machine) = (Instant::now() + self.patience(), host.machine());
+        let is_nothing_due = || {
+            let has_answers = machine.has_expired_answers(at_ms.saturating_sub(ANSWER_DELAY_MS)).unwrap_or_default();
+            !has_answers && machine.due_timers(at_ms, 1).unwrap_or_default().is_empty()
+        };
+        wait_until(deadline, || host.leadership().leader.is_some() && is_nothing_due()).await;
+        let Some(owner) = host.leadership().leader.filter(|owner| *owner != self.member.node) else { return };
+        if let Some(hash) = self.member.router.state_hash_at(owner, host.group().id(), self.patience()).await {
+            wait_until(deadline, || host.group().lag().applied_index >= hash.now.index).await;
+        }
+    }
+
+    /// A closed replica gets no more deletions, so all of it must go.
+    async fn empty_closed_replicas(&self) -> io::Result<()> {
+        if self.storage.format() < Some(EMPTYING_FORMAT) {
+            return Ok(());
+        }
+        let _fitting = self.fitting.lock().await;
+        let (view, mut closed) = (self.member.view.get(), Vec::new());
+        for group in self.groups() {
+            if view.may_hold(self.member.node, group) || self.member.router.host(group).is_some() {
+                continue;
+            }
+            let has_rows = snapshot::has_rows(&*self.storage, group).map_err(io::Error::other)?;
+            if has_rows || self.storage.group(group).entries.end > 0 {
+                emptied::note_log_end(&self.storage, group).await?;
+                closed.push(group);
+            }
+        }
+        if closed.is_empty() {
+            return Ok(());
+        }
+        // In this order: a replica can start with state and no log, but not with a purged log and no state.
+        self.step(PurgeStep::ForgetLogs(closed.clone())).await.map_err(io::Error::other)?;
+        for group in closed {
+            snapshot::abandon_rows(&self.storage, group).await.map_err(io::Error::other)?;
+            tracing::info!(group = group.0, "deleting the data of a replica that has moved to another node");
+        }
+        Ok(())
+    }
+
+    /// Deletes the rows of emptied replicas, of replaced state, and of snapshots that did not arrive in full.
+    async fn delete_unused_rows(&self) -> Result<(), Error> {
+        let deadline = Instant::now() + self.patience();
+        for group in self.groups() {
+            let in_use = loop {
+                let fitting = self.fitting.lock().await;
+                let host = self.member.router.host(group);
+                let is_receiving = match &host {
+                    Some(host) => !host.group().delete_broken_transfer(TRANSFER_SILENCE).await?,
+                    None => false,
+                };
+                if !is_receiving || Instant::now() >= deadline {
+                    let machine = host.as_deref().map(ShardHost::machine);
+                    break snapshot::generation_in_use(&*self.storage, group, machine)?;
+                }
+                drop(fitting);
+                sleep(POLL_INTERVAL).await;
+            };
+            snapshot::delete_generations_before(&self.storage, group, in_use).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes all segments that exist now. The replicas drop an entry only after a checkpoint, so the state store then
+    /// has all their deletions.
+    async fn purge_journal(&self, hurry_ms: u64) -> Result<(), Error> {
+        self.step(PurgeStep::CloseSegment).await?;
+        self.wait_for_followers(hurry_ms).await;
+        self.step(PurgeStep::ExpireSegments).await?;
+        let deadline = Instant::now() + CHECKPOINT_PATIENCE;
+        loop {
+            match self.step(PurgeStep::DeleteSegments).await {
+                Err(Error::Refused { .. }) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// A follower that lacks a dropped entry needs a snapshot, so it gets `storage.journal_kept_for` to return.
+    async fn wait_for_followers(&self, hurry_ms: u64) {
+        let until_ms = self.clock.now_ms().saturating_add(millis(self.options.journal_kept_for)).min(hurry_ms);
+        let deadline = Instant::now() + self.patience();
+        let router = &self.member.router;
+        let ends: Vec<_> =
+            router.hosts().iter().map(|host| (host.group().id(), host.group().lag().last_log_index)).collect();
+        let lags = |(group, end): &(GroupId, u64)| {
+            router.host(*group).is_some_and(|host| host.group().lag().matched.values().any(|matched| matched < end))
+        };
+        while ends.iter().any(&lags) && (Instant::now() < deadline || self.clock.now_ms() < until_ms) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn step(&self, step: PurgeStep) -> Result<(), Error> {
+        let (storage, (tx, rx)) = (self.storage.clone(), oneshot::channel());
+        drop(tokio::task::spawn_blocking(move || storage.purge(step, Box::new(move |result| drop(tx.send(result))))));
+        rx.await.unwrap_or_else(|_| Err(Error::Poisoned { detail: "the store has closed".into() }))
+    }
+
+    fn groups(&self) -> Vec<GroupId> {
+        self.member.view.get().placements.iter().map(|placement| placement.group).collect()
+    }
+
+    fn patience(&self) -> Duration {
+        PEER_PATIENCE.min(self.options.purge_after / 16)
+    }
+
+    fn stored_ms(&self) -> Option<u64> {
+        let stored = self.storage.get(KEY).ok()??;
+        <[u8; 8]>::try_from(&stored[..]).ok().map(u64::from_be_bytes)
+    }
+
+    /// Stores the beginning of the last purge, and returns it.
+    async fn note(&self, began_ms: u64) -> u64 {
+        let value = began_ms.to_be_bytes().to_vec().into();
+        if let Err(error) = self.storage.write(Write::State(vec![(KEY.to_vec(), Some(value))])).await {
+            tracing::debug!(%error, "the time of the last purge cannot be stored");
+        }
+        began_ms
+    }
+}
+
+async fn wait_until(deadline: Instant, holds: impl Fn() -> bool) {
+    while !holds() && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

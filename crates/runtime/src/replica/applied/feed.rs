@@ -1,0 +1,216 @@
+//! A shard's feed of committed changes: one row for each log entry that changes entities of the published types.
+//!
+//! ```text
+//! row:  time of its latest change (u64, big endian) · pointers
+//! ```
+//!
+//! A row has only pointers to events. So data that an entity deletes leaves no copy here.
+//!
+//! FEED-NEVER-SKIPS: from [`FeedRecord::first`] on, the rows have every change of a type since that type was added. A
+//! backup contains neither the rows nor the record, so a restored shard begins a new epoch.
+
+mod lookup;
+#[cfg(test)]
+mod tests;
+
+pub use lookup::Current;
+
+use super::{AppliedState, decode, encode};
+use crate::replica::{entry::Change, keys};
+use bytes::Bytes;
+use quorate_entity::{Effect, EntityKey};
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The cluster's settings of the feed, as a shard gets them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// Later settings have a higher one.
+    pub revision: u64,
+    /// Empty if the feed is off.
+    pub types: Vec<String>,
+    pub retention_ms: u64,
+}
+
+/// A change of the feed itself, in a log entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FeedStep {
+    /// Does nothing if the shard has this revision or a later one. `epoch` is used if this turns the feed on.
+    Set { settings: Settings, epoch: u64 },
+    /// Deletes up to `limit` of the oldest rows, as far as they are older than `before_ms` or belong to no epoch.
+    Trim { before_ms: u64, limit: u32 },
+}
+
+/// The stored settings and bounds of a shard's feed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FeedRecord {
+    pub revision: u64,
+    pub retention_ms: u64,
+    /// A random number that names the time since the feed was turned on in this shard.
+    pub epoch: u64,
+    /// The published types, each with the index of the log entry that added it.
+    pub types: BTreeMap<String, u64>,
+    /// Index of the last log entry that added or removed a type.
+    pub types_changed: u64,
+    /// The lowest index from which the rows are complete.
+    pub first: u64,
+    /// No row has a lower index. Scans begin here, so that they skip the deleted rows.
+    deleted_below: u64,
+}
+
+/// The feed in a replica's applied state.
+#[derive(Default)]
+pub struct AppliedFeed {
+    pub record: FeedRecord,
+    /// No row and no change of the settings has this index or a higher one.
+    pub end: u64,
+    /// The changes of the entry that is being applied.
+    pending: Vec<Pointer>,
+}
+
+/// One committed command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pointer {
+    pub key: EntityKey,
+    pub at_ms: u64,
+    /// The number of its last event.
+    pub version: u64,
+    /// Number of its events.
+    pub events: u64,
+    pub deleted: Deleted,
+}
+
+/// The part of its entity that a command has deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Deleted {
+    Nothing,
+    EarlierEvents,
+    Entity,
+}
+
+/// The row of one log entry.
+pub struct FeedRow {
+    pub index: u64,
+    pub at_ms: u64,
+    pointers: Bytes,
+}
+
+impl FeedRow {
+    pub fn pointers(&self) -> Result<Vec<Pointer>, Error> {
+        decode(&self.pointers)
+    }
+
+    fn parse(key: &[u8], value: &Bytes) -> Option<Self> {
+        let at_ms = u64::from_be_bytes(*value.first_chunk::<8>()?);
+        Some(Self { index: keys::parse_number(key)?, at_ms, pointers: value.slice(8..) })
+    }
+}
+
+impl FeedRecord {
+    pub fn is_on(&self) -> bool {
+        !self.types.is_empty()
+    }
+
+    /// True if no cursor can reach the row.
+    pub fn is_unreachable(&self, row: &FeedRow) -> bool {
+        !self.is_on() || row.index < self.first
+    }
+}
+
+impl AppliedState {
+    /// The index that the next log entry gets.
+    pub fn next_index(&self) -> u64 {
+        self.meta.progress.position.map_or(0, |position| position.index + 1)
+    }
+
+    /// Up to `limit` rows, from `index` on.
+    pub fn feed_rows(&self, index: u64, limit: usize) -> Result<Vec<FeedRow>, Error> {
+        if index >= self.feed.end {
+            return Ok(Vec::new());
+        }
+        let rows = self.overlay.scan(&keys::feed_row(index), &keys::feed_row(self.feed.end), limit)?;
+        let damaged = || Error::Corrupt { place: "applied state".into(), detail: "a row of the feed is cut".into() };
+        rows.iter().map(|(key, value)| FeedRow::parse(key, value).ok_or_else(damaged)).collect()
+    }
+
+    /// Up to `limit` of the oldest rows, also of earlier epochs.
+    pub fn oldest_feed_rows(&self, limit: usize) -> Result<Vec<FeedRow>, Error> {
+        self.feed_rows(self.feed.record.deleted_below, limit)
+    }
+
+    pub(super) fn load_feed(&mut self) -> Result<(), Error> {
+        if let Some(record) = self.overlay.get(keys::FEED)? {
+            self.feed = AppliedFeed { record: decode(&record)?, end: self.next_index(), pending: Vec::new() };
+        }
+        Ok(())
+    }
+
+    /// Adds a change to the row of the present entry. `version` is the entity's version after its events.
+    pub(super) fn note_in_feed(&mut self, change: &Change, version: u64) {
+        if !self.feed.record.types.contains_key(&*change.key.entity_type) || version == 0 {
+            return;
+        }
+        let forgets = || change.effects.iter().any(|effect| matches!(effect, Effect::ForgetHistory));
+        let deleted = match change.effects.iter().any(|effect| matches!(effect, Effect::Erase)) {
+            true => Deleted::Entity,
+            false if change.events.is_empty() => return,
+            false if change.base_version > 0 && forgets() => Deleted::EarlierEvents,
+            false => Deleted::Nothing,
+        };
+        let events = change.events.len() as u64;
+        self.feed.pending.push(Pointer { key: change.key.clone(), at_ms: change.at_ms, version, events, deleted });
+    }
+
+    /// Writes the row of the present entry, if it has changes.
+    pub(super) fn write_feed_row(&mut self) -> Result<(), Error> {
+        let Some(at_ms) = self.feed.pending.iter().map(|pointer| pointer.at_ms).max() else { return Ok(()) };
+        let (index, row) =
+            (self.current_entry.index, [&at_ms.to_be_bytes()[..], &encode(&self.feed.pending)?].concat());
+        self.overlay.replicated().put_new(keys::feed_row(index), row);
+        self.feed.pending.clear();
+        self.feed.end = index + 1;
+        Ok(())
+    }
+
+    pub(super) fn step_feed(&mut self, step: FeedStep) -> Result<(), Error> {
+        match step {
+            FeedStep::Set { settings, .. } if settings.revision <= self.feed.record.revision => return Ok(()),
+            FeedStep::Set { settings, epoch } => self.set_feed(settings, epoch),
+            FeedStep::Trim { before_ms, limit } => self.trim_feed(before_ms, limit as usize)?,
+        }
+        let record = encode(&self.feed.record)?;
+        self.overlay.replicated().put(keys::FEED.to_vec(), record);
+        Ok(())
+    }
+
+    fn set_feed(&mut self, Settings { revision, types, retention_ms }: Settings, epoch: u64) {
+        let (record, index) = (&mut self.feed.record, self.current_entry.index);
+        if !record.is_on() {
+            (record.epoch, record.first) = (epoch, index);
+        }
+        let with_index = |name: String| {
+            let added = record.types.get(&name).copied().unwrap_or(index);
+            (name, added)
+        };
+        let types: BTreeMap<String, u64> = types.into_iter().map(with_index).collect();
+        if types != record.types {
+            (record.types, record.types_changed) = (types, index);
+        }
+        (record.revision, record.retention_ms) = (revision, retention_ms);
+        self.feed.end = index + 1;
+    }
+
+    fn trim_feed(&mut self, before_ms: u64, limit: usize) -> Result<(), Error> {
+        for row in self.oldest_feed_rows(limit)? {
+            let record = &mut self.feed.record;
+            if row.at_ms >= before_ms && !record.is_unreachable(&row) {
+                break;
+            }
+            record.deleted_below = row.index + 1;
+            record.first = record.first.max(record.deleted_below);
+            self.overlay.replicated().delete(keys::feed_row(row.index));
+        }
+        Ok(())
+    }
+}

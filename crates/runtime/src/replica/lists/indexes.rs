@@ -1,0 +1,241 @@
+//! Indexes that an app declares at run time, for the entities of one *scope*: those whose ids begin with `<scope>:`.
+//!
+//! ```text
+//! Set ─▶ Building ─ Continue* ─▶ Ready ─ Set ─▶ Dropping ─ Continue* ─▶ gone
+//! ```
+//!
+//! Apply changes the rows of an entity together with the entity, from the moment at which an index is declared. The rows
+//! of older entities are added in steps. Each step is a log item, so every replica has the same progress, and the next
+//! owner continues from there. An index changes no entity. A backup contains no index: the app declares it again.
+
+mod steps;
+#[cfg(test)]
+mod tests;
+
+pub use steps::{IndexSet, IndexStep};
+
+use crate::replica::{
+    applied::{AppliedState, decode},
+    entry::{Change, Outcome},
+    registry::{
+        State,
+        app_code::{Code, under_lock},
+    },
+};
+use bytes::Bytes;
+use quorate_entity::EntityKey;
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{ControlFlow, Range},
+    panic::{AssertUnwindSafe, catch_unwind},
+};
+
+/// The first bytes of the keys of scopes, and of the keys of their rows.
+const SCOPES: &[u8] = b"q\x00";
+const ROWS: &[u8] = b"q\x01";
+/// Number of scopes that are read at once when a replica opens.
+const LOAD_STEP: usize = 256;
+
+type Pairs = Vec<(Vec<u8>, Bytes)>;
+
+/// The scopes that have indexes, by their keys.
+#[derive(Default)]
+pub struct Indexes(BTreeMap<Vec<u8>, Scope>);
+
+/// It stays on disk without indexes, too, so that an older declaration cannot come back.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Scope {
+    entity_type: String,
+    name: String,
+    /// See [`IndexSet`].
+    list: String,
+    version: u64,
+    indexes: Vec<Index>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Index {
+    /// Names the index in the keys of its rows.
+    number: u32,
+    definition: String,
+    stage: Stage,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+enum Stage {
+    /// The entities before this position in the scope's list have their rows.
+    Building(Vec<u8>),
+    Ready,
+    /// The rows before this position are deleted.
+    Dropping(Vec<u8>),
+}
+
+/// The end of a read of an index. The *position* of a row is its key, followed by the id of its entity.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IndexWalk {
+    /// The shard has no such index, or is still building it.
+    NotReady,
+    /// All rows of the range were read.
+    End,
+    /// The rows from this position on were not read.
+    Rest(Vec<u8>),
+}
+
+impl Indexes {
+    /// Number of scopes that have indexes.
+    pub fn scopes(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The definitions of a scope's indexes that have the rows of all entities.
+    pub fn ready(&self, entity_type: &str, scope: &str) -> Vec<String> {
+        let indexes = self.0.get(&scope_key(entity_type, scope)).into_iter().flat_map(|scope| &scope.indexes);
+        indexes.filter(|index| index.stage == Stage::Ready).map(|index| index.definition.clone()).collect()
+    }
+
+    fn scope_of(&self, entity: &EntityKey) -> Option<&Scope> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let (scope, _) = entity.id.split_once(':')?;
+        self.0.get(&scope_key(&entity.entity_type, scope))
+    }
+}
+
+impl Scope {
+    /// The common prefix of the rows of an index.
+    fn prefix(&self, index: &Index) -> Vec<u8> {
+        [ROWS, self.entity_type.as_bytes(), &[0], self.name.as_bytes(), &[0], &index.number.to_be_bytes()].concat()
+    }
+}
+
+impl AppliedState {
+    pub(crate) fn indexes(&self) -> &Indexes {
+        &self.indexes
+    }
+
+    pub(in crate::replica) fn load_indexes(&mut self) -> Result<(), Error> {
+        let mut start = SCOPES.to_vec();
+        loop {
+            let found = self.overlay.scan(&start, ROWS, LOAD_STEP)?;
+            let Some((last, _)) = found.last() else { return Ok(()) };
+            start = after(last);
+            for (key, value) in found {
+                let scope: Scope = decode(&value)?;
+                if !scope.indexes.is_empty() {
+                    self.indexes.0.insert(key, scope);
+                }
+            }
+        }
+    }
+
+    /// Applies a change with `apply`, and updates the entity's rows in the indexes of its scope.
+    pub(in crate::replica) fn apply_indexed(
+        &mut self,
+        change: Change,
+        apply: fn(&mut Self, Change) -> Result<Outcome, Error>,
+    ) -> Result<Outcome, Error> {
+        if self.indexes.scope_of(&change.key).is_none() {
+            return apply(self, change);
+        }
+        let entity = change.key.clone();
+        // Caches the entity, so that it is read only once.
+        self.entity(&entity)?;
+        let before = self.rows_in_indexes(&entity)?;
+        let outcome = apply(self, change)?;
+        let after = self.rows_in_indexes(&entity)?;
+        for row in before.difference(&after) {
+            self.overlay.local().delete(row.clone());
+        }
+        for row in after.difference(&before) {
+            self.overlay.local().put_new(row.clone(), row_value(&entity));
+        }
+        Ok(outcome)
+    }
+
+    /// The positions and the values of up to `limit` rows of an index; `None` unless it is ready.
+    pub(crate) fn scan_index(
+        &self,
+        (entity_type, scope, definition): (&str, &str, &str),
+        positions: Range<&[u8]>,
+        limit: usize,
+    ) -> Result<Option<Pairs>, Error> {
+        let Some(scope) = self.indexes.0.get(&scope_key(entity_type, scope)) else { return Ok(None) };
+        let is_asked = |index: &&Index| index.stage == Stage::Ready && index.definition == definition;
+        let Some(index) = scope.indexes.iter().find(is_asked) else { return Ok(None) };
+        let prefix = scope.prefix(index);
+        let (start, end) = ([prefix.as_slice(), positions.start].concat(), [prefix.as_slice(), positions.end].concat());
+        let rows = self.overlay.scan(&start, &end, limit)?.into_iter();
+        Ok(Some(rows.map(|(row, value)| (row[prefix.len()..].to_vec(), value)).collect()))
+    }
+
+    /// Reads up to `limit` rows of an index. `visit` gets the first of them of each entity: its position, and the id, the
+    /// version and the state of the entity.
+    pub(crate) fn walk_index(
+        &self,
+        index: (&str, &str, &str),
+        positions: Range<&[u8]>,
+        limit: usize,
+        mut visit: impl FnMut(&[u8], &str, u64, &State) -> ControlFlow<()>,
+    ) -> Result<IndexWalk, Error> {
+        let Some(rows) = self.scan_index(index, positions, limit)? else { return Ok(IndexWalk::NotReady) };
+        let (entity_type, mut visited) = (index.0, BTreeSet::new());
+        for (number, (position, value)) in (1..).zip(&rows) {
+            let entity = entity_of(entity_type, position, value)?;
+            let mut is_last = number == limit;
+            if visited.insert(entity.id.clone()) {
+                is_last |= self.with_entity(&entity, |found| match &found.state {
+                    Some(state) => Ok(visit(position, &entity.id, found.version, state).is_break()),
+                    None => Err(Error::Corrupt { place: "an index".into(), detail: format!("{entity} has no state") }),
+                })?;
+            }
+            if is_last {
+                return Ok(IndexWalk::Rest(after(position)));
+            }
+        }
+        Ok(IndexWalk::End)
+    }
+
+    fn rows_in_indexes(&self, entity: &EntityKey) -> Result<BTreeSet<Vec<u8>>, Error> {
+        let Some(scope) = self.indexes.scope_of(entity) else { return Ok(BTreeSet::new()) };
+        let rows = self.with_state(entity, |state| {
+            let kept = scope.indexes.iter().filter(|index| !matches!(index.stage, Stage::Dropping(_)));
+            kept.flat_map(|index| self.rows_in_index(scope, index, entity, state)).collect::<BTreeSet<_>>()
+        })?;
+        Ok(rows.map(|(_, rows)| rows).unwrap_or_default())
+    }
+
+    fn rows_in_index(&self, scope: &Scope, index: &Index, entity: &EntityKey, state: &State) -> Vec<Vec<u8>> {
+        let Some(entity_type) = self.registry.entity_type(&entity.entity_type) else { return Vec::new() };
+        let keys = || catch_unwind(AssertUnwindSafe(|| entity_type.index_keys(&index.definition, state)));
+        let keys = under_lock::run(Code::Rows, entity, keys).unwrap_or_else(|_| {
+            tracing::error!(%entity, index = %index.definition, "cannot compute the keys of an entity; it is not indexed");
+            Vec::new()
+        });
+        let prefix = scope.prefix(index);
+        keys.iter().map(|key| [prefix.as_slice(), key.as_slice(), entity.id.as_bytes()].concat()).collect()
+    }
+}
+
+fn scope_key(entity_type: &str, scope: &str) -> Vec<u8> {
+    [SCOPES, entity_type.as_bytes(), &[0], scope.as_bytes()].concat()
+}
+
+/// The value of a row: the length of the id at the end of its key.
+fn row_value(entity: &EntityKey) -> [u8; 1] {
+    [u8::try_from(entity.id.len()).unwrap_or(u8::MAX)]
+}
+
+fn entity_of(entity_type: &str, position: &[u8], value: &[u8]) -> Result<EntityKey, Error> {
+    let start = value.first().and_then(|length| position.len().checked_sub(usize::from(*length)));
+    let id = start.and_then(|start| std::str::from_utf8(&position[start..]).ok());
+    let entity = id.and_then(|id| EntityKey::new(entity_type, id).ok());
+    entity.ok_or_else(|| Error::Corrupt { place: "an index".into(), detail: "a row names no entity".into() })
+}
+
+/// The first key after this one.
+fn after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}

@@ -1,0 +1,78 @@
+//! Keeps elections safe after a purge has emptied a closed replica.
+//!
+//! The replica starts empty if its group returns to this node, and an outdated replica may still count it as a voter. So
+//! it remembers where its log ended. It votes for no shorter log, and starts no election with a shorter one.
+
+use super::{
+    Group, Position,
+    types::{LogId, Types, decode, encode, position},
+};
+use openraft::{
+    RaftMetrics,
+    async_runtime::watch::WatchReceiver,
+    raft::{VoteRequest, VoteResponse},
+};
+use quorate_entity::GroupId;
+use quorate_storage::{Storage, Write};
+use std::{io, sync::Arc};
+
+/// Durably notes the end of a closed replica's log. Call this before the log is removed.
+pub(crate) async fn note_log_end(storage: &Arc<dyn Storage>, group: GroupId) -> io::Result<()> {
+    let found = storage.group(group);
+    let purged: Option<LogId> = found.purged.map(|(_, mark)| decode(&mark)).transpose()?;
+    let last = found.entries.end.saturating_sub(1)..found.entries.end;
+    let last = storage.entries(group, last).map_err(io::Error::other)?.pop();
+    let last = last.map(|entry| Position { term: entry.term, index: entry.index });
+    match last.max(purged.as_ref().map(position)).max(former_log_end(&**storage, group)?) {
+        Some(end) => {
+            let note = Write::State(vec![(key(group), Some(encode(&end)?.into()))]);
+            storage.write(note).await.map_err(io::Error::other)
+        }
+        None => Ok(()),
+    }
+}
+
+/// `None` if the replica was never emptied.
+pub(super) fn former_log_end(storage: &dyn Storage, group: GroupId) -> io::Result<Option<Position>> {
+    storage.get(&key(group)).map_err(io::Error::other)?.map(|bytes| decode(&bytes)).transpose()
+}
+
+fn key(group: GroupId) -> Vec<u8> {
+    [b"identity:emptied:".as_slice(), &group.0.to_be_bytes()].concat()
+}
+
+impl Group {
+    /// True if this replica's log is at least as new as it was before a purge emptied it.
+    pub(super) fn is_refilled(&self) -> bool {
+        self.former_log_end.is_none() || {
+            let last = self.raft.data_metrics().borrow_watched().last_log;
+            last.as_ref().map(position) >= self.former_log_end
+        }
+    }
+
+    /// Turns openraft's elections on once an emptied replica is filled again.
+    pub(super) fn allow_elections_when_refilled(&self) {
+        let (raft, end) = (self.raft.clone(), self.former_log_end);
+        if self.is_refilled() {
+            return raft.runtime_config().elect(true);
+        }
+        tokio::spawn(async move {
+            let is_refilled = move |metrics: &RaftMetrics<Types>| metrics.last_applied.as_ref().map(position) >= end;
+            let mut metrics = raft.metrics();
+            // An error means that the replica has stopped.
+            if metrics.wait_until(is_refilled).await.is_ok() {
+                raft.runtime_config().elect(true);
+            }
+        });
+    }
+
+    /// The answer to a candidate whose log is older than this replica's was.
+    pub(super) fn refusal_of_older_log(&self, request: &VoteRequest<Types>) -> Option<VoteResponse<Types>> {
+        if request.last_log_id.as_ref().map(position) >= self.former_log_end {
+            return None;
+        }
+        let last_log = self.raft.data_metrics().borrow_watched().last_log;
+        let vote = self.raft.metrics().borrow_watched().vote;
+        Some(VoteResponse::new(vote, last_log, false))
+    }
+}

@@ -1,0 +1,173 @@
+//! Redacts orders and payments: their personal data goes, and their amounts stay.
+//!
+//! Stocks, reservations and the deliveries of webhooks have only ids, so nothing of them is redacted.
+
+use crate::{
+    Order, Payment,
+    order::{lists, payment_id},
+    timeline::{Folded, Timeline},
+};
+use axum::response::Response;
+use futures::future::BoxFuture;
+use quorate_entity::{Entity, EntityKey, Place};
+use quorate_erasure::{Kind, Mode, Outcome};
+use quorate_http::{
+    problem::{Code, Problem},
+    reply,
+    resource::Shown,
+};
+use quorate_runtime::{
+    Cluster, EntityRef,
+    cluster::{AskError, AskOptions, Consistency, DeadEffect, Listing, Page, Unavailable},
+};
+use std::sync::Arc;
+
+/// Replaces a text that cannot be absent, such as `customer_id`.
+pub const REDACTED: &str = "redacted";
+
+/// Attempts to redact an entity that keeps changing.
+const ATTEMPTS_MAX: usize = 3;
+/// Events or orders read at a time.
+const PAGE: usize = 100;
+
+/// An entity with personal data.
+pub(crate) trait Personal: Folded + Shown {
+    /// `None` if it is not redacted.
+    fn redacted_at_ms(state: &Self::State) -> Option<u64>;
+    /// The reason why the entity still needs its data.
+    fn obstacle(state: &Self::State) -> Option<&'static str>;
+    /// Drops the personal data of an event.
+    fn redact_event(event: &mut Self::Event);
+    fn redact_command(timeline: Timeline) -> Self::Command;
+}
+
+struct Orders;
+
+struct Payments;
+
+/// The shop's entity types that erasures reach.
+pub fn kinds() -> Vec<Arc<dyn Kind>> {
+    vec![Arc::new(Orders), Arc::new(Payments)]
+}
+
+impl Kind for Orders {
+    fn entity_type(&self) -> &'static str {
+        Order::TYPE
+    }
+
+    fn erase<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        id: &'a str,
+        mode: Mode<'a>,
+    ) -> BoxFuture<'a, Result<Outcome, Problem>> {
+        Box::pin(redact::<Order>(cluster, id, mode == Mode::DryRun))
+    }
+
+    fn of_customer<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        customer_id: &'a str,
+        after: Option<Place>,
+    ) -> BoxFuture<'a, Result<Page<Place>, Problem>> {
+        Box::pin(orders_of(cluster, customer_id, after))
+    }
+
+    fn parts(&self, id: &str) -> Vec<EntityKey> {
+        Vec::from_iter(EntityKey::new(Payment::TYPE, payment_id(id)))
+    }
+
+    fn discards(&self, letter: &DeadEffect) -> bool {
+        is_personal(letter)
+    }
+}
+
+impl Kind for Payments {
+    fn entity_type(&self) -> &'static str {
+        Payment::TYPE
+    }
+
+    fn erase<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        id: &'a str,
+        mode: Mode<'a>,
+    ) -> BoxFuture<'a, Result<Outcome, Problem>> {
+        Box::pin(redact::<Payment>(cluster, id, mode == Mode::DryRun))
+    }
+
+    fn discards(&self, letter: &DeadEffect) -> bool {
+        is_personal(letter)
+    }
+}
+
+/// True for a dead letter of a settled order or payment that can have a payment method. CONSERVATION needs the others,
+/// such as a commit that a stock has not taken.
+pub(crate) fn is_personal(letter: &DeadEffect) -> bool {
+    match letter {
+        DeadEffect::Task { .. } => true,
+        DeadEffect::Tell { to, .. } => &*to.entity_type == Payment::TYPE,
+    }
+}
+
+/// Keeps the code that a gateway gave as its reason. Any other text may quote the request.
+pub(crate) fn redact_reason(reason: &mut String) {
+    if !reason.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_') {
+        REDACTED.clone_into(reason);
+    }
+}
+
+/// Redacts one entity, unless it still needs its data. Needs format 3.
+pub(crate) async fn redact<E: Personal>(cluster: &Cluster, id: &str, is_dry_run: bool) -> Result<Outcome, Problem> {
+    let entity = cluster.entity::<E>(id);
+    for _ in 0..ATTEMPTS_MAX {
+        let found = entity.state(Consistency::Linearizable).await?;
+        match (found.version, E::redacted_at_ms(&found.state), E::obstacle(&found.state)) {
+            (0, ..) => return Ok(Outcome::Absent),
+            (_, Some(_), _) => return Ok(Outcome::Redacted),
+            (_, None, Some(obstacle)) => return Ok(Outcome::Waiting(obstacle.to_owned())),
+            (_, None, None) if is_dry_run => return Ok(Outcome::Redacted),
+            (_, None, None) => {}
+        }
+        let unchanged = AskOptions { if_version: Some(found.version), ..AskOptions::default() };
+        let command = E::redact_command(timeline(&entity).await?);
+        match entity.ask_with(command, unchanged).await {
+            Ok(_) => return Ok(Outcome::Redacted),
+            Err(AskError::VersionMismatch { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Err(Problem::new(Code::Overloaded, format!("the {} {id} keeps changing", E::TYPE)))
+}
+
+/// The reply under an idempotency key has the state of its time. If the entity is redacted since, the replay shows its
+/// present state instead.
+pub(crate) async fn redact_replay<E: Personal>(cluster: &Cluster, id: &str, response: Response) -> Response {
+    if !response.headers().contains_key("idempotent-replayed") {
+        return response;
+    }
+    // The write has succeeded, so the client must get an answer even if this read fails.
+    let Ok(found) = cluster.entity::<E>(id).state(Consistency::Linearizable).await else { return response };
+    match E::redacted_at_ms(&found.state).and_then(|_| <E as Shown>::view(id, &found.state, found.version)) {
+        Some(view) => reply::written(response.status(), &view, found.version, true),
+        None => response,
+    }
+}
+
+async fn orders_of(cluster: &Cluster, customer_id: &str, after: Option<Place>) -> Result<Page<Place>, Problem> {
+    let page = cluster.list::<Order>(&Listing::of(lists::CUSTOMER, customer_id).after(after).limit(PAGE)).await?;
+    Ok(Page { data: page.data.into_iter().map(|order| order.place).collect(), has_more: page.has_more })
+}
+
+async fn timeline<E: Personal>(entity: &EntityRef<E>) -> Result<Timeline, Unavailable> {
+    let (mut timeline, mut after) = (Timeline::default(), 0);
+    loop {
+        let mut page = entity.history(after, PAGE, Consistency::Linearizable).await?;
+        page.iter_mut().for_each(|recorded| E::redact_event(&mut recorded.event));
+        let has_room = timeline.extend::<E>(&page)?;
+        match page.last() {
+            Some(last) if has_room && page.len() == PAGE => after = last.sequence,
+            _ => return Ok(timeline),
+        }
+    }
+}

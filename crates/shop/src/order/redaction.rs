@@ -1,0 +1,195 @@
+//! The redaction and the deletion of an order.
+//!
+//! The customer's id, the contact, the payment method, the payer, the metadata, tracking numbers and free texts go.
+//! Items, adjustments, their names, and all amounts, statuses and times stay. A redacted order can still be shipped,
+//! cancelled and refunded.
+
+use super::{
+    Command, Contact, Details, Ending, Event, Extras, Fact, Order, Rejection, State, Status, saga::Saga,
+    shipping::fulfillment_id,
+};
+use crate::{
+    erasure::{Personal, REDACTED, redact_reason},
+    payment::Payer,
+    stock::Leg,
+    timeline::{Folded, Timeline},
+};
+use quorate_entity::Effect;
+use std::sync::Arc;
+
+/// The rejection of an update.
+pub(super) const NO_UPDATES: &str = "the order is redacted, and takes no contact or metadata";
+/// The code of a cancellation by a client, and its text if the client gives none.
+const REQUESTED: &str = "requested";
+
+impl Folded for Order {
+    fn timeline(event: &Event) -> Option<&Timeline> {
+        match &event.fact {
+            Fact::Redacted { timeline, .. } => Some(timeline),
+            _ => None,
+        }
+    }
+}
+
+impl Personal for Order {
+    fn redacted_at_ms(state: &State) -> Option<u64> {
+        state.later.redacted_at_ms
+    }
+
+    fn obstacle(state: &State) -> Option<&'static str> {
+        match state.status {
+            Status::Backordered => Some("the order waits for stock"),
+            Status::NeedsAttention => Some("the order needs attention"),
+            status if !status.is_settled() => Some("the order waits for its stock or its payment"),
+            _ if state.shipping.is_refunding() || state.is_restocking() => Some("a return or refund is in progress"),
+            _ => None,
+        }
+    }
+
+    fn redact_event(event: &mut Event) {
+        event.fact.redact();
+    }
+
+    fn redact_command(timeline: Timeline) -> Command {
+        Command::Redact(timeline)
+    }
+}
+
+impl Saga<'_> {
+    pub(super) fn redact(&mut self, timeline: Timeline) -> Result<(), Rejection> {
+        if self.draft.state.later.redacted_at_ms.is_some() {
+            return Ok(());
+        }
+        self.require_settled()?;
+        let mut state = Box::new(self.draft.state.clone());
+        state.redact(self.context.now_ms);
+        self.emit(Fact::Redacted { timeline, state });
+        self.draft.effect(Effect::forget_history());
+        Ok(())
+    }
+
+    pub(super) fn delete(&mut self) -> Result<(), Rejection> {
+        if self.draft.state.details.is_none() {
+            return Ok(());
+        }
+        self.require_settled()?;
+        // The unshipped units of a stock are the sum of those of its orders.
+        let state = &self.draft.state;
+        let legs =
+            state.reservations.iter().map(|leg| Leg { sku: leg.sku.clone(), quantity: state.unshipped(&leg.sku) });
+        let unshipped: Vec<Leg> = legs.filter(|leg| leg.quantity > 0).collect();
+        let parcel = fulfillment_id(self.context.id, state.shipping.fulfillments.len());
+        self.clear_shelves(&parcel, &unshipped);
+        self.draft.effect(Effect::erase());
+        Ok(())
+    }
+
+    fn require_settled(&self) -> Result<(), Rejection> {
+        match Order::obstacle(&self.draft.state) {
+            Some(obstacle) => Err(Rejection::Invalid { detail: obstacle.to_owned() }),
+            None => Ok(()),
+        }
+    }
+}
+
+impl State {
+    fn redact(&mut self, now_ms: u64) {
+        self.details.iter_mut().for_each(redact_details);
+        self.later.extras.iter_mut().for_each(redact_extras);
+        self.ending.iter_mut().for_each(Ending::redact);
+        self.attention.iter_mut().for_each(redact_reason);
+        self.later.dispute.iter_mut().for_each(redact_reason);
+        self.shipping.fulfillments.iter_mut().for_each(|parcel| parcel.tracking = None);
+        self.shipping.returns.iter_mut().for_each(|back| back.reason = None);
+        self.updated_at_ms = now_ms;
+        self.later.redacted_at_ms = Some(now_ms);
+    }
+}
+
+impl Fact {
+    /// Drops the texts that clients send with a shipment, a return or a cancellation.
+    pub(super) fn drop_client_texts(&mut self) {
+        match self {
+            Self::Fulfilled { tracking, .. } => *tracking = None,
+            Self::Returned(given)
+            | Self::ReturnedWith(given, _)
+            | Self::RestCancelled(given)
+            | Self::RefundRequested(given) => given.reason = None,
+            Self::CompensationStarted { ending } => ending.redact(),
+            _ => {}
+        }
+    }
+
+    /// Names every fact, so that a new one cannot keep personal data unnoticed.
+    fn redact(&mut self) {
+        match self {
+            Self::Placed(details) => redact_details(details),
+            Self::PlacedWith(details, extras) => {
+                redact_details(details);
+                redact_extras(extras);
+            }
+            Self::Updated { contact, metadata } => {
+                **contact = Contact::default();
+                metadata.clear();
+            }
+            Self::Fulfilled { .. }
+            | Self::Returned(_)
+            | Self::ReturnedWith(..)
+            | Self::RestCancelled(_)
+            | Self::RefundRequested(_)
+            | Self::CompensationStarted { .. } => self.drop_client_texts(),
+            Self::PaymentDeclined { reason }
+            | Self::CaptureDeclined { reason }
+            | Self::AttentionNeeded { reason }
+            | Self::RefundDeclined { reason, .. }
+            | Self::RefundUnresolved { reason, .. }
+            | Self::ReversalFailed { reason, .. } => redact_reason(reason),
+            Self::DisputeChanged { attention } => attention.iter_mut().for_each(redact_reason),
+            Self::StockReserved
+            | Self::StockRefused { .. }
+            | Self::PaymentAuthorized
+            | Self::StockCommitted
+            | Self::PaymentCaptured
+            | Self::UndoStarted
+            | Self::StockUndone
+            | Self::ReversalStarted
+            | Self::PaymentReversed { .. }
+            | Self::CompensationResumed
+            | Self::Ended
+            | Self::StockBackordered { .. }
+            | Self::BackorderServed { .. }
+            | Self::ReturnRestocked { .. }
+            | Self::ReturnRefunded { .. }
+            | Self::RefundRetried { .. }
+            | Self::PaymentActionRequired
+            | Self::PaymentNotRequired
+            | Self::CommitRefused { .. }
+            | Self::ReservationExpired { .. }
+            | Self::Redacted { .. } => {}
+        }
+    }
+}
+
+impl Ending {
+    /// The texts of the other endings are the shop's own.
+    fn redact(&mut self) {
+        let (code, detail) = (self.reason.code.as_str(), &mut self.reason.detail);
+        if code == REQUESTED && detail.as_str() != REQUESTED {
+            REDACTED.clone_into(detail);
+        } else if code.starts_with("payment-") {
+            redact_reason(detail);
+        }
+    }
+}
+
+fn redact_details(details: &mut Arc<Details>) {
+    let details = Arc::make_mut(details);
+    REDACTED.clone_into(&mut details.customer_id);
+    REDACTED.clone_into(&mut details.payment_method);
+    details.contact = Contact::default();
+    details.metadata.clear();
+}
+
+fn redact_extras(extras: &mut Arc<Extras>) {
+    Arc::make_mut(extras).payer = Payer::default();
+}

@@ -1,0 +1,33 @@
+//! The steps that remove deleted data from all files of a store. The node decides when to take them.
+//!
+//! ```text
+//! CloseSegment ─▶ ExpireSegments ─▶ the replicas checkpoint and drop their entries ─▶ DeleteSegments ─▶ RewriteState
+//! ```
+//!
+//! Afterwards no file has anything that was deleted or overwritten before the first step. A crash can interrupt each
+//! step. The purge must then begin again.
+
+use super::Error;
+use quorate_entity::GroupId;
+
+/// A step of [`Storage::purge`](super::Storage::purge). No step uses the disk's reserve.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PurgeStep {
+    /// Removes the entries and the purge marks of these groups, so their logs can begin anywhere. Their votes stay.
+    /// Nothing else may write to them meanwhile.
+    ForgetLogs(Vec<GroupId>),
+    /// Begins a new segment of the journal. Until [`PurgeStep::DeleteSegments`], no old file is reused.
+    CloseSegment,
+    /// Makes [`Storage::outdated`](super::Storage::outdated) name all entries before that segment.
+    ExpireSegments,
+    /// Deletes all segments before that one. Refused while they have an entry of any group.
+    DeleteSegments,
+    /// Writes the state into new files and deletes the old ones, and the store that was set aside. Reads and writes go
+    /// on. A pin keeps its old files until it is dropped.
+    RewriteState,
+}
+
+pub(super) fn no_room(what: &str) -> Error {
+    Error::Refused { detail: format!("the disk has no room for {what}") }
+}

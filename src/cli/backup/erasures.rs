@@ -1,0 +1,135 @@
+//! Repeats the erasures that a restored backup lacks.
+//!
+//! Invariant: no erasure takes effect twice, because a document may have been written again since. The restored cluster
+//! knows the erasures that its backup had, and a repetition has the same id each time.
+
+use super::{
+    Failure, go_on,
+    source::{Source, open_store},
+};
+use crate::cli::{
+    operator::{accept, failure, get},
+    output,
+};
+use quorate_backup::{Erased, Error};
+use quorate_client::node::{Client, segment};
+use quorate_runtime::cluster::backup::BackupHeader;
+use serde_json::{Value, json};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+const ERASURES: &str = "/admin/v1/erasures";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The records that the backup may lack, from its own store and the `named` one. `None` if there is neither.
+pub(super) async fn read(
+    source: &Source,
+    named: Option<&str>,
+    backup: &BackupHeader,
+) -> Result<Option<Vec<Erased>>, Failure> {
+    let own = match source {
+        Source::Store { store, .. } => Some(store.clone()),
+        Source::File(_) => None,
+    };
+    let mut found: Option<Vec<Erased>> = None;
+    for store in own.into_iter().chain(named.map(open_store).transpose()?) {
+        found.get_or_insert_default().extend(store.erasures_after(backup).await.map_err(unreadable)?);
+    }
+    Ok(found)
+}
+
+/// Returns the number of erasures that the cluster lacked. Waits for each at most `timeout`.
+pub(super) async fn repeat(client: &Client, records: &[Erased], timeout: Duration) -> Result<usize, Failure> {
+    let mut repeated = BTreeSet::new();
+    for erased in records {
+        let began = Instant::now();
+        // The erased people are back until this has succeeded, so a change of an owner must not end the command.
+        while let Err(failure) = repeat_one(client, erased, &mut repeated, timeout).await {
+            if !matches!(failure, Failure::Unavailable(_)) || began.elapsed() >= timeout {
+                return Err(incomplete(&erased.erasure, failure));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+    Ok(repeated.len())
+}
+
+/// Adds the erasure to `repeated` if the cluster lacks it.
+async fn repeat_one(
+    client: &Client,
+    erased: &Erased,
+    repeated: &mut BTreeSet<String>,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    if knows(client, &erased.erasure).await? {
+        return wait(client, &erased.erasure, timeout).await;
+    }
+    repeated.insert(erased.erasure.clone());
+    let id = begin(client, erased).await?;
+    wait(client, &id, timeout).await
+}
+
+async fn knows(client: &Client, id: &str) -> Result<bool, Failure> {
+    let response = client.get(&path(id)).await.map_err(|error| failure(&error))?;
+    match response.status {
+        404 => Ok(false),
+        _ => accept(&client.url(), &path(id), &response).map(|_| true),
+    }
+}
+
+/// Returns the id of the repetition.
+async fn begin(client: &Client, erased: &Erased) -> Result<String, Failure> {
+    let entities: Vec<Value> =
+        erased.entities.iter().map(|key| json!({"type": &*key.entity_type, "id": &*key.id})).collect();
+    // A record can be replaced by one with more entities.
+    let key = format!("restore-{}-{}-{}-{}", erased.cluster, erased.erasure, erased.part, entities.len());
+    let (body, headers) = (json!({"entities": entities}), [("idempotency-key", key.as_str())]);
+    let response = client.post(ERASURES, &body, &headers).await.map_err(|error| failure(&error))?;
+    Ok(accept(&client.url(), ERASURES, &response)?["id"].as_str().unwrap_or_default().to_owned())
+}
+
+/// An erasure that is `waiting` has done all that it can, and goes on by itself.
+async fn wait(client: &Client, id: &str, timeout: Duration) -> Result<(), Failure> {
+    let began = Instant::now();
+    loop {
+        let erasure = get(client, &path(id)).await?;
+        if erasure["status"] == "waiting" {
+            output::note(&format!("warning: erasure {id} is not complete yet: see GET {}", path(id)));
+        }
+        if erasure["status"] != "running" {
+            return Ok(());
+        }
+        if began.elapsed() >= timeout {
+            return Err(Failure::unavailable(format!("{id} is still running after {timeout:?}")));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn path(id: &str) -> String {
+    format!("{ERASURES}/{}", segment(id))
+}
+
+fn unreadable(error: Error) -> Failure {
+    match error {
+        Error::Empty { store } => Failure::usage(format!(
+            "{store} has no backups and no erasures; nothing was sent: give --erasures the old cluster's `backup.to`"
+        )),
+        error => Failure::operation(format!(
+            "the record of erasures cannot be read: {error}; nothing was sent, because erased people would be back: \
+             repair it, or move a damaged file away and repeat its erasure after the restore"
+        )),
+    }
+}
+
+fn incomplete(erasure: &str, failure: Failure) -> Failure {
+    let text =
+        format!("the backup is restored, but erasure {erasure} is not repeated, so keep clients away: {failure}");
+    match failure {
+        Failure::Unavailable(_) => go_on(Failure::unavailable(text)),
+        _ => Failure::operation(text),
+    }
+}
