@@ -187,6 +187,19 @@ tests:
       - { expr: *firing, eval_time: 20m, exp_samples: [{ labels: '{alertname="QuorateQueueStuck"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
+  - name: QuorateRunsBlocked
+    interval: 1m
+    input_series:
+      # The kind moves to another owner during the incident. No run of the other kind is blocked.
+      - { series: 'quorate_runs_blocked{job="quorate", instance="a", type="workflow", kind="fulfil"}', values: "0x9 2x9 0x20" }
+      - { series: 'quorate_runs_blocked{job="quorate", instance="b", type="workflow", kind="fulfil"}', values: "0x19 2x9 0x10" }
+      - { series: 'quorate_runs_blocked{job="quorate", instance="a", type="actor", kind="Cart"}', values: "0x40" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateRunsBlocked"}', value: 1 }] }
+      - { expr: *firing, eval_time: 20m, exp_samples: [{ labels: '{alertname="QuorateRunsBlocked"}', value: 1 }] }
+      - { expr: *firing, eval_time: 31m, exp_samples: [] }
+
   - name: QuorateDiskSpace
     interval: 1m
     input_series:

@@ -146,6 +146,15 @@ groups:
           summary: "A task of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
           runbook: docs/operations.md#quoratequeuestuck
 
+      - alert: QuorateRunsBlocked
+        # A former owner of a shard reports 0.
+        expr: sum by (job, type, kind) (quorate_runs_blocked) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} runs of the {{ $labels.type }} {{ $labels.kind }} are blocked"
+          runbook: docs/operations.md#quoraterunsblocked
+
       - alert: QuorateDiskSpace
         expr: quorate_disk_free_ratio < 0.1
         for: 5m

@@ -24,6 +24,7 @@ pub fn register(builder: Builder) -> Builder {
 pub(crate) fn is_registered(runtime: &AppBuilder) -> bool {
     runtime.has_entity::<tasks::Task>()
         || runtime.has_entity::<queues::Queue>()
+        || runtime.has_entity::<runs::Run>()
         || runtime.has_entity::<schedules::Schedule>()
         || runtime.has_entity::<documents::Document>()
 }

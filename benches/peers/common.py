@@ -121,9 +121,11 @@ def wrk(system: str, work: str, clients: int, seconds: int, url: str, script: Pa
         url,
         env=env,
     )
-    if "Non-2xx" in text or "Socket errors" in text:
+    if any(sign in text for sign in ("Non-2xx", "Socket errors", "Unexpected answer")):
         raise RuntimeError(f"{system}, {work}: requests failed\n{text}")
     rate = re.search(r"Requests/sec:\s+([\d.]+)", text)
+    if float(rate[1]) == 0:
+        raise RuntimeError(f"{system}, {work}: no request was answered\n{text}")
     return Figure(system, work, clients, float(rate[1]), latency_ms(text, "50%"), latency_ms(text, "99%"))
 
 

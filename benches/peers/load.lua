@@ -1,8 +1,10 @@
 -- wrk script: one request after the other, each with a key of its own.
 --   METHOD=PUT PATH_=/documents/KEY BODY='{"sku": "SKU"}' SKUS=1000 wrk -s load.lua URL
--- KEY stands for the request's key, which is valid base64, and SKU for one of so many SKUs.
+-- KEY stands for the request's key, which is valid base64, and SKU for one of so many SKUs, and TURN for 1 and 2 in turns.
+-- PREFER sets that header, NO_KEY leaves out Idempotency-Key, and each answer must contain the text in EXPECT.
 local method, path, body = os.getenv("METHOD") or "POST", os.getenv("PATH_"), os.getenv("BODY")
 local skus = tonumber(os.getenv("SKUS") or "1000")
+local prefer, has_key, expected = os.getenv("PREFER"), not os.getenv("NO_KEY"), os.getenv("EXPECT")
 local threads = 0
 
 function setup(thread)
@@ -19,6 +21,17 @@ end
 function request()
   n = n + 1
   local key = run .. string.format("%012d", n)
-  local fill = function(text) return (text:gsub("KEY", key):gsub("SKU", "SKU-" .. math.random(1, skus))) end
-  return wrk.format(method, fill(path), { ["Content-Type"] = "application/json", ["Idempotency-Key"] = key }, fill(body))
+  local fill = function(text) return (text:gsub("KEY", key):gsub("SKU", "SKU-" .. math.random(1, skus)):gsub("TURN", n % 2 + 1)) end
+  local headers = { ["Content-Type"] = "application/json", ["Idempotency-Key"] = has_key and key or nil, ["Prefer"] = prefer }
+  return wrk.format(method, fill(path), headers, fill(body))
+end
+
+-- wrk reads answers only if this function exists.
+if expected then
+  function response(status, _, answer)
+    if not has_reported and not answer:find(expected, 1, true) then
+      has_reported = true
+      print("Unexpected answer: " .. status .. " " .. answer)
+    end
+  end
 end

@@ -5,11 +5,13 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any, Literal
 
-from fastapi import FastAPI, HTTPException
+from fastapi import FastAPI, Request
+from fastapi.responses import JSONResponse
 from pydantic import BaseModel, Field
 
 import checkout
-from quorate_client import NotFoundError
+import purchases
+from quorate_client import ActorRejectedError, ApiError, ConflictError, NotFoundError
 from shop import PRICES, app, process_order
 
 
@@ -23,6 +25,15 @@ async def lifespan(_: FastAPI) -> AsyncIterator[None]:
 
 api = FastAPI(title="Python shop", lifespan=lifespan)
 api.include_router(checkout.router)
+api.include_router(purchases.router)
+
+
+@api.exception_handler(ActorRejectedError)
+@api.exception_handler(ConflictError)
+@api.exception_handler(NotFoundError)
+async def refused(_: Request, error: ApiError) -> JSONResponse:
+    detail = error.error if isinstance(error, ActorRejectedError) else error.detail
+    return JSONResponse({"detail": detail}, error.status)
 
 
 class NewOrder(BaseModel):
@@ -43,7 +54,4 @@ async def place(new: NewOrder) -> dict[str, Any]:
 
 @api.get("/orders/{order_id}")
 async def read(order_id: str) -> Any:
-    try:
-        return await app.documents.get("orders", order_id)
-    except NotFoundError as error:
-        raise HTTPException(404, error.detail) from error
+    return await app.documents.get("orders", order_id)

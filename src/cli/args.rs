@@ -54,7 +54,7 @@ pub(super) enum Command {
     DeadLetters(DeadLetters),
     /// Stop all writes, timers and jobs of the cluster, or let them go on; reads and backups still work
     Hold(Hold),
-    /// Remove a person from orders, payments, documents and tasks; amounts stay
+    /// Remove a person from orders, payments, documents, tasks, workflows and actors; amounts stay
     Erase(super::erase::Erase),
     /// Write a consistent backup of the whole cluster to a file
     Backup(Backup),

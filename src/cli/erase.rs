@@ -34,6 +34,12 @@ pub(super) struct Erase {
     /// Delete this task; can be repeated
     #[arg(long = "task", group = "what", value_name = "ID")]
     tasks: Vec<String>,
+    /// Delete this workflow; can be repeated
+    #[arg(long = "workflow", group = "what", value_parser = pair, value_name = "KIND/KEY")]
+    workflows: Vec<(String, String)>,
+    /// Delete this actor; can be repeated
+    #[arg(long = "actor", group = "what", value_parser = pair, value_name = "KIND/KEY")]
+    actors: Vec<(String, String)>,
     /// Redact or delete this entity, such as payment/pay_…; can be repeated
     #[arg(long = "entity", group = "what", value_parser = pair, value_name = "TYPE/ID")]
     entities: Vec<(String, String)>,
@@ -42,7 +48,7 @@ pub(super) struct Erase {
     dry_run: bool,
     /// Show an erasure that was requested before
     #[arg(long, group = "what", value_name = "ID")]
-    #[arg(conflicts_with_all = ["customer", "documents", "tasks", "entities", "dry_run"])]
+    #[arg(conflicts_with_all = ["customer", "documents", "tasks", "workflows", "actors", "entities", "dry_run"])]
     show: Option<String>,
     #[command(flatten)]
     operator: Operator,
@@ -93,6 +99,8 @@ fn body(args: &Erase) -> String {
     let lists = [
         ("documents", objects(&args.documents, "collection", "id")),
         ("tasks", args.tasks.iter().map(|id| json!(id)).collect()),
+        ("workflows", objects(&args.workflows, "kind", "key")),
+        ("actors", objects(&args.actors, "kind", "key")),
         ("entities", objects(&args.entities, "type", "id")),
     ];
     let mut body = json!({"customer_id": args.customer, "dry_run": args.dry_run});

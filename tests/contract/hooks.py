@@ -42,7 +42,8 @@ EVENT_STREAM = "text/event-stream"
 CONFIG = pathlib.Path(__file__).with_name("schemathesis.toml")
 LEASE_TOKENS = json.loads((CONFIG.parent / "../../target/contract/ids/lease-tokens.json").read_text(encoding="utf-8"))
 EXAMPLE_TOKEN = "6b1f0f3a9c2d4e58"
-LEASE = "/v1/queues/{queue}/lease"
+LEASES = ("/v1/queues/{queue}/lease", "/v1/runs/lease")
+COMMIT = "/v1/runs/commit"
 TASK = "/v1/tasks/{id}"
 LEAVE = "/admin/v1/members/{name}/leave"
 HOLD = "/admin/v1/hold"
@@ -111,6 +112,9 @@ RULES = {
         "unique_key",  # bytes, not characters
         "key",
         "worker",
+        "signal.name",
+        "method",
+        "kind",
         # In paths: queues, schedules, collections and documents have names with few kinds of characters.
         "queue",
         "name",
@@ -160,12 +164,13 @@ def before_call(context, case, kwargs):
     # A hold would refuse all later writes; tests/it/http/hold.rs covers it.
     if case.operation.path == HOLD and isinstance(case.body, dict) and case.body.get("held") is True:
         case.body["held"] = False
-    wait = case.body.get("wait") if case.operation.path == LEASE and isinstance(case.body, dict) else None
+    wait = case.body.get("wait") if case.operation.path in LEASES and isinstance(case.body, dict) else None
     if re.fullmatch(r"\d+(ms|s|m|h|d)", str(wait)):
         case.body["wait"] = "10ms"
     _keep_feed_readable(case)
     _use_own_lease(case)
-    if case.operation.path == TASK and case.headers:
+    may_wait = case.operation.path == TASK or case.operation.path.startswith(("/v1/workflows", "/v1/actors"))
+    if may_wait and case.headers:
         case.headers = {name: value for name, value in case.headers.items() if name.lower() != "prefer"}
     for name, value in list((case.headers or {}).items()):
         if name.lower() == "idempotency-key" and value == EXAMPLE_KEY:
@@ -220,7 +225,7 @@ def filter_failure(context, failure, case, response):
     if kind == "RejectedPositiveData":
         return not (_is_by_rule(case, response) or _has_another_tag(case, response))
     if kind == "AcceptedNegativeData":
-        return not _is_tidied(case)
+        return not (_is_tidied(case) or _is_refused_commit(case, response))
     if kind == "ServerError":
         return not _is_unavailable(response)
     return True
@@ -229,6 +234,11 @@ def filter_failure(context, failure, case, response):
 def _is_tidied(case):
     is_checkout = case.operation.path.startswith(("/v1/orders", "/v1/inventory", "/v1/reservations", "/v1/payments"))
     return is_checkout and _has_padded_text([case.body, case.path_parameters, case.query])
+
+
+def _is_refused_commit(case, response):
+    """Each commit is answered by itself, inside of a 200."""
+    return case.operation.path == COMMIT and all("code" in result for result in _problem(response).get("results", [{}]))
 
 
 def _has_padded_text(value):

@@ -99,6 +99,35 @@ def erasure(key):
     return send("POST", "/admin/v1/erasures", {"customer_id": key}, key)["id"]
 
 
+def workflow(key):
+    # The delay keeps it from the leases of other seeds.
+    send("PUT", f"/v1/workflows/fulfil/{key}", {"delay": "30d"}, wait=0)
+    return key
+
+
+def commit(key, then, ops=()):
+    [run] = send("POST", "/v1/runs/lease", {"kind": "fulfil", "wait": "10s"}, key)["runs"]
+    commits = [{"id": run["id"], "lease_token": run["lease_token"], "number": 1, "ops": ops, "then": then}]
+    send("POST", "/v1/runs/commit", {"commits": commits})
+    return key
+
+
+def left_workflow(then):
+    def make(key):
+        send("PUT", f"/v1/workflows/fulfil/{key}", wait=0)
+        return commit(key, then)
+
+    return make
+
+
+def actor(then):
+    def make(key):
+        send("POST", f"/v1/actors/fulfil/{key}/calls/add", key=key, wait=0)
+        return commit(key, then, [{"op": "turn", "through": 1, "state": 1, "replies": [{"number": 1, "result": 1}]}])
+
+    return make
+
+
 def keep(name, ids):
     (DIRECTORY / name).write_text("".join(f'"{one}"\n' for one in ids), encoding="utf-8")
 
@@ -135,6 +164,12 @@ for name, make in {
     "tasks-to-retry": failed_task,
     "tasks-to-delete": failed_task,
     "erasures": erasure,
+    "workflows": workflow,
+    "workflows-to-resume": left_workflow({"block": "seed"}),
+    "workflows-to-delete": left_workflow({"succeed": 1}),
+    "actors": actor("park"),
+    "actors-to-resume": actor({"block": "seed"}),
+    "actors-to-delete": actor("park"),
     "schedules": schedule,
     "schedules-to-delete": schedule,
     "documents": document,

@@ -68,6 +68,8 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                         .await
                         .expect("an answer");
                     assert_eq!(refused.json()["code"], "upgrading", "protocol 2 cannot read a count");
+                    let run = node.put("/v1/workflows/fulfil/1", &serde_json::json!({})).await;
+                    assert_eq!(run.json()["code"], "upgrading", "protocol 2 has no workflows");
                     let hold = node.put("/admin/v1/hold", &serde_json::json!({"held": true})).await;
                     assert!(hold.status == 503 && hold.text().contains("n2, n3"), "{}", hold.text());
                     let index = node.put("/v1/collections/users", &serde_json::json!({"indexes": [["a"]]})).await;

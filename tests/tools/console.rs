@@ -1,6 +1,7 @@
 //! The console in a browser, as staff and operators use it.
 
 mod orders;
+mod runs;
 mod stock;
 mod work;
 
@@ -22,7 +23,7 @@ async fn place(node: &Node, customer: &str) -> String {
 
 /// Checks that no page shows an undefined value.
 async fn look_at_every_page(browser: &mut Browser) {
-    let work = ["queues", "tasks", "workers", "schedules", "documents"];
+    let work = ["queues", "tasks", "workflows", "actors", "workers", "schedules", "documents"];
     for page in ["attention", "orders", "payments", "stock", "webhooks", "cluster", "jobs"].into_iter().chain(work) {
         browser.evaluate(&format!("location.hash = '#/{page}'")).await;
         browser.wait(&format!("frame.page.path === '{page}' && frame.data !== null")).await;

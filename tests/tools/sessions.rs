@@ -50,6 +50,11 @@ async fn the_session_about_tasks_in_the_documentation_is_true() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_session_about_runs_in_the_documentation_is_true() {
+    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/runs.md")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_tables_in_the_documentation_is_true() {
     run(Cluster::in_memory(1), &documented::whole("docs/tables.md")).await;
 }

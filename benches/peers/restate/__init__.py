@@ -7,6 +7,7 @@ from urllib.request import Request, urlopen
 from common import HERE, Figure, Servers, output, until, wrk
 
 INGRESS, ADMIN, SERVICE = 18081, 19070, 19080
+URL = f"http://127.0.0.1:{INGRESS}"
 ORDER = '{"items":[{"sku":"SKU","qty":1}],"payment":{"method":"card"}}'
 
 
@@ -15,10 +16,11 @@ def install(folder: Path) -> None:
     for file in ("package.json", "orders.js", "node20.mjs"):
         shutil.copy(HERE / "restate" / file, folder)
     if not (folder / "node_modules").exists():
-        output("npm", "install", "--no-audit", "--no-fund", cwd=folder)
+        # The only install script reports the download to a third party.
+        output("npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", cwd=folder)
 
 
-def orders(folder: Path, tools: Path, seconds: int) -> list[Figure]:
+def start(servers: Servers, tools: Path) -> None:
     server = next((tools / "node_modules/@restatedev").glob("restate-server-linux-*/bin/restate-server"))
     settings = {
         "RESTATE_DISABLE_TELEMETRY": "true",
@@ -30,23 +32,31 @@ def orders(folder: Path, tools: Path, seconds: int) -> list[Figure]:
         "RESTATE_INGRESS__BIND_PORT": str(INGRESS),
         "RESTATE_ADMIN__BIND_PORT": str(ADMIN),
     }
+    servers.start("server", server, "--no-logo", "--node-name", "n1", "--base-dir", servers.folder / "data", env=settings)
+    until("Restate answers", lambda: urlopen(f"http://127.0.0.1:{ADMIN}/health").status == 200)
+
+
+def register(port: int) -> None:
+    until(
+        "the service is registered",
+        lambda: post(f"http://127.0.0.1:{ADMIN}/deployments", f'{{"uri":"http://127.0.0.1:{port}"}}'),
+    )
+
+
+def orders(folder: Path, tools: Path, seconds: int) -> list[Figure]:
     with Servers(folder) as servers:
-        servers.start("server", server, "--no-logo", "--node-name", "n1", "--base-dir", folder / "data", env=settings)
+        start(servers, tools)
         service = {"PORT": str(SERVICE), "NODE_ENV": "production", "RESTATE_LOGGING": "ERROR"}
         servers.start("service", "node", "--import", tools / "node20.mjs", tools / "orders.js", env=service)
-        until("Restate answers", lambda: urlopen(f"http://127.0.0.1:{ADMIN}/health").status == 200)
-        until(
-            "the service is registered",
-            lambda: post(f"http://127.0.0.1:{ADMIN}/deployments", f'{{"uri":"http://127.0.0.1:{SERVICE}"}}'),
-        )
-        until("an order is placed", lambda: post(f"http://127.0.0.1:{INGRESS}/order/first/place", ORDER))
+        register(SERVICE)
+        until("an order is placed", lambda: post(f"{URL}/order/first/place", ORDER))
         return [
             wrk(
                 "Restate",
                 work,
                 clients,
                 seconds,
-                f"http://127.0.0.1:{INGRESS}",
+                URL,
                 HERE / "load.lua",
                 PATH_="/order/KEY/place",
                 BODY=ORDER,

@@ -1,8 +1,11 @@
 """Checked by mypy, and never run: the types that users of the package see."""
 
+import asyncio
+from typing import TypedDict
+
 from typing_extensions import assert_type
 
-from quorate_client import AsyncResult, Quorate
+from quorate_client import Actor, AsyncResult, Child, ChildEnd, Handle, Quorate, Workflow
 from quorate_client.types import Order, Page
 
 app = Quorate("http://127.0.0.1:8080")
@@ -38,3 +41,67 @@ def synchronous() -> None:
     assert_type(count.delay("a").wait(timeout=10), int)
     assert_type(app.sync.orders.get("ord_1"), Order)
     app.sync.orders.get(1)  # type: ignore[arg-type]
+
+
+class CartState(TypedDict):
+    items: dict[str, int]
+
+
+@app.actor(expires="30d")
+class Cart(Actor[CartState]):
+    def initial(self) -> CartState:
+        return {"items": {}}
+
+    def add(self, sku: str, quantity: int) -> int:
+        assert_type(self.state, CartState)
+        self.schedule("reminder", "1h", self.remind, sku)
+        self.schedule("reminder", "1h", self.remind, 1)  # type: ignore[arg-type]
+        self.send(send_receipt, self.key)
+        self.send(send_receipt, self.key, notify=self.sent)
+        self.send(send_receipt, 1)  # type: ignore[call-overload]
+        return len(self.state["items"])
+
+    async def remind(self, sku: str) -> str:
+        return sku
+
+    def sent(self, end: ChildEnd) -> None: ...
+
+
+async def buy_label(order_id: str) -> bytes:
+    return b""
+
+
+@app.workflow
+async def ship(ctx: Workflow, order_id: str, parcels: int = 1) -> float:
+    return 0.0
+
+
+@app.workflow(version=2)
+async def fulfil(ctx: Workflow, order_id: str) -> str:
+    assert_type(await ctx.step(buy_label, order_id), bytes)
+    assert_type(await ctx.options(retries=3).step(len, order_id), int)
+    assert_type(await ctx.call(send_receipt, order_id), str)
+    assert_type(ctx.call(ship, order_id, parcels=2), Child[float])
+    assert_type(await asyncio.gather(ctx.call(count, "a"), ctx.step(buy_label, "a")), tuple[int, bytes])
+    await ctx.send(Cart.ref("alice").method(Cart.add), "mug", 1)
+    await ctx.send(ship.handle(order_id).inbox("picked"), {"by": "ada"})
+    ctx.step(buy_label, 1)  # type: ignore[call-overload]
+    ctx.call(ship, 1)  # type: ignore[arg-type]
+    ctx.send(Cart.ref("alice").method(Cart.add), "mug")  # type: ignore[call-overload]
+    ctx.on_failure(buy_label)  # type: ignore[call-arg]
+    return order_id
+
+
+async def runs() -> None:
+    assert_type(await fulfil.start("ord_1"), Handle[str])
+    assert_type(await (await fulfil.start("ord_1", key="ord_1")).get(timeout=10), str)
+    assert_type(await ship.start("ord_1", key="ord_1"), Handle[float])
+    assert_type(await ship.start("ord_1", 2, key="ord_1"), Handle[float])
+    assert_type(await ship.with_options(key="ord_1").start(order_id="ord_1"), Handle[float])
+    assert_type(await Cart.ref("alice").call(Cart.add, "mug", 2), int)
+    assert_type(await Cart.ref("alice").call(Cart.remind, "mug"), str)
+    assert_type(await Cart.ref("alice").state(), CartState)
+    await fulfil.start(1)  # type: ignore[call-overload]
+    await fulfil.start(1, key="ord_1")  # type: ignore[call-overload]
+    await Cart.ref("alice").call(Cart.add, 2, "mug")  # type: ignore[call-overload]
+    await Cart.ref("alice").send(Cart.add, "mug")  # type: ignore[call-arg]

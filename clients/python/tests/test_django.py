@@ -77,11 +77,14 @@ PROJECT = {
         from quorate_client.django import app
         @app.task(queue="two-apps")
         def send(): return "text"
+        @app.workflow
+        async def greet(ctx): return await ctx.step(send)
     """,
     "check.py": """
         import django, pytest
         django.setup()
         from django.db import transaction
+        from quorate_client import NotFoundError
         import mail.tasks, texts.tasks
 
         def sent():
@@ -94,6 +97,9 @@ PROJECT = {
                 with pytest.raises(KeyError), transaction.atomic():
                     texts.tasks.send.delay_on_commit()
                     raise KeyError
+                run = texts.tasks.greet.start()
+                with pytest.raises(NotFoundError):
+                    run.info()
                 with pytest.raises(RuntimeError, match="when its transaction commits"):
                     first.id
             assert sent() == 0
@@ -101,6 +107,7 @@ PROJECT = {
             assert sent() == 1
         assert sent() == 3
         assert [first.wait(timeout=60), second.wait(timeout=60)] == ["mail", "text"]
+        assert (run.kind, run.wait(timeout=60)) == ("texts.tasks.greet", "text")
         assert mail.tasks.app.send_task("only_here", queue="two-apps").wait(timeout=60) == "short"
     """,
 }

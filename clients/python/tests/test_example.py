@@ -14,8 +14,9 @@ from conftest import BINARY, free_ports, wait_until
 EXAMPLE = Path(__file__).parents[3] / "examples/python-shop"
 
 
-@pytest.fixture
-def shop(tmp_path):
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory):
+    tmp_path = tmp_path_factory.mktemp("shop")
     first = free_ports(7)
     api = first + 6
     environment = {
@@ -65,6 +66,33 @@ def test_orders_are_paid_declined_or_rejected(shop):
     assert ordered("rejected", quantity=99)["reason"] == "out-of-stock"
     wait_until(lambda: f"receipt for order {paid['id']}" in log.read_text(), "the receipt is sent")
     assert client.get("/orders/none").status_code == 404
+
+
+def test_a_cart_is_bought_and_shipped(shop):
+    client, log = shop
+    assert client.get("/carts/ada").json() == {}
+    for sku in ("mug", "shirt", "mug"):
+        assert client.post("/carts/ada/items", json={"sku": sku}).status_code == 200
+    assert client.delete("/carts/ada/items/shirt").json() == client.get("/carts/ada").json() == {"mug": 2}
+    refused = client.post("/carts/ada/items", json={"sku": "vase"})
+    assert (refused.status_code, refused.json()) == (422, {"detail": "the shop has no vase"})
+    assert client.post("/carts/ada/checkout", json={"card": ""}).status_code == 422
+    path = f"/purchases/{client.post('/carts/ada/checkout', json={}).json()['id']}"
+    assert client.post("/carts/ada/checkout", json={}).status_code == 422
+    wait_until(lambda: client.get(path).status_code == 200, "the purchase has started")
+    assert client.post(f"{path}/picked").status_code == 204
+    wait_until(lambda: "mail to ada: Your parcel" in log.read_text(), "the parcel is announced")
+    assert client.get(path).json()["progress"]["stage"] == "shipped"
+    assert client.post(f"{path}/cancel").status_code == 204
+    wait_until(lambda: client.get(path).json()["status"] == "cancelled", "nobody asks for a review")
+    assert client.post(f"{path}/picked").status_code == 409
+
+
+def test_the_tests_of_the_example_pass():
+    environment = {**os.environ, "QUORATE_BIN": str(BINARY.resolve()), "QUORATE__GATEWAY__KIND": "sandbox"}
+    command = [sys.executable, "-m", "pytest", "--quiet", "-p", "no:cacheprovider"]
+    done = subprocess.run(command, cwd=EXAMPLE, env=environment, capture_output=True, text=True, timeout=300)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_checkout_charges_the_servers_price_once(shop):

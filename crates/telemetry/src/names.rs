@@ -55,6 +55,14 @@ pub const QUEUE_TASKS: &str = "quorate_queue_tasks_total";
 pub const QUEUE_TASKS_BY_STATUS: &str = "quorate_queue_tasks";
 /// Gauge {queue}: the longest time for which a task has waited for a worker.
 pub const QUEUE_OLDEST_SECONDS: &str = "quorate_queue_oldest_seconds";
+/// Gauge {type, kind, status}: `queued`, `running`, `waiting`. Only the owner of the kind's shard reports it.
+pub const RUNS: &str = "quorate_runs";
+/// Gauge {type, kind}. Only the owner of the kind's shard reports it.
+pub const RUNS_BLOCKED: &str = "quorate_runs_blocked";
+/// Counter.
+pub const RUN_LEASES: &str = "quorate_run_leases_total";
+/// Counter {outcome}: `recorded`, `refused`.
+pub const RUN_COMMITS: &str = "quorate_run_commits_total";
 /// Counter {reason}: `unknown_type`, `entity_failed`, `invalid`, `frozen`, `invalid_decision`, `decision_too_large`.
 pub const TELLS_REFUSED: &str = "quorate_tells_refused_total";
 /// Counter {kind, handler}: `task` with its handler, or `tell`.
@@ -164,6 +172,10 @@ pub(super) fn describe() {
     describe_counter!(QUEUE_TASKS, "Tasks for workers outside the cluster, by event");
     describe_gauge!(QUEUE_TASKS_BY_STATUS, "Tasks of a queue, by status");
     describe_gauge!(QUEUE_OLDEST_SECONDS, "Longest time for which a task of a queue has waited for a worker");
+    describe_gauge!(RUNS, "Workflows and actors of a kind, by status");
+    describe_gauge!(RUNS_BLOCKED, "Workflows and actors of a kind that go on only after an operator resumes them");
+    describe_counter!(RUN_LEASES, "Leases of workflows and actors");
+    describe_counter!(RUN_COMMITS, "Commits of workers to workflows and actors, by outcome");
     describe_counter!(TELLS_REFUSED, "Tells that their receivers could not take, by reason; each is tried again");
     describe_counter!(DEAD_LETTERS_TOTAL, "Effects given up, by kind and handler");
     describe_gauge!(DEAD_LETTERS, "Dead letters kept, by shard");

@@ -3,10 +3,11 @@
 use crate::{
     api::{self, keys::RequestKey},
     console,
-    dispatcher::Dispatcher,
+    dispatcher::{Dispatcher, runs::Runs},
     documents::{Document, collections},
-    jobs::{effects, occurrences},
+    jobs::{effects, occurrences, told},
     queues::{Queue, sweep::Sweeps},
+    runs::{RETELL_HANDLER, Run},
     schedules::{self, Schedule},
     tasks::Task,
 };
@@ -26,6 +27,13 @@ pub fn register(builder: Builder) -> Builder {
     collections::register(builder).extend(|node| {
         let handle = node.node();
         node.owner_service(move |shard| Dispatcher::open(shard, handle.clone()));
+        // RELEASED-IS-FOREVER: a program may have stored entities of its own type `run`.
+        if node.publish_unless_taken::<Run>() {
+            let handle = node.node();
+            node.owner_service(move |shard| Runs::open(shard, handle.clone()));
+            let handle = node.node();
+            node.task_handler(RETELL_HANDLER, move |context, command| told::run(handle.clone(), context, command));
+        }
         let handle = node.node();
         node.task_fallback(move |context, task| effects::run(handle.clone(), context, task));
         let handle = node.node();

@@ -1,4 +1,4 @@
-//! Tasks, schedules and documents for programs in any language, over HTTP.
+//! Tasks, workflows, actors, schedules and documents for programs in any language, over HTTP.
 //!
 //! | module | contents |
 //! |---|---|
@@ -6,14 +6,15 @@
 //! | `api`, `console` | all routes; the console's pages |
 //! | [`erasure`] | the entity types that erasures reach |
 //! | `jobs` | turns the jobs of entities and schedules into tasks |
-//! | `dispatcher` | gives the tasks of a shard to workers |
+//! | `dispatcher` | gives the tasks and runs of a shard to workers |
 //! | [`queues`] | the settings of queues |
+//! | [`runs`] | workflows and actors |
 //! | [`schedules`] | tasks at certain times |
 //! | [`tasks`] | units of work |
 //! | [`documents`] | JSON under a name |
 //!
 //! A module imports only those below it. Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md
-//! describes the routes.
+//! and docs/runs.md describe the routes.
 
 #![warn(missing_docs)]
 
@@ -27,6 +28,7 @@ pub mod erasure;
 mod jobs;
 pub mod json;
 pub mod queues;
+pub mod runs;
 #[path = "schedules/mod.rs"]
 mod schedule_entity;
 pub mod tasks;
@@ -39,4 +41,4 @@ pub mod schedules {
 
 pub use api::openapi;
 pub use app::{app, register};
-pub use dispatcher::settle_tasks;
+pub use dispatcher::{settle_runs, settle_tasks};

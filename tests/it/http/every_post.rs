@@ -39,7 +39,7 @@ async fn posts(shop: &Shop) -> Vec<String> {
         paths.filter(|(_, methods)| methods.get("post").is_some()).map(|(path, _)| path.clone()).collect();
     // Faults and their keys are local to a node. Leaving has separate tests. A backup changes nothing, and a restore is
     // identified by its file. Stripe's events have no keys, and only an unknown payment can be settled: stripe.rs repeats
-    // both.
+    // both. Leases and commits of runs store no answers: work/runs/workflows.rs repeats them.
     let elsewhere = [
         "/admin/v1/faults",
         "/admin/v1/members/{name}/leave",
@@ -47,6 +47,8 @@ async fn posts(shop: &Shop) -> Vec<String> {
         "/admin/v1/restore",
         "/v1/gateway/stripe",
         "/admin/v1/payments/{id}/settle",
+        "/v1/runs/lease",
+        "/v1/runs/commit",
     ];
     let posts: Vec<String> = posts.into_iter().filter(|post| !elsewhere.contains(&post.as_str())).collect();
     assert!(posts.len() >= 15, "{posts:?}");
@@ -154,6 +156,23 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
             let path = format!("/v1/queues/{tag}/complete");
             Ready::new(&path, json!({"tasks": [task.clone()]}), json!({"tasks": [task.clone(), task]}))
         }
+        "/v1/workflows/{kind}" => Ready::new(&format!("/v1/workflows/{tag}"), json!({"input": 1}), json!({"input": 2})),
+        "/v1/workflows/{kind}/{key}/signals/{name}" => {
+            Ready::new(&(workflow(shop, tag).await + "/signals/go"), json!(1), json!(2))
+        }
+        "/v1/workflows/{kind}/{key}/cancel" => Ready::of_paths(&workflow(shop, tag).await, "cancel", "resume"),
+        "/v1/workflows/{kind}/{key}/resume" => {
+            let path = workflow(shop, tag).await;
+            block(shop, tag).await;
+            Ready::of_paths(&path, "resume", "cancel")
+        }
+        "/v1/actors/{kind}/{key}/calls/{method}" => Ready::of_paths(&format!("/v1/actors/{tag}/1/calls"), "a", "b"),
+        "/v1/actors/{kind}/{key}/resume" => {
+            let path = format!("/v1/actors/{tag}/1");
+            until_answered(shop, 0, &format!("{path}/calls/a"), tag, &json!({})).await;
+            block(shop, tag).await;
+            Ready::of_paths(&path, "resume", "calls/a")
+        }
         "/v1/schedules/{name}/pause" => Ready::of_paths(&schedule(shop, tag).await, "pause", "resume"),
         "/v1/schedules/{name}/resume" => Ready::of_paths(&schedule(shop, tag).await, "resume", "pause"),
         "/v1/schedules/{name}/trigger" => Ready::of_paths(&schedule(shop, tag).await, "trigger", "pause"),
@@ -194,6 +213,23 @@ async fn leased(shop: &Shop, tag: &str) -> (String, Value) {
     let task = &leased["tasks"][0];
     let path = format!("/v1/tasks/{}", task["id"].as_str().expect("an id"));
     (path, json!({"lease_token": task["lease_token"]}))
+}
+
+async fn workflow(shop: &Shop, tag: &str) -> String {
+    let path = format!("/v1/workflows/{tag}/1");
+    put_until(shop, &path, &json!({})).await;
+    path
+}
+
+/// Blocks the only run of a kind.
+async fn block(shop: &Shop, kind: &str) {
+    let leased = insist(shop, "/v1/runs/lease", kind, &json!({"kind": kind, "wait": "20s"})).await;
+    let run = &leased["runs"][0];
+    let commit = json!({"id": run["id"], "lease_token": run["lease_token"], "number": 1, "then": {"block": "no"}});
+    let (body, began) = (json!({"commits": [commit]}), Instant::now());
+    while insist(shop, "/v1/runs/commit", kind, &body).await["results"][0]["status"] != "blocked" {
+        assert!(began.elapsed() < PATIENCE, "{leased} cannot be blocked");
+    }
 }
 
 async fn schedule(shop: &Shop, tag: &str) -> String {
@@ -276,7 +312,10 @@ fn promised(answer: &super::Answer) -> (u16, String, String, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_post_keeps_the_rules_of_keys() {
     let (shop, _) = tasks::start().await;
-    join_all(posts(&shop).await.iter().map(|post| keeps_the_rules(&shop, post))).await;
+    // A few routes at a time: all together are more than a slow machine answers by their deadline.
+    for posts in posts(&shop).await.chunks(8) {
+        join_all(posts.iter().map(|post| keeps_the_rules(&shop, post))).await;
+    }
     shop.stop().await;
 }
 
@@ -320,6 +359,9 @@ async fn malformed_keys_are_refused(shop: &Shop, post: &str, path: &str, body: &
 fn resource(path: &str, answer: &super::Answer) -> Option<String> {
     match answer.header("location") {
         "" if path.rsplit_once('/').is_some_and(|(_, last)| last.starts_with("we_")) => Some(path.to_owned()),
+        "" if path.ends_with("/signals/go") || path.ends_with("/calls/a") => {
+            path.rsplitn(3, '/').last().map(str::to_owned)
+        }
         // A list.
         "" if ["/v1/tasks/batch", "/v1/inventory/import"].contains(&path) => None,
         "" => path.starts_with("/v1/").then(|| path.rsplit_once('/').expect("an action").0.to_owned()),

@@ -9,6 +9,7 @@ mod key_prefix;
 mod owners;
 mod queues;
 mod replays;
+mod runs;
 mod schedules;
 mod session;
 mod sweeps;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 const HAPROXY: &str = include_str!("../../../cluster-config/haproxy.cfg");
 const MANIFEST: &str = include_str!("../../../cluster-config/kubernetes.yaml");
-const LEASE_ROUTE: &str = include_str!("../../../crates/work/src/api/workers.rs");
+const LEASE_ROUTE: &str = include_str!("../../../crates/work/src/api/long_poll.rs");
 
 #[test]
 fn haproxy_waits_longer_than_a_node_is_silent() {

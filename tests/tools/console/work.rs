@@ -6,9 +6,9 @@ use crate::{
 };
 use serde_json::{Value, json};
 
-const MARKUP: &str = "<img src=x onerror=alert(1)>";
+pub(super) const MARKUP: &str = "<img src=x onerror=alert(1)>";
 
-async fn post(node: &Node, path: &str, body: Value) -> Value {
+pub(super) async fn post(node: &Node, path: &str, body: Value) -> Value {
     let answer = node.post(path, &body, &[]).await;
     assert!((200..300).contains(&answer.status), "{path}: {}", answer.text());
     answer.json()
@@ -28,14 +28,14 @@ async fn lease(node: &Node) -> Value {
     leased["tasks"][0]["lease_token"].clone()
 }
 
-async fn confirm(browser: &mut Browser, button: &str, confirmation: &str) {
+pub(super) async fn confirm(browser: &mut Browser, button: &str, confirmation: &str) {
     browser.press(button).await;
     browser.wait("document.querySelector('dialog') !== null").await;
     browser.press(confirmation).await;
     browser.wait("document.querySelector('dialog') === null").await;
 }
 
-async fn finish(mut browser: Browser) {
+pub(super) async fn finish(mut browser: Browser) {
     assert_eq!(browser.evaluate("document.querySelector('main img') === null").await, true);
     assert_eq!(browser.errors, Vec::<String>::new());
     browser.close().await;

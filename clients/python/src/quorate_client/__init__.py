@@ -30,16 +30,43 @@ from .errors import (
 )
 from .feed import Change, CursorGoneError, FeedPage
 from .running import RunningTask, current_task
+from .runs.actor import Actor
+from .runs.context import Child, Workflow
+from .runs.definition import WorkflowDef
+from .runs.errors import (
+    ActorRejectedError,
+    Cancelled,
+    ChildFailedError,
+    Fail,
+    Reject,
+    StepFailedError,
+    WorkflowCancelledError,
+    WorkflowFailedError,
+)
+from .runs.handle import Handle
+from .runs.reference import ActorMethod, ActorRef
+from .runs.steps import RunningStep, current_step
+from .runs.types import ChildEnd
 from .task import AsyncResult, Signature, Task
 
 __all__ = [
+    "Actor",
+    "ActorMethod",
+    "ActorRef",
+    "ActorRejectedError",
     "ApiError",
     "AsyncResult",
+    "Cancelled",
     "Change",
+    "Child",
+    "ChildEnd",
+    "ChildFailedError",
     "Collection",
     "ConflictError",
     "CursorGoneError",
+    "Fail",
     "FeedPage",
+    "Handle",
     "InvalidRequestError",
     "NodesUnreachableError",
     "NotAllowedError",
@@ -47,14 +74,22 @@ __all__ = [
     "OutcomeUnknownError",
     "Quorate",
     "QuorateError",
+    "Reject",
     "Retry",
+    "RunningStep",
     "RunningTask",
     "Signature",
+    "StepFailedError",
     "Task",
     "TaskCancelledError",
     "TaskError",
     "TaskFailedError",
     "UnavailableError",
     "VersionMismatchError",
+    "Workflow",
+    "WorkflowCancelledError",
+    "WorkflowDef",
+    "WorkflowFailedError",
+    "current_step",
     "current_task",
 ]

@@ -9,7 +9,7 @@ import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
-from typing import Any, Literal, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, cast, overload
 
 from typing_extensions import Unpack
 
@@ -28,6 +28,12 @@ from .names import check_unambiguous, default_name, find
 from .options import TaskOptions, check
 from .resources import Documents, Queues, Schedules, Tasks
 from .retries import Nodes
+from .runs.actor import Actor
+from .runs.actor_class import ActorDef
+from .runs.context import Workflow
+from .runs.definition import WorkflowDecorator, WorkflowDef
+from .runs.kinds import Kind
+from .runs.lists import Runs
 from .schedule import Schedule
 from .shop import Inventory, Orders, Payments
 from .spans import Span, per_second, seconds
@@ -37,6 +43,7 @@ from .types import TaskInfo
 P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
+A = TypeVar("A", bound=Actor[Any])
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -80,6 +87,9 @@ class Quorate:
         self.feed = Feed(self.caller)
         self.consumers: dict[str, Consumer] = {}
         self.erasures = Erasures(self.caller)
+        self.runs = Runs(self.caller)
+        self.kinds: dict[str, Kind] = {}
+        """The workflows and actors, by the name of each lane."""
         self.functions: dict[str, Task[..., Any, Any]] = {}
         """The functions that run as tasks, by name."""
         self.rates: dict[str, float] = {}
@@ -253,6 +263,82 @@ class Quorate:
         """The queues that the tasks and schedules of this app name."""
         scheduled = {schedule.body["task"]["queue"] for schedule in self.declared_schedules.values()}
         return {task.queue for task in self.functions.values()} | scheduled
+
+    # Declaring workflows and actors
+
+    @overload
+    def workflow(
+        self, function: Callable[Concatenate[Workflow, P], Coroutine[Any, Any, R]], /
+    ) -> WorkflowDef[P, R]: ...
+    @overload
+    def workflow(
+        self, *, name: str | None = None, version: int = 1, deadline: Span | None = None, lanes: int = 1
+    ) -> WorkflowDecorator: ...
+    def workflow(  # type: ignore[misc] # as for `task`
+        self,
+        function: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        version: int = 1,
+        deadline: Span | None = None,
+        lanes: int = 1,
+    ) -> Any:
+        """Makes an `async def` function a workflow. Its first parameter is the `Workflow`.
+
+        A run keeps the `version` with which it began, and is cancelled after `deadline`. `lanes` spreads the keys over
+        so many shards; it must never change.
+        """
+
+        def declare(function: Any) -> WorkflowDef[..., Any]:
+            kind = name or resource_name(default_name(function))
+            definition = WorkflowDef(self, function, kind, version=version, deadline=deadline, lanes=lanes)
+            definition.register()
+            return definition
+
+        return declare if function is None else declare(function)
+
+    @overload
+    def actor(self, cls: type[A], /) -> type[A]: ...
+    @overload
+    def actor(
+        self,
+        *,
+        name: str | None = None,
+        version: int = 1,
+        expires: Span | None = None,
+        retries: int = 9,
+        lanes: int = 1,
+    ) -> Callable[[type[A]], type[A]]: ...
+    def actor(  # type: ignore[misc] # as for `task`
+        self,
+        cls: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        version: int = 1,
+        expires: Span | None = None,
+        retries: int = 9,
+        lanes: int = 1,
+    ) -> Any:
+        """Declares a subclass of `Actor`.
+
+        The state of an earlier `version` passes through `upgrade`. An actor is deleted when it has had no message for
+        `expires`. A message that still raises after `retries` blocks its actor. `lanes` is as for workflows.
+        """
+
+        def declare(cls: type[A]) -> type[A]:
+            if not (isinstance(cls, type) and issubclass(cls, Actor)):
+                raise TypeError(f"@app.actor needs a subclass of Actor, not {cls!r}")
+            kind = name or resource_name(default_name(cls))
+            definition = ActorDef(
+                self, cls, Actor, kind, version=version, expires=expires, retries=retries, lanes=lanes
+            )
+            definition.register()
+            cls._definition = definition
+            return cls
+
+        return declare if cls is None else declare(cls)
 
     # Sending tasks
 

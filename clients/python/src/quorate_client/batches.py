@@ -16,6 +16,9 @@ ITEMS_MAX = 250
 
 BYTES_MAX = 512 * 1024
 
+ROUNDS_TO_JOIN = 10
+"""Rounds of the event loop between two shared requests. A workflow needs several to commit its next step."""
+
 
 def fitting(items: Sequence[bytes]) -> int:
     """The number of items that fit into one request."""
@@ -63,7 +66,8 @@ class Batches(Generic[Answer]):
                 batch, queues[queue] = waiting[:count], waiting[count:]
                 await self._send_batch(queue, batch)
                 # Let the callers that were just answered add their next items, or they miss the next request.
-                await asyncio.sleep(0)
+                for _ in range(ROUNDS_TO_JOIN if len(batch) > 1 else 1):
+                    await asyncio.sleep(0)
         finally:
             # All have their answers, unless the event loop is closing.
             for _, answer in batch + queues.pop(queue):

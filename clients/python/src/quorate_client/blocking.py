@@ -12,6 +12,7 @@ from .erasures import BlockingErasures, Erasures
 from .feed import BlockingFeed, Feed
 from .http import Caller, blocking, run_blocking
 from .resources import Documents, Queues, Schedules, Tasks
+from .runs.lists import BlockingRuns, Runs
 from .shop import Inventory, Orders, Payments
 from .task import AsyncResult, Signature, encode_all
 
@@ -30,6 +31,7 @@ class Blocking:
         self.inventory = BlockingInventory(Inventory(caller))
         self.tasks = BlockingTasks(Tasks(caller))
         self.queues = BlockingQueues(Queues(caller))
+        self.runs = BlockingRuns(Runs(caller))
         self.schedules = BlockingSchedules(Schedules(caller))
         self.documents = BlockingDocuments(Documents(caller))
         self.feed = BlockingFeed(Feed(caller))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from weakref import WeakKeyDictionary
 
 from .errors import NodesUnreachableError, TaskCancelledError, TaskFailedError, UnavailableError
-from .http import AsyncIO, Caller, run_blocking
+from .http import AsyncIO, Caller, prefer, run_blocking
 from .names import find
 from .parameters import Parameters
 from .types import TaskInfo, TaskStatus
@@ -156,31 +156,51 @@ async def ended(caller: Caller, task_id: str, timeout: float | None) -> Any:
 
 
 async def _succeeded(caller: Caller, task_id: str, timeout: float | None) -> TaskInfo:
+    task: TaskInfo = await last_state(caller, f"/v1/tasks/{task_id}", task_id, timeout)
+    if task["status"] == "failed":
+        raise TaskFailedError(task)
+    if task["status"] == "cancelled":
+        raise TaskCancelledError(task)
+    return task
+
+
+async def last_state(caller: Caller, path: str, name: str, timeout: float | None, *, queue: str = "") -> Any:
+    """Reads a task or a workflow until it has ended."""
     deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
     while True:
         left = max(deadline - time.monotonic(), 0.0)
-        wait = int(min(WAIT_MAX, left)) if _count(caller, "connected") < CONNECTED_MAX else 0
-        limit = max(left - wait, LAST_ANSWER)
-        try:
-            with _counted(caller, "connected" if wait else "polling"):
-                task = await caller.read(
-                    TaskInfo, f"/v1/tasks/{task_id}", wait=wait, timeout=min(limit, caller.timeout)
+        with waiting_for(caller, left) as wait:
+            limit = max(left - wait, LAST_ANSWER)
+            try:
+                answer = await caller.request(
+                    "GET", path, headers=prefer(wait), wait=wait, timeout=min(limit, caller.timeout), queue=queue
                 )
-        except (NodesUnreachableError, UnavailableError) as error:
-            if caller.timeout < limit:
-                raise
-            raise TimeoutError(unanswered(task_id, timeout)) from error
-        if task["status"] == "succeeded":
-            return task
-        if task["status"] == "failed":
-            raise TaskFailedError(task)
-        if task["status"] == "cancelled":
-            raise TaskCancelledError(task)
+            except (NodesUnreachableError, UnavailableError) as error:
+                if caller.timeout < limit:
+                    raise
+                raise TimeoutError(unanswered(name, timeout)) from error
+        state = answer.json()
+        if state["status"] in _ENDED:
+            return state
         if (left := deadline - time.monotonic()) <= 0:
-            raise TimeoutError(f"{task_id} is still {task['status']} after {timeout} s")
+            reason = f": {state.get('error')}" if state["status"] == "blocked" else ""
+            raise TimeoutError(f"{name} is still {state['status']} after {timeout} s{reason}")
         if not wait:
-            with _counted(caller, "polling"):
-                await caller.io.sleep(min(max(POLL_PAUSE, _count(caller, "polling") / POLLS_PER_SECOND), left))
+            await pause(caller, left)
+
+
+@contextlib.contextmanager
+def waiting_for(caller: Caller, left: float) -> Iterator[int]:
+    """Yields the seconds for which a request may wait at its node. With 0 it polls: see `pause`."""
+    wait = int(min(WAIT_MAX, left)) if _count(caller, "connected") < CONNECTED_MAX else 0
+    with _counted(caller, "connected" if wait else "polling"):
+        yield wait
+
+
+async def pause(caller: Caller, left: float) -> None:
+    """The time between two requests of a call that polls."""
+    with _counted(caller, "polling"):
+        await caller.io.sleep(min(max(POLL_PAUSE, _count(caller, "polling") / POLLS_PER_SECOND), left))
 
 
 _calls: WeakKeyDictionary[asyncio.AbstractEventLoop, collections.Counter[str]] = WeakKeyDictionary()

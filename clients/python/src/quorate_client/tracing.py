@@ -39,3 +39,24 @@ def span_of(task: RunningTask) -> AbstractContextManager[object]:
             tracer.start_as_current_span(task.name, kind=trace.SpanKind.CONSUMER, attributes=attributes)
         )
         return stack.pop_all()
+
+
+def mark_failed(error: BaseException) -> None:
+    """For an error that does not pass through the current span."""
+    if "opentelemetry.trace" in sys.modules:
+        from opentelemetry import trace
+
+        span = trace.get_current_span()
+        span.record_exception(error)
+        span.set_status(trace.StatusCode.ERROR, type(error).__name__)
+
+
+def context_of_start(name: str) -> dict[str, str]:
+    """The context for a new run. Outside of a trace it begins one, so that the program's sampler decides about it."""
+    headers = current_context()
+    if headers or "opentelemetry.trace" not in sys.modules:
+        return headers
+    from opentelemetry import trace
+
+    with trace.get_tracer("quorate_client").start_as_current_span(f"start {name}", kind=trace.SpanKind.PRODUCER):
+        return current_context()

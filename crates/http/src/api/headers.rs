@@ -169,6 +169,11 @@ pub fn traceparent(headers: &HeaderMap) -> Option<Traceparent> {
     headers.get(TRACEPARENT).and_then(|value| Traceparent::parse(value.to_str().ok()?).ok())
 }
 
+/// The `traceparent` for work that the present request causes.
+pub fn current_traceparent() -> Option<String> {
+    Traceparent::current().map(String::from)
+}
+
 fn is_sane_request_id(id: &HeaderValue) -> bool {
     let id = id.as_bytes();
     !id.is_empty() && id.len() <= REQUEST_ID_BYTES_MAX && id.iter().all(u8::is_ascii_graphic)

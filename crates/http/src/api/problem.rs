@@ -141,6 +141,14 @@ codes! {
         "Add the fields in `index` to the collection's indexes with `PUT /v1/collections/{collection}`.";
     IndexBuilding "index-building" CONFLICT "The index for this query is not ready yet"
         "Send the query again later; `GET /v1/collections/{collection}` shows when the index is ready.";
+    InboxFull "inbox-full" TOO_MANY_REQUESTS "The workflow or the actor has too many unread signals or messages"
+        "Nothing happened. Send the request again after `retry-after`. If this continues, look for a blocked run or a kind without workers.";
+    JournalFull "journal-full" PAYLOAD_TOO_LARGE "The journal of the workflow is full"
+        "The commit was not recorded, and the workflow is blocked. Let its code use `restart` or children, and resume it.";
+    ReplyForgotten "reply-forgotten" GONE "The actor does not keep this reply any more"
+        "Do not send the message again: it has taken effect, unless the actor was deleted. Read the state of the actor.";
+    ActorRejected "actor-rejected" UNPROCESSABLE_ENTITY "The actor has rejected the message"
+        "The message has changed nothing. `error` has the actor's reason.";
 }
 
 impl Code {

@@ -42,6 +42,9 @@ function send(route, { id = "", query = {}, body, headers = {}, signal }) {
 }
 
 async function call(route, request = {}) {
+  // A browser resolves these segments even if they are escaped, so the request would reach another route.
+  const dots = [request.id].flat().find((id) => id === "." || id === "..");
+  if (dots !== undefined) throw new Refused(400, { detail: `A browser cannot send the name “${dots}”. Use another client.` });
   const [response, body] = await exchange(route, request).catch((error) => {
     throw new Unanswered(`This node does not answer (${error.message}).`);
   });

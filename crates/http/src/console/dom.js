@@ -126,11 +126,12 @@ const count = (number, one, many = `${one}s`) => `${number.toLocaleString()} ${n
 const figure = (number) => (number >= 100 ? Math.round(number).toLocaleString() : String(Number(number.toPrecision(3))));
 const millis = (seconds) => (seconds >= 1 ? `${figure(seconds)} s` : `${figure(seconds * 1000)} ms`);
 
-/** A time of today without its date. `precise`: with seconds. */
+/** A time of today has no date, and one of this year no year. `precise`: with seconds. */
 function time(text, precise = false) {
   if (text === null || text === undefined) return "–";
-  const at = new Date(text);
-  const day = at.toDateString() === new Date().toDateString() ? {} : { month: "short", day: "numeric" };
+  const [at, now] = [new Date(text), new Date()];
+  const year = at.getFullYear() === now.getFullYear() ? undefined : "numeric";
+  const day = at.toDateString() === now.toDateString() ? {} : { year, month: "short", day: "numeric" };
   const shown = at.toLocaleString(undefined, { ...day, hour: "numeric", minute: "2-digit", ...(precise && { second: "2-digit" }) });
   return h("time", { datetime: text, title: at.toLocaleString(undefined, { dateStyle: "full", timeStyle: "long" }) }, shown);
 }

@@ -7,10 +7,14 @@ use crate::{
         Services,
         services::{OwnedShard, OwnerService},
     },
-    replica::{Registry, TaskContext, TaskError, registry::typed_handler, tap::Tap},
+    replica::{
+        Registry, TaskContext, TaskError,
+        registry::{publisher::Publisher, typed_handler},
+        tap::Tap,
+    },
 };
 use futures::future::BoxFuture;
-use quorate_entity::{Entity, TimedTask};
+use quorate_entity::{Entity, Published, TimedTask};
 use serde::{Serialize, de::DeserializeOwned};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -50,6 +54,19 @@ impl Extension<'_> {
     /// Registers an entity type. `tap` receives the decisions of its entities on this node.
     pub fn tap<E: Entity>(&mut self, tap: Arc<dyn Tap<E>>) {
         self.registry.add_tap(tap);
+    }
+
+    /// Like [`super::Builder::publish`], for a type that an app adds in a later release. If the program has a type of
+    /// its own with that name, it keeps that one, and this returns `false`.
+    pub fn publish_unless_taken<E: Published>(&mut self) -> bool {
+        if self.registry.entity_type(E::TYPE).is_none() {
+            self.registry.add_entity::<E>();
+        }
+        let is_registered = self.registry.has_entity::<E>();
+        if is_registered {
+            self.registry.publishers.insert(E::TYPE, Publisher::of::<E>());
+        }
+        is_registered
     }
 
     /// Like [`super::Builder::task_handler`].

@@ -6,9 +6,11 @@ mod ended_tasks;
 mod expiry;
 mod forwarded;
 pub mod keys;
+mod long_poll;
 pub mod openapi;
 mod queue_view;
 mod queues;
+mod runs;
 mod schedules;
 mod sweeps;
 mod task_lists;
@@ -26,6 +28,7 @@ pub fn routes() -> Routes {
         .and(workers::routes())
         .and(queues::routes())
         .and(sweeps::routes())
+        .and(runs::routes())
         .and(schedules::routes())
         .and(documents::routes())
 }

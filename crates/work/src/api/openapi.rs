@@ -8,13 +8,15 @@ use utoipa::{IntoParams, OpenApi};
 #[openapi(
     info(
         title = "Quorate",
-        description = "Tasks, schedules and documents on a replicated cluster. Every node answers every request. \
+        description = "Tasks, workflows, actors, schedules and documents on a replicated cluster. Every node answers every request. \
             An acknowledged write is durable on a quorum. Errors are RFC 9457 problems; their codes are in docs/errors.md.",
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
     ),
     tags(
         (name = "tasks", description = "Work for programs in any language, in queues"),
         (name = "workers", description = "How these programs get their work, and report it"),
+        (name = "workflows", description = "Programs that take steps, wait and start children, and outlive their workers"),
+        (name = "actors", description = "A state under a key, which takes one message at a time"),
         (name = "schedules", description = "Tasks at certain times"),
         (name = "documents", description = "JSON under a name"),
     ),

@@ -2,6 +2,7 @@
 
 use super::{
     forwarded,
+    long_poll::{self, Leases},
     openapi::{KeyHeader, ProblemResponse, WriteHeaders},
     tasks::change,
     upgrade,
@@ -31,26 +32,17 @@ use quorate_http::{
     change::Change,
     conditions::Conditions,
     extract::{Json, OptionalJson, Params},
-    problem::{Code, Problem},
+    problem::Problem,
     reply, routes,
-    sse::stopping,
     time::rfc3339,
 };
 use serde::Serialize;
 use std::time::Duration;
-use tokio::{sync::oneshot, time::Instant};
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
     routes![lease, complete, fail, extend, release]
 }
-
-/// The longest wait for a task. A request with a longer one is answered earlier.
-const WAIT_MAX: Duration = Duration::from_secs(60);
-/// Length of one step of a long wait, so that the loss of an owner costs one step and not the whole wait.
-const WAIT_STEP: Duration = Duration::from_secs(5);
-/// Maximum time to lease tasks after the wait. If the answer came too late, they would stay leased to nobody.
-const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Tasks for a worker; none if there was none within `wait`.
 #[derive(Debug, Serialize, ToSchema)]
@@ -112,28 +104,8 @@ pub async fn lease(
     Params::none(&uri)?;
     conditions.refuse_version("a queue's tasks have no common version")?;
     let name = checked("queue", name)?;
-    let errors = value.errors();
-    if !errors.is_empty() {
-        return Err(Problem::validation(errors));
-    }
-    let request = LeaseRequest {
-        queue: name.clone(),
-        worker: value.worker,
-        max: value.max.unwrap_or(1) as usize,
-        wait_ms: 0,
-        lease_ms: value.lease.map(|lease| lease.ms),
-        idempotency: conditions.ask_options(&bytes, &api.options).idempotency,
-        is_last: false,
-    };
-    let wait = value.wait.map_or(Duration::ZERO, |wait| wait.duration().min(WAIT_MAX));
-    let (client, leased) = oneshot::channel();
-    tokio::spawn(lease_for(api.clone(), request.clone(), wait, client));
-    let Leased { tasks, replayed } = tokio::select! {
-        biased;
-        leased = leased => leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))??,
-        // The worker asks another node.
-        () = stopping(&api, draining.map(|Extension(draining)| draining)) => end_early(&api, request).await?,
-    };
+    let idempotency = conditions.ask_options(&bytes, &api.options).idempotency;
+    let Leased { tasks, replayed } = long_poll::lease(&api, &name, value, idempotency, draining).await?;
     let tasks = tasks.into_iter().map(LeasedTaskView::from).collect();
     let mut response = JsonBody(LeasedTasks { tasks }).into_response();
     if replayed {
@@ -143,54 +115,37 @@ pub async fn lease(
     Ok(response)
 }
 
-/// The answer to a request that stops waiting. Without a key, tasks that are leased for it later go back to the queue. With
-/// a key, the answer is stored first, so that none is leased later.
-async fn end_early(api: &Api, request: LeaseRequest) -> Result<Leased, Problem> {
-    match request.idempotency {
-        Some(_) => ask(api, LeaseRequest { max: 0, is_last: true, ..request }, api.options.write_timeout).await,
-        None => Ok(Leased::default()),
+impl Leases for Leased {
+    async fn ask(api: &Api, request: LeaseRequest, timeout: Duration) -> Result<Self, Problem> {
+        Ok(dispatcher::lease(&api.cluster, request, timeout).await?)
     }
-}
 
-type Client = oneshot::Sender<Result<Leased, Problem>>;
+    fn is_answer(&self) -> bool {
+        !self.tasks.is_empty() || self.replayed
+    }
 
-/// Leases tasks for a client. If it has gone meanwhile, they return to the queue at once. With an idempotency key they
-/// stay leased, because the client may ask for them again.
-async fn lease_for(api: Api, request: LeaseRequest, wait: Duration, mut client: Client) {
-    let is_keyed = request.idempotency.is_some();
-    let leased = wait_for_tasks(&api, request, wait, &mut client).await;
-    if let Err(Ok(Leased { tasks, .. })) = client.send(leased)
-        && !is_keyed
-    {
-        let released = tasks.into_iter().map(|LeasedTask { id, token, .. }| {
+    /// Without a key, tasks that are leased for the request later go back to the queue. With a key, the answer is stored
+    /// first, so that none is leased later.
+    async fn end_early(api: &Api, request: LeaseRequest) -> Result<Self, Problem> {
+        match request.idempotency {
+            Some(_) => {
+                Self::ask(api, LeaseRequest { max: 0, is_last: true, ..request }, api.options.write_timeout).await
+            }
+            None => Ok(Self::default()),
+        }
+    }
+
+    /// With an idempotency key the tasks stay leased, because the client may ask for them again.
+    async fn give_back(self, api: &Api, request: &LeaseRequest) {
+        if request.idempotency.is_some() {
+            return;
+        }
+        let released = self.tasks.into_iter().map(|LeasedTask { id, token, .. }| {
             let task = api.cluster.entity::<Task>(id);
             async move { task.ask(Command::Release { token }).await }
         });
-        // Where that fails, the lease runs out.
         join_all(released).await;
     }
-}
-
-async fn wait_for_tasks(
-    api: &Api,
-    request: LeaseRequest,
-    wait: Duration,
-    client: &mut Client,
-) -> Result<Leased, Problem> {
-    let deadline = Instant::now() + wait;
-    loop {
-        let step = deadline.saturating_duration_since(Instant::now()).min(WAIT_STEP);
-        let is_last = Instant::now() + step >= deadline;
-        let wait_ms = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
-        let leased = ask(api, LeaseRequest { wait_ms, is_last, ..request.clone() }, step + LEASE_TIMEOUT).await?;
-        if !leased.tasks.is_empty() || leased.replayed || is_last || client.is_closed() {
-            return Ok(leased);
-        }
-    }
-}
-
-async fn ask(api: &Api, request: LeaseRequest, timeout: Duration) -> Result<Leased, Problem> {
-    Ok(dispatcher::lease(&api.cluster, request, timeout).await?)
 }
 
 /// Complete a task.

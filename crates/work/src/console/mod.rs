@@ -1,4 +1,4 @@
-//! The console's pages of queues, tasks, workers, schedules and documents.
+//! The console's pages of queues, tasks, workflows, actors, workers, schedules and documents.
 
 /// The files share one scope, so they can use each other's functions. Pages are listed in this order.
 const SCRIPT: &str = concat!(
@@ -6,6 +6,10 @@ const SCRIPT: &str = concat!(
     include_str!("traceback.js"),
     include_str!("queues.js"),
     include_str!("tasks.js"),
+    include_str!("runs.js"),
+    include_str!("run_timeline.js"),
+    include_str!("workflows.js"),
+    include_str!("actors.js"),
     include_str!("workers.js"),
     include_str!("schedules.js"),
     include_str!("documents.js"),

@@ -3,7 +3,7 @@
 /* global act, addPage, ask, attempt, button, callExactly, callOf, card, change, choice, duration, empty, facts */
 /* global field, filters, h, json, link, millis, PAGE, pager, queueLink, readQueues, showError, table, taskBadge, time */
 /* global errorSummary, waited, words, workerLink */
-/* exported taskTable */
+/* exported hasEnded, preview, span, taskTable */
 
 const TASK_STATUSES = ["scheduled", "queued", "running", "succeeded", "failed", "cancelled"];
 /** Maximum number of tasks that one search reads. The API filters only by queue and status. */

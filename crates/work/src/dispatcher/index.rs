@@ -1,21 +1,22 @@
 //! The dispatcher's index of the tasks of its shard.
 
 use super::{
+    leasable::Leasable,
     open_queue::{OpenQueue, Seen},
     window::Window,
 };
-use crate::tasks::{Task, id::queue_of, rows::DUE};
+use crate::tasks::rows::DUE;
 use quorate_runtime::cluster::{OwnedShard, Unavailable};
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, marker::PhantomData, sync::Arc};
 
 /// Maximum number of queues in memory. Unused ones are dropped, and read again when they are needed.
 const QUEUES_MAX: usize = 4096;
 
-#[derive(Default)]
-pub struct Index {
+pub struct Index<E> {
     due: Window,
     /// The queues that clients or workers have asked for.
     queues: HashMap<Arc<str>, OpenQueue>,
+    of: PhantomData<E>,
 }
 
 pub enum Due {
@@ -24,7 +25,13 @@ pub enum Due {
     At(Option<u64>),
 }
 
-impl Index {
+impl<E> Default for Index<E> {
+    fn default() -> Self {
+        Self { due: Window::default(), queues: HashMap::new(), of: PhantomData }
+    }
+}
+
+impl<E: Leasable> Index<E> {
     /// Drops everything that was read from rows. It is read again when it is needed.
     pub fn forget(&mut self) {
         self.due = Window::default();
@@ -47,7 +54,7 @@ impl Index {
     pub fn update(&mut self, id: &Arc<str>, seen: Seen) -> bool {
         let next = self.due.lowest();
         self.due.set(id, seen.due);
-        if let Some((name, queue)) = queue_of(id).and_then(|name| Some((name, self.queues.get_mut(name)?))) {
+        if let Some((name, queue)) = E::queue_of(id).and_then(|name| Some((name, self.queues.get_mut(name)?))) {
             queue.update(name, id, seen);
         }
         self.due.lowest() != next
@@ -57,7 +64,7 @@ impl Index {
     pub fn due(&mut self, shard: &OwnedShard, now_ms: u64, limit: usize) -> Result<Due, Unavailable> {
         let mut due = Vec::new();
         while due.len() < limit {
-            match self.due.first(|after, limit| shard.places::<Task>((DUE, ""), Some(after), limit))? {
+            match self.due.first(|after, limit| shard.places::<E>((DUE, ""), Some(after), limit))? {
                 Some((at_ms, id)) if at_ms <= now_ms => {
                     self.due.remove(&id);
                     due.push(id);
@@ -74,7 +81,7 @@ impl Index {
             self.queues.retain(|_, queue| queue.is_in_use());
         }
         let queue = self.queues.entry(name.into()).or_default();
-        queue.read(shard, name)?;
+        queue.read::<E>(shard, name)?;
         Ok(queue)
     }
 

@@ -8,7 +8,10 @@
 //! The leases and the answer are separate changes. The tokens connect them (`tasks::token`), so a repeated request gets
 //! the tasks that were leased for it, wherever the first try ended.
 
-use super::{Dispatcher, LeaseRequest, LeasedTask, Refused, lease::Try};
+use super::{
+    Dispatcher, LeaseRequest, LeasedTask, Refused,
+    lease::{Try, for_worker},
+};
 use crate::{
     queues::{self, KeptLease, Queue},
     tasks::{self, Lease, Phase, State, Task, token},
@@ -17,9 +20,9 @@ use futures::future::join_all;
 use quorate_runtime::cluster::{AskOptions, Idempotency, Unavailable};
 
 /// The result of one try of a request that may be a repetition.
-pub(super) enum Once {
-    First(Try),
-    Replayed(Vec<LeasedTask>),
+pub(super) enum Once<T = LeasedTask> {
+    First(Try<T>),
+    Replayed(Vec<T>),
 }
 
 impl Dispatcher {
@@ -65,7 +68,7 @@ impl Dispatcher {
         let mut tasks = Vec::with_capacity(kept.len());
         for KeptLease { task, attempt, token, until_ms } in kept {
             let id = format!("tsk_{queue}.{task}");
-            tasks.extend(self.for_worker(&id, attempt, token, until_ms)?);
+            tasks.extend(for_worker(&self.shard, &id, attempt, token, until_ms)?);
         }
         Ok(Once::Replayed(tasks))
     }

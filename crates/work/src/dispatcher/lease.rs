@@ -1,12 +1,16 @@
 //! Leases tasks to workers.
 
-use super::{Dispatcher, Refused, Reply, Request, is_upgraded, keyed_lease::Once, open_queue::Taken, wake::WAKE_STEP};
+use super::{
+    Dispatcher, Refused, Reply, Request, is_upgraded, keyed_lease::Once, leasable::Leasable, open_queue::Taken,
+    wake::WAKE_STEP,
+};
 use crate::{
     json::JsonText,
-    tasks::{self, Lease, Spec, Task, token},
+    queues::Settings,
+    tasks::{self, Spec, Task},
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{
@@ -103,8 +107,8 @@ impl Drop for Waiting<'_> {
 }
 
 /// The result of one try to lease tasks.
-pub(super) enum Try {
-    Leased(Vec<LeasedTask>),
+pub(super) enum Try<T> {
+    Leased(Vec<T>),
     /// No task is free. If the rate is the reason, there may be one at this time.
     Nothing(Option<Instant>),
 }
@@ -119,6 +123,42 @@ impl Dispatcher {
     }
 
     async fn wait_and_lease(self: Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
+        let (this, request) = (&*self, &request);
+        let try_once = |is_over: bool| async move {
+            match &request.idempotency {
+                Some(key) => this.try_lease_once(request, key, is_over && request.is_last).await,
+                None => this.try_lease(request).await.map(Once::First).map_err(Refused::from),
+            }
+        };
+        let (tasks, replayed) = this.wait_for_leases(request, try_once).await?;
+        Ok(Leased { tasks, replayed })
+    }
+}
+
+/// A task as its worker gets it. `None` if the task is deleted, or has expired.
+pub(super) fn for_worker(
+    shard: &OwnedShard,
+    id: &str,
+    attempt: u32,
+    token: u64,
+    until_ms: u64,
+) -> Result<Option<LeasedTask>, Unavailable> {
+    let now_ms = shard.now_ms();
+    let leased = |task: &tasks::State| {
+        let spec = task.spec.as_ref().filter(|_| !task.later.is_deleted && !task.at(now_ms).has_expired)?;
+        Some(LeasedTask::of(id, spec, attempt, token, until_ms))
+    };
+    Ok(shard.look::<Task, _>(id, leased)?.flatten())
+}
+
+impl<E: Leasable> Dispatcher<E> {
+    /// Calls `try_once` whenever there may be something to lease, and with `true` when the wait is over. Returns the
+    /// leases, and `true` if they are those of an earlier request.
+    pub(super) async fn wait_for_leases<Tried: Future<Output = Result<Once<E::Leased>, Refused>>>(
+        &self,
+        request: &LeaseRequest,
+        try_once: impl Fn(bool) -> Tried,
+    ) -> Result<(Vec<E::Leased>, bool), Refused> {
         let _waiting = Waiting::begin(&self.waiting)?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
         let (changed, gathering) = {
@@ -131,18 +171,15 @@ impl Dispatcher {
         loop {
             gathering.wait(request.max, deadline).await;
             let is_over = Instant::now() >= deadline;
-            let tried = match &request.idempotency {
-                Some(key) => self.try_lease_once(&request, key, is_over && request.is_last).await,
-                None => self.try_lease(&request).await.map(Once::First).map_err(Refused::from),
-            };
+            let tried = try_once(is_over).await;
             // This request may have been notified in place of another one.
             let next = match tried.inspect_err(|_| changed.notify_one())? {
                 Once::Replayed(tasks) => {
                     changed.notify_one();
-                    return Ok(Leased { tasks, replayed: true });
+                    return Ok((tasks, true));
                 }
-                Once::First(Try::Leased(tasks)) => return Ok(Leased { tasks, replayed: false }),
-                Once::First(Try::Nothing(_)) if is_over => return Ok(Leased::default()),
+                Once::First(Try::Leased(tasks)) => return Ok((tasks, false)),
+                Once::First(Try::Nothing(_)) if is_over => return Ok((Vec::new(), false)),
                 Once::First(Try::Nothing(at)) => at.map_or(deadline, |at| at.min(deadline)),
             };
             tokio::select! {
@@ -161,16 +198,15 @@ impl Dispatcher {
         Ok(())
     }
 
-    pub(super) async fn try_lease(&self, request: &LeaseRequest) -> Result<Try, Unavailable> {
+    pub(super) async fn try_lease(&self, request: &LeaseRequest) -> Result<Try<E::Leased>, Unavailable> {
         loop {
-            let (taken, lease_ms) = {
+            let (taken, settings) = {
                 let mut index = self.index.lock();
                 let queue = index.queue(&self.shard, &request.queue)?;
-                let lease_ms = request.lease_ms.unwrap_or(queue.settings.lease_ms());
-                (queue.take(&self.shard, &request.queue, request.max)?, lease_ms)
+                (queue.take::<E>(&self.shard, &request.queue, request.max)?, queue.settings.clone())
             };
             let leased = match taken {
-                Taken::Tasks(ids) => self.lease_all(request, ids, lease_ms).await?,
+                Taken::Tasks(ids) => self.lease_all(request, ids, &settings).await?,
                 Taken::Nothing(at) => return Ok(Try::Nothing(at)),
             };
             if !leased.is_empty() {
@@ -180,74 +216,57 @@ impl Dispatcher {
         }
     }
 
-    /// A task as its worker gets it. `None` if the task is deleted, or has expired.
-    pub(super) fn for_worker(
-        &self,
-        id: &str,
-        attempt: u32,
-        token: u64,
-        until_ms: u64,
-    ) -> Result<Option<LeasedTask>, Unavailable> {
-        let now_ms = self.shard.now_ms();
-        let leased = |task: &tasks::State| {
-            let spec = task.spec.as_ref().filter(|_| !task.later.is_deleted && !task.at(now_ms).has_expired)?;
-            Some(LeasedTask::of(id, spec, attempt, token, until_ms))
-        };
-        Ok(self.shard.look::<Task, _>(id, leased)?.flatten())
-    }
-
     /// Leases tasks that were taken from the queue. Leaves out those that were cancelled meanwhile.
     async fn lease_all(
         &self,
         request: &LeaseRequest,
         ids: Vec<Arc<str>>,
-        lease_ms: u64,
-    ) -> Result<Vec<LeasedTask>, Unavailable> {
+        settings: &Settings,
+    ) -> Result<Vec<E::Leased>, Unavailable> {
         let _taken = TakenTasks { dispatcher: self, queue: &request.queue, ids: &ids };
         let cluster = self.cluster()?;
-        let (cluster, keyed) = (&cluster, request.idempotency.as_ref().map(token::request));
-        let worker = request.worker.clone();
-        let command = match keyed {
-            request if is_upgraded(cluster) => tasks::Command::Start { worker, lease_ms, request },
-            Some(request) => tasks::Command::LeaseFor { worker, lease_ms, request },
-            None => tasks::Command::Lease { worker, lease_ms },
-        };
-        let asked = join_all(ids.iter().map(|id| {
-            let command = command.clone();
-            async move {
-                match keyed {
-                    Some(_) => self.ask_until_known(cluster, id, command).await,
-                    None => self.ask(cluster, id, command, AskOptions::default()).await,
-                }
-            }
-        }));
+        let (command, is_keyed) = (E::lease_command(&cluster, request, settings), request.idempotency.is_some());
+        let asks: Vec<_> = ids.iter().map(|id| self.ask_for_lease(&cluster, id, command.clone(), is_keyed)).collect();
+        let answers = join_all(asks).await;
         let (mut leased, mut failed) = (Vec::with_capacity(ids.len()), None);
-        for (id, answer) in ids.iter().zip(asked.await) {
-            match answer.map(|answer| answer.reply) {
-                Ok(tasks::Reply::Leased(Lease { token, attempt, until_ms, .. })) => {
-                    leased.extend(self.for_worker(id, attempt, token, until_ms)?);
-                }
-                Ok(_) | Err(AskError::Rejected(_) | AskError::RejectedBefore(_)) => {}
+        for (id, answer) in ids.iter().zip(answers) {
+            match answer {
+                Ok(reply) => leased.extend(E::leased(&self.shard, id, reply)?),
+                Err(AskError::Rejected(_) | AskError::RejectedBefore(_)) => {}
                 Err(AskError::Unavailable(unavailable)) => failed = Some(unavailable),
                 Err(error) => failed = Some(Unavailable::Invalid { detail: error.to_string() }),
             }
         }
-        metrics::counter!("quorate_queue_tasks_total", "event" => "leased").increment(leased.len() as u64);
+        E::count_leases(leased.len() as u64);
         match failed {
             Some(unavailable) if leased.is_empty() => Err(unavailable),
             _ => Ok(leased),
         }
     }
+
+    async fn ask_for_lease(
+        &self,
+        cluster: &Cluster,
+        id: &str,
+        command: E::Command,
+        is_keyed: bool,
+    ) -> Result<E::Reply, AskError<E::Rejection>> {
+        let answer = match is_keyed {
+            true => self.ask_until_known(cluster, id, command).await,
+            false => self.ask(cluster, id, command, AskOptions::default()).await,
+        };
+        answer.map(|answer| answer.reply)
+    }
 }
 
 /// Tasks that are being leased. When it is dropped, the index gets their present state.
-struct TakenTasks<'a> {
-    dispatcher: &'a Dispatcher,
+struct TakenTasks<'a, E: Leasable> {
+    dispatcher: &'a Dispatcher<E>,
     queue: &'a str,
     ids: &'a [Arc<str>],
 }
 
-impl Drop for TakenTasks<'_> {
+impl<E: Leasable> Drop for TakenTasks<'_, E> {
     fn drop(&mut self) {
         // One lock for both, so that the limits of the queue count these tasks at all times.
         let mut index = self.dispatcher.index.lock();

@@ -13,6 +13,9 @@
 //!
 //! All tasks of a queue and the queue itself are in one shard. So the owner alone decides about priority, concurrency,
 //! rate and unique keys, and they are exact.
+//!
+//! Leasing and waking work for every [`Leasable`] type. A second dispatcher per shard does them for workflows and actors:
+//! see [`runs`].
 
 mod activity;
 mod complete;
@@ -22,11 +25,13 @@ mod gauges;
 mod index;
 mod keyed_lease;
 mod keyed_locks;
+mod leasable;
 mod lease;
 mod open_queue;
 mod rate;
 mod retry;
 mod running;
+pub mod runs;
 mod sweep;
 mod turns;
 mod unique;
@@ -39,6 +44,7 @@ pub use complete::{Complete, DoneTask, complete};
 pub use enqueue::{Enqueue, Enqueued, enqueue};
 pub use lease::{LeaseRequest, Leased, LeasedTask, lease};
 pub use retry::{Retried, RetryFailed, retry, retry_failed};
+pub use runs::settle_runs;
 pub use sweep::{BeginSweep, begin_sweep};
 pub use wake::settle_tasks;
 
@@ -48,6 +54,7 @@ use crate::{
 };
 use index::Index;
 use keyed_locks::KeyedLocks;
+use leasable::Leasable;
 use parking_lot::Mutex;
 use quorate_runtime::cluster::{
     Answer, AskError, AskOptions, Changed, Cluster, KeptReplyError, NodeHandle, OwnedShard, OwnerService, Unavailable,
@@ -72,10 +79,10 @@ const ASK_PAUSE: Duration = Duration::from_millis(100);
 /// The protocol version of the requests after [`Request::Complete`], and of all that format 2 cannot store.
 pub const UPGRADED_PROTOCOL: u16 = 3;
 
-pub struct Dispatcher {
+pub struct Dispatcher<E = Task> {
     shard: OwnedShard,
     node: NodeHandle,
-    index: Mutex<Index>,
+    index: Mutex<Index<E>>,
     due_changed: Notify,
     /// The last sequence number of a task.
     sequence: AtomicU64,
@@ -191,6 +198,17 @@ impl OwnerService for Dispatcher {
 
 impl Dispatcher {
     pub fn open(shard: OwnedShard, node: NodeHandle) -> Arc<Self> {
+        let dispatcher = Self::start(shard.clone(), node);
+        shard.spawn(dispatcher.clone().follow_queues(shard.follow::<Sweeps>()));
+        shard.spawn(dispatcher.clone().run_sweeps(shard.follow::<Sweeps>()));
+        shard.spawn(dispatcher.clone().measure());
+        dispatcher
+    }
+}
+
+impl<E: Leasable> Dispatcher<E> {
+    /// Begins to follow the entities and their queues, and to wake them.
+    fn start(shard: OwnedShard, node: NodeHandle) -> Arc<Self> {
         let dispatcher = Arc::new(Self {
             shard: shard.clone(),
             node,
@@ -202,13 +220,10 @@ impl Dispatcher {
             locks: KeyedLocks::default(),
         });
         // Follow the changes before the first row is read, so that none is missed.
-        let (tasks, queues) = (shard.follow::<Task>(), shard.follow::<Queue>());
-        shard.spawn(dispatcher.clone().follow_tasks(tasks));
+        let (entities, queues) = (shard.follow::<E>(), shard.follow::<Queue>());
+        shard.spawn(dispatcher.clone().follow_entities(entities));
         shard.spawn(dispatcher.clone().follow_queues(queues));
-        shard.spawn(dispatcher.clone().follow_queues(shard.follow::<Sweeps>()));
-        shard.spawn(dispatcher.clone().run_sweeps(shard.follow::<Sweeps>()));
         shard.spawn(dispatcher.clone().wake_due());
-        shard.spawn(dispatcher.clone().measure());
         dispatcher
     }
 
@@ -231,13 +246,13 @@ impl Dispatcher {
         &self,
         cluster: &Cluster,
         id: &str,
-        command: tasks::Command,
+        command: E::Command,
         options: AskOptions,
-    ) -> Result<Answer<tasks::Reply>, AskError<Rejection>> {
+    ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
         // The semaphore is never closed.
         let _permit = self.commands.acquire().await;
         let options = AskOptions { timeout: Some(COMMAND_TIMEOUT), ..options };
-        cluster.entity::<Task>(id).ask_with(command, options).await
+        cluster.entity::<E>(id).ask_with(command, options).await
     }
 
     /// Like [`Dispatcher::ask`], for a command that may be repeated. After an unknown outcome, it asks until the task has
@@ -246,8 +261,8 @@ impl Dispatcher {
         &self,
         cluster: &Cluster,
         id: &str,
-        command: tasks::Command,
-    ) -> Result<Answer<tasks::Reply>, AskError<Rejection>> {
+        command: E::Command,
+    ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
         loop {
             match self.ask(cluster, id, command.clone(), AskOptions::default()).await {
                 Err(AskError::Unavailable(Unavailable::OutcomeUnknown { .. })) => tokio::time::sleep(ASK_PAUSE).await,
@@ -256,7 +271,7 @@ impl Dispatcher {
         }
     }
 
-    async fn follow_tasks(self: Arc<Self>, mut changes: quorate_runtime::cluster::ChangesOf) {
+    async fn follow_entities(self: Arc<Self>, mut changes: quorate_runtime::cluster::ChangesOf) {
         loop {
             match changes.next().await {
                 Changed::Entities(ids) => ids.iter().for_each(|id| self.update(id)),
@@ -289,15 +304,15 @@ impl Dispatcher {
         self.update_in(&mut self.index.lock(), id);
     }
 
-    fn update_in(&self, index: &mut Index, id: &Arc<str>) {
-        match self.shard.look::<Task, _>(id, |state| open_queue::Seen::of(id, state)) {
+    fn update_in(&self, index: &mut Index<E>, id: &Arc<str>) {
+        match self.shard.look::<E, _>(id, |state| E::seen(id, state)) {
             Ok(seen) => {
                 if index.update(id, seen.unwrap_or_default()) {
                     self.due_changed.notify_one();
                 }
             }
             // The node fails, too, and the next owner reads everything again.
-            Err(error) => tracing::error!(%id, %error, "the dispatcher cannot read a task"),
+            Err(error) => tracing::error!(%id, %error, "the dispatcher cannot read an entity"),
         }
     }
 }

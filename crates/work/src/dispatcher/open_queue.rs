@@ -2,6 +2,7 @@
 
 use super::{
     gathering::Gathering,
+    leasable::Leasable,
     rate::Rate,
     running::{Running, SeenLease, Tally},
     turns::Turns,
@@ -14,8 +15,7 @@ use crate::{
         sweep::{Kind, Sweeps},
     },
     tasks::{
-        State, Status, Task,
-        request::JSON_BYTES_MAX,
+        Status, Task,
         rows::{QUEUE_STATUS, READY, RUNNING, queue_status},
         state::rank_of,
     },
@@ -61,23 +61,11 @@ pub struct OpenQueue {
 /// The part of a task's state that matters here, as in its rows.
 #[derive(Debug, Default)]
 pub struct Seen {
-    ready: Option<u64>,
-    key: Option<Arc<str>>,
-    lease: Option<SeenLease>,
-    queued_since_ms: Option<u64>,
+    pub ready: Option<u64>,
+    pub key: Option<Arc<str>>,
+    pub lease: Option<SeenLease>,
+    pub queued_since_ms: Option<u64>,
     pub due: Option<u64>,
-}
-
-impl Seen {
-    pub fn of(id: &str, state: &State) -> Self {
-        Self {
-            ready: state.ready_place(),
-            key: state.later.key.clone(),
-            lease: SeenLease::of(id, state),
-            queued_since_ms: state.queued_since_ms(),
-            due: state.due_at_ms(),
-        }
-    }
 }
 
 /// The result of looking for tasks to lease.
@@ -90,7 +78,7 @@ pub enum Taken {
 
 impl OpenQueue {
     /// Reads the rows, unless they are known.
-    pub fn read(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
+    pub fn read<E: Leasable>(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
         if self.is_read {
             return Ok(());
         }
@@ -98,9 +86,9 @@ impl OpenQueue {
         (self.ready, self.turns, self.running, self.queued_from_ms) = Default::default();
         let mut after: Option<Place> = None;
         loop {
-            let found = shard.places::<Task>((RUNNING, name), after.as_ref(), READ_STEP)?;
+            let found = shard.places::<E>((RUNNING, name), after.as_ref(), READ_STEP)?;
             for Place { id, .. } in &found {
-                let lease = shard.look::<Task, _>(id, |state| SeenLease::of(id, state))?;
+                let lease = shard.look::<E, _>(id, |state| E::seen(id, state).lease)?;
                 self.set_lease(&id.as_str().into(), lease.flatten());
             }
             after = found.last().cloned();
@@ -183,24 +171,20 @@ impl OpenQueue {
     }
 
     /// Takes up to `max` tasks in the order of the queue. Call [`OpenQueue::leased`] for each afterwards.
-    pub fn take(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
+    pub fn take<E: Leasable>(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
         let allowed = match self.allowed(max) {
             Ok(allowed) => allowed,
             Err(at) => return Ok(Taken::Nothing(at)),
         };
         let (mut taken, mut bytes, mut skipped, mut is_all) = (Vec::new(), 0, 0, false);
         let (now_ms, purge_bound) = (shard.now_ms(), self.purge_bound);
-        while taken.len() < allowed && skipped < SKIP_STEP && bytes + JSON_BYTES_MAX <= LEASE_BYTES_MAX {
-            let Some(id) = self.next(shard, name)? else {
+        while taken.len() < allowed && skipped < SKIP_STEP && bytes + E::OFFER_BYTES_MAX <= LEASE_BYTES_MAX {
+            let Some(id) = self.next::<E>(shard, name)? else {
                 // Tasks may wait for a place of their key.
                 is_all = self.settings.concurrency_per_key.is_none();
                 break;
             };
-            let wanted = |task: &State| {
-                let spec = task.spec.as_ref().filter(|spec| spec.deadline_ms.is_none_or(|at_ms| now_ms < at_ms))?;
-                (!task.is_purged_by(purge_bound)).then(|| (spec.payload.len(), task.later.key.clone()))
-            };
-            match shard.look::<Task, _>(&id, wanted)?.flatten() {
+            match shard.look::<E, _>(&id, |state| E::offer(state, now_ms, purge_bound))?.flatten() {
                 Some((payload_bytes, key)) if !self.leasing.contains_key(&id) => {
                     key.iter().for_each(|key| self.leasing_by_key.add(key));
                     self.leasing.insert(id.clone(), key);
@@ -232,12 +216,12 @@ impl OpenQueue {
     }
 
     /// Removes the task whose turn it is from the ready ones.
-    fn next(&mut self, shard: &OwnedShard, name: &str) -> Result<Option<Arc<str>>, Unavailable> {
-        let without_key = self.ready.first(|after, limit| shard.places::<Task>((READY, name), Some(after), limit))?;
+    fn next<E: Leasable>(&mut self, shard: &OwnedShard, name: &str) -> Result<Option<Arc<str>>, Unavailable> {
+        let without_key = self.ready.first(|after, limit| shard.places::<E>((READY, name), Some(after), limit))?;
         let limit = self.settings.concurrency_per_key.map_or(usize::MAX, |limit| limit as usize);
         let has_room = |key: &str| self.running.by_key.get(key) + self.leasing_by_key.get(key) < limit;
         let rank = without_key.as_ref().map(|(place, _)| rank_of(*place));
-        if let Some(id) = self.turns.next(shard, name, rank, &has_room)? {
+        if let Some(id) = self.turns.next::<E>(shard, name, rank, &has_room)? {
             return Ok(Some(id));
         }
         Ok(without_key.map(|(_, id)| id).inspect(|id| _ = self.ready.remove(id)))

@@ -10,9 +10,9 @@ use std::{
 #[derive(Debug)]
 pub struct SeenLease {
     /// The request that got it: see [`token`].
-    request: u64,
-    until_ms: u64,
-    key: Option<Arc<str>>,
+    pub request: u64,
+    pub until_ms: u64,
+    pub key: Option<Arc<str>>,
     pub worker: Arc<str>,
     /// The time at which it began, or was last extended.
     pub updated_at_ms: u64,

@@ -9,11 +9,10 @@
 //! has counted, in the order of their keys. So the memory in use depends neither on the tasks nor on the keys.
 
 use crate::tasks::{
-    Task,
     rows::{READY_WITH_KEY, lane},
     state::{PRIORITY_MAX, rank_of},
 };
-use quorate_entity::Place;
+use quorate_entity::{Entity, Place};
 use quorate_runtime::cluster::{OwnedShard, Unavailable};
 use std::{collections::HashMap, sync::Arc};
 
@@ -51,7 +50,7 @@ impl Turns {
 
     /// Takes the next task with a key for which `has_room` holds. `None` if there is none, or if it is the turn of the
     /// first task without a key. That one has the rank `without_key`.
-    pub fn next(
+    pub fn next<E: Entity>(
         &mut self,
         shard: &OwnedShard,
         queue: &str,
@@ -59,13 +58,13 @@ impl Turns {
         has_room: &impl Fn(&str) -> bool,
     ) -> Result<Option<Arc<str>>, Unavailable> {
         for rank in 0..without_key.map_or(RANKS, |rank| rank + 1) {
-            if let Some(id) = self.rest_of_round(shard, queue, rank, has_room)? {
+            if let Some(id) = self.rest_of_round::<E>(shard, queue, rank, has_room)? {
                 return Ok(Some(id));
             }
             let had_begun = self.rounds[rank].last.take().is_some();
             if had_begun
                 && without_key != Some(rank)
-                && let Some(id) = self.rest_of_round(shard, queue, rank, has_room)?
+                && let Some(id) = self.rest_of_round::<E>(shard, queue, rank, has_room)?
             {
                 return Ok(Some(id));
             }
@@ -73,7 +72,7 @@ impl Turns {
         Ok(None)
     }
 
-    fn rest_of_round(
+    fn rest_of_round<E: Entity>(
         &mut self,
         shard: &OwnedShard,
         queue: &str,
@@ -85,10 +84,10 @@ impl Turns {
         }
         let (prefix, mut after, mut step) = (lane(queue, rank, ""), self.rounds[rank].last.clone(), 1);
         loop {
-            let lanes = shard.counts::<Task>((READY_WITH_KEY, &prefix), after.as_deref(), step)?;
+            let lanes = shard.counts::<E>((READY_WITH_KEY, &prefix), after.as_deref(), step)?;
             self.rounds[rank].is_empty = lanes.is_empty() && after.is_none();
             for (lane, _) in lanes.iter().filter(|(lane, _)| has_room(&lane[prefix.len()..])) {
-                if let Some(id) = self.take_first(shard, lane)? {
+                if let Some(id) = self.take_first::<E>(shard, lane)? {
                     self.rounds[rank].last = Some(lane.clone());
                     return Ok(Some(id));
                 }
@@ -101,8 +100,8 @@ impl Turns {
         }
     }
 
-    fn take_first(&mut self, shard: &OwnedShard, lane: &str) -> Result<Option<Arc<str>>, Unavailable> {
-        let first = shard.places::<Task>((READY_WITH_KEY, lane), self.positions.get(lane), 1)?.pop();
+    fn take_first<E: Entity>(&mut self, shard: &OwnedShard, lane: &str) -> Result<Option<Arc<str>>, Unavailable> {
+        let first = shard.places::<E>((READY_WITH_KEY, lane), self.positions.get(lane), 1)?.pop();
         let Some(first) = first else { return Ok(None) };
         if self.positions.len() >= POSITIONS_MAX && !self.positions.contains_key(lane) {
             self.positions.clear();

@@ -24,7 +24,11 @@ impl Dispatcher {
                 Some((version, state)) if !state.at(self.shard.now_ms()).state.status().has_ended() => {
                     return Ok(Some(Holder { id, version, state }));
                 }
-                _ => _ = self.ask(cluster, &id, self.wake_command(), AskOptions::default()).await?,
+                _ => {
+                    _ = self
+                        .ask(cluster, &id, super::wake::task_wake_command(&self.shard), AskOptions::default())
+                        .await?
+                }
             }
         }
     }

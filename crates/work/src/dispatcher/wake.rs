@@ -1,9 +1,9 @@
 //! Wakes tasks whose time has come.
 
-use super::{Dispatcher, Reply, Request, index};
-use crate::tasks::{self, Task, rows::DUE};
+use super::{Dispatcher, Reply, Request, index, leasable::Leasable};
+use crate::tasks::{self, rows::DUE};
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskOptions, Cluster, Unavailable};
+use quorate_runtime::cluster::{AskOptions, Cluster, OwnedShard, Unavailable};
 use std::{sync::Arc, time::Duration};
 
 /// Maximum number of tasks that are woken at once.
@@ -25,12 +25,12 @@ pub async fn settle_tasks(cluster: &Cluster, timeout: Duration) -> Result<Option
     Ok(times_ms.into_iter().min())
 }
 
-impl Dispatcher {
+impl<E: Leasable> Dispatcher<E> {
     /// One shard's part of [`settle_tasks`].
     pub(super) async fn settle(&self) -> Result<Option<u64>, Unavailable> {
         let (now_ms, mut after) = (self.shard.now_ms(), None);
         loop {
-            let mut found = self.shard.places::<Task>((DUE, ""), after.as_ref(), WAKE_STEP)?;
+            let mut found = self.shard.places::<E>((DUE, ""), after.as_ref(), WAKE_STEP)?;
             let due = found.iter().take_while(|place| place.order <= now_ms);
             let due: Vec<Arc<str>> = due.map(|place| place.id.as_str().into()).collect();
             if !due.is_empty() {
@@ -40,7 +40,7 @@ impl Dispatcher {
                 continue;
             }
             for place in &found {
-                if self.shard.look::<Task, _>(&place.id, |task| task.status().has_ended())? == Some(false) {
+                if self.shard.look::<E, _>(&place.id, E::has_ended)? == Some(false) {
                     return Ok(Some(place.order));
                 }
             }
@@ -81,28 +81,20 @@ impl Dispatcher {
     /// Returns `false` if some tasks must be woken again.
     pub(super) async fn wake(&self, ids: &[Arc<str>]) -> bool {
         let Ok(cluster) = self.cluster() else { return false };
-        let (wake, resumed_at_ms) = (self.wake_command(), self.shard.resumed_at_ms());
-        let woken = join_all(ids.iter().map(|id| {
-            let is_renewed = |task: &tasks::State| task.renewed_until_ms(resumed_at_ms).is_some();
-            let command = match resumed_at_ms > 0 && self.shard.look::<Task, _>(id, is_renewed) == Ok(Some(true)) {
-                true => tasks::Command::Renew { resumed_at_ms },
-                false => wake.clone(),
-            };
-            let woken = self.ask(&cluster, id, command, AskOptions::default());
-            async { woken.await.is_ok() }
-        }));
-        let all = woken.await.into_iter().all(|woken| woken);
+        let asks = ids.iter().zip(E::wake_commands(&self.shard, ids));
+        let asks: Vec<_> = asks.map(|(id, command)| self.ask(&cluster, id, command, AskOptions::default())).collect();
+        let all = join_all(asks).await.iter().all(Result::is_ok);
         // A task that was not woken is due again.
         ids.iter().for_each(|id| self.update(id));
         all
     }
+}
 
-    /// Tasks whose deadline passes while they wait can be very many. They get at most half of the room for dead letters, so
-    /// that they push no other letter out.
-    pub(super) fn wake_command(&self) -> tasks::Command {
-        match self.shard.has_many_dead_letters() {
-            true => tasks::Command::WakeWithoutLetter,
-            false => tasks::Command::Wake,
-        }
+/// Tasks whose deadline passes while they wait can be very many. They get at most half of the room for dead letters, so
+/// that they push no other letter out.
+pub(super) fn task_wake_command(shard: &OwnedShard) -> tasks::Command {
+    match shard.has_many_dead_letters() {
+        true => tasks::Command::WakeWithoutLetter,
+        false => tasks::Command::Wake,
     }
 }

@@ -3,3 +3,4 @@
 mod dead_letters;
 pub mod effects;
 pub mod occurrences;
+pub mod told;

@@ -16,6 +16,7 @@ pub(crate) mod id;
 mod messages;
 mod new_task;
 mod overdue;
+pub(crate) mod parent;
 mod renewal;
 pub(crate) mod request;
 pub(crate) mod retry;
@@ -59,75 +60,10 @@ impl Entity for Task {
     }
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
-        let Some(spec) = &state.spec else { return begin(command, context) };
-        let now_ms = context.now_ms;
-        let present = state.at(now_ms);
-        let step = Step { state, present: &present, spec, context };
-        match command {
-            // The id belongs to this one request, which was sent again.
-            Command::Create(_) | Command::CreateWith { or_claim: false, .. } => {
-                Decision::reply(Reply::CreatedBefore(spec.creation()))
-            }
-            Command::CreateWith { or_claim: true, .. } => begin(Command::Claim, context),
-            Command::Refer { .. } | Command::ReferWith(_) | Command::Claim => begin(command, context),
-            Command::Wake => step.wake(true),
-            Command::Renew { resumed_at_ms } => {
-                let renewed = state.renewed_until_ms(resumed_at_ms).map(|until_ms| Fact::Extended { until_ms });
-                Decision::accept(
-                    renewed.into_iter().map(|fact| Event { at_ms: now_ms, fact }).collect(),
-                    Reply::Nothing,
-                )
-            }
-            Command::WakeWithoutLetter => step.wake(!present.ends_waiting),
-            _ if present.has_expired || state.later.is_deleted => Decision::reject(Rejection::NotFound),
-            Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, None, Fact::Leased),
-            Command::LeaseFor { worker, lease_ms, request } => {
-                step.lease(worker, lease_ms, Some(request), Fact::Leased)
-            }
-            Command::Start { worker, lease_ms, request } => step.lease(worker, lease_ms, request, Fact::Started),
-            Command::Cancel => match &present.state.phase {
-                Phase::Ended(End::Cancelled) => step.unchanged(),
-                Phase::Ended(_) => Decision::reject(Rejection::Ended { status: present.state.status() }),
-                _ => step.change(Fact::Cancelled),
-            },
-            Command::Retry if present.state.phase == Phase::Ended(End::Failed) => step.change(step.retried()),
-            Command::Retry => step.unchanged(),
-            Command::RetryFailed { holder } => match (present.state.status(), &spec.requested_by, holder) {
-                (Status::Failed, Some(entity), _) => Decision::reject(Rejection::OfJob { entity: entity.clone() }),
-                (Status::Failed, None, Some(by)) => Decision::reject(Rejection::KeyTaken { by }),
-                (Status::Failed, None, None) => step.change(step.retried()),
-                (status, ..) => Decision::reject(Rejection::NotFailed { status }),
-            },
-            Command::RetryBefore { bound } if state.is_retried_by(bound) => match spec.unique_key {
-                Some(_) => Decision::reject(Rejection::NotReady),
-                None => step.change_silently(step.retried()),
-            },
-            Command::Purge { bound } if present.state.is_purged_by(bound) => step.change_silently(Fact::Cancelled),
-            Command::RetryBefore { .. } | Command::Purge { .. } => Decision::reply(Reply::Nothing),
-            Command::Delete => step.delete(),
-            Command::Erase => step.erase(),
-            Command::HandBack { token, reason } => match step.lease_of(token) {
-                Some(_) => step.hand_back(reason),
-                None => step.lost(),
-            },
-            Command::Complete { token, result } => match step.lease_of(token) {
-                Some(_) => step.change(Fact::Succeeded { result }),
-                None if state.is_settled_by(token) && state.phase == Phase::Ended(End::Succeeded) => step.unchanged(),
-                None => step.lost(),
-            },
-            Command::Fail { token, error, retry, delay_ms } => match step.lease_of(token) {
-                Some(_) => step.fail(error, retry, delay_ms),
-                None if state.is_settled_by(token) && state.phase != Phase::Ended(End::Succeeded) => step.unchanged(),
-                None => step.lost(),
-            },
-            Command::Extend { token, lease_ms } => match step.lease_of(token) {
-                Some(_) => step.change(Fact::Extended { until_ms: step.lease_end(lease_ms) }),
-                None => step.lost(),
-            },
-            Command::Release { token } => match step.lease_of(token) {
-                Some(_) => step.change(Fact::Released),
-                None => step.lost(),
-            },
+        let decision = decide(state, command, context);
+        match state.spec.as_ref().and_then(|spec| spec.requested_by.as_deref()) {
+            Some(requested_by) if !state.status().has_ended() => parent::tell_end(decision, context.id, requested_by),
+            _ => decision,
         }
     }
 
@@ -141,6 +77,74 @@ impl Entity for Task {
 
     fn rows(state: &State) -> Vec<Row> {
         rows::of(state)
+    }
+}
+
+fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Task> {
+    let Some(spec) = &state.spec else { return begin(command, context) };
+    let now_ms = context.now_ms;
+    let present = state.at(now_ms);
+    let step = Step { state, present: &present, spec, context };
+    match command {
+        // The id belongs to this one request, which was sent again.
+        Command::Create(_) | Command::CreateWith { or_claim: false, .. } => {
+            Decision::reply(Reply::CreatedBefore(spec.creation()))
+        }
+        Command::CreateWith { or_claim: true, .. } => begin(Command::Claim, context),
+        Command::Refer { .. } | Command::ReferWith(_) | Command::Claim => begin(command, context),
+        Command::Wake => step.wake(true),
+        Command::Renew { resumed_at_ms } => {
+            let renewed = state.renewed_until_ms(resumed_at_ms).map(|until_ms| Fact::Extended { until_ms });
+            Decision::accept(renewed.into_iter().map(|fact| Event { at_ms: now_ms, fact }).collect(), Reply::Nothing)
+        }
+        Command::WakeWithoutLetter => step.wake(!present.ends_waiting),
+        _ if present.has_expired || state.later.is_deleted => Decision::reject(Rejection::NotFound),
+        Command::Lease { worker, lease_ms } => step.lease(worker, lease_ms, None, Fact::Leased),
+        Command::LeaseFor { worker, lease_ms, request } => step.lease(worker, lease_ms, Some(request), Fact::Leased),
+        Command::Start { worker, lease_ms, request } => step.lease(worker, lease_ms, request, Fact::Started),
+        Command::Cancel => match &present.state.phase {
+            Phase::Ended(End::Cancelled) => step.unchanged(),
+            Phase::Ended(_) => Decision::reject(Rejection::Ended { status: present.state.status() }),
+            _ => step.change(Fact::Cancelled),
+        },
+        Command::Retry if present.state.phase == Phase::Ended(End::Failed) => step.change(step.retried()),
+        Command::Retry => step.unchanged(),
+        Command::RetryFailed { holder } => match (present.state.status(), &spec.requested_by, holder) {
+            (Status::Failed, Some(entity), _) => Decision::reject(Rejection::OfJob { entity: entity.clone() }),
+            (Status::Failed, None, Some(by)) => Decision::reject(Rejection::KeyTaken { by }),
+            (Status::Failed, None, None) => step.change(step.retried()),
+            (status, ..) => Decision::reject(Rejection::NotFailed { status }),
+        },
+        Command::RetryBefore { bound } if state.is_retried_by(bound) => match spec.unique_key {
+            Some(_) => Decision::reject(Rejection::NotReady),
+            None => step.change_silently(step.retried()),
+        },
+        Command::Purge { bound } if present.state.is_purged_by(bound) => step.change_silently(Fact::Cancelled),
+        Command::RetryBefore { .. } | Command::Purge { .. } => Decision::reply(Reply::Nothing),
+        Command::Delete => step.delete(),
+        Command::Erase => step.erase(),
+        Command::HandBack { token, reason } => match step.lease_of(token) {
+            Some(_) => step.hand_back(reason),
+            None => step.lost(),
+        },
+        Command::Complete { token, result } => match step.lease_of(token) {
+            Some(_) => step.change(Fact::Succeeded { result }),
+            None if state.is_settled_by(token) && state.phase == Phase::Ended(End::Succeeded) => step.unchanged(),
+            None => step.lost(),
+        },
+        Command::Fail { token, error, retry, delay_ms } => match step.lease_of(token) {
+            Some(_) => step.fail(error, retry, delay_ms),
+            None if state.is_settled_by(token) && state.phase != Phase::Ended(End::Succeeded) => step.unchanged(),
+            None => step.lost(),
+        },
+        Command::Extend { token, lease_ms } => match step.lease_of(token) {
+            Some(_) => step.change(Fact::Extended { until_ms: step.lease_end(lease_ms) }),
+            None => step.lost(),
+        },
+        Command::Release { token } => match step.lease_of(token) {
+            Some(_) => step.change(Fact::Released),
+            None => step.lost(),
+        },
     }
 }
 

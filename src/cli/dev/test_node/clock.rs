@@ -1,6 +1,6 @@
 //! `POST /admin/v1/test/clock`: moves the clock, and answers when all that is due has been woken.
 
-use crate::work::settle_tasks;
+use crate::work::{settle_runs, settle_tasks};
 use axum::{Json, Router, body::Bytes, extract::State, routing::post};
 use quorate_http::{
     problem::{FieldError, Problem},
@@ -50,9 +50,15 @@ async fn advance(State(TestClock { cluster, hand }): State<TestClock>, body: Byt
 
 /// Returns the next time at which something is due. Timers come first, because they can create tasks.
 async fn settle(cluster: &Cluster) -> Result<Option<u64>, Unavailable> {
-    let effect_ms = cluster.settle().await?;
-    let task_ms = settle_tasks(cluster, WAKE_TIMEOUT).await?;
-    Ok(effect_ms.into_iter().chain(task_ms).min())
+    let mut next_ms = None;
+    // A task or a run that is woken can tell its parent or its children.
+    for _ in 0..2 {
+        let effect_ms = cluster.settle().await?;
+        let task_ms = settle_tasks(cluster, WAKE_TIMEOUT).await?;
+        let run_ms = settle_runs(cluster, WAKE_TIMEOUT).await?;
+        next_ms = [effect_ms, task_ms, run_ms].into_iter().flatten().min();
+    }
+    Ok(next_ms)
 }
 
 fn invalid() -> Problem {
@@ -105,6 +111,10 @@ mod tests {
             assert_eq!(step("next").await, expected);
         }
         assert_eq!(step("6h").await, (41, 4));
+        send(&router, "PUT /v1/workflows/fulfil/1", json!({"delay": "2h"})).await;
+        assert_eq!(step("next").await, (43, 4));
+        let leased = send(&router, "POST /v1/runs/lease", json!({"kind": "fulfil"})).await;
+        assert_eq!(leased["runs"][0]["id"], "w:fulfil:1");
         let refused = send(&router, "POST /admin/v1/test/clock", json!({"advance": "soon"})).await;
         assert_eq!(refused["code"], "validation-failed");
         cluster.shutdown().await;

@@ -25,7 +25,8 @@ def set_up() -> None:
 
 def find_app() -> Quorate:
     """An app with all tasks of the project. Each `tasks.py` may have a `Quorate` object of its own."""
-    found = sorted((app for app in framework.apps if app.functions), key=lambda app: min(app.functions))
+    used = (app for app in framework.apps if app.functions or app.kinds)
+    found = sorted(used, key=lambda app: min(app.functions or app.kinds))
     if not found:
         raise ValueError("the project has no tasks; declare them in the tasks.py of an app in INSTALLED_APPS")
     first, *others = found
@@ -33,6 +34,7 @@ def find_app() -> Quorate:
         if set(other.nodes) != set(first.nodes):
             raise ValueError("the tasks of the project are on several clusters; name one app as module:variable")
         first.functions |= other.functions
+        first.kinds |= other.kinds
         first.rates |= other.rates
         first.declared_schedules |= other.declared_schedules
     return first

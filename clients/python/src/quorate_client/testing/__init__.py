@@ -9,10 +9,12 @@ async def test_reminder(quorate_test):
 ```
 
 `quorate_test` is a fixture of pytest. Without pytest, `Harness(app)` does the same. A test without an event loop
-writes `with` and leaves out each `await`.
+writes `with` and leaves out each `await`. `crash_everywhere` and `replay` check workflows and actors.
 """
 
+from .crashes import crash_everywhere
 from .environment import BlockingEnvironment, Environment
 from .harness import Harness
+from .journals import ReplayError, replay
 
-__all__ = ["BlockingEnvironment", "Environment", "Harness"]
+__all__ = ["BlockingEnvironment", "Environment", "Harness", "ReplayError", "crash_everywhere", "replay"]

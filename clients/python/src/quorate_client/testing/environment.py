@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, NamedTuple
 
+from ..runs.actor_class import ActorDef
 from ..scalars import SCALARS
 from ..spans import Span, seconds, span_text
 from ..types import Page
@@ -16,11 +17,18 @@ from ..worker import Worker
 POLL_SECONDS = 0.005
 PAGE = 100
 
+IDLE_SECONDS = 0.1
+"""Time that the worker gets to finish before the node is asked."""
+
+SLACK_SHARE = 0.01
+"""`advance` goes further by at most this share of its duration, for a run that the time of its own work has delayed."""
+
 
 class _Snapshot(NamedTuple):
     busy: list[str]
-    """The tasks and schedules that have something to do now."""
+    """The tasks, schedules and runs that have something to do now."""
     next_due: datetime | None
+    next_run_due: datetime | None
     versions: dict[str, int]
 
 
@@ -32,15 +40,17 @@ class Environment:
         self.worker = worker
         self._app = worker.app
         self._running = running
+        self._clock = datetime.now(timezone.utc), time.monotonic()
+        """The node's last answer, and its time on the monotonic clock."""
 
     async def now(self) -> datetime:
         """The node's time. It runs like a real clock, plus all advances. Python's own clock does not move."""
         return await self._move(0.0)
 
     async def settle(self, timeout: float = 60.0) -> None:
-        """Waits until no task runs or is due, also of those that tasks have sent.
+        """Waits until no task, workflow or actor runs or is due, also of those that others have started.
 
-        A task that waits for its countdown or for a retry is not due: see `advance`.
+        One that waits for a countdown, a timer or a retry is not due: see `advance`.
         """
         await self._settled(timeout)
 
@@ -51,39 +61,54 @@ class Environment:
         """
         if by == "next":
             await self._settled(timeout)
-            await self._move("next")
-            await self._settled(timeout)
+            await self._settled(timeout, after="next")
             return
-        end = await self.now() + timedelta(seconds=seconds(by))
+        span = seconds(by)
+        snapshot, now = await self._settled(timeout)
+        began, end = time.monotonic(), now + timedelta(seconds=span)
         while True:
-            due = await self._settled(timeout)
-            now = await self.now()
-            if now >= end and (due is None or due > now):
+            # The clock also runs while the worker works. Seven sleeps of a day must still end within a week.
+            slack = timedelta(seconds=min(time.monotonic() - began, span * SLACK_SHARE))
+            run_due = snapshot.next_run_due
+            last = run_due if run_due is not None and end < run_due <= end + slack else end
+            if now >= last:
                 return
-            await self._move(max((min(due or end, end) - now).total_seconds(), 0.0))
+            step = min(snapshot.next_due or last, last) - self._estimated_now()
+            snapshot, now = await self._settled(timeout, after=max(step.total_seconds(), 0.0))
 
     async def _move(self, by: float | Literal["next"]) -> datetime:
+        """The node answers when it has woken all that is due, and has delivered all messages."""
         body = {"advance": by if by == "next" else span_text(by)}
-        return _time((await self._app.caller.write(dict, "POST", "/admin/v1/test/clock", body))["now"])
+        now = _time((await self._app.caller.write(dict, "POST", "/admin/v1/test/clock", body))["now"])
+        self._clock = now, time.monotonic()
+        return now
 
-    async def _settled(self, timeout: float) -> datetime | None:
-        """Returns the next time at which something is due."""
+    def _estimated_now(self) -> datetime:
+        now, read_at = self._clock
+        return now + timedelta(seconds=time.monotonic() - read_at)
+
+    async def _settled(self, timeout: float, after: float | Literal["next"] = 0.0) -> tuple[_Snapshot, datetime]:
+        """Moves the clock. Returns a snapshot in which nothing is busy, and its time."""
         deadline, before = time.monotonic() + timeout, None
-        # A snapshot takes several requests, so only two equal ones prove that nothing has happened in between.
-        while (snapshot := await self._snapshot()).busy or snapshot != before:
+        await self._move(after)
+        while True:
+            await self.worker.wait_until_idle(IDLE_SECONDS)
+            now = self._estimated_now()
+            snapshot = await self._snapshot(now)
+            # A snapshot takes several requests, so only two equal ones prove that nothing has happened in between.
+            if not snapshot.busy and snapshot == before:
+                return snapshot, now
             if self._running.done():
                 raise RuntimeError("the worker has stopped") from self._running.exception()
             if time.monotonic() > deadline:
                 raise TimeoutError(f"not settled after {timeout} s: {', '.join(snapshot.busy[:5]) or 'new tasks come'}")
-            if snapshot.busy:
-                await asyncio.sleep(POLL_SECONDS)
+            await (asyncio.sleep(POLL_SECONDS) if snapshot.busy else self._move(0.0))
             before = snapshot
-        return snapshot.next_due
 
-    async def _snapshot(self) -> _Snapshot:
-        now = await self.now()
-        schedules = await _all(self._app.schedules.list, "name")
-        tasks = await _all(self._app.tasks.list, "id")
+    async def _snapshot(self, now: datetime) -> _Snapshot:
+        schedules, tasks, runs = await asyncio.gather(
+            _all(self._app.schedules.list, "name"), _all(self._app.tasks.list, "id"), self._runs()
+        )
         versions = {one.get("id") or one["name"]: one["version"] for one in (*schedules, *tasks)}
         # Nobody runs the other tasks.
         ours = [task for task in tasks if task["queue"] in self.worker.queues and not task.get("handed_back")]
@@ -98,7 +123,27 @@ class Environment:
             is_recent = "last_task_id" in one and now - _time(one["updated_at"]) < timedelta(seconds=5)
             if is_recent and one["last_task_id"] not in versions:
                 busy.append(f"{one['name']} sends a task")
-        return _Snapshot(busy, min(times.values(), default=None), versions)
+        run_times = []
+        for run in runs:
+            versions[run["id"]] = run["version"]
+            due = min((_time(run[name]) for name in ("due_at", "next_attempt_at") if name in run), default=None)
+            if run["status"] == "running" or (run["status"] == "queued" and "next_attempt_at" not in run):
+                busy.append(f"{run['id']} is {run['status']}")
+            elif due is not None and run["status"] in ("queued", "waiting"):
+                run_times.append(due)
+                busy += [f"{run['id']} is due"] if due <= now else []
+        return _Snapshot(busy, min([*times.values(), *run_times], default=None), min(run_times, default=None), versions)
+
+    async def _runs(self) -> list[Any]:
+        """The workflows and actors that the worker can execute."""
+        app = self._app
+        lists = {
+            app.runs.actors if isinstance(app.kinds[kind], ActorDef) else app.runs.workflows
+            for kind in self.worker.kinds
+        }
+        runs = [run for read in lists for run in await _all(read, "id")]
+        ours = [run for run in runs if run["kind"] in self.worker.kinds]
+        return [run for run in ours if (run["code_version"] or 0) <= self._app.kinds[run["kind"]].version]
 
 
 class BlockingEnvironment:

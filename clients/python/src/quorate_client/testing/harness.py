@@ -12,6 +12,9 @@ from typing import Any
 from ..app import Quorate
 from ..retries import Nodes
 from ..worker import Worker
+from ..worker.runner import InProcess
+from ..worker.runs.executor import Executor
+from ..worker.worker import CONCURRENCY
 from .environment import BlockingEnvironment, Environment
 from .node import node_in_memory
 
@@ -22,11 +25,13 @@ RETENTION = "365d"
 class Harness:
     """A context manager for `async with` and for `with`. `options` are those of `Worker`, such as `queues`.
 
-    Inside of it, the app talks only to the test's node.
+    Inside of it, the app talks only to the test's node. With `replay`, a workflow's function starts again after each
+    step, so one that is not deterministic is blocked in an ordinary test.
     """
 
-    def __init__(self, app: Quorate, **options: Any) -> None:
+    def __init__(self, app: Quorate, *, replay: bool = True, **options: Any) -> None:
         self._app = app
+        self._replay = replay
         self._options = {"grace": 0.0, **options}
 
     async def __aenter__(self) -> Environment:
@@ -43,14 +48,19 @@ class Harness:
     def __exit__(self, *_: object) -> None:
         self._entered.__exit__(None, None, None)
 
+    def _executor(self) -> Executor:
+        return Executor(self._app, replays=self._replay)
+
     @contextlib.asynccontextmanager
     async def _run(self) -> AsyncIterator[Environment]:
         async with contextlib.AsyncExitStack() as stack:
             url = await asyncio.to_thread(stack.enter_context, node_in_memory())
-            for app in {self._app, *(task.app for task in self._app.functions.values())}:
+            apps = {task.app for task in self._app.functions.values()} | {kind.app for kind in self._app.kinds.values()}
+            for app in {self._app, *apps}:
                 await stack.enter_async_context(_connected(app, url))
-            worker = Worker(self._app, **self._options)
-            for queue in worker.queues:
+            runner = InProcess(self._app, self._options.get("concurrency", CONCURRENCY), self._executor())
+            worker = Worker(self._app, **{"runner": runner, **self._options})
+            for queue in (*worker.queues, *worker.kinds):
                 await self._app.queues.configure(queue, retention=RETENTION)
             # The schedules must exist before the test moves the clock.
             await worker.register()

@@ -1,8 +1,8 @@
 """What the supervisor and a child process tell each other: messages on a socket, and a status in shared memory.
 
 ```text
-supervisor ── Run, Stop ──▶ child
-           ◀─ Ready, Ended ──
+supervisor ── Run, Stop, Drain ──▶ child
+           ◀─ Ready, Ended ───────
 ```
 """
 
@@ -15,11 +15,12 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-RUN, STOP, READY, ENDED = "run", "stop", "ready", "ended"
+RUN, STOP, DRAIN, READY, ENDED = "run", "stop", "drain", "ready", "ended"
 """The first item of a message:
 
 - `RUN, number, start_by, is_alone, id, queue, payload, attempt`; numbers count up from 1
 - `STOP, number`
+- `DRAIN, 0`: workflows and actors end their leases soon
 - `READY`
 - `ENDED, number, outcome`; the outcome is a result, the fields of a `Failed`, or `None` if the function did not start
 """

@@ -27,6 +27,7 @@ from . import channel, functions, signals
 from .channel import Frames, Status, frame
 from .functions import Failed, Succeeded
 from .leased import Leased
+from .runs.executor import Executor
 from .threads import Interrupted, Watched
 
 log = logging.getLogger("quorate.worker")
@@ -130,6 +131,7 @@ class Child:
         self._loop = asyncio.new_event_loop()
         self._main_thread = MainThread(self._loop)
         self._threads = futures.ThreadPoolExecutor(threads_max, thread_name_prefix="task")
+        self._executor = Executor(app)
         self._attempts: dict[int, Leased] = {}
         self._is_closed = False
 
@@ -176,6 +178,8 @@ class Child:
         for kind, number, *details in self._frames.feed(received):
             if kind == channel.RUN:
                 self._start(number, *details)
+            elif kind == channel.DRAIN:
+                self._executor.drain()
             elif (task := self._attempts.get(number)) and task.run:
                 task.is_given_back = True
                 task.run.cancel()
@@ -191,6 +195,8 @@ class Child:
         self._status.accept(number)
         if time.monotonic() > start_by:
             return self._report(number, None)
+        if task.is_run:
+            return self._report(number, await self._executor.run(task))
         threads = Watched(self._main_thread if is_alone else self._threads)
         try:
             outcome = await functions.run(self._app.functions, task, threads)

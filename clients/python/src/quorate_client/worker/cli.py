@@ -48,7 +48,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help=f"most tasks that each have a process to themselves; further ones share processes ({ISOLATED_MAX})",
     )
     add("--max-tasks-per-process", type=count, metavar="N", help="replace a process after so many tasks (never)")
-    add("--queues", default="", metavar="A,B", help="queues to serve (all that the app's tasks name)")
+    add("--queues", default="", metavar="A,B", help="queues, workflows and actors to serve (all of the app)")
     add("--name", help="name of this worker in the cluster (host name and process id)")
     add("--lease", type=duration, default="30s", help="time after which others get the tasks if this worker dies (30s)")
     add("--grace", type=duration, default="25s", help="time that running tasks get to finish after SIGTERM (25s)")

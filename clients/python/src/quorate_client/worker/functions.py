@@ -81,7 +81,7 @@ async def run(
         cause = retry.__cause__ or retry.__context__
         return Failed(f"{retry}\nCaused by {describe(cause)}" if cause else str(retry), after=retry.after)
     except Exception as error:
-        return Failed(describe(error), retry=_is_retried(error, task.retry_for))
+        return Failed(describe(error), retry=is_retried(error, task.retry_for))
     return checked(task.name, result, task.parameters.dump_result)
 
 
@@ -90,8 +90,8 @@ def _trace_of(payload: dict[str, Any]) -> dict[str, str]:
     return {name: value for name, value in trace.items() if isinstance(value, str)} if isinstance(trace, dict) else {}
 
 
-def _is_retried(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
-    return isinstance(error, (Retry, *kinds)) or any(_is_retried(member, kinds) for member in members(error))
+def is_retried(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
+    return isinstance(error, (Retry, *kinds)) or any(is_retried(member, kinds) for member in members(error))
 
 
 async def call(function: Callable[[], Any], task: Task[..., Any, Any], threads: futures.Executor) -> Any:

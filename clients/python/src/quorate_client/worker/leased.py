@@ -40,12 +40,19 @@ class Leased:
     """`None` if the node has not said it."""
 
     @property
+    def is_run(self) -> bool:
+        """True for a workflow or an actor. Its `queue` is its kind."""
+        return self.id.startswith(("w:", "a:"))
+
+    @property
     def names_a_function(self) -> bool:
         return isinstance(self.payload, dict) and isinstance(self.payload.get("task"), str)
 
     @property
     def name(self) -> str:
-        """The name of its function."""
+        """The name of its function. That of a run is the beginning of its id, such as `w:fulfil`."""
+        if self.is_run:
+            return self.id[: 2 + len(self.queue)]
         return str(self.payload.get("task")) if isinstance(self.payload, dict) else "unnamed"
 
 
@@ -101,6 +108,11 @@ class Holdings:
         while (room := self.room()) <= 0:
             await self.wait_for_change()
         return room
+
+    async def wait_until_empty(self, timeout: float) -> None:
+        end = time.monotonic() + timeout
+        while self._tasks and (left := end - time.monotonic()) > 0:
+            await self.wait_for_change(left)
 
     def notify(self) -> None:
         """Wakes all that wait."""

@@ -6,6 +6,7 @@ A task runs in one of two kinds of processes:
 - A *shared* process runs many tasks in one event loop. If it dies, each of them starts again in an isolated process,
   in the same attempt. Only a task that dies alone is blamed.
 
+Workflows and actors run in shared processes. After one has died, their kinds run in isolated ones.
 Functions that share memory stay in the first shared processes for as long as those live.
 """
 
@@ -24,7 +25,7 @@ from ..app import Quorate
 from ..errors import QuorateError
 from ..names import find
 from ..task import Task
-from .functions import Failed, Outcome
+from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased
 from .process import STOP_SECONDS, NotStarted, Process, Suspect
@@ -86,7 +87,7 @@ class Pool:
         self._checking = asyncio.create_task(self._check())
 
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
-        function = find(self._app.functions, task.name)
+        function = None if task.is_run else find(self._app.functions, task.name)
         needs_isolation = function is not None and function.isolated is True
         shares = function is not None and function.name in self._sharing
         wants_isolation = not shares and self._wants_isolation(task, function)
@@ -98,12 +99,20 @@ class Pool:
                 wants_isolation = not shares
             elif not isinstance(ending, Suspect):
                 return report(ending)
+            elif task.is_run:
+                # Its journal may have grown since the lease, so it needs a new one.
+                self._crashing.add(task.name)
+                return report(HandedBack(f"its {ending.reason}"))
             elif await self._may_run_twice(task):
                 needs_isolation = True
                 if function is not None:
                     self._crashing.add(function.name)
             else:
                 return report(Failed(f"its {ending.reason}, and the task must not run twice"))
+
+    def drain(self) -> None:
+        for process in self._processes:
+            process.drain()
 
     async def close(self) -> None:
         for process in list(self._processes):
@@ -119,6 +128,8 @@ class Pool:
 
     def _wants_isolation(self, task: Leased, function: Task[..., Any, Any] | None) -> bool:
         """True if the function may have to be killed, or could not start again after the crash of another one."""
+        if task.is_run:
+            return task.name in self._crashing
         return function is not None and (
             not function.is_async
             or function.timeout is not None

@@ -78,6 +78,7 @@ class Process:
         self._tasks_left = float("inf") if tasks_max is None else tasks_max
         self._changed = changed
         self._has_hung_function = False
+        self._is_draining = False
         self._kill_reason: str | None = None
         self._blocked_for = 0.0
         self._sent = 0
@@ -115,6 +116,12 @@ class Process:
             with contextlib.suppress(OSError):
                 self._socket.shutdown(socket.SHUT_WR)
             self._loop.call_later(STOP_SECONDS, self.kill, "did not end")
+
+    def drain(self) -> None:
+        if not self.has_ended:
+            self._is_draining = True
+            if self.is_ready:
+                self._send(frame(channel.DRAIN, 0))
 
     def kill(self, reason: str) -> None:
         self.is_retired = True
@@ -282,6 +289,8 @@ class Process:
         for kind, *details in self._frames.feed(received):
             if kind == channel.READY:
                 self.is_ready = True
+                if self._is_draining:
+                    self.drain()
                 for attempt in self.attempts:
                     self._send_attempt(attempt)
                 self._changed(self)

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import time
-from decimal import Decimal
 from typing import TypedDict, cast
 
 from typing_extensions import NotRequired
 
 from ..errors import ConflictError, QuorateError
-from ..http import Caller, encode
+from ..http import Caller, decode, encode
 from ..spans import span_text, time_left
 from ..types import LeasedTask, TaskInfo
 from .leased import Leased
+from .runs.protocol import HAND_BACK_SECONDS, RunProtocol
 
 ERROR_BYTES_MAX = 8 * 1024
 """Nodes keep this much of an error."""
@@ -40,6 +39,7 @@ class Protocol:
         self._caller = caller
         self._worker = worker
         self.lease_seconds = lease
+        self.runs = RunProtocol(caller, worker, lease)
 
     async def lease(self, queue: str, *, max_tasks: int, wait: float) -> list[Leased]:
         """Waits for a first task.
@@ -56,7 +56,7 @@ class Protocol:
         response = await self._caller.request(
             "POST", f"/v1/queues/{queue}/lease", content=encode(body), wait=wait, queue=queue
         )
-        return [_leased(task, queue, asked_at + self.lease_seconds) for task in _tasks_in(response.content)]
+        return [_leased(task, queue, asked_at + self.lease_seconds) for task in decode(response.content)["tasks"]]
 
     async def complete(self, queue: str, results: list[bytes]) -> list[Completed]:
         """`results` are made by `completion`. A task may be completed again with the same token."""
@@ -73,12 +73,16 @@ class Protocol:
         return await self._change(task, "fail", body)
 
     async def release(self, task: Leased) -> None:
+        if task.is_run:
+            return await self.runs.release(task)
         # The lease is gone if the task was cancelled, or if the answer to an earlier attempt was lost.
         with contextlib.suppress(ConflictError):
             await self._change(task, "release", {"lease_token": task.token})
 
     async def hand_back(self, task: Leased, reason: str) -> None:
         """Releases a task that this worker cannot run. The queue shows the reason, and pauses the task."""
+        if task.is_run:
+            return await self.runs.release(task, pause=HAND_BACK_SECONDS)
         body = {"lease_token": task.token, "reason": _shortened(reason, REASON_BYTES_MAX)}
         try:
             with contextlib.suppress(ConflictError):
@@ -89,6 +93,8 @@ class Protocol:
             await self.release(task)
 
     async def extend(self, task: Leased) -> None:
+        if task.is_run:
+            return await self.runs.extend(task)
         asked_at = time.monotonic()
         body = {"lease_token": task.token, "lease": span_text(self.lease_seconds)}
         await self._change(task, "extend", body, timeout=max(task.until - asked_at, 1.0))
@@ -103,15 +109,6 @@ class Protocol:
 def completion(task: Leased, result: bytes) -> bytes:
     """A completed task as the API reads it. `result` is JSON already."""
     return b'{"id":"%b","lease_token":"%b","result":%b}' % (task.id.encode(), task.token.encode(), result)
-
-
-def _tasks_in(answer: bytes) -> list[LeasedTask]:
-    try:
-        document = json.loads(answer)
-    except ValueError:
-        # `int` refuses more than 4,300 digits. One such payload must not cost the other tasks their attempts.
-        document = json.loads(answer, parse_int=lambda digits: int(Decimal(digits)))
-    return cast("list[LeasedTask]", document["tasks"])
 
 
 def _leased(task: LeasedTask, queue: str, until: float) -> Leased:

@@ -50,7 +50,12 @@ class Reports:
 
     def report(self, task: Leased, outcome: Outcome) -> None:
         task.is_done = True
-        if isinstance(outcome, Succeeded):
+        if task.is_run and isinstance(outcome, Succeeded):
+            # Its own last commit has ended the lease.
+            self._holdings.remove(task)
+        elif task.is_run and isinstance(outcome, Failed):
+            self._start(self._retry(task, outcome))
+        elif isinstance(outcome, Succeeded):
             self._gather(task, outcome.result)
         elif isinstance(outcome, HandedBack):
             # It takes no place from tasks that this worker can run.
@@ -67,8 +72,7 @@ class Reports:
     async def sent(self, timeout: float) -> None:
         """Waits for the reports. If the cluster does not take them in time, the leases run out."""
         end = time.monotonic() + timeout
-        while self._holdings and (left := end - time.monotonic()) > 0:
-            await self._holdings.wait_for_change(left)
+        await self._holdings.wait_until_empty(timeout)
         if self._requests:
             await asyncio.wait(self._requests, timeout=max(end - time.monotonic(), 0.0))
 
@@ -130,6 +134,16 @@ class Reports:
             log.warning("%s failed, but that cannot be reported: %s; its error: %s", task.id, error, failed.error)
         finally:
             self._holdings.remove(task)
+
+    async def _retry(self, run: Leased, failed: Failed) -> None:
+        try:
+            await self._protocol.runs.retry(run, failed.error, failed.after)
+            self._counts.failed += 1
+            log.warning("%s was interrupted in attempt %s: %s", run.id, run.attempt, failed.error)
+        except QuorateError as error:
+            log.warning("%s failed, but that cannot be reported: %s; its error: %s", run.id, error, failed.error)
+        finally:
+            self._holdings.remove(run)
 
     async def _release(self, task: Leased) -> None:
         try:

@@ -10,6 +10,7 @@ from ..app import Quorate
 from . import functions, signals
 from .functions import Outcome
 from .leased import Leased
+from .runs.executor import Executor
 from .threads import Watched
 
 
@@ -25,6 +26,9 @@ class Runner(Protocol):
         A first cancellation stops the function. A second one does not wait for that.
         """
 
+    def drain(self) -> None:
+        """Has workflows and actors end their leases after the steps and messages that are running."""
+
     async def close(self) -> None: ...
 
 
@@ -33,19 +37,26 @@ class InProcess:
 
     shares_loop = True
 
-    def __init__(self, app: Quorate, concurrency: int) -> None:
+    def __init__(self, app: Quorate, concurrency: int, executor: Executor | None = None) -> None:
         self._app = app
+        self._executor = executor or Executor(app)
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="task")
 
     async def start(self) -> None:
         signals.reset_in_forks()
 
     async def run(self, task: Leased, report: Callable[[Outcome], None]) -> None:
+        if task.is_run:
+            return report(await self._executor.run(task))
         threads = Watched(self._threads)
         try:
             report(await functions.run(self._app.functions, task, threads))
         finally:
             await threads.free()
 
+    def drain(self) -> None:
+        self._executor.drain()
+
     async def close(self) -> None:
+        self._executor.close()
         self._threads.shutdown(wait=False, cancel_futures=True)

@@ -17,7 +17,7 @@ import logging
 import os
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Coroutine, Sequence
 from typing import Any
 
 from ..app import Quorate
@@ -31,8 +31,11 @@ from .protocol import Protocol
 from .reports import Reports
 from .reports import several as several
 from .runner import InProcess, Runner
+from .runs.executor import attempts_max, refusal
 
 log = logging.getLogger("quorate.worker")
+
+CONCURRENCY = 16
 
 WAIT = 5.0
 """Time for which an idle worker waits for a task before it asks again. It notices a frozen node only after that."""
@@ -56,8 +59,9 @@ UNKNOWN_PAUSE = 0.1
 class Worker:
     """Runs the tasks of an app, `concurrency` at a time.
 
-    Without `queues` it serves all queues that the app's tasks name. `lease` is the time after which another worker gets
-    a task if this one dies. `grace` is the time that running tasks get when the worker stops.
+    Without `queues` it serves all queues that the app's tasks name, and all its workflows and actors. `queues` may name
+    those, too. `lease` is the time after which another worker gets a task if this one dies. `grace` is the time that
+    running tasks get when the worker stops.
 
     By default the functions run in this process: in the present event loop, or in threads. `quorate-worker` passes a
     `runner` with child processes, which also survives crashes.
@@ -68,15 +72,18 @@ class Worker:
         app: Quorate,
         *,
         queues: Sequence[str] = (),
-        concurrency: int = 16,
+        concurrency: int = CONCURRENCY,
         name: str | None = None,
         lease: float = 30.0,
         grace: float = 25.0,
         runner: Runner | None = None,
     ) -> None:
         self.app = app
-        self.queues = sorted(set(queues) or app.declared_queues())
-        if not self.queues:
+        self.kinds = sorted(lane for lane, kind in app.kinds.items() if not queues or {lane, kind.name} & set(queues))
+        """The workflows and actors that it serves, each lane by itself."""
+        only_kinds = {name for lane in self.kinds for name in (lane, app.kinds[lane].name)} - app.declared_queues()
+        self.queues = sorted(set(queues) - only_kinds if queues else app.declared_queues())
+        if not self.queues and not self.kinds:
             raise ValueError("the app has no tasks; import the modules that declare them, or name the queues")
         self.concurrency = concurrency
         self.name = name or f"{socket.gethostname()}-{os.getpid()}"
@@ -103,9 +110,10 @@ class Worker:
         """Runs tasks until `stop` is called."""
         await self.register()
         await self._runner.start()
-        log.info("%s serves %s, %s tasks at a time", self.name, ", ".join(self.queues), self.concurrency)
+        log.info("%s serves %s, %s tasks at a time", self.name, ", ".join(self.queues + self.kinds), self.concurrency)
         leases = Leases(self._protocol, self._holdings, self._lost)
         leasing = [asyncio.create_task(self._lease(queue)) for queue in self.queues]
+        leasing += [asyncio.create_task(self._lease(kind, of_runs=True)) for kind in self.kinds]
         leasing.append(asyncio.create_task(self._release_overdue()))
         leasing += [asyncio.create_task(consumer.watch()) for consumer in served_by(self.app, self.queues)]
         extending = asyncio.create_task(leases.keep_in_thread() if self._runner.shares_loop else leases.keep())
@@ -125,6 +133,10 @@ class Worker:
             await self._runner.close()
         log.info("%s stopped: %s tasks are done, %s attempts failed", self.name, self.done, self.failed)
 
+    async def wait_until_idle(self, timeout: float) -> None:
+        """Returns when the worker holds no lease, or after `timeout` seconds."""
+        await self._holdings.wait_until_empty(timeout)
+
     async def register(self) -> None:
         """Puts the rates and schedules that the app declares into the cluster. `run` begins with this."""
         for queue, rate in self.app.rates.items():
@@ -142,10 +154,12 @@ class Worker:
                 task.cancel()
             await asyncio.wait(tasks, timeout=0.5)
 
-    async def _lease(self, queue: str) -> None:
-        """Leases tasks of one queue when there is room for them."""
+    async def _lease(self, queue: str, *, of_runs: bool = False) -> None:
+        """Leases tasks of one queue, or runs of one kind, when there is room for them."""
+        lease = functools.partial(self._protocol.runs.lease if of_runs else self._protocol.lease, queue)
+        is_only = len(self.queues) + len(self.kinds) == 1
         # If the worker is killed, a task that it has leased in advance loses an attempt. For some it is the last one.
-        may_repeat = all(
+        may_repeat = of_runs or all(
             task.options.get("retries") != 0 for task in self.app.functions.values() if task.queue == queue
         )
         in_advance, has_more = may_repeat, False
@@ -153,10 +167,10 @@ class Worker:
             while (room := self._room(in_advance)) <= 0:
                 await self._holdings.wait_for_change()
             # While it waits for one queue, the room may be needed for another.
-            max_tasks = room if has_more or len(self.queues) == 1 else 1
-            wait = BUSY_WAIT if has_more and len(self.queues) > 1 else WAIT
+            max_tasks = room if has_more or is_only else 1
+            wait = BUSY_WAIT if has_more and not is_only else WAIT
             try:
-                tasks = await self._ask(queue, max_tasks, wait, is_busy=has_more)
+                tasks = await self._ask(lease(max_tasks=max_tasks, wait=wait), is_busy=has_more)
             except (QuorateError, ValueError, RecursionError) as error:
                 log.warning("no tasks of `%s` can be leased: %s", queue, error)
                 await asyncio.sleep(1.0)
@@ -165,14 +179,15 @@ class Worker:
             if tasks:
                 in_advance = may_repeat and all(task.attempt != task.attempts_max for task in tasks)
             known = [task for task in tasks if self._admit(task)]
-            self._reports.expect(known)
+            if not of_runs:
+                self._reports.expect(known)
             self._start_waiting()
             if tasks and not known:
                 await asyncio.sleep(UNKNOWN_PAUSE)
 
-    async def _ask(self, queue: str, max_tasks: int, wait: float, *, is_busy: bool) -> list[Leased]:
+    async def _ask(self, lease: Coroutine[Any, Any, list[Leased]], *, is_busy: bool) -> list[Leased]:
         """When the worker stops, the answer of a busy queue may be on its way. Its tasks must not lose an attempt."""
-        request = asyncio.create_task(self._protocol.lease(queue, max_tasks=max_tasks, wait=wait))
+        request = asyncio.create_task(lease)
         try:
             await asyncio.wait([request])
         except asyncio.CancelledError:
@@ -197,6 +212,11 @@ class Worker:
             # A worker with other code may have it.
             self._reports.report(task, HandedBack(f"the worker {self.name} has no task `{task.name}`"))
             return False
+        if task.is_run:
+            if reason := refusal(self.app, task):
+                self._reports.report(task, HandedBack(reason))
+                return False
+            task.attempts_max = attempts_max(self.app, task)
         self._holdings.add(task)
         self._waiting.append((task, time.monotonic() + START_SECONDS))
         return True
@@ -255,6 +275,7 @@ class Worker:
         """Releases the tasks that have not started. The others fail if they are not done after the grace period."""
         while self._waiting:
             self._release_first()
+        self._runner.drain()
         if self._running:
             log.info(
                 "%s stops when its %s tasks are done, at the latest in %s s", self.name, len(self._running), self.grace

@@ -1,0 +1,77 @@
+"""`replay` checks the code of a workflow against a recorded journal. It needs no node, and runs no step."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timezone
+from typing import Any
+
+from ..runs import lifecycle
+from ..runs.definition import WorkflowDef
+from ..runs.journal import Journal
+from ..runs.playback import Playback
+from ..runs.types import Entry, Origin
+
+PATIENCE_SECONDS = 0.1
+"""Time that a function gets to ask for the rest of the journal, once it seems to wait."""
+
+
+class ReplayError(AssertionError):
+    """A run with this journal would be blocked by today's code."""
+
+
+async def replay(
+    workflow: WorkflowDef[..., Any], journal: Sequence[Entry] | Mapping[str, Any], *, key: str | None = None
+) -> None:
+    """Raises `ReplayError` if the code does not fit the journal, which may be that of a run that has not ended.
+
+    `journal` is the result of `handle.journal()`, also after it was stored as JSON, or the answer of `GET …/journal`.
+    That answer lacks the `key`, so pass it if the code reads `ctx.key`.
+    """
+    if isinstance(journal, Mapping) and journal.get("has_more"):
+        raise ValueError("this is only a page of the journal; join the `data` of all pages")
+    entries: Sequence[Entry] = journal["data"] if isinstance(journal, Mapping) else journal
+    if not entries:
+        return
+    origin = _origin(workflow, journal if isinstance(journal, Mapping) else entries[0].get("run", {}), key)
+    changed = asyncio.Event()
+    playback = Playback(Journal(entries), changed.set, lambda: datetime.now(timezone.utc))
+    main = lifecycle.begin(workflow, playback, origin)
+    try:
+        await _play(playback, changed)
+        ending = main.result() if main.done() else None
+        if playback.mismatch is not None:
+            raise ReplayError(playback.mismatch)
+        if ending is not None and ending.kind == "bug":
+            raise ReplayError(f"the code raises {ending.value!r}") from ending.value
+        waits = ", ".join(f"`{name}`" for name in playback.unresolved)
+        if reason := lifecycle.left_over(playback, place="has ended" if ending else f"waits for {waits}"):
+            raise ReplayError(reason)
+    finally:
+        playback.close()
+        await asyncio.wait([main], timeout=PATIENCE_SECONDS)
+
+
+def _origin(workflow: WorkflowDef[..., Any], known: Mapping[str, Any], key: str | None) -> Origin:
+    key = key or known.get("key", "replay")
+    origin = Origin(key=key, input=known.get("input"), code_version=known.get("code_version"))
+    try:
+        workflow.load_input(origin["input"])
+    except TypeError as error:
+        if "input" not in known:
+            raise ValueError("the journal lacks the run's input; use `handle.journal()`, or the whole page") from error
+        raise ReplayError(f"the input does not fit `{workflow.name}`: {error}") from error
+    return origin
+
+
+async def _play(playback: Playback, changed: asyncio.Event) -> None:
+    while True:
+        await playback.catch_up()
+        if playback.mismatch is not None or not playback.unasked:
+            return
+        changed.clear()
+        try:
+            await asyncio.wait_for(changed.wait(), PATIENCE_SECONDS)
+        except asyncio.TimeoutError:
+            return

@@ -1,0 +1,65 @@
+"""Runs one attempt of a step, and turns its outcome into the fields of an op."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import json
+import logging
+from concurrent import futures
+from typing import Any, NamedTuple
+
+from ... import tracing
+from ...errors import Retry
+from ...running import RunningTask, running
+from ...runs.errors import Fail
+from ...runs.steps import RunningStep, Step, running_step
+from ...spans import span_text
+from .. import functions
+from .commits import shortened
+
+log = logging.getLogger("quorate.worker")
+
+
+class Attempted(NamedTuple):
+    fields: dict[str, Any]
+    blocks: bool = False
+    """True after the last attempt of an `on_failure` function. Its entry stays open, so `resume` tries it again."""
+
+
+async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.Executor) -> Attempted:
+    """Needs an asyncio task of its own."""
+    task, args, kwargs = step.task, step.args, step.kwargs
+    as_task = RunningTask(
+        current.idempotency_key, task.name, kind, current.attempt, args, kwargs, tracing.current_context()
+    )
+    running.set(as_task)
+    running_step.set(current)
+    try:
+        with tracing.span_of(as_task):
+            result = await functions.call(functools.partial(task.function, *args, **kwargs), task, threads)
+    except asyncio.CancelledError:
+        # If the worker has cancelled it, nobody records this.
+        return _failed(step, "the function was cancelled from within", step.pause_after(current.attempt))
+    except Exception as error:
+        text = functions.describe(error)
+        log.warning("%s of %s failed in attempt %s: %s", current.name, current.run_id, current.attempt, text)
+        return _failed(step, text, _pause(step, error, current.attempt))
+    outcome = functions.checked(task.name, result, task.parameters.dump_result)
+    if isinstance(outcome, functions.Succeeded):
+        return Attempted({"value": json.loads(outcome.result)})
+    # Nobody reads the result of an `on_failure` function.
+    return Attempted({"value": None}) if step.is_compensation else _failed(step, outcome.error, None)
+
+
+def _pause(step: Step, error: Exception, number: int) -> float | None:
+    if isinstance(error, Fail) or not functions.is_retried(error, step.task.retry_for):
+        return None
+    pause = step.pause_after(number)
+    return error.after if pause is not None and isinstance(error, Retry) and error.after is not None else pause
+
+
+def _failed(step: Step, error: str, pause: float | None) -> Attempted:
+    if pause is None and not step.is_compensation:
+        return Attempted({"error": shortened(error)})
+    return Attempted({"error": shortened(error), "retry_in": span_text(pause or 0.0)}, blocks=pause is None)

@@ -1,0 +1,99 @@
+"""Sends the commits of leased runs. Those of one kind share requests."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import Any
+
+from ...batches import Batches
+from ...errors import InvalidRequestError, UnavailableError
+from ...http import Caller, decode, encode
+from ...retries import Retries
+from ..leased import Leased
+
+Answer = dict[str, Any]
+
+OPS_BYTES_MAX = 320 * 1024
+"""A commit has at most 512 KiB. The rest is for a state or a result."""
+
+OPS_MAX = 500
+
+ERROR_BYTES_MAX = 8 * 1024
+
+LOST = frozenset({"lease-lost", "not-found", "journal-full"})
+REFUSED = frozenset({"conflict", "validation-failed", "payload-too-large", "decision-too-large"})
+
+
+class LeaseLostError(Exception):
+    """The run has ended or is blocked, or another worker has it. The commit was not recorded."""
+
+
+class RefusedError(Exception):
+    """The cluster will never take this commit. The lease goes on."""
+
+
+class Commits:
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+        self._batches = Batches[Answer](lambda kind, commits: post(caller, kind, commits))
+
+    async def send(self, kind: str, commit: dict[str, Any]) -> Answer:
+        """Repeats the commit while its shard is unavailable. The cluster takes each number once."""
+        content = encode(commit)
+        retries = Retries(deadline=time.monotonic() + self._caller.timeout, nodes=1)
+        while True:
+            try:
+                answer = await self._batches.add(kind, content)
+            except InvalidRequestError as error:
+                raise RefusedError(f"{error.detail} {error.problem.get('errors', '')}".strip()) from error
+            if "code" not in answer:
+                return answer
+            if answer["code"] in LOST:
+                raise LeaseLostError(f"{answer['code']}: {answer.get('detail')}")
+            if answer["code"] in REFUSED:
+                raise RefusedError(answer.get("detail") or answer["code"])
+            unavailable = UnavailableError(503, answer)
+            if (pause := retries.pause(unavailable, time.monotonic())) is None:
+                raise unavailable
+            await asyncio.sleep(pause)
+
+
+class Lease:
+    """Numbers the commits of one lease."""
+
+    def __init__(self, commits: Commits, run: Leased, code_version: int) -> None:
+        self._commits = commits
+        self._kind = run.queue
+        self._fields = {"id": run.id, "lease_token": run.payload["lease_token"], "code_version": code_version}
+        self._number = 1
+        self._seen = run.payload["seen"]
+
+    async def commit(self, ops: list[dict[str, Any]], then: Any, **more: Any) -> Answer:
+        commit = {**self._fields, "number": self._number, "seen": self._seen, "ops": ops, "then": then, **more}
+        answer = await self._commits.send(self._kind, commit)
+        self._number += 1
+        self._seen = answer["seen"]
+        return answer
+
+
+async def post(caller: Caller, kind: str, commits: list[bytes], timeout: float | None = None) -> list[Answer]:
+    content = b'{"commits":[' + b",".join(commits) + b"]}"
+    response = await caller.request("POST", "/v1/runs/commit", content=content, timeout=timeout, queue=kind)
+    answers: list[Answer] = decode(response.content)["results"]
+    return answers
+
+
+def fitting(ops: list[dict[str, Any]]) -> int:
+    """The number of ops that fit into one commit."""
+    size = 0
+    for count, op in enumerate(ops[:OPS_MAX] if len(ops) > 1 else ()):
+        size += len(encode(op))
+        if size > OPS_BYTES_MAX and count:
+            return count
+    return min(len(ops), OPS_MAX)
+
+
+def shortened(error: str) -> str:
+    """A file name in an error may be invalid Unicode."""
+    return error.encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore")

@@ -1,0 +1,55 @@
+"""Converts between what a workflow has done and what the cluster records."""
+
+from __future__ import annotations
+
+import json
+import logging
+from typing import Any, cast
+
+from ... import tracing
+from ...runs.definition import WorkflowDef
+from ...runs.lifecycle import Ending
+from ...runs.types import Entry
+from ..functions import Succeeded, checked, describe
+from ..leased import Leased
+from .commits import shortened
+
+log = logging.getLogger("quorate.worker")
+
+
+def entry_of(op: dict[str, Any], before: Entry | None) -> Entry:
+    """The entry that an op has become, without its times. The answer to a commit does not repeat it."""
+    entry: dict[str, Any] = {
+        field: op[field] for field in ("name", "position", "hash", "value", "error") if field in op
+    }
+    entry |= {"type": op["op"], "status": _status(op), "attempts": (before["attempts"] if before else 0) + 1}
+    return cast(Entry, entry | {"retry_at": "later"} if "retry_in" in op else entry)
+
+
+def _status(op: dict[str, Any]) -> str:
+    if op.get("cancelled"):
+        return "cancelled"
+    if op["op"] == "wait" or "retry_in" in op or (op["op"] == "child" and not op.get("detach")):
+        return "open"
+    return "failed" if "error" in op else "done"
+
+
+def then_of(definition: WorkflowDef[..., Any], run: Leased, ending: Ending) -> Any:
+    """The `then` of the last commit."""
+    if ending.kind == "succeed":
+        result = checked(definition.name, ending.value, definition.parameters.dump_result)
+        if isinstance(result, Succeeded):
+            return {"succeed": json.loads(result.result)}
+        return _retry(run, result.error)
+    if ending.kind == "restart":
+        return {"restart": ending.value}
+    if ending.kind == "cancelled":
+        return "cancelled"
+    tracing.mark_failed(ending.value)
+    error = shortened(describe(ending.value))
+    return {"fail": error} if ending.kind == "fail" else _retry(run, error)
+
+
+def _retry(run: Leased, error: str) -> Any:
+    log.warning("%s failed in attempt %s: %s", run.id, run.attempt, error)
+    return {"retry": {"error": error}}

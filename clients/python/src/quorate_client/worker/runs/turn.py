@@ -1,0 +1,150 @@
+"""`Turn`: one lease of an actor. It runs the methods for the next messages, and commits once."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import json
+import logging
+import time
+from concurrent import futures
+from dataclasses import dataclass, field
+from typing import Any
+
+from ... import tracing
+from ...http import encode
+from ...running import RunningTask, running
+from ...runs.actor import Effects
+from ...runs.actor_class import ActorDef, Method, in_turn
+from ...runs.errors import Reject
+from ...runs.journal import time_of
+from ...runs.values import check_size
+from .. import functions
+from ..leased import Leased
+from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened
+
+log = logging.getLogger("quorate.worker")
+
+STATE_BYTES_MAX = 128 * 1024
+
+REPLIES_BYTES_MAX = 64 * 1024
+"""A turn ends at this size of its replies. The cluster keeps 128 KiB of them, and callers must still find theirs."""
+
+TURN_SECONDS = 0.1
+"""A turn takes no further message after this time, so that slow methods do not hold back the replies before them."""
+
+
+@dataclass
+class Handled:
+    """One message that has run."""
+
+    message: dict[str, Any]
+    reply: dict[str, Any]
+    state: bytes | None
+    """The state after it. `None` while no message of the turn has succeeded."""
+    effects: Effects = field(default_factory=Effects)
+
+
+class Turn:
+    def __init__(self, definition: ActorDef, run: Leased, lease: Lease, threads: futures.Executor) -> None:
+        self._definition = definition
+        self._run = run
+        self._lease = lease
+        self._threads = threads
+        self._now = time_of(run.payload["now"])
+        self._stored = encode(run.payload["state"])
+        self._is_draining = False
+
+    def drain(self) -> None:
+        self._is_draining = True
+
+    async def run(self) -> None:
+        in_turn.set(True)
+        handled, error = await self._handle_all()
+        while True:
+            try:
+                return await self._commit(handled, error)
+            except RefusedError as refused:
+                if not handled:
+                    raise RuntimeError(f"the cluster has refused the commit: {refused}") from refused
+                # Later turns find the message that is at fault. It is then the first one.
+                error = f"the cluster has refused the turn: {refused}" if len(handled) == 1 else None
+                handled = handled[: len(handled) // 2]
+
+    async def _handle_all(self) -> tuple[list[Handled], str | None]:
+        """Returns the messages that have run, and the error of the next one."""
+        handled: list[Handled] = []
+        end, ops, ops_bytes, replies_bytes = time.monotonic() + TURN_SECONDS, 0, 0, 0
+        # A message that ends its process takes the whole turn along. So after a failure, each one has its own turn.
+        for message in self._run.payload["messages"][: 1 if self._run.attempt > 1 else None]:
+            try:
+                one = await self._handle(message, handled[-1].state if handled else None)
+            except (Exception, asyncio.CancelledError) as error:
+                if self._run.is_given_back:
+                    raise
+                return handled, functions.describe(error)
+            handled.append(one)
+            ops += len(one.effects.ops)
+            ops_bytes += len(encode(one.effects.ops))
+            replies_bytes += len(encode(one.reply))
+            is_full = ops > OPS_MAX / 2 or ops_bytes > OPS_BYTES_MAX / 2 or replies_bytes > REPLIES_BYTES_MAX
+            if is_full or one.effects.deletes or self._is_draining or time.monotonic() > end:
+                break
+        return handled, None
+
+    async def _handle(self, message: dict[str, Any], state: bytes | None) -> Handled:
+        definition, run = self._definition, self._run
+        try:
+            method, args, kwargs = self._read(message)
+            version = run.payload["code_version"] if state is None else definition.version
+            key, stored = run.id.split(":", 2)[2], json.loads(state or self._stored)
+            actor = definition.instance(key, stored, version, now=self._now, message_id=message["id"])
+            trace = {"traceparent": message["traceparent"]} if message.get("traceparent") else {}
+            current = RunningTask(message["id"], method.task.name, run.queue, run.attempt, args, kwargs, trace)
+            running.set(current)
+            with tracing.span_of(current):
+                call = functools.partial(method.task.function, actor, *args, **kwargs)
+                result = await functions.call(call, method.task, self._threads)
+        except Reject as reject:
+            return Handled(message, {"number": message["number"], "error": shortened(str(reject))}, state)
+        result = json.loads(encode(method.parameters.dump_result(result)))
+        check_size(f"the reply of `{method.task.name}`", result)
+        changed = encode(definition.codec.dump(actor.state))
+        if len(changed) > STATE_BYTES_MAX:
+            raise ValueError(f"the state has {len(changed)} bytes of JSON; the limit is {STATE_BYTES_MAX}")
+        return Handled(message, {"number": message["number"], "result": result}, changed, actor._effects)
+
+    def _read(self, message: dict[str, Any]) -> tuple[Method, list[Any], dict[str, Any]]:
+        """Rejects a message that no attempt could run, so that a wrong call does not block the actor."""
+        methods, name = self._definition.methods, message["method"]
+        args, kwargs = message.get("args") or [], message.get("kwargs") or {}
+        try:
+            if name not in methods:
+                raise TypeError(f"there is no such method, only {', '.join(methods)}")
+            methods[name].parameters.check(args, kwargs)
+            return methods[name], *methods[name].parameters.load(args, kwargs)
+        except TypeError as error:
+            reason = f"the message `{name}` does not fit `{self._definition.name}`: {error}"
+            log.warning("%s rejects a message: %s", self._run.id, reason)
+            raise Reject(reason) from error
+
+    async def _commit(self, handled: list[Handled], error: str | None) -> None:
+        then: Any = "delete" if handled and handled[-1].effects.deletes else "park"
+        if error is not None:
+            log.warning("%s failed in attempt %s: %s", self._run.id, self._run.attempt, error)
+            then = {"retry": {"error": shortened(error), "attempts_max": self._definition.retries + 1}}
+        ops = [self._turn(handled), *(op for one in handled for op in one.effects.ops)] if handled else []
+        # A commit has one trace for its sends.
+        traced = (one.message for one in handled if one.effects.ops and one.message.get("traceparent"))
+        trace = next(({"traceparent": message["traceparent"]} for message in traced), {})
+        await self._lease.commit(ops, then, **trace)
+
+    def _turn(self, handled: list[Handled]) -> dict[str, Any]:
+        last, definition = handled[-1], self._definition
+        turn = {"op": "turn", "through": last.message["number"], "replies": [one.reply for one in handled]}
+        is_stored = last.state == self._stored and self._run.payload["code_version"] == definition.version
+        if last.state is not None and not is_stored:
+            turn["state"] = json.loads(last.state)
+        if definition.expires is not None:
+            turn["expires"] = definition.expires
+        return turn

@@ -1,0 +1,132 @@
+//! Reads the values of entries and messages from the events of a run.
+
+use super::{Runs, lease::MESSAGE_OVERHEAD_BYTES, render};
+use crate::{
+    json::JsonText,
+    runs::{
+        Run,
+        journal::Entry,
+        limits::{ANSWER_BYTES_MAX, TURN_MESSAGES_MAX},
+        mailbox::Actor,
+        messages::{Event, Fact},
+        view::leased::{EntryView, MessageView},
+    },
+};
+use quorate_runtime::cluster::{Consistency, Recorded, Unavailable};
+use serde::{Deserialize, Serialize};
+use std::{collections::HashMap, sync::Arc};
+
+/// Wanted events that are at most this far apart are read together.
+const GAP_MAX: u64 = 4;
+/// Maximum number of events that are read at once for an inbox.
+const INBOX_STEP: usize = 32;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum JournalPage {
+    NoWorkflow,
+    /// The journal has no entry with the name after which the page should begin.
+    NoEntry,
+    Page {
+        entries: Vec<JsonText>,
+        has_more: bool,
+        input: Option<JsonText>,
+        code_version: Option<u32>,
+    },
+}
+
+/// The first entries that fit into `room`. It takes their size from `room`.
+pub(super) fn fitting<'a>(entries: &'a [Entry], room: &mut usize) -> &'a [Entry] {
+    let mut count = 0;
+    while let Some(left) = entries.get(count).and_then(|entry| room.checked_sub(entry.shown_bytes())) {
+        (*room, count) = (left, count + 1);
+    }
+    &entries[..count]
+}
+
+impl Runs {
+    pub(super) async fn journal(
+        &self,
+        id: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<JournalPage, Unavailable> {
+        let state = self.dispatcher.cluster()?.entity::<Run>(id).state(Consistency::Linearizable).await?.state;
+        let Some(workflow) = &state.workflow else { return Ok(JournalPage::NoWorkflow) };
+        let first = match after.map(|name| workflow.index_of(name)) {
+            None => 0,
+            Some(Some(index)) => index + 1,
+            Some(None) => return Ok(JournalPage::NoEntry),
+        };
+        let input = workflow.input.clone().filter(|_| after.is_none()).map(JsonText::from_checked);
+        let (rest, mut room) = (&workflow.entries[first..], ANSWER_BYTES_MAX - input.as_ref().map_or(0, JsonText::len));
+        let page = fitting(&rest[..limit.min(rest.len())], &mut room);
+        // The workflow was deleted or restarted during the read, so it had no entries at some moment.
+        let (entries, has_more) =
+            self.entries(id, page).await?.map_or((Vec::new(), false), |views| (views, page.len() < rest.len()));
+        let entries = entries.iter().map(render).collect::<Result<_, _>>()?;
+        Ok(JournalPage::Page { entries, has_more, input, code_version: state.code_version })
+    }
+
+    /// The entries with their values. `None` if the events are gone.
+    pub(super) async fn entries(&self, id: &str, entries: &[Entry]) -> Result<Option<Vec<EntryView>>, Unavailable> {
+        let mut sequences: Vec<u64> = entries.iter().filter_map(|entry| Some(entry.stored?.sequence)).collect();
+        sequences.sort_unstable();
+        let near = sequences.chunk_by(|one, next| next - one <= GAP_MAX);
+        let ranges: Vec<(u64, u64)> = near.map(|near| (near[0], near[near.len() - 1])).collect();
+        let mut values: HashMap<u64, Arc<str>> = HashMap::new();
+        for (mut first, last) in ranges {
+            while first <= last {
+                let events = self.events(id, first, usize::try_from(last - first + 1).unwrap_or(usize::MAX)).await?;
+                let Some(read_to) = events.last().map(|recorded| recorded.sequence) else { return Ok(None) };
+                values.extend(
+                    events.iter().filter_map(|found| Some((found.sequence, found.event.fact.value()?.clone()))),
+                );
+                first = read_to + 1;
+            }
+        }
+        let view = |entry: &Entry| match entry.stored {
+            Some(stored) => Some(EntryView::of(entry, Some(values.get(&stored.sequence)?))),
+            None => Some(EntryView::of(entry, None)),
+        };
+        Ok(entries.iter().map(view).collect())
+    }
+
+    /// The first waiting messages that fit into `room`, and at least one, unless the events are gone.
+    pub(super) async fn messages(
+        &self,
+        id: &str,
+        actor: &Actor,
+        room: &mut usize,
+    ) -> Result<Vec<MessageView>, Unavailable> {
+        let Some(mark) = actor.marks.front() else { return Ok(Vec::new()) };
+        let (last, mut from) = (actor.received.min(actor.done + TURN_MESSAGES_MAX as u64), mark.sequence);
+        let (mut next, mut messages) = (actor.done + 1, Vec::new());
+        while next <= last {
+            // Other events may be between the messages.
+            let step =
+                if from == mark.sequence { usize::try_from(last - mark.number + 1).unwrap_or(1) } else { INBOX_STEP };
+            let events = self.events(id, from, step.min(INBOX_STEP)).await?;
+            let Some(read_to) = events.last().map(|recorded| recorded.sequence) else { break };
+            for recorded in &events {
+                let Fact::Received { message, number, id: random, .. } = &recorded.event.fact else { continue };
+                let bytes = message.bytes() + MESSAGE_OVERHEAD_BYTES;
+                if *number < next {
+                    continue;
+                }
+                if *number > next.min(last) || (bytes > *room && !messages.is_empty()) {
+                    return Ok(messages);
+                }
+                (*room, next) = (room.saturating_sub(bytes), next + 1);
+                messages.push(MessageView::of(message, *number, *random));
+            }
+            from = read_to + 1;
+        }
+        Ok(messages)
+    }
+
+    /// Up to `limit` events from number `first` on. This replica has applied the state that points to them.
+    async fn events(&self, id: &str, first: u64, limit: usize) -> Result<Vec<Recorded<Event>>, Unavailable> {
+        let run = self.dispatcher.cluster()?.entity::<Run>(id);
+        Box::pin(run.history(first - 1, limit, Consistency::Local)).await
+    }
+}

@@ -1,0 +1,180 @@
+//! Leases runs to workers.
+//!
+//! No answer is stored for an idempotency key, which would cost a log entry. A lease names its request instead, so a
+//! repeated request finds the leases that no worker has used yet.
+
+use super::{Runs, render};
+use crate::{
+    dispatcher::{LeaseRequest, Refused, keyed_lease::Once, leasable::Leasable, open_queue::Seen, running::SeenLease},
+    json::JsonText,
+    queues::Settings,
+    runs::{
+        Run, id,
+        journal::Entry,
+        limits::{ANSWER_BYTES_MAX, STATE_BYTES_MAX, TURN_MESSAGES_MAX, VALUE_BYTES_MAX},
+        messages::{Command, Reply},
+        state::{Phase, State},
+        view::leased,
+    },
+    tasks::{Lease, token},
+};
+use quorate_entity::Retry;
+use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The size of a leased run without its values, at most.
+const RUN_OVERHEAD_BYTES: usize = 768;
+/// The same for a message.
+pub(super) const MESSAGE_OVERHEAD_BYTES: usize = 256;
+/// The room that a run is sure to get for its journal or its messages.
+const SHARE_BYTES: usize = VALUE_BYTES_MAX + 1024;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LeasedRun {
+    pub id: String,
+    pub token: u64,
+    /// A [`leased::LeasedRun`].
+    pub json: JsonText,
+}
+
+impl Leasable for Run {
+    /// With it, the offers of an answer stay within [`ANSWER_BYTES_MAX`].
+    const OFFER_BYTES_MAX: usize =
+        RUN_OVERHEAD_BYTES + STATE_BYTES_MAX + SHARE_BYTES + ((512 << 10) - ANSWER_BYTES_MAX);
+    type Leased = (Arc<str>, Lease);
+
+    fn queue_of(id: &str) -> Option<&str> {
+        id::parse(id).map(|(_, kind, _)| kind)
+    }
+
+    fn seen(_: &str, state: &State) -> Seen {
+        let lease = state.running().map(|held| SeenLease {
+            request: held.request.unwrap_or(0),
+            until_ms: held.lease.until_ms,
+            key: None,
+            worker: held.lease.worker.as_str().into(),
+            updated_at_ms: state.updated_at_ms,
+        });
+        Seen { ready: state.ready_place(), lease, due: state.due_at_ms(), ..Seen::default() }
+    }
+
+    fn offer(state: &State, _: u64, _: u64) -> Option<(usize, Option<Arc<str>>)> {
+        Some((fixed_bytes(state) + share_bytes(state), None))
+    }
+
+    fn lease_command(_: &Cluster, request: &LeaseRequest, settings: &Settings) -> Command {
+        Command::Lease {
+            worker: request.worker.clone(),
+            lease_ms: request.lease_ms.unwrap_or(settings.lease_ms()),
+            request: request.idempotency.as_ref().map(token::request),
+            retention_ms: settings.policy(Retry::BUILT_IN).retention_ms,
+        }
+    }
+
+    fn leased(_: &OwnedShard, id: &Arc<str>, reply: Reply) -> Result<Option<Self::Leased>, Unavailable> {
+        match reply {
+            Reply::Leased(lease) => Ok(Some((id.clone(), lease))),
+            _ => Ok(None),
+        }
+    }
+
+    fn count_leases(count: u64) {
+        metrics::counter!("quorate_run_leases_total").increment(count);
+    }
+
+    fn wake_commands(shard: &OwnedShard, ids: &[Arc<str>]) -> Vec<Command> {
+        vec![Command::Wake { resumed_at_ms: shard.resumed_at_ms() }; ids.len()]
+    }
+
+    fn has_ended(state: &State) -> bool {
+        matches!(state.phase, Phase::Ended { .. } | Phase::Deleted { .. })
+    }
+}
+
+impl Runs {
+    pub(super) async fn lease(&self, request: &LeaseRequest) -> Result<Vec<LeasedRun>, Refused> {
+        let (leases, _) = self.dispatcher.wait_for_leases(request, |_| self.try_lease(request)).await?;
+        let mut runs = Vec::with_capacity(leases.len());
+        for (id, lease) in leases {
+            // It may have been cancelled or deleted since.
+            let is_held = |state: &&State| state.running().is_some_and(|held| held.lease.token == lease.token);
+            let state = self.shard().look::<Run, _>(&id, |state| Some(state).filter(is_held).cloned())?.flatten();
+            runs.extend(state.map(|state| (id, lease, state)));
+        }
+        let reserved: usize = runs.iter().map(|(.., state)| fixed_bytes(state) + share_bytes(state)).sum();
+        let (mut spare, mut leased) = (ANSWER_BYTES_MAX.saturating_sub(reserved), Vec::with_capacity(runs.len()));
+        for (id, lease, state) in runs {
+            let mut room = spare + share_bytes(&state);
+            if let Some(json) = self.for_worker(&id, &state, &lease, &mut room).await? {
+                leased.push(LeasedRun { id: id.to_string(), token: lease.token, json });
+            }
+            spare = room;
+        }
+        Ok(leased)
+    }
+
+    async fn try_lease(&self, request: &LeaseRequest) -> Result<Once<(Arc<str>, Lease)>, Refused> {
+        match self.unused_leases(request)? {
+            leases if leases.is_empty() => Ok(Once::First(self.dispatcher.try_lease(request).await?)),
+            leases => Ok(Once::Replayed(leases)),
+        }
+    }
+
+    /// The leases of an earlier try of this request, whose answer was lost.
+    fn unused_leases(&self, request: &LeaseRequest) -> Result<Vec<(Arc<str>, Lease)>, Unavailable> {
+        let Some(number) = request.idempotency.as_ref().map(token::request) else { return Ok(Vec::new()) };
+        let ids = self.dispatcher.index.lock().queue(self.shard(), &request.queue)?.running.of_request(number);
+        let (now_ms, mut leases) = (self.shard().now_ms(), Vec::new());
+        for id in ids {
+            let unused = |state: &State| {
+                let held = state.running().filter(|held| held.request == Some(number) && held.commits == 0)?;
+                (now_ms < held.lease.until_ms).then(|| held.lease.clone())
+            };
+            leases.extend(self.shard().look::<Run, _>(&id, unused)?.flatten().map(|lease| (id, lease)));
+        }
+        Ok(leases)
+    }
+
+    /// Uses up to `room` for the journal or the messages. `None` if the run was deleted meanwhile.
+    async fn for_worker(
+        &self,
+        id: &str,
+        state: &State,
+        lease: &Lease,
+        room: &mut usize,
+    ) -> Result<Option<JsonText>, Unavailable> {
+        let mut run = leased::LeasedRun::of(id, state, lease, self.shard().now_ms());
+        if let Some(workflow) = &state.workflow {
+            let fitting = super::history::fitting(&workflow.entries, room);
+            let Some(journal) = self.entries(id, fitting).await? else { return Ok(None) };
+            (run.has_more, run.journal) = (Some(fitting.len() < workflow.entries.len()), Some(journal));
+        }
+        if let Some(actor) = &state.actor {
+            match self.messages(id, actor, room).await? {
+                messages if messages.is_empty() => return Ok(None),
+                messages => run.messages = Some(messages),
+            }
+        }
+        render(&run).map(Some)
+    }
+}
+
+/// The size of a leased run without its journal and its messages.
+fn fixed_bytes(state: &State) -> usize {
+    let input = state.workflow.as_ref().and_then(|workflow| workflow.input.as_ref());
+    let json = input.or(state.actor.as_ref().and_then(|actor| actor.state.as_ref()));
+    RUN_OVERHEAD_BYTES + json.map_or(0, |json| json.len())
+}
+
+/// The room that is reserved for its journal or its messages.
+fn share_bytes(state: &State) -> usize {
+    let wanted = match (&state.workflow, &state.actor) {
+        (Some(workflow), _) => workflow.entries.iter().map(Entry::shown_bytes).sum(),
+        (_, Some(actor)) if actor.marks.front().is_some_and(|mark| mark.number == actor.done + 1) => {
+            actor.marks.iter().take(TURN_MESSAGES_MAX).map(|mark| mark.bytes + MESSAGE_OVERHEAD_BYTES).sum()
+        }
+        _ => SHARE_BYTES,
+    };
+    SHARE_BYTES.min(wanted)
+}

@@ -1,0 +1,139 @@
+//! The service of workflows and actors at the owner of each shard: a [`Dispatcher`] for runs, and the reads that need
+//! their history.
+//!
+//! The owner renders its answers as JSON, so that the node of the client only passes them on. A run that waits is in no
+//! structure in memory, except that the next few thousand due times are.
+
+mod ask;
+mod commit;
+mod counts;
+mod history;
+mod lease;
+mod watch;
+
+pub use ask::ask_once;
+pub use commit::{Committed, Refusal};
+pub use history::JournalPage;
+pub use lease::LeasedRun;
+pub use watch::Ending;
+
+use super::{Dispatcher, LeaseRequest, Refused};
+use crate::{
+    json::JsonText,
+    runs::{Run, commit::Commit, mailbox::Replied},
+};
+use quorate_runtime::cluster::{Cluster, NodeHandle, OwnedShard, OwnerService, Unavailable};
+use serde::{Deserialize, Serialize};
+use std::{sync::Arc, time::Duration};
+use watch::Watches;
+
+pub struct Runs {
+    dispatcher: Arc<Dispatcher<Run>>,
+    watches: Arc<Watches>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Request {
+    Lease(LeaseRequest),
+    /// Commits with the ids of their runs.
+    Commit(Vec<(String, Commit)>),
+    Journal {
+        id: String,
+        after: Option<String>,
+        limit: usize,
+    },
+    AwaitEnd {
+        id: String,
+        wait_ms: u64,
+    },
+    AwaitReply {
+        id: String,
+        number: u64,
+        wait_ms: u64,
+    },
+    Counts,
+    /// Wake the runs that are due.
+    Settle,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Reply {
+    Leased(Vec<LeasedRun>),
+    Committed(Vec<Result<Committed, Refusal>>),
+    Journal(JournalPage),
+    Ended(Ending),
+    Replied(Replied),
+    /// The values of the list `KIND_STATUS`, with their numbers of rows.
+    Counts(Vec<(String, u64)>),
+    Settled(Option<u64>),
+}
+
+impl OwnerService for Runs {
+    const NAME: &'static str = "quorate:runs";
+    type Request = Request;
+    type Reply = Result<Reply, Refused>;
+
+    async fn answer(self: Arc<Self>, request: Request) -> Result<Reply, Refused> {
+        Ok(match request {
+            Request::Lease(request) => Reply::Leased(Box::pin(self.lease(&request)).await?),
+            Request::Commit(commits) => Reply::Committed(Box::pin(self.commit(commits)).await?),
+            Request::Journal { id, after, limit } => Reply::Journal(self.journal(&id, after.as_deref(), limit).await?),
+            Request::AwaitEnd { id, wait_ms } => Reply::Ended(self.await_end(&id, wait_ms).await?),
+            Request::AwaitReply { id, number, wait_ms } => {
+                Reply::Replied(self.await_reply(&id, number, wait_ms).await?)
+            }
+            Request::Counts => Reply::Counts(counts::read(self.shard())?),
+            Request::Settle => Reply::Settled(self.dispatcher.settle().await?),
+        })
+    }
+}
+
+impl Runs {
+    pub fn open(shard: OwnedShard, node: NodeHandle) -> Arc<Self> {
+        let watches = Arc::new(Watches::default());
+        shard.spawn(watches.clone().follow(shard.follow::<Run>()));
+        shard.spawn(counts::measure(shard.clone(), shard.follow::<Run>()));
+        Arc::new(Self { dispatcher: Dispatcher::start(shard, node), watches })
+    }
+
+    fn shard(&self) -> &OwnedShard {
+        &self.dispatcher.shard
+    }
+}
+
+/// Sends a request to the owner of a kind.
+pub async fn ask_owner(cluster: &Cluster, kind: &str, request: &Request, timeout: Duration) -> Result<Reply, Refused> {
+    cluster.ask_owner::<Runs>(kind, request, timeout).await?
+}
+
+/// The values of the list `KIND_STATUS` in all shards, with their numbers of rows.
+pub async fn count_runs(cluster: &Cluster, timeout: Duration) -> Result<Vec<(String, u64)>, Refused> {
+    let mut counts = Vec::new();
+    for reply in cluster.ask_owners::<Runs>(&Request::Counts, timeout).await? {
+        let Reply::Counts(of_shard) = reply? else { return Err(Unavailable::unexpected_reply().into()) };
+        counts.extend(of_shard);
+    }
+    Ok(counts)
+}
+
+/// Wakes all workflows and actors that are due, for tests that move the clock. Returns the next time at which a wait, a
+/// timer, a pause, a lease or a deadline ends, in milliseconds since the epoch. The end of a retention does not count.
+///
+/// # Errors
+/// The owner of a shard did not finish within `timeout`.
+pub async fn settle_runs(cluster: &Cluster, timeout: Duration) -> Result<Option<u64>, Unavailable> {
+    let mut times_ms = Vec::new();
+    for reply in cluster.ask_owners::<Runs>(&Request::Settle, timeout).await? {
+        match reply {
+            Ok(Reply::Settled(next_ms)) => times_ms.extend(next_ms),
+            Err(Refused::Unavailable(unavailable)) => return Err(unavailable),
+            _ => return Err(Unavailable::unexpected_reply()),
+        }
+    }
+    Ok(times_ms.into_iter().min())
+}
+
+fn render(view: &impl Serialize) -> Result<JsonText, Unavailable> {
+    let text = serde_json::to_string(view).map_err(|error| Unavailable::Invalid { detail: error.to_string() })?;
+    Ok(JsonText::from_checked(text))
+}

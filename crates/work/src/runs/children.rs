@@ -1,0 +1,105 @@
+//! The tells of a run: to its children, to its parent, and to other runs.
+
+use super::{
+    Json, Run,
+    change::Change,
+    commit::{ChildTask, NewChild},
+    id::{self, RunType},
+    journal::EntryType,
+    messages::{Command, Message, Parent, Start},
+    shown,
+};
+use crate::tasks::{
+    self, End, Spec, Task,
+    parent::{ChildEnd, requested_by},
+};
+use quorate_entity::Effect;
+use quorate_http::identity::derived_id;
+use std::sync::Arc;
+
+impl Change<'_> {
+    /// Returns the child's id, which follows from this run's instance and `seed`. `reports_to` names the entry or the
+    /// method that gets its end.
+    pub(super) fn start_child(
+        &mut self,
+        child: NewChild,
+        seed: &str,
+        reports_to: Option<Arc<str>>,
+        trace: Option<&Arc<str>>,
+    ) -> Arc<str> {
+        let origin = format!("{}/{:x}", self.context.id, self.state.instance);
+        match child {
+            NewChild::Task(task) => {
+                let id = tasks::id::derived(&task.queue, &origin, seed, 0);
+                let create = self.create_task(*task, reports_to.as_deref());
+                self.effects.push(Effect::tell::<Task>(id.as_str(), &create));
+                id.into()
+            }
+            NewChild::Workflow { kind, key, start } => {
+                let id = RunType::Workflow.id(&kind, &key.unwrap_or_else(|| derived_id("", &origin, seed)));
+                let parent = Parent { id: self.context.id.into(), instance: self.state.instance, name: reports_to };
+                let start = Start { parent: Some(parent), trace: trace.cloned(), ..*start };
+                self.effects.push(told(&id, Command::Start(Box::new(start))));
+                id.into()
+            }
+        }
+    }
+
+    pub(super) fn send(&mut self, to: String, command: Command, trace: Option<&Arc<str>>) {
+        self.effects.push(match command {
+            Command::Tell(message) => {
+                Effect::tell::<Run>(to, &Command::Tell(Message { trace: trace.cloned(), ..message }))
+            }
+            command => told(&to, command),
+        });
+    }
+
+    pub(super) fn cancel_children(&mut self) {
+        (0..self.workflow().entries.len()).for_each(|index| self.cancel_child(index));
+    }
+
+    /// Does nothing unless the entry is an open child. TELLS-IN-ORDER: the cancellation cannot overtake the creation.
+    pub(super) fn cancel_child(&mut self, index: usize) {
+        let entry = &self.workflow().entries[index];
+        let Some(child) = entry.child.as_deref().filter(|_| entry.is_open(EntryType::Child)) else { return };
+        let cancel = match id::parse(child) {
+            Some(_) => Effect::tell::<Run>(
+                child,
+                &Command::CancelChild { instance: self.state.instance, name: entry.name.clone() },
+            ),
+            None => Effect::tell::<Task>(child, &tasks::Command::Cancel),
+        };
+        self.effects.push(cancel);
+    }
+
+    pub(super) fn tell_parent(&mut self, parent: &Parent, end: End, outcome: Json) {
+        let Some(name) = parent.name.clone() else { return };
+        let ended = ChildEnd { name, child: self.context.id.into(), instance: Some(parent.instance), end, outcome };
+        self.effects.push(Effect::tell::<Run>(&*parent.id, &Command::ChildEnded(ended)));
+    }
+
+    fn create_task(&self, task: ChildTask, reports_to: Option<&str>) -> tasks::Command {
+        let spec = Box::new(Spec {
+            queue: task.queue,
+            payload: shown(&task.payload),
+            priority: task.priority,
+            // The tasks of one commit keep their order.
+            sequence: self.context.now_ms.saturating_mul(1000) + self.effects.len().min(999) as u64,
+            unique_key: None,
+            run_at_ms: task.run_at_ms,
+            deadline_ms: task.deadline_ms,
+            policy: task.policy,
+            requested_by: reports_to.map(|name| requested_by(self.context.id, name)),
+            created_at_ms: 0,
+        });
+        match task.key {
+            None => tasks::Command::Create(spec),
+            key => tasks::Command::CreateWith { spec, key, or_claim: false },
+        }
+    }
+}
+
+/// A tell that becomes a dead letter if the run refuses it.
+pub(super) fn told(id: &str, command: Command) -> Effect {
+    Effect::tell::<Run>(id, &Command::Told(Box::new(command)))
+}
