@@ -10,6 +10,7 @@ from pathlib import Path
 import httpx
 
 from conftest import descendants, free_ports, wait_until
+from quorate_client.testing.node import node_in_memory
 
 EXAMPLE = Path(__file__).parents[3] / "examples/django"
 
@@ -113,10 +114,34 @@ PROJECT = {
 }
 
 
+CONSUMER = """
+    import pathlib
+    from quorate_client import Quorate
+    app = Quorate()
+    @app.consumer(__name__)
+    def note(changes): pathlib.Path(f"{__name__} got {changes[0]['id']}").touch()
+"""
+
+
+def write_project(folder, files, urls):
+    """Returns the environment of its programs."""
+    for name, text in files.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(textwrap.dedent(text))
+    return {**os.environ, "QUORATE_URL": ",".join(urls), "DJANGO_SETTINGS_MODULE": "settings"}
+
+
+def test_the_worker_serves_the_consumers_of_all_apps(tmp_path):
+    with node_in_memory() as url:
+        environment = write_project(tmp_path, PROJECT | {"mail/tasks.py": CONSUMER, "texts/tasks.py": CONSUMER}, [url])
+        httpx.put(f"{url}/admin/v1/feed", json={"types": ["document"]}).raise_for_status()
+        httpx.put(f"{url}/v1/documents/users/ada", json={}).raise_for_status()
+        with serving(["-m", "django", "quorate_worker"], tmp_path, environment, tmp_path / "worker.log", "serves"):
+            for name in ("mail", "texts"):
+                wait_until((tmp_path / f"{name}.tasks got users:ada").exists, f"{name} has got the change")
+
+
 def test_apps_keep_their_tasks_apart_and_send_them_after_all_transactions(cluster, tmp_path):
-    for name, text in PROJECT.items():
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        (tmp_path / name).write_text(textwrap.dedent(text))
-    environment = {**os.environ, "QUORATE_URL": ",".join(cluster.urls), "DJANGO_SETTINGS_MODULE": "settings"}
+    environment = write_project(tmp_path, PROJECT, cluster.urls)
     with serving(["-m", "django", "quorate_worker"], tmp_path, environment, tmp_path / "worker.log", "serves"):
         subprocess.run([sys.executable, "check.py"], cwd=tmp_path, env=environment, check=True)

@@ -35,6 +35,7 @@ def find_app() -> Quorate:
             raise ValueError("the tasks of the project are on several clusters; name one app as module:variable")
         first.functions |= other.functions
         first.kinds |= other.kinds
+        first.consumers |= other.consumers
         first.rates |= other.rates
         first.declared_schedules |= other.declared_schedules
     return first
