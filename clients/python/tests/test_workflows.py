@@ -370,13 +370,20 @@ async def test_changed_code_blocks_a_run_before_anything_runs(quorate_test, app)
     @app.workflow
     async def bill(ctx):
         change = ctx.key if is_changed else None
+
+        async def branch():
+            await ctx.options(name="new" if change == "branch" else "old").step(charge, 1)
+
         await ctx.step(invoice if change == "name" else charge, 2 if change == "arguments" else 1)
+        await ctx.step(len, {"label": Label(Decimal(2 if change == "nested" else 1), (1, 2))})
+        await asyncio.gather(branch())
         if change != "end":
             await ctx.signal("go")
         return "billed"
 
     async with quorate_test(app) as env:
         texts = {"name": ("`charge:1`", "`invoice:1`"), "arguments": ("other arguments",), "end": ("`signal:go:1`",)}
+        texts |= {"nested": ("`len:1`", "other arguments"), "branch": ("`new`", "`old`")}
         runs = {key: await bill.start(key=key) for key in texts}
         await env.settle()
         is_changed = True
@@ -389,7 +396,41 @@ async def test_changed_code_blocks_a_run_before_anything_runs(quorate_test, app)
             assert (info["status"], all(text in info["error"] for text in texts[key])) == ("blocked", True), info
             await run.resume()
             assert await run.get(timeout=10) == "billed"
-        assert calls == [1, 1, 1]
+        assert calls == [1, 1] * len(runs)
+
+
+async def test_the_hash_of_arguments_is_the_one_that_stored_journals_have(quorate_test, app):
+    @app.workflow
+    async def hashed(ctx):
+        await ctx.step(lambda *_: None, "größer", 1, None)
+        await ctx.step(lambda *_, **__: None, {1: {"b", "a"}}, Label(Decimal(1), (1, 2)), object(), wait=timedelta(1))
+
+    async with quorate_test(app):
+        run = await hashed.start()
+        await run.get(timeout=10)
+        assert [entry["hash"] for entry in await run.journal()] == ["ef7d3f67237165de", "c3ab9cbd913fe00e"]
+
+
+async def test_a_request_outside_of_a_step_blocks_the_run_and_is_not_sent(quorate_test, app):
+    @app.task
+    async def mail(): ...
+
+    async def send(key):
+        await (mail.delay() if key == "task" else app.documents.put("notes", key, {}))
+
+    @app.workflow
+    async def careless(ctx):
+        await ctx.step(send, f"step-{ctx.key}")
+        await send(ctx.key)
+
+    async with quorate_test(app) as env:
+        runs = [await careless.start(key=key) for key in ("task", "document")]
+        await env.advance("1h")
+        for run in runs:
+            info = await run.info()
+            assert (info["status"], "use ctx.call" in info["error"]) == ("blocked", True), info
+        assert (await app.tasks.list())["data"] == []
+        assert [note["id"] for note in (await app.documents.list("notes"))["data"]] == ["step-document", "step-task"]
 
 
 async def test_branches_need_unique_names_and_replay_in_the_recorded_order(quorate_test, app):
@@ -564,8 +605,8 @@ def test_bad_input_gets_a_clear_error_also_without_an_event_loop(quorate_test, a
             httpx.request("POST" if path else "PUT", url, content=content % ("9" * 5000), headers=headers)
         env.settle(timeout=10)
         assert digits.handle("huge").info()["result"] is True
-        with pytest.raises(WorkflowFailedError, match="does not fit `double`"):
-            double.handle("wrong").wait(timeout=10)
+        with pytest.raises(TimeoutError, match=r"still blocked.*does not fit `double`"):
+            double.handle("wrong").wait(timeout=0)
         for text in ("128", "soon"):
             run = refused.start(key=text)
             env.settle(timeout=10)

@@ -28,6 +28,7 @@ from .names import check_unambiguous, default_name, find
 from .options import TaskOptions, check
 from .resources import Documents, Queues, Schedules, Tasks
 from .retries import Nodes
+from .running import refuse_in_workflow
 from .runs.actor import Actor
 from .runs.actor_class import ActorDef
 from .runs.context import Workflow
@@ -344,6 +345,7 @@ class Quorate:
 
     def enqueue(self, signature: Signature[R]) -> AsyncResult[R]:
         """What `delay()` does: sends a task, and blocks until it is durable unless there is an event loop."""
+        refuse_in_workflow()
         key, parameters = signature.options.get("idempotency_key"), signature.parameters
         # A repeated call must have the same body as the first one, but it has another trace context.
         task = signature.encode(traced=not key)

@@ -25,6 +25,7 @@ from .direct import Connections, Exchange, origin_of
 from .errors import ApiError, NodesUnreachableError
 from .keys import header_key
 from .retries import RETRIED, Nodes, Retries
+from .running import refuse_in_workflow
 from .wire import Answer, as_response, request_bytes
 
 T = TypeVar("T")
@@ -276,6 +277,7 @@ class Caller:
 
         A request about a `queue` prefers the node that owns it.
         """
+        refuse_in_workflow()
         headers = {**self._headers, **(headers or {})}
         if content is not None:
             headers.setdefault("content-type", "application/json")

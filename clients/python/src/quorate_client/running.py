@@ -24,6 +24,17 @@ class RunningTask:
 
 running: ContextVar[RunningTask] = ContextVar("quorate_running_task")
 
+in_workflow: ContextVar[bool] = ContextVar("quorate_in_workflow", default=False)
+"""True in the function of a workflow, but not in its steps."""
+
+
+def refuse_in_workflow() -> None:
+    if in_workflow.get():
+        raise RuntimeError(
+            "a workflow cannot send a request itself, because each replay would repeat it; "
+            "use ctx.call or ctx.send, or move the request into a step"
+        )
+
 
 def current_task() -> RunningTask:
     """The task that runs this code. Raises `LookupError` outside of a worker."""

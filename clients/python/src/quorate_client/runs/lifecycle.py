@@ -7,6 +7,7 @@ import contextlib
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from ..running import in_workflow
 from .context import Restart, Workflow
 from .definition import WorkflowDef
 from .errors import Cancelled, ChildFailedError, Fail, StepFailedError
@@ -36,7 +37,8 @@ def begin(definition: WorkflowDef[..., Any], playback: Playback, origin: Origin)
 
 
 async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: Workflow, data: Any) -> Ending:
-    ending = await _call(definition, context, data)
+    in_workflow.set(True)
+    ending = await _call(definition, playback, context, data)
     playback.is_ending = True
     if ending.kind == "bug" or playback.is_closed or playback.mismatch is not None:
         return ending
@@ -52,11 +54,13 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
     return ending
 
 
-async def _call(definition: WorkflowDef[..., Any], context: Workflow, data: Any) -> Ending:
+async def _call(definition: WorkflowDef[..., Any], playback: Playback, context: Workflow, data: Any) -> Ending:
     try:
         args, kwargs = definition.load_input(data)
     except TypeError as error:
-        return Ending("fail", Fail(f"the input does not fit `{definition.name}`: {error}"))
+        # A deploy may have changed the parameters, so the run is kept for code that fits.
+        playback.mismatch = f"the input does not fit `{definition.name}`: {error}"
+        return Ending("bug", error)
     try:
         return Ending("succeed", await definition.function(context, *args, **kwargs))
     except Restart as restart:

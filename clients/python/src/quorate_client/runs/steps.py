@@ -6,18 +6,16 @@ import contextlib
 import copy
 import functools
 import inspect
-import json
 import random
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from ..http import encode
-from ..parameters import Parameters, innermost
+from ..parameters import innermost
 from ..spans import Span, seconds
 from ..task import Task
-from .values import digest
+from .values import as_data, digest
 
 if TYPE_CHECKING:
     from ..app import Quorate
@@ -27,7 +25,7 @@ BACKOFF_MIN = 0.1
 BACKOFF_MAX = 30.0
 
 _SCALARS = (str, int, bool, type(None))
-_NO_JSON = (TypeError, ValueError, RecursionError)
+_NO_DATA = (TypeError, ValueError, RecursionError)
 
 
 @dataclass(frozen=True)
@@ -80,9 +78,8 @@ class Step:
         options: Options,
     ) -> None:
         self.task = _task_of(app, function, options)
-        parameters = self.task.parameters
-        parameters.check(args, kwargs)
-        self.args, self.kwargs, self.hash = _captured(parameters, args, kwargs)
+        self.task.parameters.check(args, kwargs)
+        self.args, self.kwargs, self.hash = _captured(args, kwargs)
         self.is_compensation = False
         """True if it blocks the run instead of failing."""
 
@@ -127,24 +124,21 @@ def _new_task(app: Quorate, function: Callable[..., Any]) -> Task[..., Any, Any]
 _cached_task = functools.lru_cache(maxsize=1024)(_new_task)
 
 
-def _captured(
-    parameters: Parameters, args: Sequence[Any], kwargs: Mapping[str, Any]
-) -> tuple[list[Any], dict[str, Any], str]:
-    """The arguments, and the hash of those that are JSON. Others, such as a connection, are passed as they are.
+def _captured(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any], str]:
+    """The arguments, and the hash of those that are data. Others, such as a connection, are passed as they are.
 
-    The JSON ones are copied. A step that changed them would do so in the first execution, and not in a replay.
+    Data is copied. A step that changed it would do so in the first execution, and not in a replay.
     """
     given, named = list(args), dict(kwargs)
     if not named and all(type(value) in _SCALARS for value in given):
         return given, named, digest({str(at): value for at, value in enumerate(given)})
     hashed: dict[str, Any] = {}
     for at, value in enumerate(args):
-        with contextlib.suppress(*_NO_JSON):
-            alone = [value if other == at else None for other in range(len(args))]
-            hashed[str(at)] = encode(parameters.dump(alone, dict.fromkeys(kwargs))[0][at])
+        with contextlib.suppress(*_NO_DATA):
+            hashed[str(at)] = as_data(value)
             given[at] = copy.deepcopy(value)
     for name, value in kwargs.items():
-        with contextlib.suppress(*_NO_JSON):
-            hashed[name] = encode(parameters.dump((), {name: value})[1][name])
+        with contextlib.suppress(*_NO_DATA):
+            hashed[name] = as_data(value)
             named[name] = copy.deepcopy(value)
-    return given, named, digest({place: json.loads(text) for place, text in hashed.items()})
+    return given, named, digest(hashed)

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
+import enum
 import functools
 import hashlib
 import json
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ..http import encode
 from ..parameters import Parameters
+from ..scalars import SCALARS
 
 VALUE_BYTES_MAX = 64 * 1024
 
@@ -38,6 +43,41 @@ def check_size(what: str, value: object, bytes_max: int = VALUE_BYTES_MAX) -> in
     if size > bytes_max:
         raise ValueError(f"{what} has {size} bytes of JSON; the limit is {bytes_max}")
     return size
+
+
+def as_data(value: Any) -> Any:
+    """JSON for a hash, without regard to annotations. Raises `TypeError` for what no task could take as an argument.
+
+    Journals keep these hashes, so the form must never change.
+    """
+    if isinstance(value, enum.Enum):
+        return as_data(value.value)
+    if value is None or isinstance(value, str | int | float):
+        return value
+    if isinstance(value, dict):
+        return {key if isinstance(key, str) else digest(as_data(key)): as_data(item) for key, item in value.items()}
+    if isinstance(value, list | tuple | deque):
+        return [as_data(item) for item in value]
+    if isinstance(value, set | frozenset):
+        return sorted(map(as_data, value), key=_sorting.encode)
+    if dataclasses.is_dataclass(type(value)):
+        return {field.name: as_data(getattr(value, field.name, None)) for field in dataclasses.fields(value)}
+    if hasattr(type(value), "model_validate_json"):
+        return _model_as_data(value)
+    for kind in type(value).__mro__:
+        if kind in SCALARS:
+            return SCALARS[kind][0](value)
+    raise TypeError(f"{type(value).__name__} is no data")
+
+
+def _model_as_data(model: Any) -> Any:
+    """Pydantic's own JSON is the second choice, because it does not sort sets."""
+    data = model.model_dump(mode="json")
+    if isinstance(data, dict):
+        for name, value in model.model_dump().items():
+            with contextlib.suppress(TypeError):
+                data[name] = as_data(value)
+    return data
 
 
 def digest(value: object) -> str:

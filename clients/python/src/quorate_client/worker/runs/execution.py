@@ -36,6 +36,9 @@ log = logging.getLogger("quorate.worker")
 PARK_SECONDS = 0.01
 """A workflow that only waits is parked when it has asked for nothing new during this time."""
 
+BRANCH_SECONDS = 1.0
+"""A new operation waits this long for the other branches to ask for their entries. Then the run is blocked."""
+
 NEWS_SECONDS = 0.5
 """While a step runs beside an open wait, the worker asks this often if the wait is over."""
 
@@ -108,6 +111,7 @@ class Execution:
             self._wakeup.clear()
             await self._wakeup.wait(PARK_SECONDS)
             await self._playback.catch_up()
+        await self._check_branches()
         self._wakeup.clear()
         self._start_fresh()
         then = "continue" if self._steps else self._ending()
@@ -116,6 +120,19 @@ class Execution:
         is_waiting = len(self._playback.unresolved) > len(self._steps)
         timeout = (NEWS_SECONDS if self._steps else PARK_SECONDS) if is_waiting else None
         return await self._wakeup.wait(timeout) or await self._commit("continue" if self._steps else "park")
+
+    async def _check_branches(self) -> None:
+        """Unchanged code asks for all entries without a new outcome. Otherwise a branch may have renamed a step."""
+        playback = self._playback
+        while playback.unasked and not playback.mismatch:
+            new = next((one.name for one in playback.fresh if one.name not in playback.journal.entries), None)
+            if new is None:
+                return
+            self._wakeup.clear()
+            has_changed = await self._wakeup.wait(BRANCH_SECONDS)
+            await playback.catch_up()
+            if not has_changed:
+                playback.mismatch = playback.mismatch or lifecycle.left_over(playback, place=f"asks for `{new}`")
 
     def _ending(self) -> Any:
         """The `then` of the next commit, when no step runs."""
