@@ -46,7 +46,9 @@ async fn views_agree_with_the_api_and_the_queries_of_the_manual_find_rows() {
     let refund = json!({"amount": {"amount": 500, "currency": "USD"}, "reason": "scratched"});
     let answer = node.post(&refunds, &refund, &[("idempotency-key", "refund"), ("prefer", "wait=10")]).await;
     assert!(answer.is_success(), "{}", answer.text());
-    postgres.wait_for("SELECT amount, currency, status FROM quorate.refunds", "500|USD|succeeded").await;
+    postgres
+        .wait_for("SELECT amount, currency, status, reason FROM quorate.refunds", "500|USD|succeeded|scratched")
+        .await;
     assert_eq!(wait_for_agreement(node, &postgres).await, 3);
     for (query, result) in [
         ("SELECT sku, sum(quantity), sum(amount) FROM quorate.order_items GROUP BY sku", "mug|3|5997"),
