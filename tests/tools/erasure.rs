@@ -182,3 +182,38 @@ async fn erased_address_is_in_no_file_not_in_postgresql_and_in_no_restored_clust
     assert_only_alice_is_erased(node, &orders).await;
     restored.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_fails_and_names_an_erased_order_that_is_open_again() {
+    let _turn = shared_turn().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = format!("{}/store/", text(dir.path()));
+    let original = Embedded::start(1, |_, config| config.backup.to = Some(store.clone())).await;
+    let node = original.node();
+    assert!(node.put("/v1/inventory/mug", &json!({"on_hand": 0, "backorder_limit": 9})).await.is_success());
+    let backorder = json!({
+        "customer_id": "alice", "currency": "USD", "payment_method": "pm_card_ok", "backorder": true,
+        "items": [{"sku": "mug", "quantity": 1, "unit_price": 1999}], "metadata": {"deliver_to": MARK},
+    });
+    let placed = node.post("/v1/orders", &backorder, &[("idempotency-key", "alice")]).await.json();
+    let id = placed["id"].as_str().expect("an id");
+    let (path, cancel) = (format!("/v1/orders/{id}"), format!("/v1/orders/{id}/cancel"));
+    let is_waiting = || async { node.http_get(&path).await.json()["status"] == "backordered" };
+    wait_until("the order waits for stock", PATIENCE, is_waiting).await;
+    let backup = succeed(&["backup", &store], node).await["name"].as_str().expect("a name").to_owned();
+    assert!(node.post(&cancel, &json!({}), &[]).await.is_success());
+    assert_eq!(node.post("/admin/v1/erasures", &json!({"customer_id": "alice"}), &[]).await.status, 202);
+    done_erasure(node).await;
+    original.stop().await;
+
+    let restored = Embedded::start(1, |_, _| {}).await;
+    let node = restored.node();
+    let failed = run(&["restore", &store, "--backup", &backup, "--url", &node.url]).await;
+    let said = String::from_utf8_lossy(&failed.stderr);
+    assert!(failed.status.code() == Some(1) && said.contains(&format!("{id} (the order waits for stock)")), "{said}");
+    assert!(node.post(&cancel, &json!({}), &[]).await.is_success());
+    done_erasure(node).await;
+    assert!(!node.http_get(&path).await.text().contains(MARK));
+    succeed(&["restore", &store, "--backup", &backup], node).await;
+    restored.stop().await;
+}

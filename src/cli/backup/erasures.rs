@@ -22,6 +22,8 @@ use std::{
 
 const ERASURES: &str = "/admin/v1/erasures";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Time for the orders that were in progress during the backup to settle.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The records that the backup may lack, from its own store and the `named` one. `None` if there is neither.
@@ -43,33 +45,39 @@ pub(super) async fn read(
 
 /// Returns the number of erasures that the cluster lacked. Waits for each at most `timeout`.
 pub(super) async fn repeat(client: &Client, records: &[Erased], timeout: Duration) -> Result<usize, Failure> {
-    let mut repeated = BTreeSet::new();
+    let (mut repeated, mut waiting) = (BTreeSet::new(), Vec::new());
+    let settled_by = Instant::now() + SETTLE_TIMEOUT.min(timeout);
     for erased in records {
         let began = Instant::now();
         // The erased people are back until this has succeeded, so a change of an owner must not end the command.
-        while let Err(failure) = repeat_one(client, erased, &mut repeated, timeout).await {
-            if !matches!(failure, Failure::Unavailable(_)) || began.elapsed() >= timeout {
-                return Err(incomplete(&erased.erasure, failure));
+        let erasure = loop {
+            match repeat_one(client, erased, timeout, settled_by).await {
+                Ok(erasure) => break erasure,
+                Err(Failure::Unavailable(_)) if began.elapsed() < timeout => tokio::time::sleep(RETRY_PAUSE).await,
+                Err(failure) => return Err(incomplete(&erased.erasure, failure)),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+        };
+        if erasure["id"] == erased.erasure {
+            for entity in waiting_entities(&erasure) {
+                output::note(&format!("warning: erasure {} still waits for {entity}", erased.erasure));
+            }
+        } else {
+            repeated.insert(&erased.erasure);
+            waiting.extend(waiting_entities(&erasure));
         }
     }
-    Ok(repeated.len())
+    if waiting.is_empty() { Ok(repeated.len()) } else { Err(still_open(&waiting)) }
 }
 
-/// Adds the erasure to `repeated` if the cluster lacks it.
+/// Returns the erasure if the backup had it, and otherwise its repetition.
 async fn repeat_one(
     client: &Client,
     erased: &Erased,
-    repeated: &mut BTreeSet<String>,
     timeout: Duration,
-) -> Result<(), Failure> {
-    if knows(client, &erased.erasure).await? {
-        return wait(client, &erased.erasure, timeout).await;
-    }
-    repeated.insert(erased.erasure.clone());
-    let id = begin(client, erased).await?;
-    wait(client, &id, timeout).await
+    settled_by: Instant,
+) -> Result<Value, Failure> {
+    let id = if knows(client, &erased.erasure).await? { erased.erasure.clone() } else { begin(client, erased).await? };
+    wait(client, &id, timeout, settled_by).await
 }
 
 async fn knows(client: &Client, id: &str) -> Result<bool, Failure> {
@@ -92,21 +100,34 @@ async fn begin(client: &Client, erased: &Erased) -> Result<String, Failure> {
 }
 
 /// An erasure that is `waiting` has done all that it can, and goes on by itself.
-async fn wait(client: &Client, id: &str, timeout: Duration) -> Result<(), Failure> {
+async fn wait(client: &Client, id: &str, timeout: Duration, settled_by: Instant) -> Result<Value, Failure> {
     let began = Instant::now();
     loop {
         let erasure = get(client, &path(id)).await?;
-        if erasure["status"] == "waiting" {
-            output::note(&format!("warning: erasure {id} is not complete yet: see GET {}", path(id)));
-        }
-        if erasure["status"] != "running" {
-            return Ok(());
+        if erasure["status"] == "done" || (erasure["status"] == "waiting" && Instant::now() >= settled_by) {
+            return Ok(erasure);
         }
         if began.elapsed() >= timeout {
             return Err(Failure::unavailable(format!("{id} is still running after {timeout:?}")));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+fn waiting_entities(erasure: &Value) -> impl Iterator<Item = String> {
+    erasure["waiting_for"].as_array().into_iter().flatten().map(|entity| {
+        let [entity_type, id, reason] = ["type", "id", "reason"].map(|name| entity[name].as_str().unwrap_or_default());
+        format!("{entity_type} {id} ({reason})")
+    })
+}
+
+/// The record does not say how these orders and payments have ended, so only a person can end them again.
+fn still_open(entities: &[String]) -> Failure {
+    Failure::operation(format!(
+        "the backup is restored, but erased people are back in what was still open then: {}; cancel or settle these \
+         before you let clients in, and their erasures finish by themselves",
+        entities.join(", ")
+    ))
 }
 
 fn path(id: &str) -> String {
