@@ -19,10 +19,13 @@ pub(super) fn run(args: &Config) -> Result<(), Failure> {
 
 /// Loads the configuration for `settings` (file, environment, flags) and adapts it to the limits of this process.
 pub(super) fn load(settings: &NodeSettings) -> Result<Loaded, Error> {
-    // Ignore variables whose name or value is not UTF-8: the configuration has none.
-    let env =
-        std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    Loaded::load(settings.config.as_deref(), env, settings.overrides())?.fit_open_files(open_files::raise_limit())
+    Loaded::load(settings.config.as_deref(), variables(), settings.overrides())?
+        .fit_open_files(open_files::raise_limit())
+}
+
+/// Leaves out variables whose name or value is not UTF-8: the configuration has none.
+pub(super) fn variables() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
 /// Checks the file alone, the files that it names, and that this machine has the resources that it requires.

@@ -7,7 +7,9 @@ import httpx
 import pytest
 from typing_extensions import get_type_hints
 
-from quorate_client import InvalidRequestError, NotFoundError, erasures
+from conftest import wait_until
+from quorate_client import InvalidRequestError, NotFoundError, Quorate, erasures
+from quorate_client.testing.node import node_in_memory
 
 
 async def test_erasure_redacts_the_order_and_deletes_the_document(app):
@@ -51,6 +53,22 @@ async def test_document_is_named_by_a_pair_or_by_an_object(app):
 def test_erasure_of_nothing_is_refused(app):
     with pytest.raises(InvalidRequestError):
         app.sync.erasures.create()
+
+
+def test_error_for_an_unknown_field_names_the_fields_of_all_apps(cluster):
+    refused = httpx.post(f"{cluster.urls[0]}/admin/v1/erasures", json={"document": []})
+    assert (refused.status_code, "`documents`" in refused.text, "`dry_run`" in refused.text) == (422, True, True)
+
+
+def test_node_for_tests_takes_its_retention_from_the_environment(monkeypatch):
+    monkeypatch.setenv("QUORATE__SHOP__RETENTION__REDACT_AFTER", "30d")
+    with node_in_memory() as url:
+        shop, items = Quorate(url).sync, [{"sku": "quill", "quantity": 1, "unit_price": 700}]
+        shop.inventory.put("quill", on_hand=1)
+        order = shop.orders.place(customer_id="ada", currency="USD", payment_method="pm_card_ok", items=items, wait=10)
+        httpx.post(f"{url}/admin/v1/test/clock", json={"advance": "31d"}, timeout=60).raise_for_status()
+        wait_until(lambda: shop.orders.get(order["id"])["customer_id"] == "redacted", "the order is redacted")
+        shop.close()
 
 
 @pytest.mark.parametrize("name", ["AcceptedErasure", "AffectedEntity", "Erasure", "WaitingEntity"])

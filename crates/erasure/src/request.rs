@@ -62,6 +62,7 @@ pub struct Request {
 
 impl Request {
     pub fn read(mut body: Map<String, Value>, kinds: &Kinds) -> Result<Self, Problem> {
+        refuse_unknown_fields(&body, kinds)?;
         let mut keys = take_fields(&mut body, kinds)?;
         let CreateErasure { customer_id, entities, dry_run } = parse(Value::Object(body).to_string().as_bytes())?;
         for (at, ErasedEntity { entity_type, id }) in entities.into_iter().enumerate() {
@@ -91,6 +92,18 @@ pub fn describe_fields(description: &mut OpenApi, kinds: &Kinds) {
     for (_, field) in kinds.fields() {
         let list = ArrayBuilder::new().items((field.schema)()).max_items(Some(NAMED_MAX));
         request.properties.insert(field.name.to_owned(), list.description(Some(field.description)).into());
+    }
+}
+
+/// serde's own error would leave out the fields of the kinds.
+fn refuse_unknown_fields(body: &Map<String, Value>, kinds: &Kinds) -> Result<(), Problem> {
+    let mut known = vec!["customer_id", "entities", "dry_run"];
+    for (_, field) in kinds.fields() {
+        known.push(field.name);
+    }
+    match body.keys().find(|name| !known.contains(&name.as_str())) {
+        Some(name) => Err(wrong(name, format!("unknown field, expected one of `{}`", known.join("`, `")))),
+        None => Ok(()),
     }
 }
 

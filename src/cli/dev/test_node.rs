@@ -6,8 +6,8 @@
 mod clock;
 
 use crate::{
-    Cluster,
-    cli::{Failure, args, output, signals::Signals},
+    Cluster, Config,
+    cli::{Failure, args, config::variables, output, signals::Signals},
     cluster::Clock,
     shop, work,
 };
@@ -23,6 +23,10 @@ pub(super) async fn run(args: &args::Dev) -> Result<(), Failure> {
     let address = listener.local_addr().map_err(|error| Failure::operation(format!("--http: {error}")))?;
     let (clock, hand) = Clock::movable();
     let builder = work::register(shop::register(Cluster::in_memory(1))).clock(clock);
+    // Other variables may name a real gateway or a real store of backups.
+    let of_shop = variables().filter(|(name, _)| name.starts_with("QUORATE__SHOP__"));
+    let options = Config::load(None, of_shop, [])?.shop;
+    let builder = builder.configure(move |config| config.shop.clone_from(&options));
     let cluster = builder.start().await.map_err(|error| Failure::operation(error.to_string()))?;
     let options = quorate_http::Options::default();
     let router = clock::route(cluster.clone().into(), hand).fallback_service(cluster.node_router(&options));
