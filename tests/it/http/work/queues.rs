@@ -139,7 +139,13 @@ async fn few_queued_tasks_are_listed_among_many_others() {
 async fn nodes_that_do_not_own_a_queue_say_so() {
     let shop = start(3).await;
     let task = json!({"queue": "mail", "payload": 1});
-    for (path, body) in [("/v1/tasks", task), ("/v1/queues/mail/lease", json!({}))] {
+    let commits = json!({"commits": [{"id": "w:mail:1", "lease_token": "6b1f0f3a9c2d4e58"}]});
+    for (path, body) in [
+        ("/v1/tasks", task),
+        ("/v1/queues/mail/lease", json!({})),
+        ("/v1/runs/lease", json!({"kind": "mail"})),
+        ("/v1/runs/commit", commits),
+    ] {
         // Shards change their owners for a while after the start.
         let deadline = std::time::Instant::now() + super::super::PATIENCE;
         loop {

@@ -2,6 +2,7 @@
 
 use super::{not_found, refuse_conditions, rejected, require_runs, unexpected_reply};
 use crate::{
+    api::forwarded,
     dispatcher::runs::{self as owner, Committed, Refusal, Request},
     json::JsonText,
     queues::{Queue, Settings},
@@ -16,7 +17,10 @@ use crate::{
         view::leased::EntryView,
     },
 };
-use axum::Json;
+use axum::{
+    Json,
+    response::{IntoResponse, Response},
+};
 use futures::future::join_all;
 use quorate_http::{
     Api, Routes,
@@ -92,9 +96,9 @@ struct Group {
 #[utoipa::path(
     post, operation_id = "commit_runs", path = "/v1/runs/commit", tag = "workers",
     request_body = CommitRuns,
-    responses((status = 200, description = "An answer for each commit", body = CommitResults)),
+    responses((status = 200, description = "An answer for each commit", body = CommitResults, headers(("x-forwarded-to-owner" = String)))),
 )]
-async fn commit(change: Change<CommitRuns>) -> Result<Json<CommitResults>, Problem> {
+async fn commit(change: Change<CommitRuns>) -> Result<Response, Problem> {
     refuse_conditions(&change.conditions)?;
     let Change { api, value: CommitRuns { commits }, .. } = change;
     if !(1..=COMMITS_MAX).contains(&commits.len()) {
@@ -109,11 +113,16 @@ async fn commit(change: Change<CommitRuns>) -> Result<Json<CommitResults>, Probl
             Err(problem) => answers.push((place, Err(problem))),
         }
     }
+    let first_kind = groups.first().map(|group| group.kind.clone());
     let sends: Vec<_> = groups.into_iter().map(|group| send(&api, group)).collect();
     answers.extend(join_all(sends).await.into_iter().flatten());
     answers.sort_unstable_by_key(|(place, _)| *place);
     let results = ids.into_iter().zip(answers).map(|(id, (_, answer))| result(id, answer));
-    Ok(Json(CommitResults { results: results.collect() }))
+    let mut response = Json(CommitResults { results: results.collect() }).into_response();
+    if let Some(kind) = first_kind {
+        forwarded::mark(&api, &kind, &mut response).await;
+    }
+    Ok(response)
 }
 
 /// Checks a commit, and gives its tasks the rules of their queues. Returns its kind and its size, too.
