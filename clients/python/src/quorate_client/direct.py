@@ -12,6 +12,7 @@ import contextlib
 import functools
 import os
 import socket
+import sys
 import time
 import urllib.parse
 import urllib.request
@@ -104,7 +105,7 @@ class Connections:
         try:
             if connection is None:
                 connection = await asyncio.wait_for(_connect(origin), exchange.connect_timeout)
-            answer = await asyncio.wait_for(_converse(connection, exchange.request), exchange.timeout)
+            answer = await _converse_in_time(connection, exchange)
             finished, connection = connection, None
             return self._finish(origin, finished, *answer)
         except (OSError, asyncio.TimeoutError) as error:
@@ -166,6 +167,14 @@ async def _connect(origin: Origin) -> socket.socket:
             unused.pop_all()
             return connection
     raise failure
+
+
+async def _converse_in_time(connection: socket.socket, exchange: Exchange) -> tuple[Answer, bool]:
+    """Before Python 3.12, `wait_for` starts an asyncio task, which costs three rounds of the event loop."""
+    if sys.version_info >= (3, 11):
+        async with asyncio.timeout(exchange.timeout):
+            return await _converse(connection, exchange.request)
+    return await asyncio.wait_for(_converse(connection, exchange.request), exchange.timeout)
 
 
 async def _converse(connection: socket.socket, request: bytes) -> tuple[Answer, bool]:
