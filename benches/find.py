@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Fills one collection, and measures queries for 50 documents at two sizes.
+"""Measures queries for 50 documents in two clusters with a small and a large collection.
 
     cargo build --profile dist --features jemalloc && python3 benches/find.py [--small 100000] [--large 1000000]
 
-The indexes are built over the small collection, and kept while it grows. Each query has other values, so it reads other
-documents. The script fails if a query takes more than twice as long in the large collection."""
+The clusters take turns, because the speed of a machine varies. Each query has other values, so it reads other documents.
+The script fails if a kind of query takes more than twice as long in the large collection, by the median of the rounds."""
 
 import argparse
+import asyncio
+import contextlib
 import http.client
 import json
 import random
@@ -14,8 +16,7 @@ import shutil
 import statistics
 import sys
 import time
-from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from collections.abc import Callable, Iterator
 
 from local import Nodes
 
@@ -23,39 +24,35 @@ DOCUMENTS = "/v1/documents/bills"
 COLLECTION = "/v1/collections/bills"
 PAGE = 50
 QUERIES = 300
-WRITERS = 32
+ROUNDS = 5
+WRITERS = 128
 """Connections to each node."""
 
 
-def write(port: int, numbers: range) -> None:
-    """Each customer has one page of bills."""
-
-    def share(offset: int) -> None:
-        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
-        for number in numbers[offset::WRITERS]:
-            status = ("open", "paid")[number % 2]
-            bill = {"customer": f"cus_{number // PAGE}", "status": status, "total": number, "note": "x" * 100}
-            # Ids are scattered, so that the documents of one page are not neighbours on disk.
-            path, body = f"{DOCUMENTS}/{number * 2654435761 % 2**32:08x}", json.dumps(bill).encode()
-            for _ in range(100):
-                connection.request("PUT", path, body, {"content-type": "application/json"})
-                answer = connection.getresponse()
-                text = answer.read()
-                if answer.status < 300:
-                    break
-                time.sleep(0.2)
-            else:
-                raise RuntimeError(f"{path}: {text!r}")
-        connection.close()
-
-    with ThreadPoolExecutor(WRITERS) as threads:
-        list(threads.map(share, range(WRITERS)))
+async def write(port: int, numbers: Iterator[int]) -> None:
+    """Each customer has one page of bills. `http.client` would take more time than the nodes."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    for number in numbers:
+        status = ("open", "paid")[number % 2]
+        body = json.dumps({"customer": f"cus_{number // PAGE}", "status": status, "total": number, "note": "x" * 100})
+        # Ids are scattered, so that the documents of one page are not neighbours on disk.
+        path = f"{DOCUMENTS}/{number * 2654435761 % 2**32:08x}"
+        headers = f"host: 127.0.0.1\r\ncontent-type: application/json\r\ncontent-length: {len(body)}"
+        for _ in range(100):
+            writer.write(f"PUT {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode())
+            head = await reader.readuntil(b"\r\n\r\n")
+            text = await reader.readexactly(int(head.partition(b"content-length:")[2].partition(b"\r")[0]))
+            if head.startswith(b"HTTP/1.1 2"):
+                break
+            await asyncio.sleep(0.2)
+        else:
+            raise RuntimeError(f"{path}: {text!r}")
+    writer.close()
 
 
-def fill(nodes: Nodes, numbers: range) -> None:
-    began, ports = time.monotonic(), [port for _, port in nodes.ports]
-    with ProcessPoolExecutor(len(ports)) as processes:
-        list(processes.map(write, ports, [numbers[at :: len(ports)] for at in range(len(ports))]))
+async def fill(nodes: Nodes, numbers: range) -> None:
+    began, left = time.monotonic(), iter(numbers)
+    await asyncio.gather(*(write(port, left) for _, port in nodes.ports for _ in range(WRITERS)))
     print(f"wrote {len(numbers):,} documents, {len(numbers) / (time.monotonic() - began):,.0f} per second", flush=True)
 
 
@@ -72,9 +69,9 @@ def build(nodes: Nodes, indexes: list[list[str]], size: int) -> None:
     print(f"built {indexes} over {size:,} documents in {time.monotonic() - began:.1f} s", flush=True)
 
 
-def measure(nodes: Nodes, size: int) -> dict[str, float]:
+def measure(nodes: Nodes, size: int, seed: int) -> dict[str, float]:
     """The median time of each kind of query, in milliseconds."""
-    chosen = random.Random(size)
+    chosen = random.Random(seed)
     kinds: dict[str, Callable[[], str]] = {
         "equality": lambda: f"eq.customer=cus_{chosen.randrange(size // PAGE)}",
         "range and order": lambda: f"eq.status=open&order=-total&lt={chosen.randrange(2 * PAGE, size)}",
@@ -103,16 +100,22 @@ def main() -> None:
     parser.add_argument("--binary", default="target/dist/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
-    with Nodes(args.binary, ["http.drain_delay=0s"], args.folder, args.nodes) as nodes:
-        nodes.start_all()
-        nodes.all_shards_owned()
-        fill(nodes, range(args.small))
-        build(nodes, [["customer"], ["status", "total"]], args.small)
-        small = measure(nodes, args.small)
-        fill(nodes, range(args.small, args.large))
-        large = measure(nodes, args.large)
-    shutil.rmtree(nodes.folder)
-    ratios = {kind: large[kind] / small[kind] for kind in small}
+    clusters = []
+    with contextlib.ExitStack() as running:
+        for size in (args.small, args.large):
+            nodes = running.enter_context(Nodes(args.binary, ["http.drain_delay=0s"], args.folder, args.nodes))
+            nodes.start_all()
+            nodes.all_shards_owned()
+            # The indexes are built over the first documents, and kept while the collection grows.
+            asyncio.run(fill(nodes, range(args.small)))
+            build(nodes, [["customer"], ["status", "total"]], args.small)
+            if size > args.small:
+                asyncio.run(fill(nodes, range(args.small, size)))
+            clusters.append((nodes, size))
+        rounds = [[measure(nodes, size, seed) for nodes, size in clusters] for seed in range(ROUNDS)]
+    for nodes, _ in clusters:
+        shutil.rmtree(nodes.folder)
+    ratios = {kind: statistics.median(large[kind] / small[kind] for small, large in rounds) for kind in rounds[0][0]}
     print("large to small:", ", ".join(f"{kind} {ratio:.2f}" for kind, ratio in ratios.items()))
     sys.exit(max(ratios.values()) > 2)
 
