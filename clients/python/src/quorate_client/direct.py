@@ -171,7 +171,8 @@ async def _connect(origin: Origin) -> socket.socket:
 
 async def _converse_in_time(connection: socket.socket, exchange: Exchange) -> tuple[Answer, bool]:
     """Before Python 3.12, `wait_for` starts an asyncio task, which costs three rounds of the event loop."""
-    if sys.version_info >= (3, 11):
+    # Before 3.11.3, `timeout` raises the wrong error in a task that is being cancelled.
+    if sys.version_info >= (3, 11) and sys.hexversion >= 0x030B0300:
         async with asyncio.timeout(exchange.timeout):
             return await _converse(connection, exchange.request)
     return await asyncio.wait_for(_converse(connection, exchange.request), exchange.timeout)
