@@ -18,11 +18,14 @@ use crate::{
     journal::record::{u16_at, u32_at},
 };
 use bytes::Bytes;
-use std::io;
-use zstd::bulk::Compressor;
+use std::{cell::RefCell, io};
+use zstd::bulk::{Compressor, Decompressor};
 
 /// A block is closed when it has this many bytes; a single pair may make it larger.
 pub(super) const BLOCK_BYTES: usize = 32 << 10;
+/// The same for a block that is to be compressed. A read of one pair decompresses all of it, but smaller blocks compress
+/// less: orders take 9 % more space than with [`BLOCK_BYTES`], and 22 % more with 4 KiB. Readers take both sizes.
+pub(super) const SMALL_BLOCK_BYTES: usize = 8 << 10;
 const DELETED: u32 = u32::MAX;
 const PAIR_HEAD: usize = 6;
 const FIXED: usize = 8;
@@ -31,6 +34,11 @@ pub(super) const COMPRESSED: u32 = 1 << 31;
 const COMPRESSED_FIXED: usize = FIXED + 4;
 /// Maximum size of the pairs of a data block. It limits the memory that a compressed block can ask for.
 const PAIRS_BYTES_MAX: usize = PAIR_HEAD + STATE_KEY_BYTES_MAX + STATE_VALUE_BYTES_MAX;
+
+thread_local! {
+    /// Creating a context takes about as long as decompressing a small block.
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+}
 
 /// Collects the pairs of one block, in key order.
 #[derive(Debug, Default)]
@@ -55,8 +63,8 @@ impl Builder {
     }
 
     /// Returns `true` if a pair of this size belongs in the next block.
-    pub fn is_full_for(&self, key: usize, value: usize) -> bool {
-        !self.offsets.is_empty() && self.plain_bytes() + PAIR_HEAD + 4 + key + value > BLOCK_BYTES
+    pub fn is_full_for(&self, key: usize, value: usize, block_bytes: usize) -> bool {
+        !self.offsets.is_empty() && self.plain_bytes() + PAIR_HEAD + 4 + key + value > block_bytes
     }
 
     /// Size of the block without compression.
@@ -106,7 +114,7 @@ fn decompress(stored: &[u8]) -> Option<Vec<u8>> {
     }
     let start = FIXED + 4 * count as usize;
     let mut block = vec![0; start + bytes];
-    if zstd::bulk::decompress_to_buffer(frame, &mut block[start..]).ok()? != bytes {
+    if DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress_to_buffer(frame, &mut block[start..])).ok()? != bytes {
         return None;
     }
     block[4..FIXED].copy_from_slice(&count.to_le_bytes());
@@ -262,6 +270,16 @@ mod tests {
         for length in FIXED..bytes.len() {
             assert!(Block::open(7, 0, seal(7, 0, bytes[..length].to_vec()).into()).is_none(), "{length} bytes");
         }
+        assert!(Block::open(7, 0, bytes.into()).is_some(), "the thread's context works after errors");
+    }
+
+    #[test]
+    fn compressed_block_of_the_large_size_is_read() {
+        let keys: Vec<_> = (0..2700_u16).map(u16::to_be_bytes).collect();
+        let bytes = compressed(&keys.iter().map(|key| (&key[..], None)).collect::<Vec<_>>());
+        assert_ne!(u32_at(&bytes, 4) & COMPRESSED, 0);
+        let block = Block::open(7, 0, bytes.into()).unwrap();
+        assert!(keys.iter().all(|key| block.find(key) == Some(None)));
     }
 
     #[test]

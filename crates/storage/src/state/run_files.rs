@@ -8,7 +8,7 @@
 //! A file is open only while a block is read: there can be thousands of runs, and open files are limited.
 
 use super::{
-    block::{BLOCK_BYTES, Block},
+    block::{Block, SMALL_BLOCK_BYTES},
     manifest::{Entry, Place},
 };
 use crate::{Error, access, pipeline::Poison, recover::unusable};
@@ -47,7 +47,7 @@ impl RunFiles {
     pub fn open(dir: &Path, cache_bytes_max: u64, poison: Poison) -> io::Result<Self> {
         access::create_data_dir(dir)?;
         access::restrict(dir)?;
-        let blocks = usize::try_from(cache_bytes_max).unwrap_or(usize::MAX) / BLOCK_BYTES;
+        let blocks = usize::try_from(cache_bytes_max).unwrap_or(usize::MAX) / SMALL_BLOCK_BYTES;
         Ok(Self { dir: dir.to_owned(), cache: Cache::with_weighter(blocks, cache_bytes_max, ByBytes), poison })
     }
 

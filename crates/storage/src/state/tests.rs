@@ -257,6 +257,23 @@ fn a_run_of_several_index_blocks_is_found_and_read_in_order() {
 }
 
 #[test]
+fn a_read_from_a_compressed_run_decompresses_at_most_8_kib() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_db, store) = open(dir.path());
+    let mut writer = store.writer().unwrap().compressing().unwrap();
+    (0..2000).map(|n| numbered(n, 1)).for_each(|(key, value)| writer.push(&key, value.as_deref()).unwrap());
+    let list = Arc::new(vec![store.finish(writer).unwrap().unwrap()]);
+    let cached_after_reading = |n| {
+        let (key, value) = numbered(n, 1);
+        assert_eq!(find(&list, &key).unwrap(), value);
+        store.0.files.cached_bytes()
+    };
+    let with_index = cached_after_reading(0);
+    let read = cached_after_reading(1000) - with_index;
+    assert!((1..=8192).contains(&read), "{read} bytes");
+}
+
+#[test]
 fn a_missing_or_truncated_run_is_noticed_at_open() {
     let dir = tempfile::tempdir().unwrap();
     let (db, store, file) = one_run(dir.path(), 1000);

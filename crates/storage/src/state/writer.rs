@@ -10,14 +10,14 @@
 //! only three blocks in memory. Only data blocks are compressed: the others consist mostly of filters.
 
 use super::{
-    block::Builder,
+    block::{BLOCK_BYTES, Builder, SMALL_BLOCK_BYTES},
     filter,
     manifest::{Entry, Place},
     run_files::RunFiles,
 };
 use std::{
     fs::File,
-    io::{self, Write as _},
+    io::{self, BufWriter, Write as _},
 };
 use zstd::bulk::Compressor;
 
@@ -32,7 +32,7 @@ const ZSTD_LEVEL: i32 = 1;
 pub(super) struct Writer<'a> {
     files: &'a RunFiles,
     id: u64,
-    file: File,
+    file: BufWriter<File>,
     levels: [Builder; LEVELS],
     /// Of the keys in the present data block.
     hashes: Vec<u64>,
@@ -48,7 +48,8 @@ impl<'a> Writer<'a> {
     /// Creates run `id`.
     pub fn new(files: &'a RunFiles, id: u64) -> io::Result<Self> {
         let (levels, last) = (Default::default(), Place::default());
-        let file = files.create(id)?;
+        // The buffer joins compressed blocks. Full plain ones bypass it.
+        let file = BufWriter::with_capacity(BLOCK_BYTES / 2, files.create(id)?);
         let (hashes, compressor) = (Vec::new(), None);
         Ok(Self { files, id, file, levels, hashes, last, synced: 0, plain_bytes: 0, compressor, is_complete: false })
     }
@@ -72,13 +73,19 @@ impl<'a> Writer<'a> {
             return Ok(None);
         }
         (0..LEVELS).try_for_each(|level| self.write_block(level))?;
-        self.file.sync_all()?;
+        self.flushed()?.sync_all()?;
         self.is_complete = true;
         Ok(Some(Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes }))
     }
 
+    fn flushed(&mut self) -> io::Result<&File> {
+        self.file.flush()?;
+        Ok(self.file.get_ref())
+    }
+
     fn add(&mut self, level: usize, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
-        if level != ROOT && self.levels[level].is_full_for(key.len(), value.map_or(0, <[u8]>::len)) {
+        let block_bytes = if level == 0 && self.compressor.is_some() { SMALL_BLOCK_BYTES } else { BLOCK_BYTES };
+        if level != ROOT && self.levels[level].is_full_for(key.len(), value.map_or(0, <[u8]>::len), block_bytes) {
             self.write_block(level)?;
         }
         self.levels[level].push(key, value);
@@ -98,7 +105,7 @@ impl<'a> Writer<'a> {
         self.file.write_all(&block)?;
         self.last = Place { offset, bytes: block.len() as u32 };
         if self.last.end() - self.synced >= SYNC_BYTES {
-            self.file.sync_data()?;
+            self.flushed()?.sync_data()?;
             self.synced = self.last.end();
         }
         if level == ROOT {
