@@ -29,6 +29,7 @@ mod mirror;
 mod mirrored;
 #[path = "../cluster/postgres.rs"]
 mod postgres;
+mod purges;
 mod replace;
 mod rolling;
 mod routes;

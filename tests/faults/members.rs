@@ -41,7 +41,7 @@ pub async fn settled(node: &Node) -> Option<Vec<Settled>> {
 
 /// Waits until every shard has `replicas` replicas and an owner, all among the nodes `on`. Each of these nodes must own
 /// a shard, and every replica must know the voters.
-async fn wait_settled(node: &Node, on: &[u64], replicas: usize) {
+pub async fn wait_settled(node: &Node, on: &[u64], replicas: usize) {
     let reason = format!("all shards are on {replicas} of the nodes {on:?}, as {} sees it", node.name);
     wait_until(&reason, PATIENCE, || async {
         let Some(shards) = settled(node).await else { return false };

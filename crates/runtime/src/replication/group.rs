@@ -331,12 +331,17 @@ impl Group {
         self.raft.trigger().snapshot().await.map_err(|e| e.to_string())
     }
 
-    /// True if the last checkpoint covers the applied part of the log up to `upto`.
+    /// True if the last checkpoint covers the applied part of the log up to `upto`, and has the applied term.
+    ///
+    /// A leader postpones a purge while it sends those entries. If it steps down meanwhile, openraft resumes the purge
+    /// only after a newer checkpoint. The next leader's first entry makes one possible, also in an idle group.
     pub fn is_checkpointed(&self, upto: u64) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let [checkpoint, applied] = [metrics.snapshot, metrics.last_applied].map(|id| id.map(|id| id.index()));
-        checkpoint >= applied.min(Some(upto))
+        let ids = [metrics.snapshot, metrics.last_applied];
+        let [checkpoint, applied] = ids.map(|id| id.map(|id| id.index()));
+        let [checkpoint_term, applied_term] = ids.map(|id| id.map(|id| position(&id).term));
+        checkpoint >= applied.min(Some(upto)) && checkpoint_term >= applied_term
     }
 
     /// Drops the log up to `upto`, as far as the last checkpoint covers it. Replicas that lack some of these entries

@@ -4,7 +4,7 @@ use super::{
     COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind, emptied,
     network::{Appended, SnapshotChunk, SnapshotEnd, Transfer},
     parse_raft,
-    types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id},
+    types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id, position},
 };
 use crate::replica::{Registry, ShardMachine, snapshot::has_rows};
 use bytes::Bytes;
@@ -164,6 +164,35 @@ async fn lost_transfer_of_leadership_ends_in_an_election() {
         next.raft.wait(Some(PATIENCE)).applied_index_at_least(Some(2), "the entry of the new term").await.unwrap();
         next.read_barrier().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn former_leader_drops_the_entries_that_it_kept_for_a_dead_follower() {
+    let network = Network::new();
+    // The third node never starts, so the leader keeps sending it the log.
+    let groups = [start(&network, NODES[0]).await, start(&network, NODES[1]).await];
+    groups[0].initialize(&NODES).await.unwrap();
+    let leader = leader_after(&groups, 0).await;
+    let wait = leader.raft.wait(Some(PATIENCE));
+    let last = wait.applied_index_at_least(Some(1), "its first entry").await.unwrap().last_applied.unwrap();
+    let Position { term, index } = position(&last);
+    leader.checkpoint().await.unwrap();
+    wait.snapshot(last, "the checkpoint").await.unwrap();
+    leader.purge(index).await.unwrap();
+
+    network.isolate(&format!("n{}:1", leader.me()));
+    let (vote, next) = (Vote::new_committed(term + 1, 3), at(term + 1, index + 1));
+    let entries = vec![Entry::new(next, EntryPayload::Blank)];
+    let request = AppendEntriesRequest::<Types> { vote, prev_log_id: Some(last), entries, leader_commit: Some(next) };
+    leader.handle(RpcKind::Append, encode(&request).unwrap().into()).await.unwrap();
+    wait.applied_index(Some(index + 1), "the entry of the next leader").await.unwrap();
+
+    // The shard's host does this at each tick.
+    if !leader.is_checkpointed(index) {
+        leader.checkpoint().await.unwrap();
+    }
+    leader.purge(index).await.unwrap();
+    wait.purged(Some(last), "the old entries are dropped").await.unwrap();
 }
 
 #[tokio::test]

@@ -1,0 +1,64 @@
+//! Nodes purge their files every second, while they take orders, are killed, and hand replicas to each other.
+
+use crate::{
+    audit::audit_on,
+    harness::{Cluster, Node, PATIENCE, turn, wait_until},
+    members::wait_settled,
+    shop::{self, Load},
+};
+use serde_json::json;
+
+const SETTINGS: [&str; 3] = ["cluster.shards=4", "storage.purge_after=2s", "storage.segment_bytes=1MiB"];
+const ORDERS_BETWEEN: usize = 16;
+
+async fn wait_for_a_purge(node: &Node) {
+    let purges = || node.log_text().matches("purged deleted data").count();
+    let before = purges();
+    wait_until(&format!("{} has purged its files", node.name), PATIENCE, || async { purges() > before }).await;
+}
+
+/// The others drop their logs while a node is down, so it needs snapshots.
+async fn kill_in_turn(nodes: &[Node], load: &Load) {
+    for node in nodes {
+        node.kill9();
+        load.wait_more(ORDERS_BETWEEN, &format!("without {}", node.name)).await;
+        for other in nodes.iter().filter(|other| other.name != node.name) {
+            wait_for_a_purge(other).await;
+        }
+        node.restart();
+        node.wait_ready("after the others have purged").await;
+    }
+}
+
+#[tokio::test]
+async fn no_acknowledged_order_is_lost_when_purging_nodes_are_killed_and_emptied_replicas_return() {
+    let _turn = turn().await;
+    let cluster = Cluster::plan(4, &SETTINGS.map(|setting| ["--set", setting]).concat());
+    let (founders, guest) = (&cluster.nodes()[..3], cluster.node(3));
+    founders.iter().for_each(Node::restart);
+    cluster.wait_ready("before the fourth").await;
+    shop::stock_up(cluster.node(0)).await;
+    let load = Load::start(&cluster, "purges", 8);
+    load.wait_more(ORDERS_BETWEEN, "with three nodes").await;
+
+    guest.restart();
+    guest.wait_ready("after it has joined").await;
+    wait_settled(guest, &[1, 2, 3, 4], 3).await;
+    let has_emptied = |node: &Node| node.log_text().contains("deleting the data of a replica");
+    wait_until("each founder has emptied a replica", PATIENCE, || async { founders.iter().all(has_emptied) }).await;
+    kill_in_turn(founders, &load).await;
+
+    let leaves = || async {
+        guest.post("/admin/v1/members/n4/leave", &json!({}), &[("idempotency-key", "leave")]).await.is_success()
+    };
+    wait_until("the fourth node is asked to leave", PATIENCE, leaves).await;
+    assert!(guest.wait_exit("once its replicas have returned").await.success());
+    // Each election now needs the votes of both survivors.
+    kill_in_turn(founders, &load).await;
+
+    founders.iter().for_each(|node| node.kill9());
+    founders.iter().for_each(Node::restart);
+    cluster.wait_ready("after all were killed").await;
+    load.wait_more(ORDERS_BETWEEN, "when all are back").await;
+    audit_on(founders, &load.finish().await).await;
+}
