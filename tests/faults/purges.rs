@@ -17,6 +17,19 @@ async fn wait_for_a_purge(node: &Node) {
     wait_until(&format!("{} has purged its files", node.name), PATIENCE, || async { purges() > before }).await;
 }
 
+/// A founder deletes the shards that it has handed over, and no others. With few shards, one may hand over none.
+async fn wait_for_emptied_replicas(founders: &[Node], guest: &Node) {
+    let shards = guest.http_get("/admin/v1/shards").await.json();
+    for shard in shards["data"].as_array().expect("shards") {
+        let line = format!("deleting the data of a replica that has moved to another node group={}\n", shard["shard"]);
+        for (id, node) in (1..).zip(founders) {
+            let has_moved = !shard["replicas"].as_array().expect("replicas").contains(&json!(id));
+            let reason = format!("{} has deleted its replica only if it has moved: {shard}", node.name);
+            wait_until(&reason, PATIENCE, || async { node.log_text().contains(&line) == has_moved }).await;
+        }
+    }
+}
+
 /// The others drop their logs while a node is down, so it needs snapshots.
 async fn kill_in_turn(nodes: &[Node], load: &Load) {
     for node in nodes {
@@ -44,8 +57,7 @@ async fn no_acknowledged_order_is_lost_when_purging_nodes_are_killed_and_emptied
     guest.restart();
     guest.wait_ready("after it has joined").await;
     wait_settled(guest, &[1, 2, 3, 4], 3).await;
-    let has_emptied = |node: &Node| node.log_text().contains("deleting the data of a replica");
-    wait_until("each founder has emptied a replica", PATIENCE, || async { founders.iter().all(has_emptied) }).await;
+    wait_for_emptied_replicas(founders, guest).await;
     kill_in_turn(founders, &load).await;
 
     let leaves = || async {
