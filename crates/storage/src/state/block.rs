@@ -24,7 +24,7 @@ use zstd::bulk::{Compressor, Decompressor};
 /// A block is closed when it has this many bytes; a single pair may make it larger.
 pub(super) const BLOCK_BYTES: usize = 32 << 10;
 /// The same for a block that is to be compressed. A read of one pair decompresses all of it, but smaller blocks compress
-/// less: orders take 9 % more space than with [`BLOCK_BYTES`], and 22 % more with 4 KiB. Readers take both sizes.
+/// less: a node with orders takes 4.5 % more disk than with [`BLOCK_BYTES`]. Readers take both sizes.
 pub(super) const SMALL_BLOCK_BYTES: usize = 8 << 10;
 const DELETED: u32 = u32::MAX;
 const PAIR_HEAD: usize = 6;
@@ -36,7 +36,7 @@ const COMPRESSED_FIXED: usize = FIXED + 4;
 const PAIRS_BYTES_MAX: usize = PAIR_HEAD + STATE_KEY_BYTES_MAX + STATE_VALUE_BYTES_MAX;
 
 thread_local! {
-    /// Creating a context takes about as long as decompressing a small block.
+    /// Each thread keeps its context, because creating one is slow compared to decompressing a small block.
     static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
 }
 
