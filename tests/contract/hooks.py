@@ -165,7 +165,7 @@ def before_call(context, case, kwargs):
     if case.operation.path == HOLD and isinstance(case.body, dict) and case.body.get("held") is True:
         case.body["held"] = False
     wait = case.body.get("wait") if case.operation.path in LEASES and isinstance(case.body, dict) else None
-    if re.fullmatch(r"\d+(ms|s|m|h|d)", str(wait)):
+    if re.fullmatch(_duration_pattern(case), str(wait)):
         case.body["wait"] = "10ms"
     _keep_feed_readable(case)
     _use_own_lease(case)
@@ -181,6 +181,10 @@ def before_call(context, case, kwargs):
         del case.query["limit"]
     if isinstance(case.body, (dict, list)) and repr(whole := _whole(case.body)) != repr(case.body):
         case.body = whole
+
+
+def _duration_pattern(case):
+    return case.operation.schema.raw_schema["components"]["schemas"]["Span"]["pattern"]
 
 
 def _keep_feed_readable(case):

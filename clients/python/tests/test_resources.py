@@ -33,6 +33,13 @@ def test_a_collection_lists_its_documents(app):
     assert documents.get("letters", "c?d%") == ["c?d%"]
 
 
+def test_a_duration_from_the_api_can_be_sent_back(app):
+    queues = app.sync.queues
+    for days in (1, 2, 31, 365, 366):
+        written = queues.configure("copper", retention=f"{days}d")["retention"]
+        assert queues.configure("tin", retention=written)["retention"] == written
+
+
 def test_a_queue_keeps_the_settings_that_are_not_changed(app):
     queues = app.sync.queues
     assert queues.configure("steel", concurrency=3)["concurrency"] == 3

@@ -62,11 +62,16 @@ impl de::Visitor<'_> for Text {
     }
 }
 
+/// The pattern of one number with its unit. Requests and responses share the schema, so it includes the units that
+/// [`fmt::Display`] writes. That writes at most seven parts, and seven of these cannot overflow.
+const PART: &str = "([0-9]{1,12}(ms|s|m)|[0-9]{1,6}(h|d|days?|months?|years?))";
+
 impl PartialSchema for HumanDuration {
     fn schema() -> RefOr<Schema> {
-        let description = "A duration: numbers with the units `ms`, `s`, `m`, `h`, `d`.";
+        let description = "A duration: numbers with the units `ms`, `s`, `m`, `h`, `d`, such as `1h 30m`. Responses also \
+                           use `days`, `months` (of 30.44 days) and `years` (of 365.25 days), and requests may.";
         let text = ObjectBuilder::new().schema_type(Type::String).description(Some(description));
-        text.pattern(Some("^[0-9]{1,6}(ms|s|m|h|d)$")).examples([serde_json::json!("30s")]).into()
+        text.pattern(Some(format!("^{PART}( ?{PART}){{0,6}}$"))).examples([serde_json::json!("30s")]).into()
     }
 }
 
@@ -80,6 +85,24 @@ impl ToSchema for HumanDuration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn schema_allows_the_durations_that_are_written_and_none_that_overflows() {
+        let schema = serde_json::to_value(HumanDuration::schema()).expect("JSON");
+        let pattern = regex_lite::Regex::new(schema["pattern"].as_str().expect("a text")).expect("a pattern");
+        for ms in (0..40).map(|bits| (1 << bits) - 1) {
+            // The Python client writes the second form.
+            for text in [HumanDuration { ms }.to_string(), format!("{ms}ms")] {
+                assert!(pattern.is_match(&text), "{text}");
+            }
+        }
+        for longest in ["999999999999m".repeat(7), "999999years".repeat(7)] {
+            assert!(pattern.is_match(&longest) && duration_ms(&longest).is_some(), "{longest}");
+        }
+        for bad in ["", "30", "soon", "-1s", "999999999years"] {
+            assert!(!pattern.is_match(bad), "{bad}");
+        }
+    }
 
     #[test]
     fn durations_are_read_as_in_the_configuration_and_written_back() {

@@ -9,7 +9,10 @@ Span = float | timedelta | str
 """A duration: seconds, a `timedelta`, or a text such as `"1h 30m"`."""
 
 _UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
-_SPAN = re.compile(r"\s*(\d+)\s*(ms|s|m|h|d)\s*")
+# The API writes long durations in these units.
+_UNITS |= {"day": 86400.0, "month": 2_630_016.0, "year": 31_557_600.0}
+_UNITS |= {f"{unit}s": _UNITS[unit] for unit in ("day", "month", "year")}
+_SPAN = re.compile(r"\s*(\d+)\s*(years?|months?|days?|ms|s|m|h|d)\s*")
 
 
 def seconds(span: Span) -> float:
