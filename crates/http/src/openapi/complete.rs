@@ -126,6 +126,10 @@ fn tags() -> Value {
 
 fn complete_parameter(parameter: &mut Value) {
     without_null(&mut parameter["schema"]);
+    // A flag without a value is true.
+    if parameter["in"] == "query" && parameter["schema"]["type"] == "boolean" {
+        parameter["allowEmptyValue"] = true.into();
+    }
     let place = parameter["in"].as_str().unwrap_or_default();
     let name = parameter["name"].as_str().unwrap_or_default();
     let exact = match (place, name) {
@@ -463,6 +467,15 @@ mod tests {
         }
         for text in ["\"3\"", "\"0\"", "\"03\"", "W/\"3\"", "\"\"", "3", "*", "\"3\", \"4\"", "\"3"] {
             assert_eq!(tag.is_match(text), expected_version(&one("if-match", text)).is_ok(), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_flag_is_described_as_valid_without_a_value() {
+        for (kind, allowed) in [("boolean", json!(true)), ("integer", Value::Null)] {
+            let mut parameter = json!({"name": "any", "in": "query", "schema": {"type": [kind, "null"]}});
+            complete_parameter(&mut parameter);
+            assert_eq!(parameter["allowEmptyValue"], allowed, "{kind}");
         }
     }
 
