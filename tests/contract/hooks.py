@@ -95,7 +95,7 @@ RULES = {
         "documents[]",
         "tasks[]",  # must be the name of a document, or the id of a task
         "grace",  # 0s to 7d, in any of five units
-        # Tasks and schedules: times and durations that fit together, within limits, in any of five units.
+        # Tasks and schedules: times and durations that fit together, within limits, in any unit.
         "delay",
         "run_at",
         "deadline",

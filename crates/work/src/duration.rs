@@ -63,7 +63,7 @@ impl de::Visitor<'_> for Text {
 }
 
 /// The pattern of one number with its unit. Requests and responses share the schema, so it includes the units that
-/// [`fmt::Display`] writes. That writes at most seven parts, and seven of these cannot overflow.
+/// [`fmt::Display`] writes. A duration has at most seven parts. The limits on digits prevent an overflow of their sum.
 const PART: &str = "([0-9]{1,12}(ms|s|m)|[0-9]{1,6}(h|d|days?|months?|years?))";
 
 impl PartialSchema for HumanDuration {
