@@ -1,6 +1,9 @@
-//! Takes backups during fault injection. At the end, restores complete backups into separate worlds and checks them.
+//! Takes backups during fault injection. At the end, restores one of them into a separate world and checks it.
 
-use crate::{check, tell_order, world::World};
+use crate::{
+    check, tell_order,
+    world::{Role, World, until},
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
     Cluster,
@@ -19,8 +22,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 2_000..=30_000;
-/// The number of backups kept until the end. Each is restored into a separate world.
-const KEPT: usize = 2;
 const PART_BYTES: usize = 10_000;
 const READY_WITHIN: Duration = Duration::from_secs(60);
 
@@ -55,7 +56,7 @@ impl Kept {
 /// Takes backups until it is told to stop.
 pub struct Backups {
     stop: CancellationToken,
-    keeping: JoinHandle<(u64, Vec<Kept>, Vec<String>)>,
+    keeping: JoinHandle<(u64, Option<Kept>, Vec<String>)>,
 }
 
 impl Backups {
@@ -66,13 +67,16 @@ impl Backups {
         Self { stop, keeping }
     }
 
+    pub fn stop(&self) {
+        self.stop.cancel();
+    }
+
     /// Returns the number of complete backups and the violations found in them.
     pub async fn check(self, world: &World, history: &History, seed: u64) -> (u64, Vec<String>) {
-        self.stop.cancel();
+        self.stop();
         let (taken, kept, mut found) = self.keeping.await.unwrap_or_default();
-        for kept in kept {
-            let restored = world.beside(1, seed);
-            restored.start(0).await;
+        if let Some(kept) = kept {
+            let restored = world.beside(seed);
             match put(&restored, &kept.file).await {
                 Ok(_) => {
                     found.extend(check::check_restored(&restored, kept.history(history)).await);
@@ -80,7 +84,7 @@ impl Backups {
                 }
                 Err(wrong) => found.push(format!("RESTORE: {wrong}")),
             }
-            restored.crash(0);
+            restored.set_role(0, Role::Spare);
         }
         (taken, found)
     }
@@ -91,9 +95,9 @@ async fn keep(
     started: Instant,
     seed: u64,
     stop: CancellationToken,
-) -> (u64, Vec<Kept>, Vec<String>) {
+) -> (u64, Option<Kept>, Vec<String>) {
     let mut random = StdRng::seed_from_u64(seed ^ 0xBAC0);
-    let (mut taken, mut kept, mut wrong) = (0, Vec::new(), Vec::new());
+    let (mut taken, mut kept, mut wrong) = (0, None, Vec::new());
     let now_us = || u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
     loop {
         let pause = Duration::from_millis(random.random_range(PAUSE_MS));
@@ -113,15 +117,15 @@ async fn keep(
         tracing::info!(bytes = file.len(), "a backup");
         taken += 1;
         wrong.extend(never_sent(&file));
-        if kept.len() == KEPT {
-            kept.swap_remove(random.random_range(0..KEPT));
+        // Each backup has the same chance to be the one that is restored.
+        if random.random_range(0..taken) == 0 {
+            kept = Some(Kept { file, requested_us, completed_us: now_us() });
         }
-        kept.push(Kept { file, requested_us, completed_us: now_us() });
     }
 }
 
 /// Finds effects that a shard received but their sender never sent, which means that the backup is inconsistent. This
-/// check runs on every backup. Lost effects show only in the backups that are restored.
+/// check runs on every backup. Lost effects show only in the backup that is restored.
 fn never_sent(file: &[u8]) -> Vec<String> {
     let (mut reader, mut sent, mut wrong) = (BackupReader::default(), Vec::new(), Vec::new());
     reader.feed(file);
@@ -156,8 +160,8 @@ async fn take(cluster: &Cluster) -> Option<Vec<u8>> {
 }
 
 async fn put(world: &World, file: &[u8]) -> Result<RestoredBackup, String> {
-    let up = world.node(0).ok_or("the node does not start")?;
-    up.cluster.ready(READY_WITHIN).await.map_err(|error| error.to_string())?;
+    let is_ready = until(READY_WITHIN, || world.is_settled()).await;
+    let up = world.node(0).filter(|_| is_ready).ok_or("the node does not start")?;
     let parts = stream::iter(file.chunks(PART_BYTES)).map(|part| Ok::<_, String>(part.to_vec().into()));
     up.cluster.restore(parts).await.map_err(|error| error.to_string())
 }

@@ -4,16 +4,16 @@
 //! decided in the end, none causes an internal error, and no order expires.
 
 use crate::{
-    transport::{Routers, urls},
-    world::World,
+    transport::{Routers, member_urls},
+    world::{World, name},
 };
 use quorate_chaos::{
     check::{
         self, linearizable,
-        observe::{Observed, observe_with},
+        observe::{Observed, Reading, observe_with},
     },
-    history::{History, Operation, Outcome},
-    load,
+    history::{History, Operation, Outcome, Request},
+    load::{self, transport::Transport},
     verdict::Verdict,
 };
 use std::{sync::Arc, time::Duration};
@@ -22,11 +22,13 @@ use std::{sync::Arc, time::Duration};
 const QUIET_MAX: Duration = Duration::from_secs(1_200);
 /// The longest time a healed cluster may leave a request undecided.
 const RETRY_MAX: Duration = Duration::from_secs(120);
+/// The time for which a node keeps the shards that are read through it.
+const OWNED_FOR: Duration = Duration::from_secs(600);
 /// One in this many orders is repeated, long after its first response.
 const KEYS_STEP: usize = 16;
 
-/// Returns the history with the requests of the check, and all violations, one line each.
-pub async fn check(world: &Arc<World>, history: History) -> (History, Vec<String>) {
+/// Returns the history with the requests of the check, the entities, and all violations, one line each.
+pub async fn check(world: &Arc<World>, history: History) -> (History, Observed, Vec<String>) {
     let undecided = history.undecided().into_iter().cloned().collect();
     let (history, seen, mut found) = repeat_and_observe(world, history, undecided).await;
     // Read the ledger last: until the cluster is idle, orders are still being charged.
@@ -34,7 +36,29 @@ pub async fn check(world: &Arc<World>, history: History) -> (History, Vec<String
     found.extend(verdicts.iter().flat_map(|verdict| violations(verdict, &history)));
     let registers = verdicts.iter().filter(|verdict| verdict.invariant == linearizable::INVARIANT);
     found.extend(registers.filter_map(|verdict| verdict.skipped.clone()));
-    (history, found)
+    (history, seen, found)
+}
+
+/// Makes a node the owner of its shards, and reads every entity through it. Each must be as `seen` has it.
+pub async fn through_owner(world: &Arc<World>, machine: usize, seen: &Observed) -> Vec<String> {
+    let node = name(machine);
+    let Some(up) = world.node(machine) else { return vec![format!("OWNS-ONCE: {node} is down")] };
+    if let Err(error) = up.cluster.take_shards(OWNED_FOR).await {
+        return vec![format!("OWNS-ONCE: {node} does not become the owner: {error}")];
+    }
+    let connection = Routers(world.clone()).connect(&node).expect("the machine exists");
+    let mut found = Vec::new();
+    for (path, before) in &seen.entities {
+        let now = match connection.send(&Request::get(path)).await {
+            Ok(response) if response.status == 200 => Reading::Found(response.json()),
+            Ok(response) if response.status == 404 => Reading::Missing,
+            other => Reading::Failed(format!("{other:?}")),
+        };
+        if now != before.owner {
+            found.push(format!("OWNS-ONCE: {path} was {:?}, and is {now:?} at {node}", before.owner));
+        }
+    }
+    found
 }
 
 /// Returns all violations in a world restored from a backup. The ledger is not checked: the original world went on
@@ -52,7 +76,7 @@ async fn repeat_and_observe(
     history: History,
     mut requests: Vec<Operation>,
 ) -> (History, Observed, Vec<String>) {
-    let (urls, transport) = (urls(world), Arc::new(Routers(world.clone())));
+    let (urls, transport) = (member_urls(world), Arc::new(Routers(world.clone())));
     requests.extend(history.acknowledged_orders().into_iter().step_by(KEYS_STEP).cloned());
     let first_repeat = history.operations.len() as u64;
     let history = load::repeat(history, &requests, &urls, transport.clone(), RETRY_MAX).await;

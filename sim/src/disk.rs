@@ -1,89 +1,262 @@
-//! A node's disk: writes become durable some virtual time after they were queued, and those that
-//! were not are lost in a crash.
+//! A node's disk. Writes become durable some virtual time after they were queued, and a crash loses the others.
+//!
+//! As on a real disk, the journal and the state store have a queue each, so either can overtake the other.
 
+use bytes::Bytes;
 use bytesize::ByteSize;
-use quorate_storage::{MemoryStorage, Options, Steps};
-use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+use parking_lot::Mutex;
+use quorate::entity::GroupId;
+use quorate_storage::{
+    DiskSpace, Done, EntryRecord, Error, FORMAT, GroupState, MemoryStorage, Options, PurgeStep, StateRead, Steps,
+    Storage, Write,
 };
-use tokio::sync::Notify;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+use tokio::sync::{Notify, watch};
 
-/// The range of the random flush duration.
-#[derive(Debug, Clone, Copy)]
-pub struct Speed {
-    pub fastest_us: u64,
-    pub slowest_us: u64,
+/// Log numbers from here on belong to no group. See [`Logs`].
+const SPARE_LOGS: u16 = 2_000;
+
+/// The time that a flush takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Speed {
+    Usual,
+    Slow,
+    /// Longer than the timeouts of Raft.
+    VerySlow,
+    /// No flush ends.
+    Stalled,
 }
 
-impl Speed {
-    pub const USUAL: Speed = Speed { fastest_us: 80, slowest_us: 2_000 };
-    pub const SLOW: Speed = Speed { fastest_us: 20_000, slowest_us: 300_000 };
+/// The speed of each queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Speeds {
+    pub journal: Speed,
+    pub state: Speed,
+}
+
+impl Speeds {
+    pub const USUAL: Self = Self { journal: Speed::Usual, state: Speed::Usual };
 }
 
 /// A disk that outlives its node's crashes.
 pub struct Disk {
-    store: Arc<MemoryStorage>,
-    speed: Arc<Mutex<Speed>>,
+    store: Arc<Store>,
+    speeds: watch::Sender<Speeds>,
     random: StdRng,
+}
+
+/// The store of one run of a node.
+pub struct Store {
+    journal: MemoryStorage,
+    state: MemoryStorage,
+    logs: Arc<Mutex<Logs>>,
+    purge: Mutex<Purge>,
+}
+
+/// The number under which the journal has each group's log. A store in memory cannot forget a log, so a forgotten log is
+/// replaced by an unused one.
+#[derive(Default, Clone)]
+struct Logs {
+    moved: BTreeMap<GroupId, GroupId>,
+    used: u16,
+}
+
+/// The purge in progress. A store in memory has no segments, so this has the end of each log in the closed ones.
+#[derive(Default)]
+struct Purge {
+    ends: BTreeMap<GroupId, u64>,
+    is_expired: bool,
 }
 
 impl Disk {
     /// Creates an empty disk.
     pub fn new(seed: u64) -> Self {
-        let (random, speed, wake) = (StdRng::seed_from_u64(seed), Arc::new(Mutex::new(Speed::USUAL)), Arc::default());
-        let (store, steps) = MemoryStorage::stepped(&options(), waker(&wake));
-        let mut disk = Self { store: Arc::new(store), speed, random };
-        disk.drive(steps, wake);
-        disk
+        let (mut random, speeds) = (StdRng::seed_from_u64(seed), watch::Sender::new(Speeds::USUAL));
+        let store = Store::open(None, &speeds, &mut random);
+        Self { store, speeds, random }
     }
 
-    pub fn store(&self) -> Arc<MemoryStorage> {
+    pub fn store(&self) -> Arc<Store> {
         self.store.clone()
     }
 
-    pub fn set_speed(&self, speed: Speed) {
-        *lock(&self.speed) = speed;
+    pub fn set_speeds(&self, speeds: Speeds) {
+        self.speeds.send_if_modified(|old| std::mem::replace(old, speeds) != speeds);
     }
 
     /// Discards unflushed writes. The old store returns errors from now on.
     pub fn cut_power(&mut self) {
-        let wake = Arc::default();
-        let (store, steps) = self.store.crash_stepped(waker(&wake));
-        self.store = Arc::new(store);
-        self.drive(steps, wake);
+        self.store = Store::open(Some(&self.store), &self.speeds, &mut self.random);
     }
 
-    /// Flushes group after group, as a writer thread would, in virtual time.
-    fn drive(&mut self, mut steps: Steps, wake: Arc<Notify>) {
-        let (speed, mut random) = (self.speed.clone(), StdRng::from_rng(&mut self.random));
-        tokio::spawn(async move {
-            while !steps.is_closed() {
-                if steps.is_waiting() {
-                    let Speed { fastest_us, slowest_us } = *lock(&speed);
-                    let flush = Duration::from_micros(random.random_range(fastest_us..=slowest_us));
-                    tokio::time::sleep(flush).await;
-                    steps.step();
-                } else {
-                    wake.notified().await;
-                }
-            }
-        });
+    /// Discards everything.
+    pub fn wipe(&mut self) {
+        self.store = Store::open(None, &self.speeds, &mut self.random);
     }
+}
+
+impl Store {
+    /// An empty store, or one with the durable writes of `crashed`.
+    fn open(crashed: Option<&Self>, speeds: &watch::Sender<Speeds>, random: &mut StdRng) -> Arc<Self> {
+        let mut part = |crashed: Option<&MemoryStorage>, speed: fn(&Speeds) -> Speed| {
+            let wake = Arc::new(Notify::new());
+            let waker = wake.clone();
+            let waker = Arc::new(move || waker.notify_one());
+            let (store, steps) = match crashed {
+                Some(crashed) => crashed.crash_stepped(waker),
+                None => MemoryStorage::stepped(&options(), waker),
+            };
+            tokio::spawn(flush(steps, wake, speeds.subscribe(), speed, StdRng::from_rng(random)));
+            store
+        };
+        Arc::new(Self {
+            journal: part(crashed.map(|store| &store.journal), |speeds| speeds.journal),
+            state: part(crashed.map(|store| &store.state), |speeds| speeds.state),
+            logs: Arc::new(Mutex::new(crashed.map(|store| store.logs.lock().clone()).unwrap_or_default())),
+            purge: Mutex::default(),
+        })
+    }
+
+    /// True if a row or a log entry has these bytes.
+    pub fn contains(&self, bytes: &[u8]) -> bool {
+        let has = |stored: &[u8]| stored.windows(bytes.len()).any(|part| part == bytes);
+        let rows = self.scan(&[], &[u8::MAX; 8], usize::MAX).unwrap_or_default();
+        let mut entries = groups().flat_map(|group| self.entries(group, 0..u64::MAX).unwrap_or_default());
+        rows.iter().any(|(key, value)| has(key) || has(value)) || entries.any(|entry| has(&entry.payload))
+    }
+
+    fn log_of(&self, group: GroupId) -> GroupId {
+        self.logs.lock().moved.get(&group).copied().unwrap_or(group)
+    }
+
+    /// Moves each group's vote to an unused log. The groups change over when all votes are durable.
+    fn forget_logs(&self, groups: Vec<GroupId>, done: Done) {
+        let mut moved = BTreeMap::new();
+        for group in groups {
+            let mut logs = self.logs.lock();
+            let spare = GroupId(SPARE_LOGS + logs.used);
+            logs.used += 1;
+            drop(logs);
+            if let Some(vote) = self.group(group).vote {
+                self.journal.submit(Write::Vote { group: spare, vote }, Box::new(drop));
+            }
+            moved.insert(group, spare);
+        }
+        let logs = self.logs.clone();
+        self.flush_journal(Box::new(move |flushed| {
+            if flushed.is_ok() {
+                logs.lock().moved.extend(moved);
+            }
+            done(flushed);
+        }));
+    }
+
+    fn flush_journal(&self, done: Done) {
+        self.journal.submit(Write::Append { group: GroupId::CATALOG, entries: Vec::new() }, done);
+    }
+}
+
+impl Storage for Store {
+    fn submit(&self, mut write: Write, done: Done) {
+        match &mut write {
+            Write::State(_) => return self.state.submit(write, done),
+            Write::Append { group, .. }
+            | Write::Truncate { group, .. }
+            | Write::Vote { group, .. }
+            | Write::Purge { group, .. } => *group = self.log_of(*group),
+        }
+        self.journal.submit(write, done);
+    }
+
+    fn group(&self, group: GroupId) -> GroupState {
+        self.journal.group(self.log_of(group))
+    }
+
+    fn entries(&self, group: GroupId, range: Range<u64>) -> Result<Vec<EntryRecord>, Error> {
+        self.journal.entries(self.log_of(group), range)
+    }
+
+    fn outdated(&self, group: GroupId) -> Option<u64> {
+        let purge = self.purge.lock();
+        let (end, present) = (purge.ends.get(&group).filter(|_| purge.is_expired)?, self.group(group).entries);
+        (present.start..present.end.min(*end)).next_back()
+    }
+
+    fn space(&self) -> &DiskSpace {
+        self.state.space()
+    }
+
+    fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
+        self.state.pin(group)
+    }
+
+    fn format(&self) -> Option<u16> {
+        Some(FORMAT)
+    }
+
+    fn purge(&self, step: PurgeStep, done: Done) {
+        match step {
+            PurgeStep::ForgetLogs(groups) => return self.forget_logs(groups, done),
+            PurgeStep::CloseSegment => {
+                let ends = groups().map(|group| (group, self.group(group).entries.end)).collect();
+                *self.purge.lock() = Purge { ends, is_expired: false };
+            }
+            PurgeStep::ExpireSegments => self.purge.lock().is_expired = true,
+            PurgeStep::DeleteSegments if groups().any(|group| self.outdated(group).is_some()) => {
+                return done(Err(Error::Refused { detail: "a group still needs old entries".into() }));
+            }
+            PurgeStep::DeleteSegments => *self.purge.lock() = Purge::default(),
+            PurgeStep::RewriteState => return self.state.submit(Write::State(Vec::new()), done),
+            step => panic!("the simulated disk does not know {step:?}"),
+        }
+        self.flush_journal(done);
+    }
+}
+
+impl StateRead for Store {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.state.get(key)
+    }
+
+    fn scan(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
+        self.state.scan(start, end, limit)
+    }
+}
+
+/// Flushes group after group, as a writer thread would, in virtual time.
+async fn flush(
+    mut steps: Steps,
+    wake: Arc<Notify>,
+    mut speeds: watch::Receiver<Speeds>,
+    speed: fn(&Speeds) -> Speed,
+    mut random: StdRng,
+) {
+    while !steps.is_closed() {
+        if !steps.is_waiting() {
+            wake.notified().await;
+            continue;
+        }
+        let now = speed(&speeds.borrow());
+        let range_us = match now {
+            Speed::Usual | Speed::Stalled => 80..=2_000,
+            Speed::Slow => 20_000..=300_000,
+            Speed::VerySlow => 300_000..=2_000_000,
+        };
+        tokio::time::sleep(Duration::from_micros(random.random_range(range_us))).await;
+        // An error means that the disk is gone.
+        let _ = speeds.wait_for(|speeds| speed(speeds) != Speed::Stalled).await;
+        steps.step();
+    }
+}
+
+/// All groups that a world may have.
+fn groups() -> impl Iterator<Item = GroupId> {
+    (0..16).map(GroupId).chain([GroupId::CATALOG])
 }
 
 /// The queue limit is unreachable on purpose. A full queue blocks its caller, and here the same thread drains the
 /// queue.
 fn options() -> Options {
     Options { queue_writes_max: usize::MAX, queue_bytes_max: ByteSize::gib(64), ..Options::default() }
-}
-
-fn waker(wake: &Arc<Notify>) -> Arc<dyn Fn() + Send + Sync> {
-    let wake = wake.clone();
-    Arc::new(move || wake.notify_one())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

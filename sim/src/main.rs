@@ -6,18 +6,25 @@
 //! ```
 //!
 //! A world runs the product's code (ingress, entities and their saga, shards, replication by openraft, catalog,
-//! membership by foca) on in-memory links, gossip and disks. Customers place orders while faults are injected. Then all
-//! faults are healed, and the responses are checked.
+//! membership by foca) on in-memory links, gossip and disks. Clients and an operator work while faults are injected.
+//! Then all faults end, and the responses and the replicas are checked.
 //! sim/README.md says what is checked and what is not simulated.
 
 mod backups;
 mod check;
+mod conditions;
+mod counters;
 mod disk;
 mod faults;
 mod gateway;
 mod limits;
 mod load;
 mod many;
+mod operator;
+mod points;
+mod replicas;
+mod requests;
+mod settings;
 mod summary;
 mod tell_order;
 mod trace;
@@ -30,23 +37,29 @@ compile_error!("run cargo in the folder sim/, whose .cargo/config.toml makes the
 
 use bytesize::ByteSize;
 use clap::Parser;
+use counters::Counters;
+use parking_lot::Mutex;
+use points::Points;
+use settings::Settings;
 use std::{
     fs::File,
     panic,
     path::PathBuf,
     process::ExitCode,
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 use summary::Summary;
 use tracing_subscriber::layer::SubscriberExt;
-use world::World;
+use world::{World, until};
 
 /// The maximum number of violations printed per world.
 const SHOWN_MAX: usize = 20;
 
-/// All panics in the world, including caught ones. Every panic is a failure.
-static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// The time that a new cluster has to become ready.
+const FOUNDED_WITHIN: Duration = Duration::from_secs(30);
+
+/// The violations that were found while the world ran. Every panic is one, even if it was caught.
+static VIOLATIONS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Simulates whole clusters, each from a seed.
 #[derive(Parser)]
@@ -70,11 +83,13 @@ struct Args {
     #[arg(long, requires = "seed")]
     trace: Option<PathBuf>,
     /// Simulated minutes of trouble
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 2)]
     minutes: u64,
-    #[arg(long, default_value_t = 3)]
-    nodes: usize,
-    #[arg(long, default_value_t = 6)]
+    /// Nodes that found the cluster [default: the seed chooses]
+    #[arg(long)]
+    nodes: Option<usize>,
+    /// Clients that place orders
+    #[arg(long, default_value_t = 4)]
     customers: u32,
     /// Real seconds that one world may take
     #[arg(long, default_value_t = 600)]
@@ -109,12 +124,13 @@ fn main() -> ExitCode {
         world_clock::begin(seed);
         simulate(&args, seed)
     });
-    // If the thread panicked, `PANICS` has the reason.
+    // If the thread panicked, `VIOLATIONS` has the reason.
     let (summary, wrong) = world.join().unwrap_or_default();
-    let mut found = std::mem::take(&mut *PANICS.lock().unwrap_or_else(PoisonError::into_inner));
+    let mut found = std::mem::take(&mut *VIOLATIONS.lock());
     found.extend(wrong);
     let (lines, hash) = trace.finish();
     println!("seed {seed}: {summary}");
+    print!("{}", Counters::of_this_world());
     println!("trace: {lines} lines, {hash}");
     found.iter().take(SHOWN_MAX).for_each(|found| println!("violation: {found}"));
     if found.len() > SHOWN_MAX {
@@ -123,11 +139,17 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(!found.is_empty()))
 }
 
+/// Reports a violation that shows while the world runs.
+fn violation(text: String) {
+    tracing::error!(text, "a violation");
+    VIOLATIONS.lock().push(format!("{text} (at {} µs)", world_clock::elapsed_us()));
+}
+
 fn note_panics() {
     let usual = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         let line = info.to_string().replace('\n', " ");
-        PANICS.lock().unwrap_or_else(PoisonError::into_inner).push(format!("PANIC: {line}"));
+        VIOLATIONS.lock().push(format!("PANIC: {line}"));
         usual(info);
     }));
 }
@@ -147,20 +169,38 @@ fn simulate(args: &Args, seed: u64) -> (Summary, Vec<String>) {
 
 async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     world_clock::follow();
-    let world = World::new(args.nodes.max(1), seed);
-    for i in 0..world.size() {
-        world.start(i).await;
-        assert!(world.node(i).is_some(), "an empty node starts");
-    }
+    let points = Points::observe(seed);
+    let world = World::start(Settings::draw(seed, args.nodes), seed);
+    tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");
+    assert!(until(FOUNDED_WITHIN, || world.is_settled()).await, "a new cluster becomes ready");
+    let backlogs = tokio::spawn(replicas::watch_backlogs(world.clone(), points));
     let started = Instant::now();
     let load = load::start(&world, args.customers, seed, started);
     let taken = backups::Backups::start(&world, started, seed);
     let notes = tell_order::Senders::start(&world, seed);
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
-    let faults = faults::trouble(&world, end, seed).await;
-    let (history, mut found) = check::check(&world, load.stop().await).await;
-    found.extend(notes.check(&world).await);
+    let trouble = async {
+        let faults = faults::trouble(&world, points, end, seed).await;
+        points.end_pauses();
+        notes.stop();
+        taken.stop();
+        (faults, load.stop().await)
+    };
+    let ((faults, history), ()) = tokio::join!(trouble, operator::operate(&world, end, seed));
+    let summary = Summary { faults, ..Summary::of(&history) };
+    if !until(operator::SETTLED_WITHIN, || world.is_settled()).await {
+        let shards: Vec<_> = world.nodes().iter().map(|up| (up.cluster.status(), up.cluster.shards())).collect();
+        return (summary, vec![format!("NOT SETTLED: {shards:?}")]);
+    }
+    let (history, seen, mut found) = check::check(&world, history).await;
+    found.extend(tell_order::check(&world).await);
+    found.extend(replicas::compare_rows(&world).await);
+    for machine in world.members() {
+        found.extend(check::through_owner(&world, machine, &seen).await);
+    }
+    // The restored world has a node with the same id.
+    backlogs.abort();
     let (backups, wrong) = taken.check(&world, &history, seed).await;
     found.extend(wrong);
-    (Summary { faults: u64::from(faults), backups, ..Summary::of(&history) }, found)
+    (Summary { faults, backups, ..Summary::of(&history) }, found)
 }

@@ -1,6 +1,6 @@
 //! Runs many worlds, each isolated in its own process. Reports the results in seed order.
 
-use crate::{Args, summary::Summary};
+use crate::{Args, counters::Counters, summary::Summary};
 use std::{
     collections::BTreeMap,
     io::{IsTerminal, Write},
@@ -11,10 +11,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// A batch of this many worlds must reach every counter.
+const WORLDS_FOR_COUNTERS: u64 = 50;
+
 /// The result of one world.
 #[derive(Debug)]
 enum Outcome {
-    Fine(Summary),
+    Fine(Summary, Counters),
     /// The world failed. Holds the output of its process.
     Wrong(String),
     /// The world did not run: the process failed to start or rejected its arguments.
@@ -66,10 +69,10 @@ fn simulate(args: &Args, seed: u64) -> std::io::Result<Outcome> {
     let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let summary = said.lines().find_map(|line| Summary::read(line.strip_prefix(&format!("seed {seed}: "))?));
     Ok(match (output.status.code(), summary) {
-        (Some(0), Some(summary)) => Outcome::Fine(summary),
+        (Some(0), Some(summary)) => Outcome::Fine(summary, Counters::read(&said)),
         (Some(2), _) => Outcome::None(said),
         // A process killed by a signal (a failed allocation aborts) prints little, so add its exit status.
-        _ => Outcome::Wrong(format!("{said}{}\n", output.status)),
+        _ => Outcome::Wrong(format!("{}{}\n", Counters::remove_from(&said), output.status)),
     })
 }
 
@@ -104,7 +107,7 @@ impl Told<'_> {
     fn tell(&mut self, seed: u64, ended: Ended) {
         let seconds = ended.took.as_secs_f64();
         match &ended.outcome {
-            Outcome::Fine(summary) => println!("seed {seed}: {summary}; took {seconds:.1} s"),
+            Outcome::Fine(summary, _) => println!("seed {seed}: {summary}; took {seconds:.1} s"),
             Outcome::Wrong(said) => {
                 let end = if said.ends_with('\n') { "" } else { "\n" };
                 println!("seed {seed} FAILED after {seconds:.1} s:\n{said}{end}  repeat: {}", command(self.args, seed));
@@ -120,6 +123,7 @@ impl Told<'_> {
 struct Tally {
     worlds: u64,
     sum: Summary,
+    counters: Counters,
     took: Duration,
     wrong: Vec<u64>,
     not_simulated: u64,
@@ -130,7 +134,10 @@ impl Tally {
         self.worlds += 1;
         self.took += ended.took;
         match ended.outcome {
-            Outcome::Fine(summary) => self.sum += summary,
+            Outcome::Fine(summary, counters) => {
+                self.sum += summary;
+                self.counters += counters;
+            }
             Outcome::Wrong(_) => self.wrong.push(seed),
             Outcome::None(_) => self.not_simulated += 1,
         }
@@ -138,6 +145,7 @@ impl Tally {
 
     fn close(&self, args: &Args, took: Duration) -> ExitCode {
         let Self { worlds, sum, wrong, .. } = self;
+        print!("{}", self.counters);
         println!("{worlds} worlds of {} minutes, {} failed", args.minutes, wrong.len());
         println!("those that did not: {sum}");
         println!("took {} s, {} s of all worlds together", took.as_secs(), self.took.as_secs());
@@ -150,21 +158,28 @@ impl Tally {
         if args.expect_violation && wrong.is_empty() {
             println!("error: a violation was expected");
         }
+        let unreached = self.counters.at_zero().join(", ");
+        if !args.expect_violation && !unreached.is_empty() {
+            if *worlds >= WORLDS_FOR_COUNTERS {
+                println!("error: no world has reached these counters: {unreached}");
+                return ExitCode::FAILURE;
+            }
+            println!("not reached, which is an error from {WORLDS_FOR_COUNTERS} worlds on: {unreached}");
+        }
         ExitCode::from(u8::from(wrong.is_empty() == args.expect_violation))
     }
 }
 
 fn arguments(args: &Args, seed: u64) -> Vec<String> {
     let pair = |name: &str, value: String| [format!("--{name}"), value];
-    [
+    let pairs = [
         pair("seed", seed.to_string()),
         pair("minutes", args.minutes.to_string()),
-        pair("nodes", args.nodes.to_string()),
         pair("customers", args.customers.to_string()),
         pair("wall-max", args.wall_max.to_string()),
         pair("memory-max", format!("{}B", args.memory_max.as_u64())),
-    ]
-    .concat()
+    ];
+    pairs.into_iter().chain(args.nodes.map(|nodes| pair("nodes", nodes.to_string()))).flatten().collect()
 }
 
 /// The command that reproduces a world.

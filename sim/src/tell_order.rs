@@ -108,10 +108,8 @@ impl Senders {
         Self(tokio::spawn(send_forever(world.clone(), seed)))
     }
 
-    /// Stops sending, and returns the violations in a healed world.
-    pub async fn check(self, world: &World) -> Vec<String> {
+    pub fn stop(self) {
         self.0.abort();
-        check(world).await
     }
 }
 
@@ -119,7 +117,7 @@ impl Senders {
 pub async fn check(world: &World) -> Vec<String> {
     let deadline = Instant::now() + DELIVERED_WITHIN;
     loop {
-        let all = match world.node(0) {
+        let all = match world.nodes().pop() {
             Some(up) => read_all(&up.cluster).await,
             None => None,
         };

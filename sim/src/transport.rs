@@ -1,6 +1,6 @@
 //! Carries the requests of the load and of the checks to the routers of a world's nodes.
 
-use crate::world::{Up, World};
+use crate::world::{Up, World, name};
 use axum::{
     body::{Body, to_bytes},
     extract::ConnectInfo,
@@ -26,12 +26,17 @@ struct Node {
 
 /// The names by which [`Routers`] knows the nodes.
 pub fn urls(world: &World) -> Vec<String> {
-    (0..world.size()).map(url).collect()
+    (0..world.size()).map(name).collect()
+}
+
+/// Like [`urls`], without the spare machines.
+pub fn member_urls(world: &World) -> Vec<String> {
+    world.members().into_iter().map(name).collect()
 }
 
 impl Transport for Routers {
     fn connect(&self, to: &str) -> Result<Box<dyn Connection>, Error> {
-        let index = (0..self.0.size()).find(|index| url(*index) == to);
+        let index = (0..self.0.size()).find(|index| name(*index) == to);
         let index = index.ok_or_else(|| Error::BadUrl { url: to.to_owned(), reason: "no such node".into() })?;
         Ok(Box::new(Node { world: self.0.clone(), index }))
     }
@@ -40,10 +45,10 @@ impl Transport for Routers {
 impl Connection for Node {
     fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Response, Error>> {
         Box::pin(async move {
-            let down = || Error::Unreachable { url: url(self.index), reason: "the node is down".into() };
+            let down = || Error::Unreachable { url: name(self.index), reason: "the node is down".into() };
             let Up { router, gone, .. } = self.world.node(self.index).ok_or_else(down)?;
             let request = to_http(request).map_err(|error| Error::BadRequest(error.to_string()))?;
-            let broken = |reason: String| Error::Broken { url: url(self.index), reason };
+            let broken = |reason: String| Error::Broken { url: name(self.index), reason };
             let exchange = async {
                 let Ok(response) = router.oneshot(request).await;
                 let (parts, body) = response.into_parts();
@@ -59,16 +64,12 @@ impl Connection for Node {
     }
 }
 
-fn url(index: usize) -> String {
-    format!("node-{}", index + 1)
-}
-
 fn to_http(request: &Request) -> http::Result<http::Request<Body>> {
     // The checks read operators' routes, which answer only the node's own machine.
     let client = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024)));
     let mut builder = http::Request::builder().extension(client).method(request.method.name()).uri(&request.path);
-    for (name, value) in request.headers() {
-        builder = builder.header(name, value);
+    for (header, value) in request.headers() {
+        builder = builder.header(header, value);
     }
     match request.body_text() {
         Some(text) => builder.header("content-type", "application/json").body(Body::from(text)),

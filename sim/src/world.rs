@@ -1,37 +1,65 @@
-//! Starts, crashes and restarts the nodes of a simulated cluster. They run the product's code on in-memory links,
-//! gossip and disks.
+//! The machines of a simulated cluster. Each runs the product's code on in-memory links, gossip and disks, whenever it
+//! has a member's role and has power.
 
-use crate::{disk::Disk, gateway::Gateway};
+use crate::{
+    conditions::Condition,
+    disk::{Disk, Speeds, Store},
+    gateway::Gateway,
+    requests::Requests,
+    settings::Settings,
+    violation,
+};
 use axum::Router;
-use bytesize::ByteSize;
+use parking_lot::{Mutex, MutexGuard};
 use quorate::{
     Cluster, Config,
-    cluster::{Clock, ClockHand, Environment},
+    cluster::{Clock, ClockHand, Environment, Phase},
+    entity::NodeId,
 };
 use quorate_net::{membership, transport};
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Few, so that a seed takes seconds, and more than one, so that commands and effects cross shards.
-const SHARDS: u16 = 2;
-/// Short, so that a simulated minute sees checkpoints, purges and snapshots.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(3);
-const ENTRIES_KEPT: u64 = 64;
+/// Interval at which [`until`] looks at its condition.
+const POLL: Duration = Duration::from_millis(250);
 
 pub struct World {
+    pub settings: Settings,
     pub network: transport::memory::Network,
+    pub gossip: membership::memory::Network,
+    pub requests: Arc<Requests>,
     pub gateway: Gateway,
-    gossip: membership::memory::Network,
+    pub conditions: Mutex<Vec<Condition>>,
     slots: Vec<Mutex<Slot>>,
+    this: std::sync::Weak<Self>,
+}
+
+/// The purpose of a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It is switched off, and its disk is empty.
+    Spare,
+    Founder,
+    /// It joins the cluster with an empty disk.
+    Joiner,
+    /// It takes the place of the member with its name.
+    Replacement,
+    /// It is being removed, so the cluster may refuse it.
+    Leaver,
 }
 
 struct Slot {
+    role: Role,
     disk: Disk,
+    /// The last time at which its state store was not at its usual speed.
+    slow_at: Option<Instant>,
+    is_slow: bool,
     clock: Clock,
     hand: ClockHand,
+    has_power: bool,
+    /// Exists from the start of its process, and is cancelled at its end.
+    process: Option<CancellationToken>,
     up: Option<Up>,
 }
 
@@ -45,110 +73,214 @@ pub struct Up {
 }
 
 impl World {
-    /// Creates `nodes` empty disks and starts no node.
-    pub fn new(nodes: usize, seed: u64) -> Arc<Self> {
-        Self::with(nodes, seed, Gateway::new(seed))
+    /// Starts the founders. There is one more machine, for a node that joins later.
+    pub fn start(settings: Settings, seed: u64) -> Arc<Self> {
+        Self::with(settings, seed, Gateway::new(seed))
     }
 
-    /// Creates another world that shares only the card gateway with this one.
-    pub fn beside(&self, nodes: usize, seed: u64) -> Arc<Self> {
-        Self::with(nodes, seed, self.gateway.clone())
+    /// Starts a cluster of one node that shares only the card gateway and the settings with this one.
+    pub fn beside(&self, seed: u64) -> Arc<Self> {
+        Self::with(Settings { founders: 1, ..self.settings.clone() }, seed, self.gateway.clone())
     }
 
-    fn with(nodes: usize, seed: u64, gateway: Gateway) -> Arc<Self> {
-        let number = |i: usize| seed.wrapping_mul(31).wrapping_add(i as u64);
+    fn with(settings: Settings, seed: u64, gateway: Gateway) -> Arc<Self> {
         let slot = |i: usize| {
-            let (clock, hand) = Clock::movable();
-            Mutex::new(Slot { disk: Disk::new(number(i)), clock, hand, up: None })
+            let ((clock, hand), disk) = (Clock::movable(), Disk::new(seed.wrapping_mul(31).wrapping_add(i as u64)));
+            let (slow_at, process, up) = (None, None, None);
+            Mutex::new(Slot {
+                role: Role::Spare,
+                disk,
+                slow_at,
+                is_slow: false,
+                clock,
+                hand,
+                has_power: true,
+                process,
+                up,
+            })
         };
-        Arc::new(Self {
-            network: transport::memory::Network::with(transport::Options::default(), seed),
-            gateway,
+        let (network, requests) = (transport::memory::Network::with(Default::default(), seed), Requests::new(seed));
+        let wrapper = requests.clone();
+        network.intercept(move |address, handler| wrapper.wrap(address, handler));
+        let world = Arc::new_cyclic(|this| Self {
+            slots: (0..=settings.founders).map(slot).collect(),
+            settings,
+            network,
             gossip: membership::memory::Network::new(seed),
-            slots: (0..nodes).map(slot).collect(),
-        })
+            requests,
+            gateway,
+            conditions: Mutex::default(),
+            this: this.clone(),
+        });
+        (0..world.settings.founders).for_each(|i| world.set_role(i, Role::Founder));
+        world
     }
 
+    /// The number of machines.
     pub fn size(&self) -> usize {
         self.slots.len()
     }
 
-    /// Starts node `i` on what its disk holds. It must be down.
-    pub async fn start(&self, i: usize) {
-        let (storage, clock) = {
-            let slot = self.slot(i);
-            (slot.disk.store(), slot.clock.clone())
-        };
-        let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
-        let builder = Cluster::simulated(self.config(i), Environment { storage, network, gossip });
-        let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
-        match builder.entity::<crate::tell_order::Notebook>().start().await {
-            Ok(cluster) => {
-                let router = cluster.node_router(&quorate::http::Options::default());
-                tracing::info!(node = i, "up");
-                self.slot(i).up = Some(Up { cluster, router, gone: CancellationToken::new() });
-            }
-            Err(error) => tracing::error!(node = i, %error, "cannot start"),
-        }
-    }
-
-    /// Simulates a power failure: the node loses unflushed writes and sends no more messages.
-    pub fn crash(&self, i: usize) {
-        let mut slot = self.slot(i);
-        let Some(up) = slot.up.take() else { return };
-        tracing::info!(node = i, "down");
-        up.gone.cancel();
-        self.network.crash(&address(i));
-        self.gossip.crash(&address(i));
-        slot.disk.cut_power();
-        // The node can no longer reach its peers or its disk. The shutdown only frees its resources.
-        tokio::spawn(async move { up.cluster.shutdown().await });
+    /// The machines that are not spare.
+    pub fn members(&self) -> Vec<usize> {
+        (0..self.size()).filter(|i| self.slot(*i).role != Role::Spare).collect()
     }
 
     pub fn node(&self, i: usize) -> Option<Up> {
         self.slot(i).up.clone()
     }
 
-    pub fn set_disk_speed(&self, i: usize, speed: crate::disk::Speed) {
-        self.slot(i).disk.set_speed(speed);
+    /// The running nodes.
+    pub fn nodes(&self) -> Vec<Up> {
+        (0..self.size()).filter_map(|i| self.node(i)).collect()
     }
 
-    /// Sets a node's clock offset.
-    pub fn set_clock_off_ms(&self, i: usize, off_ms: i64) {
-        self.slot(i).hand.set_offset_ms(off_ms);
+    /// The machine on which a node runs now.
+    pub fn slot_of(&self, node: NodeId) -> Option<usize> {
+        let is_node = |up: Up| up.cluster.members().iter().any(|member| member.is_self && member.node == node);
+        (0..self.size()).find(|i| self.node(*i).is_some_and(is_node))
     }
 
-    /// Sets the fraction of gossip packets that are lost.
-    pub fn set_gossip_loss(&self, share: f64) {
-        self.gossip.set_loss(share);
+    pub fn store(&self, i: usize) -> Arc<Store> {
+        self.slot(i).disk.store()
     }
 
-    pub fn cut_gossip(&self, i: usize) {
-        self.gossip.cut_off(&address(i));
+    /// True if the state store of a machine has had its usual speed for this time.
+    pub fn was_fast_for(&self, i: usize, time: Duration) -> bool {
+        let slot = self.slot(i);
+        !slot.is_slow && slot.slow_at.is_none_or(|at| at.elapsed() >= time)
     }
 
-    pub fn reconnect_gossip(&self, i: usize) {
-        self.gossip.reconnect(&address(i));
+    /// True if all members are ready and know each other, and every shard is on the nodes that it should be on.
+    pub fn is_settled(&self) -> bool {
+        let (members, nodes) = (self.members().len(), self.nodes());
+        let is_settled = |Up { cluster, .. }: &Up| {
+            let (known, me) = (cluster.members(), cluster.status().node);
+            let is_placed = cluster.shards().into_iter().all(|mut shard| {
+                shard.replicas.sort_unstable();
+                let is_here = me.is_some_and(|me| shard.replicas.contains(&me));
+                if is_here {
+                    shard.voters == shard.replicas && shard.owner.is_some()
+                } else {
+                    shard.applied_index.is_none()
+                }
+            });
+            let are_there = known.len() == members && known.iter().all(|one| one.linked && !one.leaving && !one.away);
+            *cluster.phase().borrow() == Phase::Ready && are_there && is_placed
+        };
+        nodes.len() == members && nodes.iter().all(is_settled)
     }
 
-    fn config(&self, i: usize) -> Config {
-        let mut config = Config::for_node(format!("node-{}", i + 1), "");
+    /// Gives a machine another purpose. A spare machine and a replacement lose their disks.
+    pub fn set_role(&self, i: usize, role: Role) {
+        tracing::info!(node = i, ?role);
+        let mut slot = self.slot(i);
+        slot.role = role;
+        if matches!(role, Role::Spare | Role::Replacement) {
+            self.crash(i, &mut slot);
+            slot.disk.wipe();
+        }
+        self.start_if_wanted(i, &mut slot);
+    }
+
+    /// Sets the conditions of a machine.
+    pub fn set_machine(&self, i: usize, speeds: Speeds, clock_off_ms: i64, is_down: bool) {
+        let mut slot = self.slot(i);
+        slot.disk.set_speeds(speeds);
+        if std::mem::replace(&mut slot.is_slow, speeds != Speeds::USUAL) {
+            slot.slow_at = Some(Instant::now());
+        }
+        slot.hand.set_offset_ms(clock_off_ms);
+        slot.has_power = !is_down;
+        match is_down {
+            true => self.crash(i, &mut slot),
+            false => self.start_if_wanted(i, &mut slot),
+        }
+    }
+
+    /// Simulates a power failure: the node loses unflushed writes and sends no more messages.
+    fn crash(&self, i: usize, slot: &mut Slot) {
+        let Some(process) = slot.process.take() else { return };
+        tracing::info!(node = i, "down");
+        process.cancel();
+        self.network.crash(&address(i));
+        self.gossip.crash(&address(i));
+        slot.disk.cut_power();
+        if let Some(up) = slot.up.take() {
+            // The node can no longer reach its peers or its disk. The shutdown only frees its resources.
+            tokio::spawn(async move { up.cluster.shutdown().await });
+        }
+    }
+
+    fn start_if_wanted(&self, i: usize, slot: &mut Slot) {
+        let is_wanted = slot.has_power && slot.role != Role::Spare && slot.process.is_none();
+        let Some(world) = self.this.upgrade().filter(|_| is_wanted) else { return };
+        let process = slot.process.insert(CancellationToken::new()).clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = process.cancelled() => {}
+                why = world.run(i, process.clone()) => if world.slot(i).role != Role::Leaver {
+                    violation(format!("NODE ENDED: {}: {why}", name(i)));
+                },
+            }
+        });
+    }
+
+    /// Runs a node on what its disk holds, until it fails. Returns the reason.
+    async fn run(&self, i: usize, gone: CancellationToken) -> String {
+        let (storage, clock, config) = {
+            let slot = self.slot(i);
+            (slot.disk.store(), slot.clock.clone(), self.config(i, slot.role))
+        };
+        let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
+        let builder = Cluster::simulated(config, Environment { storage, network, gossip });
+        let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
+        let builder = quorate::work::register(builder).entity::<crate::tell_order::Notebook>();
+        let cluster = match builder.start().await {
+            Ok(cluster) => cluster,
+            Err(error) => return error.to_string(),
+        };
+        let router = cluster.node_router(&quorate::http::Options::default());
+        tracing::info!(node = i, "up");
+        self.slot(i).up = Some(Up { cluster: cluster.clone(), router, gone });
+        cluster.failed().await
+    }
+
+    fn config(&self, i: usize, role: Role) -> Config {
+        let mut config = self.settings.config.clone();
+        let seeds = if role == Role::Founder { self.settings.founders } else { self.size() };
+        config.node.name = name(i);
         config.node.listen = address(i);
         config.node.http = String::new();
-        config.node.seeds = (0..self.size().min(3)).map(address).collect();
-        config.cluster.shards = SHARDS;
-        config.shard.checkpoint_interval = CHECKPOINT_INTERVAL;
-        config.shard.checkpoint_bytes = ByteSize::kib(32);
-        config.replication.entries_kept = ENTRIES_KEPT;
+        config.node.seeds = (0..seeds).map(address).collect();
+        config.node.replace = role == Role::Replacement;
         config
     }
 
     fn slot(&self, i: usize) -> MutexGuard<'_, Slot> {
-        self.slots[i].lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots[i].lock()
     }
+}
+
+/// The name of the node on machine `i`.
+pub fn name(i: usize) -> String {
+    format!("node-{}", i + 1)
 }
 
 /// The address of node `i` for links and gossip.
 pub fn address(i: usize) -> String {
-    format!("node-{}:7101", i + 1)
+    format!("{}:7101", name(i))
+}
+
+/// Waits until a condition holds. Returns `false` if it does not hold in time.
+pub async fn until(time: Duration, mut holds: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + time;
+    while !holds() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    true
 }

@@ -20,7 +20,7 @@ fn worlds_that_take_too_long_fail_in_the_order_of_their_seeds() {
     assert_eq!(told.len(), 6, "{said}");
     for (i, seed) in [5, 6, 7].into_iter().enumerate() {
         assert!(told[2 * i].starts_with(&format!("seed {seed} FAILED")), "{said}");
-        assert!(told[2 * i + 1].contains(&format!("cargo run -p sim -- --seed {seed} --minutes 10 ")), "{said}");
+        assert!(told[2 * i + 1].contains(&format!("cargo run -p sim -- --seed {seed} --minutes 2 ")), "{said}");
     }
     assert!(said.contains("violation: TOO SLOW: no end after 0 s") && said.contains("3 worlds"), "{said}");
 }
@@ -29,7 +29,7 @@ fn worlds_that_take_too_long_fail_in_the_order_of_their_seeds() {
 fn a_world_without_memory_fails_and_takes_nothing_else_along() {
     let (output, said) = simulate(&["--seeds", "2", "--jobs", "1", "--memory-max", "250MB"]);
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("memory allocation of") && said.contains("2 worlds of 10 minutes, 2 failed"), "{said}");
+    assert!(said.contains("memory allocation of") && said.contains("2 worlds of 2 minutes, 2 failed"), "{said}");
 }
 
 #[test]

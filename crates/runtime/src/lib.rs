@@ -6,7 +6,7 @@
 //!
 //! | module | is |
 //! |---|---|
-//! | `request`, `clock` | messages and time |
+//! | `request`, `clock`, `probe` | messages, time, and named points for the simulation |
 //! | `catalog` | the roster of nodes and the shard map |
 //! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
 //! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
@@ -26,6 +26,10 @@ pub mod cluster;
 pub mod config;
 mod node;
 mod owner;
+#[cfg(not(simulation))]
+mod probe;
+#[cfg(simulation)]
+pub mod probe;
 pub mod replica;
 pub mod replication;
 mod request;

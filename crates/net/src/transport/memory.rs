@@ -50,7 +50,10 @@ struct State {
     open: Vec<(String, String, CancellationToken)>,
     rng: StdRng,
     number: u64,
+    interceptor: Option<Interceptor>,
 }
+
+type Interceptor = Arc<dyn Fn(&str, Arc<dyn Handler>) -> Arc<dyn Handler> + Send + Sync>;
 
 struct Node {
     links: Weak<Links>,
@@ -85,6 +88,7 @@ impl Network {
             open: Vec::new(),
             rng: StdRng::seed_from_u64(seed),
             number: 0,
+            interceptor: None,
         };
         Self { inner: Arc::new(Inner { options, state: Mutex::new(state), changed: watch::Sender::new(()) }) }
     }
@@ -110,6 +114,8 @@ impl Network {
     ) -> Arc<dyn Transport> {
         let (name, address) = (name.into(), address.into());
         self.crash(&address);
+        let interceptor = self.inner.state.lock().interceptor.clone();
+        let handler = interceptor.map_or(handler.clone(), |wrap| wrap(&address, handler));
         let boot_id = self.inner.number();
         let links = Links::new(name.clone(), boot_id, self.inner.options.clone(), handler, impairments);
         let gone = CancellationToken::new();
@@ -124,6 +130,12 @@ impl Network {
             links: Arc::downgrade(&links),
         }));
         Arc::new(links)
+    }
+
+    /// Wraps the handler of each node that joins from now on. `wrap` also gets the node's address. A test can so repeat
+    /// requests, or lose their responses.
+    pub fn intercept(&self, wrap: impl Fn(&str, Arc<dyn Handler>) -> Arc<dyn Handler> + Send + Sync + 'static) {
+        self.inner.state.lock().interceptor = Some(Arc::new(wrap));
     }
 
     /// Removes the node at `address`. Its links break, and nothing more is sent from it. Peers see the links go down;

@@ -14,6 +14,7 @@ mod inspection;
 mod leaving;
 mod lists;
 mod owner_requests;
+mod ownership;
 mod receipt;
 #[cfg(test)]
 mod tests;

@@ -43,7 +43,7 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>) 
                 let others: Vec<NodeId> = replicas.into_iter().filter(can_own).collect();
                 others.get(turn % others.len().max(1)).copied()
             } else {
-                Some(preferred).filter(can_own)
+                Some(preferred).filter(|preferred| can_own(preferred) && !host.is_kept())
             };
             if let Some(next) = next
                 && host.hand_over(next).await

@@ -365,7 +365,8 @@ impl Node {
         self.spawn(self.clone().announce(self.hello().member(member.node)));
         let (differences, feed) = (self.differences.clone(), self.feed.clone());
         self.spawn(audit::run(member.clone(), differences, feed, config.shard.audit_interval));
-        if self.directory.is_some() {
+        // A store without a format has no files to purge.
+        if self.storage.format().is_some() {
             let (storage, clock, fitting) = (self.storage.clone(), self.clock.clone(), self.fitting.clone());
             let purger = Purger { member: member.clone(), storage, clock, options: config.storage.clone(), fitting };
             self.spawn(purger.run(self.clock.now_ms()));

@@ -11,6 +11,7 @@ use super::parts::InCluster;
 use crate::{
     clock::{ClusterClock, millis},
     owner::ShardHost,
+    probe::{self, Point},
     replica::snapshot,
     replication::emptied,
 };
@@ -139,6 +140,7 @@ impl Purger {
         // In this order: a replica can start with state and no log, but not with a purged log and no state.
         self.step(PurgeStep::ForgetLogs(closed.clone())).await.map_err(io::Error::other)?;
         for group in closed {
+            probe::pause(Point::EmptiesReplica, self.member.node).await;
             snapshot::abandon_rows(&self.storage, group).await.map_err(io::Error::other)?;
             tracing::info!(group = group.0, "deleting the data of a replica that has moved to another node");
         }
@@ -199,8 +201,16 @@ impl Purger {
     }
 
     async fn step(&self, step: PurgeStep) -> Result<(), Error> {
+        if step != PurgeStep::DeleteSegments {
+            probe::pause(Point::Purges, self.member.node).await;
+        }
         let (storage, (tx, rx)) = (self.storage.clone(), oneshot::channel());
-        drop(tokio::task::spawn_blocking(move || storage.purge(step, Box::new(move |result| drop(tx.send(result))))));
+        let begin = move || storage.purge(step, Box::new(move |result| drop(tx.send(result))));
+        // A simulated disk never blocks, and a simulation has no second thread.
+        match self.storage.space().is_on_disk() {
+            true => drop(tokio::task::spawn_blocking(begin)),
+            false => begin(),
+        }
         rx.await.unwrap_or_else(|_| Err(Error::Poisoned { detail: "the store has closed".into() }))
     }
 

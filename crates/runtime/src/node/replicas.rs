@@ -11,6 +11,7 @@ use super::{Node, events, every_second::every_second, parts::InCluster};
 use crate::{
     catalog::{Command, Placement, View},
     owner::{Parts, ShardHost},
+    probe::{self, Point},
     replica::ShardMachine,
     replication::{Group, Machine, tidy_closed},
     request::Consistency,
@@ -95,6 +96,7 @@ impl Node {
     /// Closes a replica. Its data stays on disk until the next purge, so that it can continue if the group returns to this node.
     async fn close_replica(&self, member: &InCluster, host: &ShardHost) -> Result<(), String> {
         let id = host.group().id();
+        probe::reached(Point::ClosesReplica, member.node);
         member.router.remove_host(id);
         self.groups.write().remove(&id);
         host.stop().await;

@@ -13,6 +13,7 @@ use super::{
     session::Session,
 };
 use crate::{
+    probe::{self, Point},
     replica::{
         entry::Item,
         hold::{HoldStep, Stage},
@@ -67,6 +68,9 @@ impl ShardHost {
             }
             HoldAsk::End => Some(HoldStep::End { at_ms: session.clock.now_ms() }),
         };
+        if step.is_some() {
+            probe::pause(Point::Holds, self.group().me()).await;
+        }
         if let Some(step) = step
             && !session.submitter.upkeep(&Item::Hold(step)).await
         {

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
+    probe::{self, Point},
     replica::{
         Options, ShardMachine,
         entry::{self, Pack, Proposal},
@@ -36,6 +37,8 @@ const IDLE_CHECKPOINT_TICK: Duration = Duration::from_secs(1);
 const CHECKPOINT_PHASES: u16 = 16;
 /// Maximum lag of a replica that can take over leadership, in log entries.
 const TRANSFER_LAG_MAX: u64 = 64;
+/// Maximum time for which a node keeps a shard from its preferred owner.
+const KEPT_MAX: Duration = Duration::from_secs(3600);
 
 /// Notified when a session must end.
 #[derive(Clone, Default)]
@@ -60,6 +63,8 @@ pub struct ShardHost {
     queues: Queues,
     services: Services,
     cuts: Cuts,
+    /// The shard does not return to its preferred owner before this time.
+    kept_until: Mutex<Instant>,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -91,6 +96,7 @@ impl ShardHost {
             queues,
             services,
             cuts: Cuts::default(),
+            kept_until: Mutex::new(Instant::now()),
             stop: CancellationToken::new(),
             tasks,
         });
@@ -183,6 +189,7 @@ impl ShardHost {
         loop {
             let current = *leadership.borrow_and_update();
             if current.is_me {
+                probe::reached(Point::Elected, self.group.me());
                 tokio::select! {
                     () = self.serve(current.term, &others) => {}
                     changed = changed_from(&mut leadership, current) => if !changed { return },
@@ -318,6 +325,7 @@ impl ShardHost {
 
     async fn checkpoint_and_purge(&self, is_due: bool, outdated: Option<u64>) -> Result<(), String> {
         if is_due {
+            probe::pause(Point::WritesCheckpoint, self.group.me()).await;
             self.group.checkpoint().await?;
         }
         match outdated {
@@ -426,6 +434,15 @@ impl ShardHost {
         }
     }
 
+    /// Keeps the shard from its preferred owner for this time, at most [`KEPT_MAX`].
+    pub fn keep_for(&self, time: Duration) {
+        *self.kept_until.lock() = Instant::now() + time.min(KEPT_MAX);
+    }
+
+    pub fn is_kept(&self) -> bool {
+        Instant::now() < *self.kept_until.lock()
+    }
+
     /// Hands leadership to `to`. Returns `false` if that replica does not vote or is too far behind.
     pub async fn hand_over(&self, to: NodeId) -> bool {
         if !self.group.voters().contains(&to) {
@@ -434,6 +451,7 @@ impl ShardHost {
         let lag = self.group.lag();
         let close = lag.matched.get(&to).is_some_and(|matched| matched + TRANSFER_LAG_MAX >= lag.last_log_index);
         if close {
+            probe::pause(Point::HandsOver, self.group.me()).await;
             self.group.transfer(to).await;
         }
         close

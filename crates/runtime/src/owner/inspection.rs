@@ -176,6 +176,10 @@ pub enum Ask {
     },
     /// A request about the feed of changes. Needs protocol 3.
     Feed(FeedAsk),
+    /// Asks the owner to hand the shard to another replica. Needs protocol 4.
+    HandOver {
+        to: NodeId,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -233,6 +237,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::Service { .. }
         | Ask::Hold(_)
         | Ask::Feed(_)
+        | Ask::HandOver { .. }
         | Ask::RestoreChunks { .. } => Ok(Answer::NotOwner { hint: None }),
     }
 }
@@ -407,6 +412,10 @@ impl ShardHost {
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
             Ask::RestoreChunks { backup, chunks } => return Box::pin(self.restore_chunks(backup, chunks)).await,
             Ask::Feed(ask) => return Box::pin(self.ask_feed(ask)).await,
+            Ask::HandOver { to } => {
+                self.hand_over(to).await;
+                return Answer::NotOwner { hint: Some(to) };
+            }
             ask => ask,
         };
         let session = match self.leading().await {

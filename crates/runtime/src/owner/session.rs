@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
+    probe::{self, Point},
     replica::{Options, ShardMachine, hold::Stage},
     replication::Group,
     request::{Cause, CommandReply, CommandRequest, Unavailable},
@@ -213,6 +214,7 @@ impl Session {
             return Err("shard.outbox");
         }
         if self.machine.dirty_bytes() >= self.dirty_bytes_max {
+            probe::reached(Point::CheckpointsAreBehind, self.group.me());
             return Err("shard.checkpoint_bytes");
         }
         self.admission.clone().try_acquire_owned().map(Some).map_err(|_| "shard.commands_in_flight")

@@ -14,7 +14,10 @@ use super::{
     state_machine::StateMachine,
     types::{Command, SnapshotData, Types, decode, encode, position},
 };
-use crate::catalog::LogEnd;
+use crate::{
+    catalog::LogEnd,
+    probe::{self, Point},
+};
 use bytes::Bytes;
 use openraft::{
     Config, Instant as _, Raft, ServerState, SnapshotPolicy,
@@ -166,6 +169,9 @@ impl Group {
         let bytes = |size: bytesize::ByteSize| usize::try_from(size.as_u64()).unwrap_or(usize::MAX);
         let replicas = Replicas::new(id, me, storage.space().clone(), peers.transport.links());
         let former_log_end = emptied::former_log_end(&*storage, id).map_err(|e| format!("group {}: {e}", id.0))?;
+        if former_log_end.is_some() {
+            probe::reached(Point::OpensEmptiedReplica, me);
+        }
         let log = LogStore::open(id, storage, bytes(options.log_cache), bytes(options.append_bytes_max), alive.clone())
             .map_err(|e| format!("log of group {}: {e}", id.0))?;
         let voted_term = log.voted_term();
@@ -444,6 +450,7 @@ impl Group {
         }
         let current = incoming.as_mut().filter(|i| i.transfer == chunk.transfer && i.next == chunk.sequence);
         let current = current.ok_or_else(|| io::Error::other("a chunk of another transfer, or out of order"))?;
+        probe::pause(Point::StoresChunk, self.me).await;
         current.sink.put(chunk.bytes).await.map_err(io::Error::other)?;
         current.next += 1;
         current.heard_at = Instant::now();
@@ -463,6 +470,7 @@ impl Group {
         let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Staged(incoming.sink) };
         tracing::info!(group = self.id.0, chunks = end.chunks, "installing a snapshot");
         metrics::counter!("quorate_snapshots_installed_total").increment(1);
+        probe::pause(Point::InstallsSnapshot, self.me).await;
         let installed = self.quiet.run(self.raft.install_full_snapshot(end.vote, snapshot)).await;
         self.is_installing.store(false, Ordering::SeqCst);
         installed.map_err(io::Error::other)

@@ -1,7 +1,10 @@
 //! Openraft's log in the shared journal. Recent entries are in memory; older ones are read from the journal.
 
 use super::types::{Entry, LogId, Types, decode, encode, from_record, position, to_record};
-use crate::catalog::LogEnd;
+use crate::{
+    catalog::LogEnd,
+    probe::{self, Point},
+};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
     alias::VoteOf,
@@ -190,6 +193,7 @@ impl RaftLogReader<Types> for LogStore {
     /// As many entries as fit into one append request, and at least one.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         const STEP: u64 = 32;
+        probe::pause(Point::ReadsLog, None).await;
         let (mut entries, mut bytes, mut next) = (Vec::new(), 0, start);
         while next < end {
             let read = self.read(next, end.min(next + STEP))?;
@@ -259,6 +263,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        probe::reached(Point::TruncatesLog, None);
         let from = last.map_or(0, |id| id.index() + 1);
         {
             let mut log = self.0.log.lock();

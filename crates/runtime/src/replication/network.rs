@@ -7,6 +7,7 @@ use super::{
     rest::Rest,
     types::{LogId, Membership, SnapshotData, Types, decode, encode, position},
 };
+use crate::probe::{self, Point};
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
@@ -276,6 +277,7 @@ impl Network {
     ) -> Result<SnapshotResponse<Types>, Unreachable<Types>> {
         let (transfer, mut sequence) = (rand::random::<u64>(), 0);
         let timeout = Duration::from_secs(10);
+        probe::pause(Point::SendsSnapshot, NodeId(vote.leader_id.voted_for)).await;
         while let Some(bytes) = next_chunk(&mut source, self.factory.snapshot_chunk).map_err(|e| unreachable(&e))? {
             if self.factory.replicas.is_full(self.target) {
                 return Err(unreachable(&NoSpace));

@@ -11,6 +11,7 @@ use super::{
     machine::Applied,
     types::{encode, log_id},
 };
+use crate::probe::{self, Point};
 use openraft::{ChangeMembers, Precondition, async_runtime::watch::WatchReceiver};
 use quorate_entity::{GroupId, NodeId};
 use quorate_storage::{Storage, Write};
@@ -99,6 +100,7 @@ impl Group {
             Step::Vote(nodes) => (ChangeMembers::ReplaceAllVoters(nodes.clone()), Change::Settled(ids(&nodes))),
             Step::Drop(nodes) => (ChangeMembers::RemoveNodes(nodes.clone()), Change::Dropped(ids(&nodes))),
         };
+        probe::pause(Point::ChangesReplicas, self.me()).await;
         self.wake().await;
         let leads = Precondition::CommittedLeaderId { committed_leader_id: term.into() };
         self.quiet.run(self.raft.change_membership_if(members, false, [leads])).await.map_err(|e| e.to_string())?;

@@ -1,0 +1,105 @@
+//! Named points on rare paths. The simulation counts them, pauses at them, and begins faults at them.
+//!
+//! The calls do nothing, unless the build has `--cfg simulation`.
+
+use quorate_entity::NodeId;
+
+macro_rules! points {
+    ($($(#[doc = $doc:literal])+ $name:ident,)+) => {
+        /// A place in the code.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Point {
+            $($(#[doc = $doc])+ $name,)+
+        }
+
+        #[cfg(simulation)]
+        impl Point {
+            /// Every point.
+            pub const ALL: &[Self] = &[$(Self::$name),+];
+        }
+    };
+}
+
+points! {
+    /// A replica has become the leader of its group.
+    Elected,
+    /// A leader hands its group over.
+    HandsOver,
+    /// A replica removes entries that were never committed.
+    TruncatesLog,
+    /// A leader reads entries for a follower.
+    ReadsLog,
+    /// A replica writes a checkpoint.
+    WritesCheckpoint,
+    /// An owner refuses a command, because too many changes wait for a checkpoint.
+    CheckpointsAreBehind,
+    /// A leader begins to send a snapshot.
+    SendsSnapshot,
+    /// A replica stores a chunk of a snapshot.
+    StoresChunk,
+    /// A replica has all chunks of a snapshot.
+    InstallsSnapshot,
+    /// A leader changes the voters or the learners.
+    ChangesReplicas,
+    /// A node closes a replica that has moved.
+    ClosesReplica,
+    /// A purge deletes a closed replica.
+    EmptiesReplica,
+    /// A node opens a replica that a purge has emptied.
+    OpensEmptiedReplica,
+    /// A node takes a step of a purge.
+    Purges,
+    /// An owner takes a step of an operator's hold.
+    Holds,
+}
+
+/// Reports that a node has reached a point.
+#[inline]
+pub(crate) fn reached(point: Point, node: impl Into<Option<NodeId>>) {
+    #[cfg(simulation)]
+    observer::tell(point, node.into());
+    #[cfg(not(simulation))]
+    let _ = (point, node);
+}
+
+/// Like [`reached`], and the simulation may let other tasks run first.
+#[inline]
+pub(crate) async fn pause(point: Point, node: impl Into<Option<NodeId>>) {
+    reached(point, node);
+    #[cfg(simulation)]
+    if let Some(pause) = observer::pause_at(point) {
+        tokio::time::sleep(pause).await;
+    }
+}
+
+#[cfg(simulation)]
+pub use observer::{Observer, observe};
+
+#[cfg(simulation)]
+mod observer {
+    use super::{NodeId, Point};
+    use std::{sync::OnceLock, time::Duration};
+
+    static OBSERVER: OnceLock<&'static dyn Observer> = OnceLock::new();
+
+    /// The simulation's side of the points. It is called under locks, so it must not call a node.
+    pub trait Observer: Sync {
+        /// `node` is `None` if the code at the point does not know its node.
+        fn reached(&self, point: Point, node: Option<NodeId>);
+        /// The time for which the task at this point waits.
+        fn pause_at(&self, point: Point) -> Option<Duration>;
+    }
+
+    /// Sets the observer of this process. Later calls do nothing.
+    pub fn observe(observer: &'static dyn Observer) {
+        OBSERVER.get_or_init(|| observer);
+    }
+
+    pub(super) fn tell(point: Point, node: Option<NodeId>) {
+        OBSERVER.get().inspect(|observer| observer.reached(point, node));
+    }
+
+    pub(super) fn pause_at(point: Point) -> Option<Duration> {
+        OBSERVER.get()?.pause_at(point)
+    }
+}

@@ -1,0 +1,115 @@
+//! An operator who works while the faults go on: adds, removes and replaces members, and holds the cluster.
+
+use crate::{
+    counters,
+    faults::pause,
+    settings::one_of,
+    violation,
+    world::{Role, Up, World, name, until},
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use std::{ops::RangeInclusive, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// The share of the worlds in which members change, and of those with holds.
+const WORLDS_SHARE: f64 = 0.5;
+const PAUSE_MS: RangeInclusive<u64> = 1_000..=20_000;
+const HOLD_PAUSE_MS: RangeInclusive<u64> = 5_000..=90_000;
+const HELD_MS: RangeInclusive<u64> = 0..=4_000;
+/// No member leaves a cluster of this size, so that it survives the loss of a disk.
+const MEMBERS_MIN: usize = 3;
+/// The time that a cluster has to settle after the last fault.
+pub const SETTLED_WITHIN: Duration = Duration::from_secs(180);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+const JOINS: &str = "operator adds a member";
+const LEAVES: &str = "operator removes a member";
+const REPLACES: &str = "operator replaces a disk";
+const HOLDS: &str = "operator holds the cluster";
+
+/// Begins nothing after `end`, and returns when the last change is complete.
+pub async fn operate(world: &Arc<World>, end: Instant, seed: u64) {
+    [JOINS, LEAVES, REPLACES, HOLDS].into_iter().for_each(counters::declare);
+    let mut random = StdRng::seed_from_u64(seed ^ 0x09E4);
+    let (of_members, of_holds) = (StdRng::from_rng(&mut random), StdRng::from_rng(&mut random));
+    let [changes_members, holds] = [(); 2].map(|()| random.random_bool(WORLDS_SHARE));
+    let members = async {
+        if changes_members && world.members().len() >= MEMBERS_MIN {
+            change_members(world, end, of_members).await;
+        }
+    };
+    let holds = async {
+        if holds {
+            hold_now_and_then(world, end, of_holds).await;
+        }
+    };
+    if timeout_at(end + SETTLED_WITHIN, async { tokio::join!(members, holds) }).await.is_err() {
+        violation("NOT SETTLED: a change of members or the end of a hold is not complete".into());
+    }
+}
+
+/// Makes one change at a time, as the manual demands.
+async fn change_members(world: &World, end: Instant, mut random: StdRng) {
+    loop {
+        pause(&mut random, PAUSE_MS).await;
+        until(end.saturating_duration_since(Instant::now()), || world.is_settled()).await;
+        if Instant::now() >= end {
+            return;
+        }
+        let members = world.members();
+        let (member, spare) = (one_of(&mut random, &members), (0..world.size()).find(|i| !members.contains(i)));
+        match (random.random_range(0..3), spare) {
+            (0, _) => {
+                counters::count(REPLACES);
+                world.set_role(member, Role::Replacement);
+            }
+            (choice, Some(spare)) if choice == 1 || members.len() <= MEMBERS_MIN => {
+                counters::count(JOINS);
+                world.set_role(spare, Role::Joiner);
+            }
+            _ => {
+                counters::count(LEAVES);
+                remove(world, member, &mut random).await;
+            }
+        }
+    }
+}
+
+async fn remove(world: &World, member: usize, random: &mut StdRng) {
+    world.set_role(member, Role::Leaver);
+    let leaver = name(member);
+    let is_gone = |up: &Up| {
+        let members = up.cluster.members();
+        !members.is_empty() && members.iter().all(|known| known.name != leaver)
+    };
+    while !world.nodes().iter().any(is_gone) {
+        on_any_node(world, random, async |up| up.cluster.remove(&leaver, None).await.is_ok()).await;
+        sleep(RETRY_PAUSE).await;
+    }
+    world.set_role(member, Role::Spare);
+}
+
+async fn hold_now_and_then(world: &World, end: Instant, mut random: StdRng) {
+    while timeout_at(end, pause(&mut random, HOLD_PAUSE_MS)).await.is_ok() {
+        let wait = Duration::from_millis(random.random_range(HELD_MS));
+        if on_any_node(world, &mut random, async |up| up.cluster.hold(wait).await.is_ok()).await {
+            counters::count(HOLDS);
+        }
+        pause(&mut random, HELD_MS).await;
+        end_hold(world, &mut random).await;
+    }
+}
+
+/// Ends a hold in every shard.
+async fn end_hold(world: &World, random: &mut StdRng) {
+    let end = async |up: &Up| up.cluster.common_protocol() >= 3 && up.cluster.end_hold().await.is_ok();
+    while !on_any_node(world, random, end).await {
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Calls a random member. Returns `false` if that is down or crashes.
+async fn on_any_node(world: &World, random: &mut StdRng, call: impl AsyncFnOnce(&Up) -> bool) -> bool {
+    let Some(up) = world.node(one_of(random, &world.members())) else { return false };
+    up.gone.run_until_cancelled(call(&up)).await.unwrap_or(false)
+}

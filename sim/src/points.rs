@@ -1,0 +1,79 @@
+//! Observes the product's named points: counts them, pauses tasks at them, and lets faults wait for them.
+
+use crate::counters;
+use parking_lot::Mutex;
+use quorate::entity::NodeId;
+use quorate_runtime::probe::{self, Observer, Point};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::sync::broadcast;
+
+/// The share of the points at which a world pauses at all.
+const PAUSED_SHARE: f64 = 0.3;
+/// Number of reached points that a listener may lag behind.
+const BACKLOG_MAX: usize = 4_096;
+
+pub struct Points {
+    reached: broadcast::Sender<(Point, NodeId)>,
+    /// The probability and the longest time of a pause, in milliseconds.
+    pauses: Mutex<BTreeMap<Point, (f64, u64)>>,
+    random: Mutex<StdRng>,
+}
+
+impl Points {
+    /// Begins to observe this process.
+    pub fn observe(seed: u64) -> &'static Self {
+        let mut random = StdRng::seed_from_u64(seed ^ 0x9017);
+        let mut pauses = BTreeMap::new();
+        for point in Point::ALL {
+            counters::declare(&name(*point));
+            if random.random_bool(PAUSED_SHARE) {
+                // A leader reads its log all the time.
+                let probability = if *point == Point::ReadsLog { 0.02 } else { random.random_range(0.05..0.5) };
+                pauses.insert(*point, (probability, 1 << random.random_range(1..=11)));
+            }
+        }
+        let reached = broadcast::Sender::new(BACKLOG_MAX);
+        let points = Box::leak(Box::new(Self { reached, pauses: Mutex::new(pauses), random: Mutex::new(random) }));
+        probe::observe(points);
+        points
+    }
+
+    /// Waits until a node reaches the point, and returns that node.
+    pub async fn next(&self, wanted: Point) -> NodeId {
+        let mut reached = self.reached.subscribe();
+        loop {
+            // An error means that some points were missed.
+            if let Ok((point, node)) = reached.recv().await
+                && point == wanted
+            {
+                return node;
+            }
+        }
+    }
+
+    pub fn end_pauses(&self) {
+        self.pauses.lock().clear();
+    }
+}
+
+impl Observer for Points {
+    fn reached(&self, point: Point, node: Option<NodeId>) {
+        counters::count(&name(point));
+        if let Some(node) = node {
+            tracing::debug!(?point, %node);
+            // An error means that nobody listens.
+            let _ = self.reached.send((point, node));
+        }
+    }
+
+    fn pause_at(&self, point: Point) -> Option<Duration> {
+        let (probability, longest_ms) = *self.pauses.lock().get(&point)?;
+        let mut random = self.random.lock();
+        random.random_bool(probability).then(|| Duration::from_millis(random.random_range(1..=longest_ms)))
+    }
+}
+
+fn name(point: Point) -> String {
+    format!("point {point:?}")
+}

@@ -1,0 +1,44 @@
+//! The settings of a world. The seed chooses them, so that each limit and each interval is small in some worlds.
+
+use bytesize::ByteSize;
+use quorate::Config;
+use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use std::time::Duration;
+
+#[derive(Clone)]
+pub struct Settings {
+    /// The number of nodes that found the cluster.
+    pub founders: usize,
+    /// The configuration of every node, without its name and addresses.
+    pub config: Config,
+}
+
+impl Settings {
+    pub fn draw(seed: u64, founders: Option<usize>) -> Self {
+        let random = &mut StdRng::seed_from_u64(seed ^ 0x5E77);
+        let drawn = one_of(random, &[3, 3, 3, 3, 4, 5]);
+        let founders = founders.unwrap_or(drawn).max(1);
+        let mut config = Config::for_node("", "");
+        let (cluster, shard, replication) = (&mut config.cluster, &mut config.shard, &mut config.replication);
+        cluster.shards = one_of(random, &[1, 2, 2, 3]);
+        cluster.replication_factor = one_of(random, if founders < 5 { &[3] } else { &[3, 5] });
+        cluster.replace_after = Duration::from_secs(one_of(random, &[6, 600]));
+        shard.checkpoint_interval = Duration::from_millis(one_of(random, &[300, 1_000, 3_000]));
+        shard.checkpoint_bytes = ByteSize::kib(one_of(random, &[1, 32, 512]));
+        shard.entities_cached = one_of(random, &[8, 2_000]);
+        shard.entries_in_flight = one_of(random, &[1, 1, 4]);
+        shard.pack_count = one_of(random, &[2, 512]);
+        shard.idle_timeout = Duration::from_secs(one_of(random, &[1, 5]));
+        replication.entries_kept = one_of(random, &[0, 4, 16, 64, 1 << 18]);
+        replication.snapshot_chunk = ByteSize::kib(one_of(random, &[2, 16, 128]));
+        replication.snapshot_timeout = Duration::from_secs(one_of(random, &[10, 120]));
+        replication.append_bytes_max = ByteSize::kib(one_of(random, &[2, 512]));
+        replication.log_cache = ByteSize::kib(one_of(random, &[2, 1_024]));
+        config.storage.purge_after = Duration::from_secs(one_of(random, &[16, 60, 7 * 24 * 3_600]));
+        Self { founders, config }
+    }
+}
+
+pub fn one_of<T: Copy>(random: &mut StdRng, choices: &[T]) -> T {
+    *choices.choose(random).expect("there is a choice")
+}
