@@ -45,29 +45,34 @@ impl Transport for Routers {
 impl Connection for Node {
     fn send<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Response, Error>> {
         Box::pin(async move {
-            let down = || Error::Unreachable { url: name(self.index), reason: "the node is down".into() };
-            let Up { router, gone, .. } = self.world.node(self.index).ok_or_else(down)?;
             let request = to_http(request).map_err(|error| Error::BadRequest(error.to_string()))?;
-            let broken = |reason: String| Error::Broken { url: name(self.index), reason };
-            let exchange = async {
-                let Ok(response) = router.oneshot(request).await;
-                let (parts, body) = response.into_parts();
-                let body = to_bytes(body, BODY_MAX).await.map_err(|error| broken(error.to_string()))?;
-                Ok(Response { status: parts.status.as_u16(), headers: parts.headers, body })
-            };
-            tokio::select! {
-                biased;
-                () = gone.cancelled() => Err(broken("the node crashed".into())),
-                response = exchange => response,
-            }
+            send(&self.world, self.index, request).await
         })
     }
 }
 
+/// Sends a request to the node on one machine.
+pub async fn send(world: &World, machine: usize, mut request: http::Request<Body>) -> Result<Response, Error> {
+    let down = || Error::Unreachable { url: name(machine), reason: "the node is down".into() };
+    let Up { router, gone, .. } = world.node(machine).ok_or_else(down)?;
+    // Operators' routes answer only the node's own machine.
+    request.extensions_mut().insert(ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024))));
+    let broken = |reason: String| Error::Broken { url: name(machine), reason };
+    let exchange = async {
+        let Ok(response) = router.oneshot(request).await;
+        let (parts, body) = response.into_parts();
+        let body = to_bytes(body, BODY_MAX).await.map_err(|error| broken(error.to_string()))?;
+        Ok(Response { status: parts.status.as_u16(), headers: parts.headers, body })
+    };
+    tokio::select! {
+        biased;
+        () = gone.cancelled() => Err(broken("the node crashed".into())),
+        response = exchange => response,
+    }
+}
+
 fn to_http(request: &Request) -> http::Result<http::Request<Body>> {
-    // The checks read operators' routes, which answer only the node's own machine.
-    let client = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024)));
-    let mut builder = http::Request::builder().extension(client).method(request.method.name()).uri(&request.path);
+    let mut builder = http::Request::builder().method(request.method.name()).uri(&request.path);
     for (header, value) in request.headers() {
         builder = builder.header(header, value);
     }
