@@ -1,7 +1,9 @@
 //! Takes backups during fault injection. At the end, restores one of them into a separate world and checks it.
 
 use crate::{
-    check, tell_order,
+    check,
+    loads::Loads,
+    tell_order,
     world::{Role, World, until},
 };
 use futures::{StreamExt, TryStreamExt, stream};
@@ -31,6 +33,8 @@ struct Kept {
     /// The times of the history at which the backup was requested and was complete.
     requested_us: u64,
     completed_us: u64,
+    /// The time of the request, for the loads that have no history.
+    requested: tokio::time::Instant,
 }
 
 impl Kept {
@@ -72,7 +76,7 @@ impl Backups {
     }
 
     /// Returns the number of complete backups and the violations found in them.
-    pub async fn check(self, world: &World, history: &History, seed: u64) -> (u64, Vec<String>) {
+    pub async fn check(self, world: &World, history: &History, loads: &Loads, seed: u64) -> (u64, Vec<String>) {
         self.stop();
         let (taken, kept, mut found) = self.keeping.await.unwrap_or_default();
         if let Some(kept) = kept {
@@ -81,6 +85,7 @@ impl Backups {
                 Ok(_) => {
                     found.extend(check::check_restored(&restored, kept.history(history)).await);
                     found.extend(tell_order::check(&restored).await);
+                    loads.check_restored(&restored, kept.requested).await;
                 }
                 Err(wrong) => found.push(format!("RESTORE: {wrong}")),
             }
@@ -107,7 +112,7 @@ async fn keep(
             () = tokio::time::sleep(pause) => {}
         }
         let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
-        let requested_us = now_us();
+        let (requested_us, requested) = (now_us(), tokio::time::Instant::now());
         let file = tokio::select! {
             biased;
             () = up.gone.cancelled() => None,
@@ -119,7 +124,7 @@ async fn keep(
         wrong.extend(never_sent(&file));
         // Each backup has the same chance to be the one that is restored.
         if random.random_range(0..taken) == 0 {
-            kept = Some(Kept { file, requested_us, completed_us: now_us() });
+            kept = Some(Kept { file, requested_us, completed_us: now_us(), requested });
         }
     }
 }

@@ -4,6 +4,7 @@
 //! decided in the end, none causes an internal error, and no order expires.
 
 use crate::{
+    loads::{ERASURE_CURRENCY, Loads},
     transport::{Routers, member_urls},
     world::{World, name},
 };
@@ -32,15 +33,18 @@ pub async fn check(world: &Arc<World>, history: History) -> (History, Observed, 
     let undecided = history.undecided().into_iter().cloned().collect();
     let (history, seen, mut found) = repeat_and_observe(world, history, undecided).await;
     // Read the ledger last: until the cluster is idle, orders are still being charged.
-    let verdicts = check::judge(&history, &seen, Some(&world.gateway.ledger()));
+    let mut ledger = world.gateway.ledger();
+    ledger.intents.retain(|_, intent| !intent.currency.eq_ignore_ascii_case(ERASURE_CURRENCY));
+    let verdicts = check::judge(&history, &seen, Some(&ledger));
     found.extend(verdicts.iter().flat_map(|verdict| violations(verdict, &history)));
     let registers = verdicts.iter().filter(|verdict| verdict.invariant == linearizable::INVARIANT);
     found.extend(registers.filter_map(|verdict| verdict.skipped.clone()));
     (history, seen, found)
 }
 
-/// Makes a node the owner of its shards, and reads every entity through it. Each must be as `seen` has it.
-pub async fn through_owner(world: &Arc<World>, machine: usize, seen: &Observed) -> Vec<String> {
+/// Makes a node the owner of its shards, and reads every entity through it. Each must be as `seen` has it, or as
+/// the check of its load has read it.
+pub async fn through_owner(world: &Arc<World>, machine: usize, seen: &Observed, loads: &Loads) -> Vec<String> {
     let node = name(machine);
     let Some(up) = world.node(machine) else { return vec![format!("OWNS-ONCE: {node} is down")] };
     if let Err(error) = up.cluster.take_shards(OWNED_FOR).await {
@@ -58,6 +62,7 @@ pub async fn through_owner(world: &Arc<World>, machine: usize, seen: &Observed) 
             found.push(format!("OWNS-ONCE: {path} was {:?}, and is {now:?} at {node}", before.owner));
         }
     }
+    loads.read_again(machine).await;
     found
 }
 

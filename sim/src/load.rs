@@ -9,8 +9,8 @@ use std::{sync::Arc, time::Instant};
 
 /// The clients are divided evenly between these. The first two are customers.
 const WORKLOADS: [Workload; 3] = [Workload::Checkout, Workload::HotSku, Workload::Register];
-/// The number of requests decides the real time that a world takes. A customer orders about once in two seconds.
-const PAUSE_FACTOR: f64 = 12.0;
+/// The number of requests decides the real time that a world takes. A customer orders about once in three seconds.
+const PAUSE_FACTOR: f64 = 16.0;
 
 /// Starts `customers` customers, and half as many clients of registers. The history's times count from `started`.
 pub fn start(world: &Arc<World>, customers: u32, seed: u64, started: Instant) -> Load {

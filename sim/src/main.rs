@@ -19,6 +19,7 @@ mod faults;
 mod gateway;
 mod limits;
 mod load;
+mod loads;
 mod many;
 mod operator;
 mod points;
@@ -38,6 +39,7 @@ compile_error!("run cargo in the folder sim/, whose .cargo/config.toml makes the
 use bytesize::ByteSize;
 use clap::Parser;
 use counters::Counters;
+use loads::Loads;
 use parking_lot::Mutex;
 use points::Points;
 use settings::Settings;
@@ -174,6 +176,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");
     assert!(until(FOUNDED_WITHIN, || world.is_settled()).await, "a new cluster becomes ready");
     let backlogs = tokio::spawn(replicas::watch_backlogs(world.clone(), points));
+    let mut loads = Loads::start(&world, seed).await;
     let started = Instant::now();
     let load = load::start(&world, args.customers, seed, started);
     let taken = backups::Backups::start(&world, started, seed);
@@ -183,6 +186,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         let faults = faults::trouble(&world, points, end, seed).await;
         points.end_pauses();
         notes.stop();
+        loads.stop();
         taken.stop();
         (faults, load.stop().await)
     };
@@ -192,15 +196,15 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         let shards: Vec<_> = world.nodes().iter().map(|up| (up.cluster.status(), up.cluster.shards())).collect();
         return (summary, vec![format!("NOT SETTLED: {shards:?}")]);
     }
-    let (history, seen, mut found) = check::check(&world, history).await;
+    let ((history, seen, mut found), ()) = tokio::join!(check::check(&world, history), loads.check());
     found.extend(tell_order::check(&world).await);
     found.extend(replicas::compare_rows(&world).await);
     for machine in world.members() {
-        found.extend(check::through_owner(&world, machine, &seen).await);
+        found.extend(check::through_owner(&world, machine, &seen, &loads).await);
     }
     // The restored world has a node with the same id.
     backlogs.abort();
-    let (backups, wrong) = taken.check(&world, &history, seed).await;
+    let (backups, wrong) = taken.check(&world, &history, &loads, seed).await;
     found.extend(wrong);
     (Summary { faults, backups, ..Summary::of(&history) }, found)
 }
