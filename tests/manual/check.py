@@ -20,7 +20,7 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 # The files of releases stay as they were released. The tests of this check contain faults.
-LEFT_OUT = re.compile(r"tests/released/[0-9a-f]{7}/|tests/manual/test_")
+LEFT_OUT = re.compile(r"tests/released/[0-9a-f]{7,8}/|tests/manual/test_")
 URL = re.compile(r"\w+://\S+")
 MENTION = re.compile(r"(?<![\w.*$}-])(?P<path>(?:[\w.-]+/)+[\w-]+\.md)\b(?:#(?P<anchor>[\w-]+))?")
 PARSER = MarkdownIt("commonmark").enable("table")

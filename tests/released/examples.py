@@ -19,9 +19,13 @@ def prepare(work: Path) -> None:
     for release in RELEASES:
         for part in ("examples", "blocks"):
             shutil.copytree(HERE / release / part, work / release / part)
+    shutil.copy(HERE / "given.py.in", work / "given.py")
     # Without a repository, git takes the paths of a patch from the current folder.
     patches = sorted(HERE.glob("patches/*.patch"))
     subprocess.run(["git", "apply", *patches], cwd=work, env={**os.environ, "GIT_DIR": os.devnull}, check=True)
+    for block in work.glob("*/blocks/*.rs"):
+        # rustdoc hides the lines that begin with `# `, and compiles them.
+        block.write_text(re.sub(r"^# ", "", block.read_text(), flags=re.MULTILINE))
     for contexts in HERE.glob("contexts.*.in"):
         complete(work, contexts.read_text())
     write_main(work)
@@ -46,6 +50,12 @@ def write_main(work: Path) -> None:
         if part == "examples" and file.stem not in BENCHMARKS:
             file.write_text(file.read_text() + RUN)
             arms.append(f'        Ok("{release}/{file.stem}") => {module}::run(),\n')
+    for file in sorted(work.glob("*/examples/*/src/*.rs")):
+        # The library and the program of a package each become a module, such as `booking_1fec3ed8_lib`.
+        release, _, package, *_ = file.relative_to(work).parts
+        file.write_text(re.sub(r"\bcrate::", f"crate::{package}_{release}_lib::", file.read_text()))
+        if file.stem in ("lib", "main"):
+            modules.append(f'#[path = "{file}"]\nmod {package}_{release}_{file.stem};\n')
     main = f"""fn main() -> std::process::ExitCode {{
     match std::env::var("EXAMPLE").as_deref() {{
 {"".join(arms)}        other => panic!("EXAMPLE names no example: {{other:?}}"),

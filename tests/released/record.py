@@ -43,7 +43,8 @@ def main() -> None:
 
 
 def record_examples(sources: Path, folder: Path) -> None:
-    shutil.copytree(sources / "examples", folder / "examples", dirs_exist_ok=True)
+    unchecked = shutil.ignore_patterns("Cargo.toml", "django", "tests")
+    shutil.copytree(sources / "examples", folder / "examples", ignore=unchecked, dirs_exist_ok=True)
     for file in [*sources.glob("cluster-config/*.toml")]:
         write(folder / file.relative_to(sources), file.read_text())
     for file, blocks in code_blocks(sources):

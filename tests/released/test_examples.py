@@ -12,7 +12,8 @@ from conftest import ROOT, TARGET
 from examples import HERE
 from processes import ENVIRONMENT, answers, first_order, free_ports, started, wait_until
 
-each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06"])
+each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06", "1fec3ed8"])
+since_5c24d06 = pytest.mark.parametrize("release", ["5c24d06", "1fec3ed8"])
 
 
 @pytest.fixture(scope="module")
@@ -71,20 +72,33 @@ def test_stocks_take_commands_by_their_old_paths(program):
     assert result.split()[0] == "1", "each reservation of the one round has succeeded"
 
 
-def test_the_description_is_printed(program):
-    assert "/v1/orders" in json.loads(output_of(program, "5c24d06/openapi"))["paths"]
+def test_ractor_actors_and_entities_call_each_other(program):
+    assert output_of(program, "1fec3ed8/ractor_actors").splitlines() == [
+        "Ada is admitted: badge 1 for Ada",
+        "Grace is admitted: badge 2 for Grace",
+        "Alan is turned away",
+    ]
 
 
-def test_python_examples_pass_the_type_checker(prepared):
+@since_5c24d06
+def test_the_description_is_printed(program, release):
+    assert "/v1/orders" in json.loads(output_of(program, f"{release}/openapi"))["paths"]
+
+
+@since_5c24d06
+def test_python_examples_pass_the_type_checker(prepared, release):
     # The block for gRPC needs generated code. buf checks the files that it comes from.
-    blocks = [file for file in prepared.glob("*/blocks/*.py") if "grpc" not in file.name]
+    blocks = [file for file in prepared.glob(f"{release}/blocks/*.py") if "import grpc" not in file.read_text()]
     # Fragments leave out bodies and annotations.
     options = ["--strict", "--allow-untyped-defs", "--disable-error-code=empty-body", "--config-file="]
     command = [sys.executable, "-m", "mypy", *options, f"--cache-dir={TARGET}/released/mypy"]
-    subprocess.run([*command, *blocks, *prepared.glob("*/examples/python-shop/*.py")], cwd=prepared, check=True)
+    subprocess.run(
+        [*command, *blocks, *prepared.glob(f"{release}/examples/python-shop/*.py")], cwd=prepared, check=True
+    )
 
 
-def test_the_python_shop_takes_an_order(binary, tmp_path):
+@since_5c24d06
+def test_the_python_shop_takes_an_order(binary, release, tmp_path):
     first = free_ports(7)
     environment = {
         **ENVIRONMENT,
@@ -97,7 +111,7 @@ def test_the_python_shop_takes_an_order(binary, tmp_path):
         "PATH": f"{sys.prefix}/bin:{ENVIRONMENT['PATH']}",
     }
     with (
-        started([HERE / "5c24d06/examples/python-shop/run"], environment) as process,
+        started([HERE / release / "examples/python-shop/run"], environment) as process,
         httpx.Client(base_url=f"http://127.0.0.1:{first + 6}", timeout=60, trust_env=False) as shop,
     ):
         wait_until(lambda: answers(process, shop, "/openapi.json"), "the shop has started")

@@ -1,0 +1,10 @@
+from quorate_client import Quorate, Workflow
+
+app = Quorate("http://127.0.0.1:8080")
+
+@app.workflow
+async def fulfil(ctx: Workflow, order_id: str) -> None:
+    await ctx.step(buy_label, order_id)
+    await ctx.signal("picked", timeout="2d")
+    await ctx.sleep("7d")
+    await ctx.step(ask_for_review, order_id)

@@ -1,0 +1,2 @@
+async def test_open_runs_still_fit():
+    await replay(fulfil, json.loads(Path("journals/ord_1.json").read_text()))

@@ -1,0 +1,29 @@
+from ..scalars import SCALARS as SCALARS
+from .types import Entry as Entry
+from .values import digest as digest
+from collections.abc import Iterable
+from datetime import datetime
+from typing import NamedTuple
+
+LABEL_BYTES_MAX: int
+
+class MismatchError(Exception): ...
+
+class Identity(NamedTuple):
+    name: str
+    position: int | None
+    type: str
+    hash: str | None
+
+class Names:
+    def __init__(self) -> None: ...
+    def next(self, label: str, *, is_chosen: bool, is_main: bool) -> tuple[str, int | None]: ...
+
+class Journal:
+    entries: dict[str, Entry]
+    ranks: dict[str, int]
+    def __init__(self, entries: Iterable[Entry]) -> None: ...
+    def put(self, entry: Entry) -> None: ...
+    def find(self, asked: Identity) -> Entry | None: ...
+
+def time_of(text: str) -> datetime: ...
