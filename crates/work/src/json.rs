@@ -13,6 +13,8 @@ const DEPTH_MAX: usize = 128;
 
 /// Well-formed JSON. It keeps all digits of numbers and the order of members. In JSON it is the value itself, in binary
 /// formats its text. Cheap to clone.
+///
+/// A [`serde_json::Value`] cannot hold all of it: half of a surrogate pair, a number such as `1e999`, or 128 levels.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JsonText(Arc<str>);
 
@@ -57,6 +59,28 @@ impl<'de> Deserialize<'de> for JsonText {
             0..=DEPTH_MAX => Ok(Self(text.get().into())),
             depth => Err(D::Error::custom(format!("is nested {depth} levels deep; the limit is {DEPTH_MAX}"))),
         }
+    }
+}
+
+/// A JSON string. Unlike a `String`, it can contain half of a surrogate pair.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Unescaped(pub Vec<u8>);
+
+impl<'de> Deserialize<'de> for Unescaped {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Bytes;
+        impl Visitor<'_> for Bytes {
+            type Value = Unescaped;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("a string")
+            }
+
+            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Unescaped, E> {
+                Ok(Unescaped(bytes.to_vec()))
+            }
+        }
+        deserializer.deserialize_bytes(Bytes)
     }
 }
 

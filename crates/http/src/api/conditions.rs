@@ -8,7 +8,6 @@ use crate::options::Options;
 use axum::{extract::FromRequestParts, http::request::Parts};
 use quorate_entity::{Condition, Versions};
 use quorate_runtime::cluster::{AskOptions, Idempotency};
-use serde_json::Value;
 
 /// The conditions in the head of a write.
 #[derive(Debug, Clone)]
@@ -68,9 +67,9 @@ impl Conditions {
 
     /// The options for the command to the entity. `body` is JSON that has been parsed before.
     pub fn ask_options(&self, body: &[u8], options: &Options) -> AskOptions {
-        let idempotency = self.key.as_ref().map(|key| {
-            let body: Value = serde_json::from_slice(body).unwrap_or_default();
-            Idempotency { key: key.clone(), fingerprint: identity::fingerprint(&self.method, &self.path, &body) }
+        let idempotency = self.key.as_ref().map(|key| Idempotency {
+            key: key.clone(),
+            fingerprint: identity::fingerprint_of_bytes(&self.method, &self.path, body),
         });
         AskOptions { idempotency, if_version: self.if_version, timeout: Some(options.write_timeout) }
     }

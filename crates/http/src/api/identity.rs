@@ -29,10 +29,24 @@ pub fn random_id(prefix: &str) -> String {
 /// Hash of everything that makes two requests the same: method, path and body. The order of members and
 /// the white space in the body do not matter.
 pub fn fingerprint(method: &str, path: &str, body: &Value) -> [u8; 16] {
+    hash_request(method, path, |hasher| canonical(hasher, body))
+}
+
+/// The [`fingerprint`] of a body as it was sent. An empty body counts as `null`. Other bodies that a [`Value`] cannot
+/// hold, such as `1e999`, are the same only if their bytes are.
+pub(crate) fn fingerprint_of_bytes(method: &str, path: &str, body: &[u8]) -> [u8; 16] {
+    match serde_json::from_slice(body) {
+        Ok(value) => fingerprint(method, path, &value),
+        Err(_) if body.is_empty() => fingerprint(method, path, &Value::Null),
+        Err(_) => hash_request(method, path, |hasher| field(hasher.update(b"b"), body)),
+    }
+}
+
+fn hash_request(method: &str, path: &str, hash_body: impl FnOnce(&mut blake3::Hasher)) -> [u8; 16] {
     let mut hasher = blake3::Hasher::new_derive_key(FINGERPRINT_DOMAIN);
     field(&mut hasher, method.as_bytes());
     field(&mut hasher, path.as_bytes());
-    canonical(&mut hasher, body);
+    hash_body(&mut hasher);
     let mut bytes = [0; 16];
     hasher.finalize_xof().fill(&mut bytes);
     bytes

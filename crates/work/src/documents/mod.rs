@@ -4,15 +4,15 @@
 //! created again, its versions are higher than all before.
 
 pub(crate) mod collections;
+mod patch;
 mod published;
 #[cfg(test)]
 mod tests;
 
 use crate::json::JsonText;
+use patch::merge;
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
-use std::collections::BTreeMap;
 
 /// The list of a collection, sorted by id.
 pub const COLLECTION: &str = "collection";
@@ -198,23 +198,4 @@ fn erase() -> Decision<Document> {
 /// The collection in an id.
 fn collection_of(id: &str) -> &str {
     id.split_once(':').map_or(id, |(collection, _)| collection)
-}
-
-/// Applies a merge patch (RFC 7396). Members that the patch does not name stay as they were written.
-fn merge(target: Option<&str>, patch: &str) -> String {
-    let members = |json: &str| serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(json).ok();
-    let Some(changes) = members(patch) else { return patch.to_owned() };
-    let mut merged = target.and_then(members).unwrap_or_default();
-    for (name, change) in changes {
-        if change.get() == "null" {
-            merged.remove(&name);
-            continue;
-        }
-        let value = merge(merged.get(&name).map(|value| value.get()), change.get());
-        // It is made of well-formed parts.
-        if let Ok(value) = RawValue::from_string(value) {
-            merged.insert(name, value);
-        }
-    }
-    serde_json::to_string(&merged).unwrap_or_default()
 }

@@ -76,6 +76,25 @@ fn patches_are_merged_as_in_the_appendix_of_rfc_7396() {
 }
 
 #[test]
+fn patch_keeps_all_json_that_a_document_accepts() {
+    for (target, patch, merged) in [
+        (r#"{"a":1,"caf\ud83d":2}"#, r#"{"b":3}"#, r#"{"a":1,"b":3,"caf\ud83d":2}"#),
+        (r#"{"a":1}"#, r#"{"caf\ud83d":2}"#, r#"{"a":1,"caf\ud83d":2}"#),
+        (r#"{"a":{"b":1,"\ude00":2}}"#, r#"{"a":{"c":3}}"#, r#"{"a":{"b":1,"c":3,"\ude00":2}}"#),
+        (r#"{"\ud83c":1,"\ud83d":2,"\ufffd":3}"#, r#"{"\uD83D":null}"#, r#"{"\ud83c":1,"\ufffd":3}"#),
+        (r#"{"\ud83d\n":1,"\ud83d\u0041":2}"#, r#"{"\ud83dA":3}"#, r#"{"\ud83d\n":1,"\ud83dA":3}"#),
+        (r#"{"\ud83d\ude00":{"a":1}}"#, r#"{"😀":{"b":2}}"#, r#"{"😀":{"a":1,"b":2}}"#),
+        (r#"{"a":"\ud83d","b":1e999}"#, r#"{"c":-1e999}"#, r#"{"a":"\ud83d","b":1e999,"c":-1e999}"#),
+        (r#"{"a":1,"b":2,"a":3}"#, r#"{"b":null,"b":4}"#, r#"{"a":3,"b":4}"#),
+        (r#"{"a":1,"b":2,"\u0061":3}"#, r#"{ "a" : null }"#, r#"{"b":2}"#),
+    ] {
+        assert_eq!(merge(Some(target), patch), merged, "{target} and {patch}");
+    }
+    let deepest = |members: &str| format!("{}{{{members}}}{}", r#"{"a":"#.repeat(127), "}".repeat(127));
+    assert_eq!(merge(Some(&deepest(r#""b":1"#)), &deepest(r#""c":2"#)), deepest(r#""b":1,"c":2"#));
+}
+
+#[test]
 fn a_patch_cannot_make_a_document_too_large() {
     let half = |name: &str| format!(r#"{{"{name}":"{}"}}"#, "x".repeat(DOCUMENT_BYTES_MAX / 2));
     let (state, ..) = put(&State::default(), 10, &half("a"), None);

@@ -79,7 +79,7 @@ async fn until_ended(cluster: &Cluster, id: &str) -> Result<Vec<u8>, TaskError> 
             (_, 0) => return Err(TaskError::Fatal("the task was deleted before its result was read".into())),
             (State { phase: Phase::Ended(end), result, last_error, .. }, _) => {
                 return match end {
-                    End::Succeeded => output(result.as_ref()),
+                    End::Succeeded => output(id, result.as_ref()),
                     End::Failed => Err(TaskError::Fatal(last_error.clone().unwrap_or_default())),
                     End::Cancelled => Err(TaskError::Fatal("the task was cancelled".into())),
                 };
@@ -89,8 +89,10 @@ async fn until_ended(cluster: &Cluster, id: &str) -> Result<Vec<u8>, TaskError> 
     }
 }
 
-/// The result for the entity.
-fn output(result: Option<&JsonText>) -> Result<Vec<u8>, TaskError> {
-    let value: Value = result.map_or(Ok(Value::Null), |json| serde_json::from_str(json.as_str())).unwrap_or_default();
+/// The result for the entity. MessagePack cannot hold all JSON that a worker may report.
+fn output(id: &str, result: Option<&JsonText>) -> Result<Vec<u8>, TaskError> {
+    let value: Value = serde_json::from_str(result.map_or("null", JsonText::as_str)).map_err(|error| {
+        TaskError::Fatal(format!("the task {id} has succeeded, but an entity cannot read its result: {error}"))
+    })?;
     codec::encode("task result", &value).map_err(|error| TaskError::Fatal(error.to_string()))
 }

@@ -86,3 +86,21 @@ async fn documents_are_listed_by_id_and_go_at_their_time() {
     assert_eq!(shop.send("PUT", ADA).text("{").problem().await.1, "malformed-json");
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_is_not_reused_with_another_body_that_has_unusual_json() {
+    let shop = start(1).await;
+    let deep = format!("{}{}", "[".repeat(127), "]".repeat(127));
+    for (key, odd) in [("surrogate", r#""\ud83d""#), ("number", "1e999"), ("deep", &deep)] {
+        let (path, body) = (format!("{ADA}-{key}"), |credit: u8| format!(r#"{{"credit":{credit},"odd":{odd}}}"#));
+        let put = |body: &str| shop.send("PUT", &path).key(key).text(body);
+        for _repeat in 0..2 {
+            put(&body(1)).await_answer().await.is(201);
+        }
+        for other in [body(2), "null".to_owned(), json!(body(1)).to_string()] {
+            assert_eq!(put(&other).problem().await.1, "idempotency-key-reused", "{other}");
+        }
+        assert_eq!(shop.get(&path).await_answer().await.is(200).text, body(1));
+    }
+    shop.stop().await;
+}

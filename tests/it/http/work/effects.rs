@@ -106,3 +106,20 @@ async fn a_task_without_a_handler_is_done_outside_and_its_result_reaches_the_ent
     assert_eq!(letters["data"].as_array().map(Vec::len), Some(1), "that of the entity: {letters}");
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn result_that_an_entity_cannot_read_fails_the_job_and_stays_in_its_task() {
+    let shop = start_on(Cluster::in_memory(1).entity::<Album>(), 1).await;
+    let deep = format!("{}{}", "[".repeat(128), "]".repeat(128));
+    for (number, result) in [r#"{"name":"\ud83d","bytes":7}"#, "1e999", &deep].into_iter().enumerate() {
+        shop.cluster.entity::<Album>("a").ask(Command::Add(number.to_string())).await.expect("accepted");
+        let leased = lease(&shop, 0, "thumbs", json!({"wait": "20s"})).await;
+        let (id, token) = (leased[0]["id"].as_str().expect("an id"), &leased[0]["lease_token"]);
+        let body = format!(r#"{{"lease_token":{token},"result":{result}}}"#);
+        shop.send("POST", &format!("/v1/tasks/{id}/complete")).text(&body).await_answer().await.is(200);
+        let error = made(&shop, 0, number + 1).await.remove(number).expect_err("no picture");
+        assert!(error.contains(&format!("the task {id} has succeeded, but")), "{error}");
+        assert!(shop.get(&format!("/v1/tasks/{id}")).await_answer().await.is(200).text.contains(result));
+    }
+    shop.stop().await;
+}

@@ -35,7 +35,7 @@ use quorate_http::{
     routes,
 };
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{json, value::RawValue};
 use std::time::Duration;
 use utoipa::ToSchema;
 
@@ -193,9 +193,9 @@ fn respond(number: u64, replied: Replied) -> Result<Response, Problem> {
         Replied::NotYet => (StatusCode::ACCEPTED, None),
         Replied::With(Answer { json, is_error: false, .. }) => (StatusCode::OK, Some(JsonText::from_checked(json))),
         Replied::With(Answer { json, .. }) => {
-            let error = serde_json::from_str(&json).unwrap_or_else(|_| Value::from(&*json));
+            let error = RawValue::from_string(json.to_string()).map_err(|_| unexpected_reply())?;
             let problem = Problem::new(Code::ActorRejected, format!("the actor has rejected message {number}"));
-            return Err(problem.with("error", error).with("message", json!(number)));
+            return Ok(problem.with("message", json!(number)).into_response_with("error", error));
         }
         Replied::Forgotten => {
             let detail = format!("message {number} has left the inbox, and its reply is not kept any more");

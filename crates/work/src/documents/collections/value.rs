@@ -3,10 +3,11 @@
 //! A value is its [`Kind`] in one byte, and a payload. No value begins with another one, so values can be concatenated.
 //! The encoding is stored in the rows of indexes: never change it.
 
+use crate::json::Unescaped;
 use jiff::civil::{DateTime, date};
-use serde::{Deserialize, Deserializer, de::Visitor};
+use serde::Deserialize;
 use serde_json::value::RawValue;
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 /// Of a longer text or number, an index keeps this many bytes and a hash.
 const SORTED_BYTES_MAX: usize = 96;
@@ -83,28 +84,6 @@ impl Value {
             Some(ns) => Self::new(Kind::Time, &(ns ^ i128::MIN).to_be_bytes()),
             None => Self::new(Kind::Text, &terminated(text)),
         }
-    }
-}
-
-/// A JSON string. Unlike a `String`, it can contain half of a surrogate pair.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Unescaped(Vec<u8>);
-
-impl<'de> Deserialize<'de> for Unescaped {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Bytes;
-        impl Visitor<'_> for Bytes {
-            type Value = Unescaped;
-
-            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("a string")
-            }
-
-            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Unescaped, E> {
-                Ok(Unescaped(bytes.to_vec()))
-            }
-        }
-        deserializer.deserialize_bytes(Bytes)
     }
 }
 

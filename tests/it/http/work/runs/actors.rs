@@ -158,3 +158,22 @@ async fn snapshot_replaces_a_long_history() {
     assert_eq!((&run.run["state"], each(&run.run["messages"], "number")), (&text_of(120_000), json!([10])));
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejection_has_the_error_exactly_as_the_actor_sent_it() {
+    let shop = start(1).await;
+    let deep = format!("{}{}", "[".repeat(128), "]".repeat(128));
+    for error in [r#"{"message":"no caf\ud83d"}"#, "[1e999]", "[123456789012345678901234567890]", &deep] {
+        let number = call(&shop, json!([])).await;
+        let turn = json!({"op": "turn", "through": number, "replies": [{"number": number, "error": "ERROR"}]});
+        let commit = json!({"commits": [take(&shop, "cart").await.body(json!([turn]), json!("park"))]});
+        let commit = commit.to_string().replace(r#""ERROR""#, error);
+        shop.send("POST", "/v1/runs/commit").text(&commit).await_answer().await.is(200);
+        let rejected = reply(&shop, number).await.is(422);
+        let others = rejected.text.replace(&format!(r#""error":{error}"#), r#""error":"ERROR""#);
+        let others: Value = serde_json::from_str(&others).expect("JSON");
+        assert_eq!((&others["error"], &others["code"]), (&json!("ERROR"), &json!("actor-rejected")));
+        assert!(others["message"] == number && others["trace_id"].is_string(), "{others}");
+    }
+    shop.stop().await;
+}
