@@ -277,6 +277,26 @@ tests:
       - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="QuorateInvariantBroken"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
+  - name: QuorateReplicaBarred
+    interval: 1m
+    input_series:
+      - { series: 'quorate_replicas_barred{job="quorate", instance="a"}', values: "0x9 1x4 0x80" }
+      - { series: 'quorate_replicas_refilled_total{job="quorate", instance="a"}', values: "0x14 1x80" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 9m, exp_samples: [] }
+      - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="QuorateReplicaBarred"}', value: 1 }] }
+      - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="QuorateReplicaBarred"}', value: 1 }] }
+      - { expr: *firing, eval_time: 85m, exp_samples: [] }
+
+  - name: QuorateReplicasDisputed
+    interval: 1m
+    input_series:
+      - { series: 'quorate_replicas_disputed{job="quorate", instance="a"}', values: "0x9 1x20 0x10" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateReplicasDisputed"}', value: 1 }] }
+      - { expr: *firing, eval_time: 32m, exp_samples: [] }
+
   - name: QuorateCertificateExpires
     interval: 1m
     input_series:

@@ -216,6 +216,22 @@ groups:
           summary: "An entity or a replica is in a wrong state"
           runbook: docs/operations.md#quorateinvariantbroken
 
+      - alert: QuorateReplicaBarred
+        # A small replica is refilled between two scrapes.
+        expr: quorate_replicas_barred > 0 or increase(quorate_replicas_refilled_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A replica on {{ $labels.instance }} differed from its majority, and was barred"
+          runbook: docs/operations.md#quoratereplicabarred
+
+      - alert: QuorateReplicasDisputed
+        expr: sum by (job) (quorate_replicas_disputed) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Replicas differ, and no majority agrees"
+          runbook: docs/operations.md#quoratereplicasdisputed
+
       - alert: QuorateCertificateExpires
         expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }

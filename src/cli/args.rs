@@ -54,6 +54,10 @@ pub(super) enum Command {
     DeadLetters(DeadLetters),
     /// Stop all writes, timers and jobs of the cluster, or let them go on; reads and backups still work
     Hold(Hold),
+    /// List the replicas of all shards, and show which of them are wrong
+    Replicas(Operator),
+    /// Replace the rows of one node's replica by the owner's, when replicas differ and no majority agrees
+    Refill(Refill),
     /// Remove a person from orders, payments, documents, tasks, workflows and actors; amounts stay
     Erase(super::erase::Erase),
     /// Write a consistent backup of the whole cluster to a file
@@ -285,6 +289,20 @@ pub(super) struct Hold {
     /// How long jobs in progress may take to end; the others are interrupted and listed
     #[arg(long, default_value = "30s", value_parser = duration, value_name = "DURATION", conflicts_with = "off")]
     pub wait: Duration,
+    #[command(flatten)]
+    pub operator: Operator,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+  quorate refill 3 --node n2 --url http://n2:8080
+The replica's present rows are deleted. A replica that differs from a majority is refilled without this command.")]
+pub(super) struct Refill {
+    /// The shard's number, as `quorate replicas` shows it
+    pub shard: u16,
+    /// The node whose replica is wrong; --url must lead to it
+    #[arg(long, value_name = "NAME")]
+    pub node: String,
     #[command(flatten)]
     pub operator: Operator,
 }
@@ -667,12 +685,13 @@ the same schedule.
 Faults: kill kill-owner kill-all pause suspend partition partition-one-way partition-partial loss
   delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
   flip-bytes wipe restored-copy clock-jump few-files rolling-restart restart-loop leave
-  new-addresses stranger-at-seed cut-link (docs/testing.md describes each)")]
+  new-addresses stranger-at-seed cut-link during-install during-purge during-leave during-join
+  (docs/testing.md describes each)")]
 pub(super) struct Chaos {
     /// Number of nodes, 3 to 9 [default: 3]
     #[arg(long)]
     pub nodes: Option<u16>,
-    /// How long the load lasts [default: 60s]
+    /// How long the load lasts at least [default: 60s]
     #[arg(long, value_parser = duration)]
     pub duration: Option<Duration>,
     /// Kinds of faults, separated by commas, or `all` [default: kill,pause,partition]
@@ -693,6 +712,9 @@ pub(super) struct Chaos {
     /// A plan file (TOML); flags override it
     #[arg(long, value_name = "FILE")]
     pub plan: Option<PathBuf>,
+    /// The program that the nodes run, such as another build [default: this one]
+    #[arg(long, value_name = "FILE")]
+    pub binary: Option<PathBuf>,
     /// Directory for report.json, report.html and the history
     #[arg(long, value_name = "DIR", default_value = "./chaos-report")]
     pub report: PathBuf,

@@ -3,13 +3,14 @@
 use super::{Failure, args, output, signals::Signals};
 use quorate_chaos as chaos;
 use quorate_chaos::{
-    Error, Settings,
+    Error, Extras, Settings,
     history::History,
     load::Workload,
     network::{Entrance, Namespace, Way},
     plan::{Plan, Wanted},
     progress::News,
     report::Report,
+    scenario::{Scenario, WantedScenario},
 };
 use rand::RngExt as _;
 use std::{
@@ -23,7 +24,7 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// The decisions before the run starts.
 pub(super) struct Begun {
-    plan: Plan,
+    scenario: Scenario,
     way: Way,
 }
 
@@ -31,8 +32,11 @@ pub(super) struct Begun {
 /// [`args::Chaos::left_network`].
 pub(super) fn begin(args: &args::Chaos) -> Result<Begun, Failure> {
     // Check the plan first, so that an invalid plan is the only error reported.
-    let plan = plan(args)?;
-    Ok(Begun { plan, way: way(args)? })
+    let scenario = scenario(args)?;
+    if let Some(binary) = args.binary.as_ref().filter(|binary| !binary.is_file()) {
+        return Err(Failure::usage(format!("--binary {}: there is no such file", binary.display())));
+    }
+    Ok(Begun { scenario, way: way(args)? })
 }
 
 fn way(args: &args::Chaos) -> Result<Way, Failure> {
@@ -57,8 +61,12 @@ fn way(args: &args::Chaos) -> Result<Way, Failure> {
 
 pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
-    let Begun { plan, way } = begun;
-    output::answer(&plan.render())?;
+    let Begun { scenario, way } = begun;
+    output::answer(&scenario.render())?;
+    let Scenario { plan, combined, .. } = scenario;
+    let mut extras = Extras::default();
+    // A bare file name would be searched in `PATH`.
+    (extras.combined, extras.binary) = (combined, args.binary.as_ref().map(|binary| Path::new(".").join(binary)));
     let settings = Settings {
         command: command(&args, &plan, &way),
         plan,
@@ -68,7 +76,7 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
         news: teller(),
     };
     let ended = tokio::select! {
-        ended = Box::pin(chaos::run(settings)) => ended,
+        ended = Box::pin(chaos::run_with(settings, extras)) => ended,
         // The run is dropped here, and its processes end with it.
         why = signals.next() => return Err(Failure::operation(format!("{why}: stopped before the checks"))),
     };
@@ -80,28 +88,20 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
     tell(&report, &history, &args.report)
 }
 
-fn plan(args: &args::Chaos) -> Result<Plan, Failure> {
-    let file = args.plan.as_deref().map(Wanted::read).transpose().map_err(Failure::usage)?.unwrap_or_default();
-    let faults = args.faults.as_deref().map(kinds).transpose()?;
-    let flags = Wanted {
+fn scenario(args: &args::Chaos) -> Result<Scenario, Failure> {
+    let file = args.plan.as_deref().map(WantedScenario::read).transpose().map_err(Failure::usage)?.unwrap_or_default();
+    let mut flags = WantedScenario::from(Wanted {
         nodes: args.nodes,
         duration: args.duration,
         clients: args.clients,
         seed: args.seed,
-        faults,
         ..Wanted::default()
-    };
+    });
+    if let Some(names) = &args.faults {
+        flags = flags.with_faults(names).map_err(|error| Failure::usage(format!("--faults: {error}")))?;
+    }
     // A small seed is easy to pass on.
     flags.or(file).decide(rand::rng().random_range(1..1_000_000)).map_err(Failure::usage)
-}
-
-/// Parses `kill,pause` or `all`.
-fn kinds(text: &str) -> Result<Vec<chaos::Kind>, Failure> {
-    if text == "all" {
-        return Ok(chaos::Kind::all().collect());
-    }
-    let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
-    names.map(|name| name.parse().map_err(|error| Failure::usage(format!("--faults: {error}")))).collect()
 }
 
 /// The command that repeats this schedule.
@@ -113,6 +113,9 @@ fn command(args: &args::Chaos, plan: &Plan, way: &Way) -> String {
     }
     if let Some(faults) = &args.faults {
         words.push(format!("--faults {faults}"));
+    }
+    if let Some(binary) = &args.binary {
+        words.push(format!("--binary {}", binary.display()));
     }
     words.push(format!("--clients {} --seed {} --network {}", plan.clients, plan.seed, way.name()));
     if let Ok(engine) = std::env::var(chaos::STATE_ENGINE_VARIABLE) {

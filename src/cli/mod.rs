@@ -42,6 +42,7 @@ mod operator;
 mod otlp;
 mod output;
 mod queues;
+mod replicas;
 mod serve;
 mod signals;
 mod table;
@@ -92,6 +93,8 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Queues(args) => single_threaded()?.block_on(queues::run(&args)),
         Command::Sagas(args) => single_threaded()?.block_on(tasks::sagas(&args)),
         Command::DeadLetters(args) => single_threaded()?.block_on(tasks::dead_letters(&args.command)),
+        Command::Replicas(args) => single_threaded()?.block_on(replicas::show(&args)),
+        Command::Refill(args) => single_threaded()?.block_on(replicas::refill(&args)),
         Command::Hold(args) => single_threaded()?.block_on(hold::run(&args)),
         Command::Erase(args) => single_threaded()?.block_on(erase::run(&args)),
         Command::Backup(args) => single_threaded()?.block_on(backup::backup(&args)),

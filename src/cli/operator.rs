@@ -3,7 +3,7 @@
 use super::{
     Failure,
     args::{Entity, Operator, Target},
-    hold, output,
+    hold, output, replicas,
     table::Table,
 };
 use hyper::Method;
@@ -14,12 +14,20 @@ use quorate_client::{
 use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-/// `quorate status`: after its output, fails if a shard lacks a quorum or replicas, if the disk is full, or if a link
-/// is cut.
+/// `quorate status`: after its output, fails if a replica is wrong, if a shard lacks a quorum or replicas, if the disk
+/// is full, or if a link is cut.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let client = client(&args.target)?;
-    let answer = get(&client, "/admin/v1/status").await?;
+    let mut answer = get(&client, "/admin/v1/status").await?;
+    let wrong = replicas::wrong(&client).await?;
+    let wrong_replicas = replicas::problem(&wrong);
+    if let Some(fields) = answer.as_object_mut() {
+        fields.insert("wrong_replicas".into(), wrong.into());
+    }
     output::answer(&if args.json { answer.to_string() } else { render_status(&answer) })?;
+    if let Some((finding, advice)) = wrong_replicas {
+        return Err(Failure::operation(format!("replicas {finding}; {advice}")));
+    }
     let count = |field: &str| answer[field].as_array().map_or(0, Vec::len);
     let problem = match (count("shards_without_quorum"), count("shards_under_replicated")) {
         (0, 0) if answer["disk_full"] == true => {
@@ -136,10 +144,13 @@ pub(super) fn failure(error: &http::Error) -> Failure {
 
 /// The JSON of a successful answer, or the node's error.
 pub(super) fn accept(url: &str, path: &str, response: &Response) -> Result<Value, Failure> {
-    let body = response.json();
-    match response.is_success() && !body.is_null() {
-        true => Ok(body),
-        false => Err(refusal(url, path, response)),
+    let is_json = || serde_json::from_slice::<serde::de::IgnoredAny>(&response.body).is_ok();
+    match serde_json::from_slice::<Value>(&response.body) {
+        Ok(body) if response.is_success() && !body.is_null() => Ok(body),
+        Err(error) if response.is_success() && is_json() => Err(Failure::operation(format!(
+            "this command cannot read the JSON of {url}{path}: {error}; request it with another HTTP client"
+        ))),
+        _ => Err(refusal(url, path, response)),
     }
 }
 
@@ -184,6 +195,8 @@ fn render_status(status: &Value) -> String {
         Some(0) | None => "none found".into(),
         Some(found) => format!("{found} FOUND: see /admin/v1/violations and the log"),
     };
+    let wrong_replicas = replicas::problem(list(&status["wrong_replicas"]));
+    let wrong_replicas = wrong_replicas.map_or_else(|| "none found".into(), |(finding, _)| format!("SOME {finding}"));
     let others: Vec<String> = status["members_of_other_versions"].as_array().into_iter().flatten().map(text).collect();
     let version = match others.is_empty() {
         true => text(&status["version"]),
@@ -201,6 +214,7 @@ fn render_status(status: &Value) -> String {
         ("without a quorum", render_problems(&status["shards_without_quorum"])),
         ("under-replicated", render_problems(&status["shards_under_replicated"])),
         ("cut links", render_cut_links(&status["cut_links"])),
+        ("wrong replicas", wrong_replicas),
         ("violations", violations),
         ("clock", render_clock(&status["clock_ahead_ms"])),
         ("disk", if status["disk_full"] == true { "FULL: no writes" } else { "ok" }.into()),
@@ -403,5 +417,7 @@ mod tests {
         let faults = accept("u", "/p", &answer(403, r#"{"code":"faults-not-allowed"}"#));
         assert!(matches!(faults, Err(Failure::Operation(_))), "no token would help");
         assert!(matches!(accept("u", "/p", &answer(200, "<html>")), Err(Failure::Operation(_))));
+        let deep = accept("u", "/p", &answer(200, &format!("{}{}", "[".repeat(128), "]".repeat(128))));
+        assert!(matches!(&deep, Err(Failure::Operation(text)) if text.contains("recursion limit")), "{deep:?}");
     }
 }

@@ -101,6 +101,9 @@ async fn a_plan_that_cannot_be_is_bad_usage() {
     let output = run(&["chaos", "--faults", "murder"]).await;
     assert_eq!(output.status.code(), Some(2));
     assert!(text(&output.stderr).contains("`murder` is not a fault"), "{}", text(&output.stderr));
+    let output = run(&["chaos", "--binary", "no-such-build"]).await;
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("--binary no-such-build: there is no such file"), "{}", text(&output.stderr));
     let output = run(&["chaos", "--faults", "all", "--duration", "10s"]).await;
     assert_eq!(output.status.code(), Some(2));
     assert!(text(&output.stderr).contains("do not fit"), "{}", text(&output.stderr));

@@ -47,6 +47,7 @@ COMMIT = "/v1/runs/commit"
 TASK = "/v1/tasks/{id}"
 LEAVE = "/admin/v1/members/{name}/leave"
 HOLD = "/admin/v1/hold"
+REFILL = "/admin/v1/replicas/{shard}/refill"
 FEED_SETTINGS = "/admin/v1/feed"
 FEED_PAGE = "/v1/feed/{part}"
 
@@ -161,6 +162,8 @@ def before_load_schema(context, raw_schema):
 def before_call(context, case, kwargs):
     if case.operation.path == LEAVE and re.fullmatch(r"n\d+", str(case.path_parameters.get("name"))):
         case.path_parameters["name"] = "nobody"
+    if case.operation.path == REFILL and isinstance(case.body, dict) and isinstance(case.body.get("node"), str):
+        case.body["node"] = "nobody"
     # A hold would refuse all later writes; tests/it/http/hold.rs covers it.
     if case.operation.path == HOLD and isinstance(case.body, dict) and case.body.get("held") is True:
         case.body["held"] = False

@@ -58,6 +58,41 @@ async fn a_node_that_was_away_for_longer_than_the_log_is_kept_gets_a_copy() {
     assert!(copies_taken(cluster.node(2)).await > 0);
 }
 
+#[tokio::test]
+async fn slow_transfer_stops_no_write_and_continues_after_its_receiver_is_killed() {
+    let _turn = shared_turn().await;
+    let settings = ["replication.entries_kept=0", "replication.snapshot_chunk=4KiB", "shard.checkpoint_bytes=8KiB"];
+    let settings = settings.map(|setting| ["--set", setting]).concat();
+    let cluster = Cluster::start_with(3, &[&CHECKPOINTS[..], &settings, &["--allow-faults"]].concat()).await;
+    let (others, away) = (&cluster.nodes()[..2], cluster.node(2));
+    let document = json!({"text": "x".repeat(5_000)});
+    let put = async |id: String| others[0].put(&format!("/v1/documents/large/{id}"), &document).await;
+    assert!(away.terminate().await.success());
+    for id in 0..60 {
+        wait_until("the document is stored", PATIENCE, || async { put(id.to_string()).await.is_success() }).await;
+    }
+    let delay = json!({"fault": "delay", "delay_ms": 100, "peers": ["n3"], "duration_ms": 600_000});
+    for node in others {
+        assert_eq!(node.post("/admin/v1/faults", &delay, &[]).await.status, 201);
+    }
+    let begun = || {
+        let begins = |line: &&str| line.contains("sending a snapshot") && line.contains("group=0");
+        others.iter().map(|node| node.log_text().lines().filter(begins).count()).sum::<usize>()
+    };
+    away.restart();
+    wait_until("the transfer begins", PATIENCE, || async { begun() > 0 }).await;
+    // These changes are more than may wait for a checkpoint.
+    for id in 60..180 {
+        assert_eq!(put(id.to_string()).await.status, 201, "document {id}");
+        if id == 120 {
+            away.kill9();
+            away.restart();
+        }
+    }
+    away.wait_ready("after the transfer").await;
+    assert_eq!(begun(), 1, "it has continued, and the log has kept the entries after it");
+}
+
 async fn copies_taken(node: &Node) -> u64 {
     let metrics = node.http_get("/metrics").await;
     let metrics = metrics.text();

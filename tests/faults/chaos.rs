@@ -9,6 +9,7 @@ use serde_json::Value;
 use std::{
     collections::BTreeSet,
     fs,
+    os::unix::fs::PermissionsExt as _,
     path::Path,
     process::{Command, Output, Stdio},
     sync::Mutex,
@@ -43,8 +44,33 @@ fn traces() -> (Vec<String>, String) {
     (named.iter().map(|name| name.file_name().display().to_string()).collect(), tables)
 }
 
-fn report(dir: &Path) -> Value {
+pub fn report(dir: &Path) -> Value {
     serde_json::from_slice(&fs::read(dir.join("report.json")).expect("a report")).expect("JSON")
+}
+
+pub fn verdict<'a>(report: &'a Value, invariant: &str) -> &'a Value {
+    let mut verdicts = report["verdicts"].as_array().expect("verdicts").iter();
+    verdicts.find(|verdict| verdict["invariant"] == invariant).unwrap_or_else(|| panic!("no verdict {invariant}"))
+}
+
+/// Runs a plan, with all its files in `dir`. Returns the exit code and the output.
+pub async fn run_plan(plan: &str, arguments: &[&str], dir: &Path) -> (Option<i32>, String) {
+    let (file, dir) = (dir.join("plan.toml"), dir.to_str().expect("a path"));
+    fs::write(&file, plan).expect("written");
+    let common = ["chaos", "--plan", file.to_str().expect("a path"), "--report", dir];
+    let mut command = tokio::process::Command::from(quorate(&[&common[..], arguments].concat()));
+    command.env("TMPDIR", dir).stdin(Stdio::null()).kill_on_drop(true);
+    // Only a hang exceeds this: the preparation of a fault, its recovery and the checks may each take that long.
+    let output = tokio::time::timeout(3 * PATIENCE, command.output()).await.expect("it ends").expect("it starts");
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+/// Writes a script for `--binary`, and returns its path. It runs `commands`, and then a node with further `arguments`.
+pub fn node_script(dir: &Path, commands: &str, arguments: &str) -> String {
+    let path = dir.join("node.sh");
+    fs::write(&path, format!("#!/bin/sh\n{commands}\nexec '{BINARY}' \"$@\" {arguments}\n")).expect("written");
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("executable");
+    path.display().to_string()
 }
 
 /// A short run with these arguments, and its report.
@@ -63,9 +89,7 @@ async fn machines_are_suspended_and_run_out_of_files_and_disk_space() {
     let (output, said) = chaos(&arguments, dir.path()).await;
     assert_eq!(output.status.code(), Some(0), "{said}");
     let report = report(dir.path());
-    let verdicts = report["verdicts"].as_array().expect("verdicts");
-    let as_expected = verdicts.iter().find(|verdict| verdict["invariant"] == "faults-do-what-they-must");
-    let as_expected = as_expected.expect("a verdict about the faults");
+    let as_expected = verdict(&report, "faults-do-what-they-must");
     assert!(as_expected["checked"] == 3 && as_expected["skipped"].is_null(), "{as_expected}");
 }
 

@@ -10,7 +10,9 @@ mod card_gateway;
 mod cards;
 mod catch_up;
 mod chaos;
+mod chaos_combined;
 mod chaos_load;
+mod chaos_wrong_replica;
 mod clocks;
 mod copies;
 mod cut_off;
@@ -37,4 +39,5 @@ mod rush;
 mod settling;
 #[path = "../cluster/shop.rs"]
 mod shop;
+mod wrong_replicas;
 mod zones;

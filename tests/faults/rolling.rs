@@ -2,12 +2,14 @@
 //! `haproxy`.
 //!
 //! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one. Two are
-//! upgraded to this one and go back, and then all are upgraded.
+//! upgraded to this one and go back, and then all are upgraded. If both builds have the same format, all go back and are
+//! upgraded again.
 
 use crate::{
     harness::{BINARY, Cluster, Node, PATIENCE, free_ports, turn, wait_until},
     shop,
 };
+use quorate::cluster::backup::STATE_FORMAT;
 use quorate_client::node::Client;
 use std::{
     fs,
@@ -40,6 +42,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     cluster.nodes().iter().for_each(Node::restart);
     cluster.wait_ready("after the first start").await;
     shop::stock_up(cluster.node(0)).await;
+    let has_same_format = format_of(cluster.node(0)).await == Some(STATE_FORMAT.into());
     let proxy = Proxy::start(&cluster).await;
     let (stop, mut clients) = (CancellationToken::new(), JoinSet::new());
     for number in 0..CLIENTS {
@@ -47,8 +50,8 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     }
     for round in 1..=ROUNDS {
         for node in cluster.nodes() {
-            // There is no way back once the last node is upgraded, so it stays as it is in the first round.
-            let is_previous = round == 2 || (round, &*node.name) == (1, "n3");
+            // An older format has no way back once the last node is upgraded, so that node waits in the first round.
+            let is_previous = (round, &*node.name) == (1, "n3") || round == 2 || (round == 4 && has_same_format);
             next(previous.as_deref().filter(|_| is_previous).unwrap_or(BINARY));
             let status = node.terminate().await;
             assert!(status.success(), "{}: {status}", node.name);
@@ -89,6 +92,14 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     }
     assert!(failed.is_empty(), "{} of {answered} requests failed: {failed:#?}", failed.len());
     assert!(answered > ROUNDS * 3 * CLIENTS, "{answered} requests are no load");
+    for node in cluster.nodes() {
+        assert_eq!(format_of(node).await, Some(STATE_FORMAT.into()), "{} after the last round", node.name);
+    }
+}
+
+/// The format of the cluster's data, as a node reports it. Builds of format 2 report none.
+async fn format_of(node: &Node) -> Option<u64> {
+    node.http_get("/admin/v1/status").await.json()["format"].as_u64()
 }
 
 /// The versions of software and protocol that a node reports for itself.

@@ -105,6 +105,8 @@ const TABLE: &[Line] = &[
     ("POST /admin/v1/members/{name}/leave", Of::Nothing, "{}", 404),
     // A hold would refuse the writes of the other routes. `hold.rs` covers it.
     ("PUT /admin/v1/hold", Of::Nothing, r#"{"held": false}"#, 200),
+    // It names another node, so no replica is barred. `wrong_replicas.rs` covers the success case.
+    ("PUT /admin/v1/replicas/{shard}/refill", Of::Nothing, r#"{"node": "nobody"}"#, 409),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
     // The body is not a backup. `backup.rs` covers the success case.
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),
@@ -116,6 +118,7 @@ const TABLE: &[Line] = &[
     ("GET /admin/v1/faults", Of::Nothing, "", 403),
     ("POST /admin/v1/faults", Of::Nothing, r#"{"fault": "full-disk", "duration_ms": 10000}"#, 403),
     ("DELETE /admin/v1/faults/{id}", Of::Fault, "", 403),
+    ("PUT /admin/v1/ownership", Of::Nothing, r#"{"duration_ms": 10000}"#, 403),
     ("GET /admin/v1/dead-letters/{id}", Of::Letter, "", 200),
     ("POST /admin/v1/dead-letters/{id}/retry", Of::TakenLetter, "{}", 200),
     ("POST /admin/v1/dead-letters/{id}/discard", Of::TakenLetter, "{}", 200),
@@ -237,7 +240,7 @@ impl<'a> Clients<'a> {
         let path = template.replace("{id}", &id).replace("{sku}", "mug").replace("{type}", "order");
         let path = path.replace("{code}", "no-quorum").replace("{file}", "swagger-ui.css").replace("{name}", "nobody");
         // Any other parameter has its own name as its value.
-        path.replace("{receipt}", "0-1-1-00000000").replace(['{', '}'], "")
+        path.replace("{receipt}", "0-1-1-00000000").replace("{shard}", "0").replace(['{', '}'], "")
     }
 
     async fn made(&self, of: Of) -> String {

@@ -6,6 +6,9 @@
 //! ```
 //!
 //! Without a3, B continues A, and the store has one series. With a3 it has two, because A may still run.
+//!
+//! If a2 and a3 are from one hold, a3 has the data of a2, and B continues A. But a3 is not in B's series: it must not
+//! count as one of B's latest backups.
 
 use crate::Stored;
 use quorate_runtime::cluster::backup::{BackupHeader, Lineage};
@@ -66,8 +69,9 @@ pub fn all(entries: &[Entry]) -> Vec<Series> {
     let mut seen = HashSet::new();
     let latest = readable(entries).filter(|(_, lineage)| seen.insert(lineage.cluster));
     let series: Vec<_> = latest.map(|(latest, lineage)| (latest, lineage, of(entries, lineage))).collect();
-    let is_continued =
-        |entry: &Entry| series.iter().any(|(latest, _, backups)| *latest != entry && backups.contains(&entry));
+    let is_continued = |entry: &Entry| {
+        series.iter().any(|(latest, lineage, backups)| *latest != entry && continues(lineage, backups, entry))
+    };
     let open = series.iter().filter(|(latest, ..)| !is_continued(latest));
     open.map(|(latest, lineage, backups)| Series {
         lineage: (*lineage).clone(),
@@ -96,9 +100,12 @@ pub fn prunable<'a>(entries: &'a [Entry], lineage: &Lineage) -> Vec<&'a Entry> {
     let may_go = |entry: &&Entry| {
         let Some(cluster) = entry.lineage.as_ref().map(|of| of.cluster) else { return false };
         let latest = readable(entries).find(|(_, of)| of.cluster == cluster);
-        cluster == lineage.cluster || latest.is_some_and(|(latest, _)| latest != *entry && series.contains(&latest))
+        cluster == lineage.cluster
+            || latest.is_some_and(|(latest, _)| latest != *entry && continues(lineage, &series, latest))
     };
-    series.iter().skip(KEPT_MIN).copied().filter(may_go).collect()
+    let kept = &series[..series.len().min(KEPT_MIN)];
+    let continued = entries.iter().filter(|entry| continues(lineage, &series, entry) && !kept.contains(entry));
+    continued.filter(may_go).collect()
 }
 
 /// The cluster of the latest backup, if no backup is of this cluster, of an ancestor, or of a descendant.
@@ -110,6 +117,11 @@ pub fn other_owner<'a>(entries: &'a [Entry], lineage: &Lineage) -> Option<&'a Li
     };
     let mut clusters = readable(entries).map(|(_, lineage)| lineage);
     if clusters.clone().any(is_related) { None } else { clusters.next() }
+}
+
+/// True if the cluster with this lineage and series has all writes of a backup.
+fn continues(lineage: &Lineage, series: &[&Entry], backup: &Entry) -> bool {
+    series.contains(&backup) || backup.lineage.as_ref().is_some_and(|of| lineage.is_restored_from_hold_of(of))
 }
 
 fn readable(entries: &[Entry]) -> impl DoubleEndedIterator<Item = (&Entry, &Lineage)> + Clone {

@@ -1,4 +1,4 @@
-//! The cluster under test: `quorate node` processes, started from this binary.
+//! The cluster under test: `quorate node` processes, usually started from this binary.
 //!
 //! ```text
 //! node i listens on   127.0.1.i:P   node links and gossip
@@ -16,7 +16,8 @@ use super::{fault::Kind, local, network::Place, plan::Plan, suspended_clock::Sus
 use quorate_client::node::Response;
 use serde_json::Value;
 use std::{
-    fs, io,
+    fs,
+    io::{self, Read as _, Seek as _, SeekFrom},
     net::{Ipv4Addr, SocketAddrV4},
     ops::Deref,
     path::{Path, PathBuf},
@@ -43,6 +44,7 @@ pub struct Node {
     pub other_place: Place,
     is_moved: AtomicBool,
     nodes: u16,
+    binary: PathBuf,
     /// Stands still while the node is suspended. An error is the reason why it cannot.
     pub clock: Result<SuspendedClock, String>,
     /// Set while a fault may end the process, so that its end is not a violation.
@@ -68,11 +70,11 @@ impl Drop for Home {
 
 impl Cluster {
     /// Chooses addresses, creates directories and a secret; starts nothing. The nodes reach each other through
-    /// proxies if `by_proxy` is set. Each node gets the `settings`, as `KEY=VALUE`.
+    /// proxies if `by_proxy` is set. Each node runs `binary`, and gets the `settings`, as `KEY=VALUE`.
     ///
     /// # Errors
     /// A directory cannot be created, or no port is free.
-    pub fn prepare(plan: &Plan, by_proxy: bool, settings: &[String]) -> io::Result<Self> {
+    pub fn prepare(plan: &Plan, by_proxy: bool, binary: &Path, settings: &[String]) -> io::Result<Self> {
         let path =
             std::env::temp_dir().join(format!("quorate-chaos-{}-{:08x}", std::process::id(), rand::random::<u32>()));
         fs::create_dir_all(&path)?;
@@ -86,7 +88,7 @@ impl Cluster {
         let file = |name: String| path.join(CERTIFICATES).join(name).display().to_string();
         let suspends = plan.events.iter().any(|event| event.fault.kind() == Kind::Suspend);
         let node = |number: u16| {
-            let mut node = Node::new(number, plan.nodes, port, &path);
+            let mut node = Node::new(number, plan.nodes, port, &path, binary);
             fs::create_dir_all(&node.dir)?;
             let options = &mut node.process.options;
             options.extend(["--allow-faults", "--seeds"].map(str::to_owned));
@@ -129,7 +131,7 @@ impl Cluster {
         &self.nodes
     }
 
-    /// The node with this number, counted from 1.
+    /// The node with this number, counted from 1. The first node follows the last one.
     pub fn node(&self, number: u16) -> &Node {
         &self.nodes[usize::from(number.max(1) - 1) % self.nodes.len()]
     }
@@ -159,7 +161,7 @@ impl Cluster {
     pub fn stranger(&self, like: &Node, number: u64) -> io::Result<Node> {
         let port = like.place.listen.port();
         let [listen, http] = [STRANGER, STRANGER_HTTP].map(|role| SocketAddrV4::new(host(role, like.number), port));
-        let mut stranger = Node::new(like.number, like.nodes, port, self.dir());
+        let mut stranger = Node::new(like.number, like.nodes, port, self.dir(), &like.binary);
         stranger.process = local::Node::new(&like.name, self.dir().join(format!("stranger-{number}")), listen, http);
         stranger.process.options.clone_from(&like.options);
         stranger.stand_alone_at(listen);
@@ -213,7 +215,7 @@ pub fn list(answer: &Value) -> &[Value] {
 }
 
 impl Node {
-    fn new(number: u16, nodes: u16, port: u16, home: &Path) -> Self {
+    fn new(number: u16, nodes: u16, port: u16, home: &Path, binary: &Path) -> Self {
         let address = |role| SocketAddrV4::new(host(role, number), port);
         let [listen, proxied, http] = [LISTEN, PROXIED, HTTP].map(address);
         let name = format!("n{number}");
@@ -224,6 +226,7 @@ impl Node {
             other_place: Place { listen: address(OTHER_LISTEN), proxied: address(OTHER_PROXIED) },
             is_moved: AtomicBool::new(false),
             nodes,
+            binary: binary.to_owned(),
             clock: Err("it is not planned".into()),
             meddled_with: AtomicBool::new(false),
             busy: tokio::sync::Mutex::new(()),
@@ -246,7 +249,7 @@ impl Node {
     /// # Errors
     /// The process cannot be started.
     pub fn start(&self, more: &[&str]) -> io::Result<()> {
-        self.start_as(local::command(std::env::current_exe()?, self.nodes.into()), more)
+        self.start_as(local::command(&self.binary, self.nodes.into()), more)
     }
 
     /// Starts the process with a limit on its open files.
@@ -255,7 +258,7 @@ impl Node {
     /// The process cannot be started.
     pub fn start_with_open_files(&self, limit: u32) -> io::Result<()> {
         let mut shell = local::command("sh", self.nodes.into());
-        shell.args(["-c", "ulimit -n \"$0\" && exec \"$@\"", &limit.to_string()]).arg(std::env::current_exe()?);
+        shell.args(["-c", "ulimit -n \"$0\" && exec \"$@\"", &limit.to_string()]).arg(&self.binary);
         self.start_as(shell, &[])
     }
 
@@ -285,6 +288,21 @@ impl Node {
     /// True while a fault may end the process.
     pub fn is_meddled_with(&self) -> bool {
         self.meddled_with.load(Ordering::Relaxed)
+    }
+
+    /// The length of the log file, in bytes.
+    pub fn log_length(&self) -> u64 {
+        fs::metadata(self.log()).map_or(0, |file| file.len())
+    }
+
+    /// The log file from this offset on. Empty if it cannot be read.
+    pub fn log_from(&self, offset: u64) -> String {
+        let mut bytes = Vec::new();
+        let read = fs::File::open(self.log()).and_then(|mut file| {
+            file.seek(SeekFrom::Start(offset))?;
+            file.read_to_end(&mut bytes)
+        });
+        read.map(|_| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
     }
 
     /// The JSON answer to a GET, if its status is a success.
@@ -330,7 +348,7 @@ mod tests {
     #[test]
     fn every_node_has_addresses_of_its_own_and_the_directory_goes_when_it_is_done_with() {
         let plan = Wanted { nodes: Some(5), ..Wanted::default() }.decide(1).expect("a plan");
-        let cluster = Cluster::prepare(&plan, true, &[]).expect("prepared");
+        let cluster = Cluster::prepare(&plan, true, Path::new("quorate"), &[]).expect("prepared");
         let mut addresses: Vec<SocketAddrV4> =
             cluster.nodes().iter().flat_map(|node| [node.place.listen, node.place.proxied]).collect();
         addresses.dedup();
@@ -339,14 +357,14 @@ mod tests {
         assert!(cluster.node(5).options.contains(&"cluster.replication_factor=5".to_owned()));
         let proxied = cluster.node(5).place.proxied.to_string();
         assert!(cluster.node(5).options.contains(&proxied), "it is reached through its proxy");
-        let direct = Cluster::prepare(&plan, false, &[]).expect("prepared");
+        let direct = Cluster::prepare(&plan, false, Path::new("quorate"), &[]).expect("prepared");
         let proxied = direct.node(5).place.proxied.to_string();
         assert!(!direct.nodes().iter().flat_map(|node| &node.options).any(|one| one.contains(&proxied)));
         let dir = cluster.dir().to_owned();
         assert!(dir.join("n1").is_dir());
         drop(cluster);
         assert!(!dir.exists());
-        let cluster = Cluster::prepare(&plan, true, &[]).expect("prepared");
+        let cluster = Cluster::prepare(&plan, true, Path::new("quorate"), &[]).expect("prepared");
         let dir = cluster.dir().to_owned();
         cluster.keep_dir();
         drop(cluster);

@@ -10,22 +10,26 @@
 //! | module | contents |
 //! |---|---|
 //! | `fault`, `schedule`, `plan` | the kinds of faults, their times, and the options of a run |
+//! | `combined`, `scenario` | faults that wait for a phase of a node, and a plan together with them |
 //! | `local` | node processes on this machine, also for `quorate dev` and tests |
 //! | `cluster`, `network` | the nodes of a run, and the network between them: a namespace with nft, a proxy |
 //! | `faults` | the execution of each fault, from its start until the cluster has recovered |
 //! | `suspended_clock` | a monotonic clock that stands still while its process is stopped |
 //! | `load`, `history`, `check`, `verdict` | the client load, its recorded history, and the checks of that history |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
+//! | `final_round` | reads the final state through each node while it owns its shards |
 //! | `run`, `quiet`, `timeline`, `progress`, `report` | the sequence of a run, its live output and its report |
 //!
-//! This crate uses only what any operator has: HTTP, signals, the nodes' disks and their network. No production crate
+//! This crate uses only what any operator has: HTTP, signals, the nodes' logs, disks and network. No production crate
 //! depends on it. Its user documentation is docs/testing.md.
 
 pub mod check;
 mod cluster;
+pub mod combined;
 mod fault;
 mod faults;
 mod feed;
+mod final_round;
 pub mod history;
 pub mod load;
 pub mod local;
@@ -35,13 +39,14 @@ pub mod progress;
 mod quiet;
 pub mod report;
 mod run;
+pub mod scenario;
 pub mod schedule;
 pub mod suspended_clock;
 mod timeline;
 pub mod verdict;
 
 pub use fault::{Fault, Kind};
-pub use run::{Error, Settings, run};
+pub use run::{Error, Extras, Settings, run, run_with};
 
 /// The only setting that the nodes of a run take from the environment.
 pub const STATE_ENGINE_VARIABLE: &str = "QUORATE__STORAGE__STATE_ENGINE";

@@ -5,7 +5,7 @@ use super::{
     schedule::{self, Event},
 };
 use rand::{SeedableRng as _, rngs::StdRng};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{path::Path, time::Duration};
 
 const NODES: std::ops::RangeInclusive<u16> = 3..=9;
@@ -87,12 +87,7 @@ impl Wanted {
     /// # Errors
     /// One line that names the file, the position and the fix.
     pub fn read(path: &Path) -> Result<Self, String> {
-        let shown = path.display();
-        let text = std::fs::read_to_string(path).map_err(|error| format!("--plan {shown}: {error}"))?;
-        toml::from_str(&text).map_err(|error| {
-            let line = error.span().map_or(1, |span| text[..span.start.min(text.len())].matches('\n').count() + 1);
-            format!("--plan {shown}, line {line}: {}", error.message().replace('\n', " "))
-        })
+        read_toml(path)
     }
 
     /// Fills missing options from `other`.
@@ -132,6 +127,16 @@ impl Wanted {
         let recover_within = self.recover_within.unwrap_or(Duration::from_secs(60));
         Ok(Plan { nodes, shards: SHARDS, duration, clients, seed, recover_within, events })
     }
+}
+
+/// Reads a plan file. An error is one line that names the file, the position and the fix.
+pub(crate) fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<T, String> {
+    let shown = path.display();
+    let text = std::fs::read_to_string(path).map_err(|error| format!("--plan {shown}: {error}"))?;
+    toml::from_str(&text).map_err(|error| {
+        let line = error.span().map_or(1, |span| text[..span.start.min(text.len())].matches('\n').count() + 1);
+        format!("--plan {shown}, line {line}: {}", error.message().replace('\n', " "))
+    })
 }
 
 /// The schedule of a plan file. The seed decides its missing parameters.
@@ -190,24 +195,10 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
 
     fn read(text: &str) -> Result<Plan, String> {
         let wanted: Wanted = toml::from_str(text).map_err(|error| error.message().to_owned())?;
         wanted.decide(1)
-    }
-
-    #[test]
-    fn every_plan_in_cluster_config_can_be_carried_out() {
-        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-config/chaos");
-        let entries = std::fs::read_dir(&dir).expect("the plans").map(|entry| entry.expect("an entry").path());
-        let files: Vec<PathBuf> = entries.filter(|path| path.extension().is_some_and(|e| e == "toml")).collect();
-        assert!(files.len() >= 4, "{files:?}");
-        for file in files {
-            let plan = Wanted::read(&file).and_then(|wanted| wanted.decide(1));
-            let plan = plan.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-            assert!(!plan.events.is_empty(), "{}", file.display());
-        }
     }
 
     #[test]

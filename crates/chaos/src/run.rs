@@ -1,11 +1,15 @@
 //! The sequence of a run: start, load, faults, recovery, idle cluster, checks.
 
+mod combined;
+
 use super::{
-    check,
+    check::{self, repairs::Evidence},
     cluster::Cluster,
-    fault::{Fault, Kind},
+    combined::{Combination, Phase},
+    fault::Kind,
     faults::{self, Moment, Stage, Times, Trouble},
     feed::{self, Follower},
+    final_round,
     load::{self, Load, Workload},
     local::describe,
     network::{Network, Place, Way},
@@ -17,10 +21,12 @@ use super::{
     timeline::{self, Timeline},
     verdict::Verdict,
 };
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_test_gateway::{Gateway, by_card};
 use std::{
-    sync::Arc,
+    path::PathBuf,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use tokio::{
@@ -46,6 +52,16 @@ pub struct Settings {
     pub news: Arc<dyn Fn(News) + Send + Sync>,
 }
 
+/// Further settings of a run.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Extras {
+    /// These faults run in order, after those of the plan.
+    pub combined: Vec<Combination>,
+    /// The program that the nodes run. By default it is this one.
+    pub binary: Option<PathBuf>,
+}
+
 /// The reasons why a run ended without a verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -62,7 +78,15 @@ pub enum Error {
 /// # Errors
 /// The run ended without a verdict. A violation is not an error: it is in the report.
 pub async fn run(settings: Settings) -> Result<(Report, super::history::History), Error> {
-    let run = Arc::new(Run::start(settings).await?);
+    run_with(settings, Extras::default()).await
+}
+
+/// Like [`run`], with further settings.
+///
+/// # Errors
+/// The run ended without a verdict. A violation is not an error: it is in the report.
+pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, super::history::History), Error> {
+    let run = Arc::new(Run::start(settings, extras).await?);
     let follower = Follower::start(&run.cluster.urls(), READY_WITHIN).await.map_err(Error::NotStarted)?;
     let started = Instant::now();
     run.note(format!("network: {}", run.network.about));
@@ -94,7 +118,11 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
     let parts = feed::finish(readers, run.settings.plan.recover_within).await;
     let mut verdicts = check::judge(&history, &seen, Some(&ledger));
     verdicts.push(check::feed::judge(&history, &seen, &parts));
-    verdicts.splice(0..0, run.own.lock().clone().verdicts(&run.settings.plan));
+    run.note("reading through each node as the owner of its shards");
+    let turns = final_round::run(&run.cluster, &seen, run.settings.plan.recover_within).await;
+    verdicts.push(check::owned_reads::judge(&seen, &turns));
+    verdicts.push(check::repairs::judge(&run.evidence_of_repairs().await));
+    verdicts.splice(0..0, run.own_verdicts());
     let mut records = run.records.lock().clone();
     report::measure_gaps(&mut records, &timeline::acknowledged_writes(&history));
     let plan = run.settings.plan.clone();
@@ -111,6 +139,7 @@ pub async fn run(settings: Settings) -> Result<(Report, super::history::History)
 
 struct Run {
     settings: Settings,
+    combined: Vec<Combination>,
     cluster: Cluster,
     network: Network,
     /// Charges the cards and records the charges.
@@ -124,36 +153,63 @@ struct Run {
     in_force: Mutex<Vec<(u64, String)>>,
 }
 
+/// A fault before it begins.
+struct Planned {
+    /// From 1.
+    number: u64,
+    name: String,
+    expectation: &'static str,
+    at: Duration,
+    lasts: Duration,
+}
+
 /// Verdicts of the runner itself.
 #[derive(Debug, Clone)]
 struct Own {
     heals: Verdict,
     as_expected: Verdict,
     stays_up: Verdict,
+    /// The combined faults have hit their phases.
+    hit: Verdict,
 }
 
 impl Own {
-    /// A plan without faults has no verdict on their effects.
-    fn verdicts(self, plan: &Plan) -> Vec<Verdict> {
-        match plan.events.is_empty() && self.as_expected.violations.is_empty() {
-            true => vec![self.heals, self.stays_up],
-            false => vec![self.heals, self.as_expected, self.stays_up],
+    /// Counts the outcome of a fault.
+    fn count(&mut self, fault: &str, outcome: Result<(), Trouble>) {
+        let skip = |verdict: &mut Verdict, why: String| {
+            verdict.skipped = Some(verdict.skipped.take().map_or(String::new(), |before| before + "; ") + &why);
+        };
+        match outcome {
+            Ok(()) => {
+                self.heals.checked += 1;
+                self.as_expected.checked += 1;
+            }
+            Err(Trouble::NotHealed(why)) => self.heals.expect(false, || format!("{fault}: {why}"), Vec::new),
+            Err(Trouble::Unexpected(why)) => self.as_expected.expect(false, || format!("{fault}: {why}"), Vec::new),
+            Err(Trouble::NotDone(why)) => skip(&mut self.as_expected, format!("{fault} was not done: {why}")),
+            Err(Trouble::Missed(why)) => skip(&mut self.hit, format!("{fault} missed its phase: {why}")),
         }
     }
 }
 
 impl Run {
-    async fn start(settings: Settings) -> Result<Self, Error> {
+    async fn start(settings: Settings, Extras { combined, binary }: Extras) -> Result<Self, Error> {
         let environment = |error: std::io::Error| Error::Environment(error.to_string());
         let gateway = Gateway::open(by_card).await.map_err(environment)?;
-        let by_proxy = settings.way.needs_proxies(&settings.plan);
-        let cluster = Cluster::prepare(&settings.plan, by_proxy, &gateway.settings()).map_err(environment)?;
+        let by_proxy = settings.way.needs_proxies(&settings.plan) || combined.iter().any(|one| one.reset);
+        let binary = binary.map_or_else(std::env::current_exe, Ok).map_err(environment)?;
+        let mut node_settings = gateway.settings().to_vec();
+        if combined.iter().any(|one| one.phase == Phase::Install) {
+            node_settings.extend(faults::combined::INSTALL_SETTINGS.map(str::to_owned));
+        }
+        let cluster = Cluster::prepare(&settings.plan, by_proxy, &binary, &node_settings).map_err(environment)?;
         cluster.certify().map_err(environment)?;
         let mut places: Vec<Place> = cluster.nodes().iter().map(|node| node.place).collect();
         if settings.plan.events.iter().any(|event| event.fault.kind() == Kind::NewAddresses) {
             places.extend(cluster.nodes().iter().map(|node| node.other_place));
         }
-        let network = Network::start(&settings.way, &settings.plan, &places).await.map_err(Error::Environment)?;
+        let network = Network::start_with(&settings.way, &settings.plan, &places, by_proxy).await;
+        let network = network.map_err(Error::Environment)?;
         for node in cluster.nodes() {
             node.start(&[]).map_err(environment)?;
         }
@@ -163,9 +219,45 @@ impl Run {
         let spare = Semaphore::new(usize::from(settings.plan.ground().minority()));
         let mut stays_up = Verdict::new("nodes-stay-up");
         stays_up.checked = u64::from(settings.plan.nodes);
-        let own = Own { heals: Verdict::new("heals"), as_expected: Verdict::new("faults-do-what-they-must"), stays_up };
+        let own = Own {
+            heals: Verdict::new("heals"),
+            as_expected: Verdict::new("faults-do-what-they-must"),
+            stays_up,
+            hit: Verdict::new("faults-hit-their-phase"),
+        };
         let (own, records, in_force) = (Mutex::new(own), Mutex::default(), Mutex::default());
-        Ok(Self { settings, cluster, network, gateway, spare, alone: RwLock::default(), own, records, in_force })
+        Ok(Self {
+            settings,
+            combined,
+            cluster,
+            network,
+            gateway,
+            spare,
+            alone: RwLock::default(),
+            own,
+            records,
+            in_force,
+        })
+    }
+
+    /// A run without faults has no verdict on their effects, and one without combined faults has none on phases.
+    fn own_verdicts(&self) -> Vec<Verdict> {
+        let Own { heals, as_expected, stays_up, hit } = self.own.lock().clone();
+        let has_phases = !self.combined.is_empty();
+        let has_faults = has_phases || !self.settings.plan.events.is_empty() || !as_expected.violations.is_empty();
+        [Some(heals), has_phases.then_some(hit), has_faults.then_some(as_expected), Some(stays_up)]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    async fn evidence_of_repairs(&self) -> Vec<Evidence> {
+        let mut all = Vec::new();
+        for node in self.cluster.nodes() {
+            let replicas = node.ask("/admin/v1/replicas").await;
+            all.push(Evidence { node: node.name.clone(), log: node.log_text(), replicas });
+        }
+        all
     }
 
     async fn described_network(&self) -> report::Network {
@@ -188,24 +280,22 @@ impl Run {
     /// Carries out the faults and watches everything else. Ends after the planned time, when the cluster has
     /// recovered from every fault.
     async fn under_load(self: Arc<Self>, load: &Load, started: Instant) -> Timeline {
-        let mut faults = JoinSet::new();
-        for (number, event) in (1..).zip(self.settings.plan.events.clone()) {
-            faults.spawn(self.clone().one_fault(number, event, started));
-        }
         let mut watch = JoinSet::new();
         watch.spawn(self.clone().watch_processes());
         let mut timeline = Timeline::default();
         let mut tick = tokio::time::interval(timeline::EVERY);
         tick.tick().await;
         let ends = started + self.settings.plan.duration;
-        while Instant::now() < ends || !faults.is_empty() {
+        let faults = async {
+            self.clone().timed_faults(started).await;
+            self.combined_faults(started).await;
+            tokio::time::sleep_until(ends.into()).await;
+        };
+        let mut faults = Box::pin(faults);
+        loop {
             tokio::select! {
                 _ = tick.tick() => self.sample(load, started, &mut timeline),
-                Some(ended) = faults.join_next(), if !faults.is_empty() => {
-                    if let Err(error) = ended {
-                        self.own.lock().as_expected.violated(format!("a fault was not carried out: {error}"), Vec::new());
-                    }
-                }
+                () = &mut faults => break,
             }
         }
         watch.shutdown().await;
@@ -250,6 +340,19 @@ impl Run {
         }
     }
 
+    /// Runs the faults of the plan, each at its time.
+    async fn timed_faults(self: Arc<Self>, started: Instant) {
+        let mut faults = JoinSet::new();
+        for (number, event) in (1..).zip(self.settings.plan.events.clone()) {
+            faults.spawn(self.clone().one_fault(number, event, started));
+        }
+        while let Some(ended) = faults.join_next().await {
+            if let Err(error) = ended {
+                self.own.lock().as_expected.violated(format!("a fault was not carried out: {error}"), Vec::new());
+            }
+        }
+    }
+
     async fn one_fault(self: Arc<Self>, number: u64, event: Event, started: Instant) {
         tokio::time::sleep_until((started + event.at).into()).await;
         let ground = self.settings.plan.ground();
@@ -260,8 +363,22 @@ impl Run {
         };
         // The previous fault may take longer to recover than planned.
         let Ok(_spare) = self.spare.acquire_many(away).await else { return };
-        let times = Mutex::new(Times::default());
-        let name = event.fault.to_string();
+        let Event { at, lasts, fault } = event;
+        let name = fault.to_string();
+        let planned = Planned { number, name: name.clone(), expectation: fault.expectation(), at, lasts };
+        let outcome =
+            self.stage(planned, started, |stage| Box::pin(async move { faults::carry_out(stage, &fault).await })).await;
+        self.own.lock().count(&name, outcome);
+    }
+
+    /// Runs one fault, announces its beginning and its end, restores the network, and records the fault.
+    async fn stage(
+        &self,
+        Planned { number, name, expectation, at, lasts }: Planned,
+        started: Instant,
+        fault: impl for<'a> FnOnce(&'a Stage<'a>) -> BoxFuture<'a, Result<(), Trouble>>,
+    ) -> Result<(), Trouble> {
+        let (times, hits) = (Mutex::new(Times::default()), OnceLock::new());
         let news = |moment| match moment {
             Moment::Begun => {
                 self.in_force.lock().push((number, name.clone()));
@@ -276,43 +393,25 @@ impl Run {
             cluster: &self.cluster,
             network: &self.network,
             number,
-            lasts: event.lasts,
+            lasts,
             recover_within: self.settings.plan.recover_within,
             times: &times,
+            hits: &hits,
             news: &news,
         };
-        let outcome = Box::pin(faults::carry_out(&stage, &event.fault)).await;
+        let outcome = fault(&stage).await;
         self.in_force.lock().retain(|(other, _)| *other != number);
         if let Err(error) = self.network.restore(number).await {
             self.note(format!("{name} cannot be healed: {error}"));
         }
-        let trouble = self.judge(&event.fault, outcome);
-        let record = FaultRecord::new(&event, *times.lock(), started, trouble);
-        self.records.lock().push(record);
-    }
-
-    /// Counts the outcome of a fault. Returns a description of the problem, if there was one.
-    fn judge(&self, fault: &Fault, outcome: Result<(), Trouble>) -> Option<String> {
-        let mut own = self.own.lock();
-        match outcome {
-            Ok(()) => {
-                own.heals.checked += 1;
-                own.as_expected.checked += 1;
-                None
-            }
-            Err(Trouble::NotHealed(why)) => {
-                own.heals.expect(false, || format!("{fault}: {why}"), Vec::new);
-                Some(why)
-            }
-            Err(Trouble::Unexpected(why)) => {
-                own.as_expected.expect(false, || format!("{fault}: {why}"), Vec::new);
-                Some(why)
-            }
-            Err(Trouble::NotDone(why)) => {
-                let before = own.as_expected.skipped.take().map_or(String::new(), |before| before + "; ");
-                own.as_expected.skipped = Some(format!("{before}{fault} was not done: {why}"));
-                Some(why)
-            }
-        }
+        let name = match (hits.get(), &outcome) {
+            (Some(hits), _) => format!("{name} hit its phase; {hits}"),
+            (None, Err(Trouble::Missed(_))) => format!("{name} missed its phase"),
+            (None, _) => name,
+        };
+        self.own.lock().hit.checked += u64::from(hits.get().is_some());
+        let trouble = outcome.as_ref().err().map(|trouble| trouble.reason().to_owned());
+        self.records.lock().push(FaultRecord::named(name, expectation, at, *times.lock(), started, trouble));
+        outcome
     }
 }

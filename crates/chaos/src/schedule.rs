@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Every kind occurs once before any kind occurs again. A drawn schedule has one fault at a time; only plan files can
-//! combine faults. The same seed and arguments give the same schedule.
+//! let faults overlap. The same seed and arguments give the same schedule.
 
 use super::fault::{Fault, Ground, Kind, Wish};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};

@@ -37,8 +37,34 @@ points! {
     SendsSnapshot,
     /// A replica stores a chunk of a snapshot.
     StoresChunk,
-    /// A replica has all chunks of a snapshot.
+    /// A leader repeats a request of a transfer after an error.
+    RepeatsPiece,
+    /// A leader waits for a receiver that still works on an earlier request.
+    WaitsForReceiver,
+    /// A replica continues a transfer that an earlier process began.
+    ResumesAfterRestart,
+    /// A replica has verified a snapshot.
     InstallsSnapshot,
+    /// A replica does not need a snapshot, because its log covers it.
+    SkipsSnapshot,
+    /// A leader keeps entries for a replica that it fills.
+    KeepsEntries,
+    /// A node makes the replicas of a group scan their rows.
+    ScansRows,
+    /// A replica has passed the entry at which it was to pin its rows.
+    PinsFurtherAhead,
+    /// A replica differs from another one, and no majority agrees with either.
+    Disputes,
+    /// A majority agrees against a replica.
+    IsOutvoted,
+    /// A replica is barred, for whatever reason.
+    IsBarred,
+    /// A node opens a replica that is barred.
+    OpensBarred,
+    /// A barred replica leads its group.
+    LeadsBarred,
+    /// A barred replica takes a snapshot that its log covers.
+    RefillsBehindLog,
     /// A leader changes the voters or the learners.
     ChangesReplicas,
     /// A node closes a replica that has moved.

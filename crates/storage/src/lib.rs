@@ -212,6 +212,13 @@ pub trait Storage: StateRead {
     /// Queues a write and returns at once. Blocks only while the bounded queue is full.
     fn submit(&self, write: Write, done: Done);
 
+    /// Submits a write and blocks the thread until it is durable.
+    fn write_blocking(&self, write: Write) -> Result<(), Error> {
+        let (tx, rx) = std::sync::mpsc::channel();
+        self.submit(write, Box::new(move |result| drop(tx.send(result))));
+        rx.recv().unwrap_or_else(|_| Err(writer_is_gone()))
+    }
+
     /// The state of `group` in the journal, including queued writes that are not durable yet.
     fn group(&self, group: GroupId) -> GroupState;
 
@@ -257,6 +264,10 @@ impl dyn Storage {
     pub async fn write(&self, write: Write) -> Result<(), Error> {
         let (tx, rx) = tokio::sync::oneshot::channel();
         self.submit(write, Box::new(move |result| drop(tx.send(result))));
-        rx.await.unwrap_or_else(|_| Err(Error::Poisoned { detail: "the writer thread is gone".into() }))
+        rx.await.unwrap_or_else(|_| Err(writer_is_gone()))
     }
+}
+
+fn writer_is_gone() -> Error {
+    Error::Poisoned { detail: "the writer thread is gone".into() }
 }

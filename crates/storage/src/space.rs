@@ -30,6 +30,8 @@ pub(super) const FILE: &str = "reserve";
 const SIZE_SHARE: u64 = 20;
 /// but at least the space of this many journal segments, plus the space to open the store again.
 const SEGMENTS_MIN: u64 = 2;
+/// The free space is low below this many times the reserve.
+const LOW_RESERVES: u64 = 4;
 
 /// The disk of a store. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -42,6 +44,7 @@ struct Inner {
     size_bytes: u64,
     reserve_bytes: u64,
     is_read_only: AtomicBool,
+    is_low: AtomicBool,
     faults: Faults,
 }
 
@@ -86,12 +89,18 @@ impl DiskSpace {
     }
 
     fn new(dir: Option<PathBuf>, size_bytes: u64, reserve_bytes: u64, faults: Faults) -> Self {
-        Self(Arc::new(Inner { dir, size_bytes, reserve_bytes, is_read_only: AtomicBool::new(false), faults }))
+        let (is_read_only, is_low) = Default::default();
+        Self(Arc::new(Inner { dir, size_bytes, reserve_bytes, is_read_only, is_low, faults }))
     }
 
     /// Returns `true` if the node takes no writes, as of the last check.
     pub fn is_read_only(&self) -> bool {
         self.0.is_read_only.load(Ordering::Relaxed)
+    }
+
+    /// Returns `true` if the free space is near the point at which the node takes no writes, as of the last check.
+    pub fn is_low(&self) -> bool {
+        self.0.is_low.load(Ordering::Relaxed)
     }
 
     /// Size of the disk when the store was opened.
@@ -122,6 +131,7 @@ impl DiskSpace {
         let needed = if self.is_read_only() { reserve + reserve / 2 } else { reserve };
         let is_read_only = !has_reserve || free_bytes < needed;
         self.set_read_only(is_read_only);
+        self.0.is_low.store(is_read_only || free_bytes < reserve.saturating_mul(LOW_RESERVES), Ordering::Relaxed);
         Ok(DiskUsage { free_bytes, size_bytes, is_read_only })
     }
 

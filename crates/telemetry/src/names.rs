@@ -95,6 +95,12 @@ pub const LINK_HANDLERS_EXHAUSTED: &str = "quorate_link_handlers_exhausted_total
 pub const LINK_CONNECTIONS_REJECTED: &str = "quorate_link_connections_rejected_total";
 /// Counter {invariant}: `conservation`, `state_hash`.
 pub const INVARIANT_VIOLATIONS: &str = "quorate_invariant_violations_total";
+/// Gauge: on this node.
+pub const REPLICAS_BARRED: &str = "quorate_replicas_barred";
+/// Gauge: on this node.
+pub const REPLICAS_DISPUTED: &str = "quorate_replicas_disputed";
+/// Counter.
+pub const REPLICAS_REFILLED: &str = "quorate_replicas_refilled_total";
 /// Gauge: on this node's replicas.
 pub const ENTITIES_FROZEN: &str = "quorate_entities_frozen";
 /// Gauge: positive if this machine's clock is ahead.
@@ -195,6 +201,12 @@ pub(super) fn describe() {
     describe_counter!(LINK_OVERLOADED, "Requests to other nodes refused because too much was queued");
     describe_counter!(LINK_HANDLERS_EXHAUSTED, "Requests of other nodes refused because too many were in progress");
     describe_counter!(LINK_CONNECTIONS_REJECTED, "Connections from other nodes that were refused, by reason");
+    describe_gauge!(REPLICAS_BARRED, "Replicas on this node that are wrong, serve nothing, and wait for their refill");
+    describe_gauge!(
+        REPLICAS_DISPUTED,
+        "Replicas on this node that differ from another one without a majority for either"
+    );
+    describe_counter!(REPLICAS_REFILLED, "Barred replicas on this node whose rows were replaced");
     describe_counter!(INVARIANT_VIOLATIONS, "Broken invariants that this node has found, by invariant");
     describe_gauge!(ENTITIES_FROZEN, "Entities that take no commands because they violate an invariant");
     describe_gauge!(CLOCK_OFFSET_SECONDS, Unit::Seconds, "Difference of this machine's clock from its peers'");

@@ -121,6 +121,67 @@ async fn drill_neither_prunes_nor_hides_the_backups_of_the_original() {
     assert_eq!(names(&store).await, [a3, d2, d3, a4]);
 }
 
+async fn hold(cluster: &Cluster) {
+    cluster.hold(Duration::ZERO).await.expect("held");
+}
+
+#[tokio::test]
+async fn moved_cluster_continues_the_old_one_whose_backups_go_on_during_the_hold() {
+    let ((dir, store), a) = (store(), original().await);
+    add(&store, &a).await;
+    hold(&a).await;
+    let b = restored(&take(&a).await, 7).await;
+    let [_, b2, b3] = [add(&store, &b).await, add(&store, &b).await, add(&store, &b).await];
+    let [_, a3] = [add(&store, &a).await, add(&store, &a).await];
+    assert_eq!(store.find(None).await.expect("one series").name, b3);
+    prune(dir.path(), &store, &b).await;
+    assert_eq!(names(&store).await, [b2, b3, a3], "the latest two of the new cluster stay");
+
+    hold(&b).await;
+    let c = restored(&take(&b).await, 9).await;
+    let c1 = add(&store, &c).await;
+    for old in [&a, &b] {
+        add(&store, old).await;
+    }
+    assert_eq!(store.find(None).await.expect("one series after a second move").name, c1);
+}
+
+#[tokio::test]
+async fn backups_of_the_held_cluster_do_not_delay_those_of_the_moved_one() {
+    let ((dir, store), a) = (store(), original().await);
+    hold(&a).await;
+    let b = restored(&take(&a).await, 7).await;
+    // The second one is later than the restored backup for certain.
+    let [first, _] = [add(&store, &a).await, add(&store, &a).await];
+    fs::remove_file(dir.path().join("backups").join(first)).expect("removed");
+    let daily = quorate_backup::Options::default();
+    let schedule = tokio::spawn(quorate_backup::run((*b).clone(), store.clone(), daily));
+    wait_for_backups(&store, 2).await;
+    schedule.abort();
+}
+
+#[tokio::test]
+async fn drill_hides_no_backup_that_is_not_from_the_hold_of_its_own() {
+    for (is_held_first, is_held_later) in [(false, false), (false, true), (true, false), (true, true)] {
+        let ((dir, store), a) = (store(), original().await);
+        if is_held_first {
+            hold(&a).await;
+        }
+        let a1 = add(&store, &a).await;
+        let drill = restored(&read(&store, &a1).await, 4).await;
+        a.end_hold().await.expect("not held");
+        if is_held_later {
+            hold(&a).await;
+        }
+        let a2 = add(&store, &a).await;
+        let [_, d2, d3] = [add(&store, &drill).await, add(&store, &drill).await, add(&store, &drill).await];
+        let found = store.find(None).await;
+        assert!(matches!(found, Err(Error::SeveralClusters { .. })), "{is_held_first}, {is_held_later}: {found:?}");
+        prune(dir.path(), &store, &drill).await;
+        assert_eq!(names(&store).await, [a1, a2, d2, d3]);
+    }
+}
+
 /// An empty backup with the header of format 2, which has no record of a restore but the origins of effects.
 fn of_format_2(mut header: BackupHeader, restored_from: Option<&BackupHeader>) -> Vec<u8> {
     header.state_format = 2;

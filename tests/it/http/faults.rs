@@ -15,7 +15,25 @@ async fn a_node_that_was_not_started_for_faults_takes_none() {
     assert_eq!((refused.0, refused.1.as_str()), (403, "faults-not-allowed"));
     assert_eq!(shop.get("/admin/v1/faults").problem().await.1, "faults-not-allowed");
     assert_eq!(shop.send("DELETE", "/admin/v1/faults/1").problem().await.1, "faults-not-allowed");
+    let take = shop.send("PUT", "/admin/v1/ownership").json(&json!({"duration_ms": 1000})).problem().await;
+    assert_eq!((take.0, take.1.as_str()), (403, "faults-not-allowed"));
     shop.stock("mug", 1).await;
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_takes_all_its_shards_for_a_limited_time() {
+    let shop = Shop::start_on(quorate::shop::register(Cluster::in_memory(3)).allow_faults(), 3).await;
+    let take = |duration_ms: u64| shop.send("PUT", "/admin/v1/ownership").json(&json!({"duration_ms": duration_ms}));
+    for duration_ms in [0, 600_001] {
+        assert_eq!(take(duration_ms).await_answer().await.is(422).body["errors"][0]["field"], "duration_ms");
+    }
+    let taken = take(600_000).await_answer().await.is(200).body;
+    let me = shop.get("/admin/v1/status").await_answer().await.is(200).body["node"].clone();
+    let shards = shop.get("/admin/v1/shards").await_answer().await.is(200).body;
+    let shards = shards["data"].as_array().expect("shards");
+    assert!(shards.len() > 1 && shards.iter().all(|shard| shard["owner"] == me), "{shards:?}");
+    assert_eq!(taken["shards"], shards.iter().map(|shard| shard["shard"].clone()).collect::<Value>());
     shop.stop().await;
 }
 

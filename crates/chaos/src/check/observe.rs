@@ -4,6 +4,7 @@
 //! caught up, both for a limited time. After that the last answer counts.
 
 use super::{
+    owned_reads::FinalState,
     stock,
     targets::{Targets, payment_of},
 };
@@ -90,6 +91,11 @@ impl Reading {
             _ => None,
         }
     }
+
+    /// The adjustments of a stock as one reading, with their path.
+    pub(super) fn of_adjustments(stock: &str, all: Result<Vec<Value>, String>) -> (String, Self) {
+        (format!("{stock}/adjustments"), all.map_or_else(Self::Failed, |all| Self::Found(all.into())))
+    }
 }
 
 /// Reads everything. Work in progress has `quiet_max` to finish.
@@ -129,6 +135,30 @@ pub async fn observe_with(
     }
     seen.last_reads = first.last_reads(history, &targets.registers).await;
     seen
+}
+
+/// Reads the entities, registers and adjustments of `seen` again, through one node. It repeats a read that has failed
+/// until `within` has passed.
+pub(crate) async fn read_again(seen: &Observed, url: &str, within: Duration) -> FinalState {
+    let urls = [url.to_owned()];
+    let source = Source { urls: &urls, transport: &Http, deadline: Instant::now() + within };
+    let registers = seen.last_reads.iter().map(|read| &read.request.path);
+    let paths: Vec<&String> = seen.entities.keys().chain(registers).collect::<BTreeSet<_>>().into_iter().collect();
+    let work = |(number, reader): (usize, Reader)| {
+        let paths = &paths;
+        async move {
+            let mut read = Vec::new();
+            for path in paths.iter().skip(number).step_by(READERS) {
+                read.push(((*path).clone(), reader.read_until_answered(0, path).await));
+            }
+            for stock in seen.adjustments.keys().skip(number).step_by(READERS) {
+                read.push(Reading::of_adjustments(stock, reader.adjustments(stock).await));
+            }
+            read
+        }
+    };
+    let readers = (0..READERS).filter_map(|number| Some((number, Reader::new(source)?)));
+    join_all(readers.map(work)).await.into_iter().flatten().collect()
 }
 
 /// The nodes to read from, and the time at which waiting ends.
@@ -265,6 +295,15 @@ impl Reader {
         }
     }
 
+    async fn read_until_answered(&self, at: usize, path: &str) -> Reading {
+        let mut reading = self.read(at, path).await;
+        while matches!(reading, Reading::Failed(_)) && Instant::now() < self.deadline {
+            tokio::time::sleep(POLL).await;
+            reading = self.read(at, path).await;
+        }
+        reading
+    }
+
     /// All manual adjustments, page by page.
     async fn adjustments(&self, path: &str) -> Result<Vec<Value>, String> {
         let mut all: Vec<Value> = Vec::new();
@@ -318,11 +357,7 @@ impl Reader {
         let mut clock = history.operations.iter().map(|operation| operation.returned_us).max().unwrap_or(0);
         for path in registers {
             for (at, node) in self.nodes.iter().enumerate() {
-                let mut reading = self.read(at, path).await;
-                while matches!(reading, Reading::Failed(_)) && Instant::now() < self.deadline {
-                    tokio::time::sleep(POLL).await;
-                    reading = self.read(at, path).await;
-                }
+                let reading = self.read_until_answered(at, path).await;
                 let id = (history.operations.len() + reads.len()) as u64;
                 // The times only have to put the reads in order, after everything else.
                 reads.push(last_read(id, node.url.clone(), path, clock + 1, reading));

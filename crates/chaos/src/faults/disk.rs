@@ -13,9 +13,16 @@ use std::time::{Duration, Instant};
 const ENDS_WITHIN: Duration = Duration::from_secs(15);
 /// Free space on a nearly full disk.
 const FREE_BYTES: u64 = 1 << 20;
+/// The longest fault that a node accepts.
+const FAULT_DURATION_MAX: Duration = Duration::from_secs(600);
 
 pub async fn slow(stage: &Stage<'_>, node: u16, delay_ms: u64) -> Result<(), Trouble> {
     while_it_lasts(stage, node, json!({"fault": "slow-disk", "delay_ms": delay_ms})).await
+}
+
+/// Makes a disk slow until [`switch_off`] gets the returned number.
+pub(super) async fn slow_down(node: &Node, delay: Duration) -> Result<u64, Trouble> {
+    switch_on_for(node, json!({"fault": "slow-disk", "delay_ms": delay.as_millis() as u64}), FAULT_DURATION_MAX).await
 }
 
 pub async fn clock(stage: &Stage<'_>, node: u16, offset_ms: i64) -> Result<(), Trouble> {
@@ -60,7 +67,7 @@ async fn while_it_lasts(stage: &Stage<'_>, node: u16, fault: Value) -> Result<()
 }
 
 /// Ends the fault, and waits until the node is ready.
-async fn switch_off(stage: &Stage<'_>, node: &Node, id: u64) -> Result<(), Trouble> {
+pub(super) async fn switch_off(stage: &Stage<'_>, node: &Node, id: u64) -> Result<(), Trouble> {
     let path = format!("/admin/v1/faults/{id}");
     let client = node.client().with_timeout(ASK_TIMEOUT);
     // The fault also ends by itself, and with the process. It only matters that it is gone.
@@ -89,9 +96,12 @@ pub async fn fatal(stage: &Stage<'_>, node: u16, fault: &str) -> Result<(), Trou
 }
 
 /// Starts the fault and returns its number.
-async fn switch_on(stage: &Stage<'_>, node: &Node, mut fault: Value) -> Result<u64, Trouble> {
+async fn switch_on(stage: &Stage<'_>, node: &Node, fault: Value) -> Result<u64, Trouble> {
     // The fault ends by itself, in case nothing is left to end it.
-    let bound = stage.lasts + ENDS_WITHIN;
+    switch_on_for(node, fault, stage.lasts + ENDS_WITHIN).await
+}
+
+async fn switch_on_for(node: &Node, mut fault: Value, bound: Duration) -> Result<u64, Trouble> {
     fault["duration_ms"] = json!(u64::try_from(bound.as_millis()).unwrap_or(u64::MAX));
     let not_done = |why: String| Trouble::NotDone(format!("{} refuses the fault: {why}", node.name));
     let client = node.client().with_timeout(ASK_TIMEOUT);

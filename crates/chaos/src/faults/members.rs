@@ -17,21 +17,27 @@ pub async fn leave(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
     let leaver = stage.take(node).await;
     stage.begun();
     ask(stage, &leaver).await?;
-    let ended = leaver.ended_within(stage.recover_within).await;
-    let status = ended.map_err(|still| Trouble::NotHealed(format!("{still}, although it was asked to leave")))?;
-    if !status.success() {
-        let how = describe(status);
-        return Err(Trouble::Unexpected(format!("{} {how} instead of leaving: {}", leaver.name, leaver.last_words())));
-    }
+    wait_ended(stage, &leaver).await?;
     stage.last().await;
     empty(&leaver)?;
     stage.healed();
     stage.bring_back(&leaver).await
 }
 
+/// A member that was asked to leave must end with exit code 0.
+pub(super) async fn wait_ended(stage: &Stage<'_>, leaver: &Node) -> Result<(), Trouble> {
+    let ended = leaver.ended_within(stage.recover_within).await;
+    let status = ended.map_err(|still| Trouble::NotHealed(format!("{still}, although it was asked to leave")))?;
+    if !status.success() {
+        let how = describe(status);
+        return Err(Trouble::Unexpected(format!("{} {how} instead of leaving: {}", leaver.name, leaver.last_words())));
+    }
+    Ok(())
+}
+
 /// Asks one node after the other until one gets a decision from the catalog. An answer may get lost, so the request
 /// must be safe to repeat.
-async fn ask(stage: &Stage<'_>, leaver: &Node) -> Result<(), Trouble> {
+pub(super) async fn ask(stage: &Stage<'_>, leaver: &Node) -> Result<(), Trouble> {
     let (began, path) = (Instant::now(), format!("/admin/v1/members/{}/leave", leaver.name));
     let mut said = String::from("no answer");
     for asked in stage.cluster.nodes().iter().cycle() {

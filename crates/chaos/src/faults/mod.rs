@@ -8,6 +8,7 @@
 //! process as expected.
 
 mod addresses;
+pub mod combined;
 mod cut_link;
 mod directory;
 mod disk;
@@ -24,7 +25,10 @@ use super::{
     network::Network,
 };
 use parking_lot::Mutex;
-use std::time::{Duration, Instant};
+use std::{
+    sync::OnceLock,
+    time::{Duration, Instant},
+};
 
 /// The context of one fault: the cluster and the fault's times.
 pub struct Stage<'a> {
@@ -35,6 +39,8 @@ pub struct Stage<'a> {
     pub lasts: Duration,
     pub recover_within: Duration,
     pub times: &'a Mutex<Times>,
+    /// A description of the hits, once a combined fault has hit its phase.
+    pub hits: &'a OnceLock<String>,
     /// Called when the fault begins and when it is healed.
     pub news: &'a (dyn Fn(Moment) + Send + Sync),
 }
@@ -61,6 +67,15 @@ pub enum Trouble {
     Unexpected(String),
     /// The fault could not be caused. This says nothing about the product.
     NotDone(String),
+    /// A combined fault did not hit its phase. This says nothing about the product.
+    Missed(String),
+}
+
+impl Trouble {
+    pub fn reason(&self) -> &str {
+        let (Self::NotHealed(why) | Self::Unexpected(why) | Self::NotDone(why) | Self::Missed(why)) = self;
+        why
+    }
 }
 
 /// A locked node. Until this value is dropped, the end of its process is expected.
@@ -113,9 +128,9 @@ impl<'a> Stage<'a> {
     }
 
     /// Repeats a check until it holds, for at most the recovery time. Returns its last error.
-    pub async fn until<F>(&self, check: impl Fn() -> F) -> Result<(), String>
+    pub async fn until<T, F>(&self, check: impl Fn() -> F) -> Result<T, String>
     where
-        F: Future<Output = Result<(), String>>,
+        F: Future<Output = Result<T, String>>,
     {
         let started = Instant::now();
         loop {
@@ -129,7 +144,7 @@ impl<'a> Stage<'a> {
     /// Starts the nodes together, and waits until all are ready.
     pub async fn bring_back_all(&self, nodes: &[Taken<'_>]) -> Result<(), Trouble> {
         for node in nodes {
-            node.start(&[]).map_err(|error| Trouble::NotDone(format!("{} cannot be started: {error}", node.name)))?;
+            start(node, &[])?;
         }
         for node in nodes {
             node.ready_within(self.recover_within).await.map_err(Trouble::NotHealed)?;
@@ -144,7 +159,7 @@ impl<'a> Stage<'a> {
 
     /// Like [`Self::bring_back`], with further arguments for this start only.
     pub async fn bring_back_with(&self, node: &Node, arguments: &[&str]) -> Result<(), Trouble> {
-        node.start(arguments).map_err(|error| Trouble::NotDone(format!("{} cannot be started: {error}", node.name)))?;
+        start(node, arguments)?;
         node.ready_within(self.recover_within).await.map_err(Trouble::NotHealed)
     }
 }
@@ -182,4 +197,9 @@ pub async fn carry_out(stage: &Stage<'_>, fault: &Fault) -> Result<(), Trouble> 
         Fault::StrangerAtSeed { node } => addresses::stranger_at_seed(stage, *node).await,
         Fault::CutLink { node, peer } => cut_link::cut(stage, *node, *peer).await,
     }
+}
+
+/// Starts a node, unless it runs already.
+fn start(node: &Node, arguments: &[&str]) -> Result<(), Trouble> {
+    node.start(arguments).map_err(|error| Trouble::NotDone(format!("{} cannot be started: {error}", node.name)))
 }

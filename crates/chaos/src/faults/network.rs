@@ -23,6 +23,12 @@ pub async fn change(stage: &Stage<'_>, fault: &Fault) -> Result<(), Trouble> {
     Ok(())
 }
 
+/// Cuts a node off from all others, until the stage's change is restored.
+pub(super) async fn cut_off(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
+    let effect = effect(&Fault::Partition { nodes: vec![node] }, stage.cluster.nodes().len() as u16);
+    stage.network.apply(stage.number, effect).await.map_err(Trouble::NotDone)
+}
+
 pub async fn reset(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
     stage.begun();
     let ends = tokio::time::Instant::now() + stage.lasts;

@@ -75,7 +75,12 @@ impl Network {
     /// # Errors
     /// An address that cannot be listened on, or a namespace that cannot be set up.
     pub async fn start(way: &Way, plan: &Plan, places: &[Place]) -> Result<Self, String> {
-        let proxies = match way.needs_proxies(plan) {
+        Self::start_with(way, plan, places, way.needs_proxies(plan)).await
+    }
+
+    /// Like [`Self::start`]. It starts proxies if `by_proxy` is set.
+    pub(crate) async fn start_with(way: &Way, plan: &Plan, places: &[Place], by_proxy: bool) -> Result<Self, String> {
+        let proxies = match by_proxy {
             true => Some(Proxies::start(places, plan.seed).await.map_err(|error| error.to_string())?),
             false => None,
         };

@@ -119,11 +119,23 @@ pub struct FaultRecord {
 
 impl FaultRecord {
     pub fn new(event: &Event, times: Times, started: Instant, trouble: Option<String>) -> Self {
+        Self::named(event.fault.to_string(), event.fault.expectation(), event.at, times, started, trouble)
+    }
+
+    /// Like [`Self::new`], for any fault that is planned for the time `at`.
+    pub(crate) fn named(
+        name: String,
+        expectation: &'static str,
+        at: Duration,
+        times: Times,
+        started: Instant,
+        trouble: Option<String>,
+    ) -> Self {
         let seconds = |at: Instant| (at.duration_since(started).as_secs_f64() * 1000.0).round() / 1000.0;
         Self {
-            name: event.fault.to_string(),
-            expectation: event.fault.expectation(),
-            planned_at_s: event.at.as_secs_f64(),
+            name,
+            expectation,
+            planned_at_s: at.as_secs_f64(),
             begun_s: times.begun.map(seconds),
             healed_s: times.healed.map(seconds),
             gone_s: seconds(Instant::now()),

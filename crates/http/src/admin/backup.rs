@@ -46,7 +46,7 @@ pub fn routes() -> Routes {
     request_body(content = Option<Nothing>, example = json!({})),
     responses(
         (status = 200, description = "The backup", content_type = "application/octet-stream", body = schemas::Binary),
-        (status = 429, response = ProblemResponse),
+        (status = 409, response = ProblemResponse), (status = 429, response = ProblemResponse),
     )
 )]
 pub async fn backup(

@@ -9,6 +9,7 @@ mod hold;
 mod jobs;
 pub mod probes;
 mod readiness;
+mod replicas;
 
 pub use readiness::Readiness;
 
@@ -22,5 +23,6 @@ pub fn routes() -> Routes {
         .and(events::routes())
         .and(jobs::routes())
         .and(audit::routes())
+        .and(replicas::routes())
         .and(faults::routes())
 }

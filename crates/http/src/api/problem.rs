@@ -13,7 +13,7 @@ use axum::{
 };
 use quorate_runtime::cluster::{AskError, Unavailable};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{Value, json, value::RawValue};
 use utoipa::ToSchema;
 
 /// The media type of a problem.
@@ -313,6 +313,7 @@ impl Problem {
                     format!("shard {shard} currently has no quorum or no owner; nothing happened"),
                 )
                 .retry_after(1),
+                why if why.is_replicas_differ() => Self::new(Code::Conflict, why.to_string()),
                 why if why.is_held() => {
                     Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5)
                 }
@@ -397,18 +398,46 @@ impl<R: std::fmt::Display> From<AskError<R>> for Problem {
 impl IntoResponse for Problem {
     /// The body has no trace id. For the routes of a node, the middleware renders it again with one.
     fn into_response(self) -> Response {
+        self.respond(None)
+    }
+}
+
+/// A member of a problem, with JSON that a client has sent. It is an extension of the response, like the problem.
+#[derive(Clone)]
+pub(crate) struct RawMember(&'static str, Box<RawValue>);
+
+/// The text of a rendered problem, with the raw member at its end.
+pub(crate) fn body_text(rendered: &Value, raw: Option<&RawMember>) -> String {
+    let mut text = rendered.to_string();
+    if let Some(RawMember(name, json)) = raw {
+        text.insert_str(text.len() - 1, &format!(",{}:{json}", json!(name)));
+    }
+    text
+}
+
+impl Problem {
+    /// The response, with one more member whose JSON stays exactly as it is. Use it in place of [`Problem::with`] for
+    /// the JSON of a client, which a [`Value`] may round or refuse.
+    pub fn into_response_with(self, member: &'static str, json: Box<RawValue>) -> Response {
+        self.respond(Some(RawMember(member, json)))
+    }
+
+    fn respond(self, raw: Option<RawMember>) -> Response {
         let mut body = self.render("");
         if let Some(members) = body.as_object_mut() {
             members.remove("trace_id");
         }
         let headers = [(header::CONTENT_TYPE, MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")];
-        let mut response = (headers, Body::from(body.to_string())).into_response();
+        let mut response = (headers, Body::from(body_text(&body, raw.as_ref()))).into_response();
         *response.status_mut() = self.code.status();
         if let Some(seconds) = self.retry_after_s {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
         if self.replayed {
             mark_replayed(&mut response);
+        }
+        if let Some(raw) = raw {
+            response.extensions_mut().insert(raw);
         }
         response.extensions_mut().insert(self);
         response

@@ -64,8 +64,8 @@ async function countCases() {
 }
 
 async function clusterCases() {
-  const [node, members, violations] = await Promise.all([
-    call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/violations")]);
+  const [node, members, violations, replicas] = await Promise.all([
+    call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/violations"), call("GET /admin/v1/replicas")]);
   const since = (ms) => new Date(Date.now() - ms).toISOString();
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
   const isRelayed = (member) => node.cut_links.some((cut) => cut.between.includes(member.name));
@@ -80,10 +80,20 @@ async function clusterCases() {
       { key: member.name, what: `Node ${member.name}`, why: "It does not answer. Start it again, or remove it permanently.", since: null, actions: openLink("cluster") })),
     ...node.shards_without_quorum.map((lack) => shard(lack, "It takes no writes, because most of its replicas are missing.")),
     ...node.shards_under_replicated.map((lack) => shard(lack, "It misses a replica.")),
+    ...replicas.data.filter(isWrong).map(replicaCase),
     ...violations.data.map((found) => ({
       key: `${found.invariant} ${found.shard} ${found.found_at}`, what: `Broken invariant ${found.invariant} in shard ${found.shard}`,
       why: found.detail, since: found.found_at, actions: [] })),
   ];
+}
+
+const isWrong = (replica) => replica.state !== "sound";
+const CATALOG = 65535;
+
+function replicaCase({ shard, node, state, reason, barred_at: since, differs_from: others }) {
+  const why = state === "barred" ? `It is barred, because ${reason}. It serves nothing until it is refilled, which needs no action.`
+    : `It differs from the replica on ${others.join(" and ")}, and no majority agrees. Backups are refused. Choose with “quorate replicas” and “quorate refill”.`;
+  return { key: `replica ${shard} ${node}`, what: `Replica of ${shard === CATALOG ? "the catalog" : `shard ${shard}`} on ${node}`, why, since, actions: openLink("cluster") };
 }
 
 const isUp = (member) => member.is_self || (member.gossip === "alive" && member.linked);

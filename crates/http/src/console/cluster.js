@@ -1,6 +1,6 @@
 // For operators: traffic, where the shards are, and the jobs that wait.
 
-/* global addPage, attempt, badge, call, card, charts, count, duration, empty, facts, h, isUp, LIST_MAX, parse */
+/* global addPage, attempt, badge, call, card, CATALOG, charts, count, duration, empty, facts, h, isUp, isWrong, LIST_MAX, parse */
 /* global problem, readClusterEvents, showChart, table, time, words */
 
 const NEWS_MAX = 10;
@@ -11,23 +11,25 @@ addPage({
   icon: "M8 5.4a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM3.6 14.2a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM12.4 14.2a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM7 5.2l-2.4 5.4M9 5.2l2.4 5.4M5.6 12.3h4.8",
   follow: () => ({ route: "GET /admin/v1/events" }),
   load: async () => {
-    const [node, members, shards, events] = await Promise.all([
-      call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/shards"), readClusterEvents()]);
-    return { node, members: members.data, shards: shards.data, news: inWords(events) };
+    const [node, members, shards, replicas, events] = await Promise.all([
+      call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/shards"), call("GET /admin/v1/replicas"), readClusterEvents()]);
+    return { node, members: members.data, shards: shards.data, wrong: replicas.data.filter(isWrong), news: inWords(events) };
   },
-  head: ({ node, members, shards }) => {
+  head: ({ node, members, shards, wrong }) => {
     const up = new Set(members.filter(isUp).map((member) => member.node));
     const down = members.length - up.size;
     // For a moment, a shard still names the owner that has died.
     const unowned = shards.filter((shard) => !up.has(shard.owner)).length;
     return { beside: unowned > 0 ? badge(`${count(unowned, "shard")} without an owner`, "bad")
+      : wrong.some((replica) => replica.state === "disputed") ? badge("Replicas differ", "bad")
+      : wrong.length > 0 ? badge(`${count(wrong.length, "replica")} barred`, "warn")
       : node.hold ? badge("Held: no writes", "warn")
       : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn") : badge("All nodes up", "good") };
   },
-  show: ({ node, members, shards, news }) => [
+  show: ({ node, members, shards, wrong, news }) => [
     ...node.warnings.map((warning) => card("Warning", h("p", {}, warning))),
     h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
-    h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards))),
+    h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards, wrong.filter((replica) => replica.node === member.name)))),
     h("p", { class: "quiet", "data-key": "keys" }, h("span", { class: "key owned" }), "Owner of the shard: it takes the writes", h("span", { class: "key" }),
       "Copy. If a node fails, nodes with a copy take over."),
     h("div", { class: "columns", "data-key": "more" },
@@ -47,7 +49,7 @@ addPage({
 const replicasOf = (shard) => [...new Set([...shard.replicas, ...shard.voters])];
 
 /** All shards at fixed places, so that only what really moves is seen to move. */
-function showMember(member, shards) {
+function showMember(member, shards, wrong) {
   const owned = shards.filter((shard) => shard.owner === member.node).length;
   const state = member.leaving ? "Leaving" : isUp(member) ? "Up" : member.gossip === "alive" ? "No link" : "Down";
   const cell = (shard) => {
@@ -60,6 +62,7 @@ function showMember(member, shards) {
   return h("section", { class: isUp(member) ? "card member" : "card member down", "data-key": member.name, "data-node": member.name },
     h("h3", {}, member.name, badge(state, isUp(member) ? "good" : "bad"), h("span", { class: "quiet" }, `Owns ${owned} of ${shards.length}`)),
     h("ul", { class: "shards", "aria-label": `Shards on ${member.name}` }, shards.map(cell)),
+    wrong.length > 0 && h("p", {}, wrong.map(({ shard, state }) => badge(`${shard === CATALOG ? "Catalog" : `Shard ${shard}`} ${state}`, "bad"))),
     h("p", { class: "quiet" }, [member.http, member.zone && `zone ${member.zone}`, member.is_self && "this node"].filter(Boolean).join(" · ")));
 }
 

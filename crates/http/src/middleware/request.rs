@@ -11,7 +11,7 @@
 
 use crate::api::{
     headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
-    problem::{Code, MEDIA_TYPE, Problem},
+    problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
 };
 use axum::{
     body::Body,
@@ -95,7 +95,8 @@ fn render_problem(response: &mut Response, trace: &Trace, has_key: bool) {
     if has_key && problem.is_decision {
         body["key_used"] = true.into();
     }
-    *response.body_mut() = Body::from(body.to_string());
+    let raw = response.extensions_mut().remove::<RawMember>();
+    *response.body_mut() = Body::from(body_text(&body, raw.as_ref()));
 }
 
 /// Counts by the route's template and not by its path, so that no client can create new time series.

@@ -10,9 +10,12 @@
 
 use super::wire::Line;
 use crate::impairment::{Direction, Impairments, Path};
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
 };
 use tokio::{
     sync::mpsc,
@@ -84,12 +87,13 @@ pub(super) fn outgoing(impairments: &Impairments, peer: &str, line: Arc<dyn Line
     let Some(path) = impairments.path(peer, Direction::Outgoing) else { return line };
     let behind = line.clone();
     let gate = Gate::new(path, move |batch| behind.send(batch));
-    Arc::new(ImpairedLine { line, gate })
+    Arc::new(ImpairedLine { line, gate, incoming: impairments.path(peer, Direction::Incoming) })
 }
 
 struct ImpairedLine {
     line: Arc<dyn Line>,
     gate: Gate<Vec<u8>>,
+    incoming: Option<Path>,
 }
 
 impl Line for ImpairedLine {
@@ -102,5 +106,9 @@ impl Line for ImpairedLine {
 
     fn hang_up(&self) {
         self.line.hang_up();
+    }
+
+    fn since_last_part(&self) -> Option<Duration> {
+        self.line.since_last_part().filter(|_| self.incoming.as_ref().is_none_or(|path| path.condition().is_clear()))
     }
 }

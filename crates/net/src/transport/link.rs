@@ -315,7 +315,8 @@ impl Link {
 
     /// Time since the peer was last heard.
     pub fn silence(&self) -> Duration {
-        self.state.lock().last_heard.elapsed()
+        let since_batch = self.state.lock().last_heard.elapsed();
+        self.line.since_last_part().map_or(since_batch, |since_part| since_part.min(since_batch))
     }
 
     pub fn heartbeat(&self) {

@@ -74,9 +74,9 @@ pub struct Peer {
     pub address: String,
 }
 
-/// The versions of the protocol between nodes that this build speaks: its own, and that of the release before it. The
-/// number is also that of the newest format that a node reads. See docs/protocol.md for what each one has changed.
-pub const PROTOCOLS: RangeInclusive<u16> = 2..=3;
+/// The versions of the protocol between nodes that this build speaks: its own, and those of the two releases before it.
+/// See docs/protocol.md for what each one has changed.
+pub const PROTOCOLS: RangeInclusive<u16> = 2..=4;
 
 /// The state of the link with a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

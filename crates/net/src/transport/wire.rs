@@ -41,6 +41,12 @@ pub(super) trait Line: Send + Sync + 'static {
 
     /// Closes the connection at once. `Links::link_down` may follow.
     fn hang_up(&self);
+
+    /// The time since a part of a large batch last arrived; `None` if the wire does not know. A slow link may need longer
+    /// than `dead_after` for one batch.
+    fn since_last_part(&self) -> Option<Duration> {
+        None
+    }
 }
 
 /// The greeting of the side that dials.

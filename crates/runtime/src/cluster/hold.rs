@@ -138,6 +138,15 @@ impl Cluster {
         };
         ask_all(&router, HoldAsk::Look, LOOK_TIMEOUT).await.map_or(Some(known), |shards| status_at_owners(&shards))
     }
+
+    /// The id of a complete hold: the time at which its last shard began it. Nothing has changed between two calls that
+    /// return the same id. `None` if a shard is not held, or its owner does not answer.
+    pub(super) async fn hold_id(&self, router: &Router) -> Option<u64> {
+        self.hold_status().await?;
+        let shards = ask_all(router, HoldAsk::Look, self.config().shard.command_timeout).await.ok()?;
+        let is_complete = shards.iter().all(|shard| shard.stage == Stage::Complete);
+        shards.iter().map(|shard| shard.since_ms).max().filter(|_| is_complete)
+    }
 }
 
 fn status_at_owners(shards: &[HoldAnswer]) -> Option<HoldStatus> {

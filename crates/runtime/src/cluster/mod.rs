@@ -16,6 +16,7 @@ mod lists;
 mod owner_requests;
 mod ownership;
 mod receipt;
+mod replicas;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -34,6 +35,7 @@ pub use crate::{
         types::{CutLink, MemberStatus, NodeStatus, Phase, ShardProblem, ShardStatus},
     },
     owner::{
+        comparison::{ComparedRows, ReplicaStatus},
         feed::{
             changes::{ChangeKind, FeedChange, FeedEvent, FeedJson},
             messages::FeedError,
@@ -49,9 +51,11 @@ pub use crate::{
         lists::{IndexSet, IndexWalk},
         registry::{TaskContext, TaskError},
         running_hash::{Mark, StateHash},
+        standing::{Bar, Refill},
         tap::{Tap, Tapped},
         task_queue::TaskQueue,
     },
+    replication::RowSum,
 };
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, Settling};
@@ -66,4 +70,5 @@ pub use leaving::{Removal, RemoveError};
 pub use lists::{Listed, Listing};
 pub use quorate_entity::Place;
 pub use receipt::{InvalidReceipt, ReceiptStatus, Verdict};
+pub use replicas::RefillError;
 pub use types::*;

@@ -3,6 +3,7 @@
 use super::handle::Cluster;
 use crate::{
     replica::{LogPlace, machine::Found},
+    replication::Machine as _,
     request::Receipt,
 };
 use quorate_entity::{GroupId, NodeId, ShardId};
@@ -98,7 +99,9 @@ impl Cluster {
         let Some(host) = host else { return Ok(status) };
         // Read the log first: an entry that is missing in it then had not been applied before, either.
         status.last_log_index = Some(host.lag().last_log_index);
-        let found = host.machine().applied_at(receipt.index)?;
+        // A barred replica knows again after its refill.
+        let found =
+            if host.machine().is_barred() { Found::NotYet } else { host.machine().applied_at(receipt.index)? };
         status.applied_index = Some(host.machine().progress().borrow().1);
         let is_restored = host.machine().was_restored();
         let is_beyond = status.last_log_index.is_some_and(|last| last < receipt.index);

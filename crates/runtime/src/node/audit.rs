@@ -1,21 +1,19 @@
-//! The auditor of a node. It continuously checks the applied state of the node's replicas, a few entities at a time,
-//! and compares their running hashes with those of its peers.
+//! The auditor of a node. It continuously checks the applied state of the node's replicas, a few entities at a time. It
+//! also reports the differences that `comparison` has found.
 //!
 //! ```text
-//! tick ─▶ every shard: changed entities ─▶ invariants hold? ── no ─▶ frozen
-//!     └─▶ one shard in turn: the next stored entities, and its hash ─▶ equal on the peers? ── no ─▶ reported
+//! tick ─▶ every shard: changed entities ───────────┬─▶ invariants hold? ── no ─▶ frozen
+//!     └─▶ one shard in turn: the next stored ones ─┘
 //! ```
 //!
-//! A difference between replicas belongs to no single entity, so nothing is frozen for it. The auditor never changes
-//! stored data.
+//! The auditor never changes stored data.
 
 use super::{Node, events::Feed, parts::InCluster};
 use crate::{
-    clock::now_ms,
     owner::ShardHost,
-    replica::{StateHash, audit::Broken, running_hash::Compared},
+    replica::{StateHash, audit::Broken},
+    replication::Machine as _,
 };
-use parking_lot::Mutex;
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -23,7 +21,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const CHANGED_STEP: usize = 256;
 /// Stored entities checked per tick.
 const STORED_STEP: usize = 128;
-const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A broken invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,41 +63,8 @@ pub struct ShardHash {
     pub hash: StateHash,
 }
 
-/// Differences that still exist, by shard and peer: the first entry after which each was seen, and the time.
-#[derive(Clone, Default)]
-pub(super) struct Differences(Arc<Mutex<ByReplica>>);
-
-type ByReplica = BTreeMap<(ShardId, NodeId), (u64, u64)>;
-
-impl Differences {
-    /// Records the result of a comparison with a peer.
-    fn note(&self, shard: ShardId, peer: NodeId, compared: Compared) {
-        let mut known = self.0.lock();
-        match compared {
-            Compared::Incomparable => {}
-            Compared::Same => drop(known.remove(&(shard, peer))),
-            Compared::DifferAt(index) => {
-                known.entry((shard, peer)).or_insert_with(|| {
-                    metrics::counter!("quorate_invariant_violations_total", "invariant" => "state_hash").increment(1);
-                    tracing::error!(%shard, %peer, index, "this node's replica and its peer's differ");
-                    (index, now_ms())
-                });
-            }
-        }
-    }
-}
-
-/// Removes the differences of replicas that no longer exist, on this node or on the peer.
-fn remove_stale(member: &InCluster, differences: &Differences) {
-    let is_there = |shard: &ShardId, peer: &NodeId| {
-        let placement = member.router.placement(GroupId(shard.0));
-        member.router.host(GroupId(shard.0)).is_some() && placement.is_some_and(|placement| placement.is_on(*peer))
-    };
-    differences.0.lock().retain(|(shard, peer), _| is_there(shard, peer));
-}
-
 /// Runs until the node stops.
-pub(super) async fn run(member: InCluster, differences: Differences, feed: Arc<Feed>, period: Duration) {
+pub(super) async fn run(member: InCluster, feed: Arc<Feed>, period: Duration) {
     if period.is_zero() {
         return;
     }
@@ -108,7 +72,8 @@ pub(super) async fn run(member: InCluster, differences: Differences, feed: Arc<F
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for turn in 0.. {
         tick.tick().await;
-        let hosts = shards(member.router.hosts());
+        let mut hosts = shards(member.router.hosts());
+        hosts.retain(|host| !host.machine().is_barred());
         for host in &hosts {
             if let Err(error) = host.machine().audit_changed(CHANGED_STEP) {
                 tracing::error!(shard = %shard_of(host), %error, "cannot audit changed entities");
@@ -117,27 +82,14 @@ pub(super) async fn run(member: InCluster, differences: Differences, feed: Arc<F
         }
         let frozen: usize = hosts.iter().map(|host| host.machine().frozen_count()).sum();
         metrics::gauge!("quorate_entities_frozen").set(frozen as f64);
-        if let Some(host) = hosts.get(turn % hosts.len().max(1)) {
-            if let Err(error) = host.machine().audit_stored(STORED_STEP) {
-                tracing::error!(shard = %shard_of(host), %error, "cannot audit stored entities");
-            }
-            compare(&member, &differences, host).await;
+        if let Some(host) = hosts.get(turn % hosts.len().max(1))
+            && let Err(error) = host.machine().audit_stored(STORED_STEP)
+        {
+            tracing::error!(shard = %shard_of(host), %error, "cannot audit stored entities");
         }
-        remove_stale(&member, &differences);
-        let hosts = shards(member.router.hosts());
-        if violations(&hosts, &differences) > 0 || feed.has_violations() {
-            feed.note_violations(findings(&hosts, &differences));
-        }
-    }
-}
-
-async fn compare(member: &InCluster, differences: &Differences, host: &ShardHost) {
-    let Some(placement) = member.router.placement(host.group().id()) else { return };
-    for peer in placement.replicas.into_iter().filter(|peer| *peer != member.node) {
-        let theirs = member.router.state_hash_at(peer, host.group().id(), PEER_TIMEOUT).await;
-        // A peer that does not answer is asked again in the next turn.
-        if let Some(theirs) = theirs {
-            differences.note(shard_of(host), peer, host.machine().state_hash().compare(&theirs));
+        let hosts = member.router.hosts();
+        if violations(&hosts) > 0 || feed.has_violations() {
+            feed.note_violations(findings(hosts));
         }
     }
 }
@@ -155,11 +107,11 @@ fn shard_of(host: &ShardHost) -> ShardId {
 
 impl Node {
     pub fn findings(&self) -> Vec<Finding> {
-        findings(&shards(self.hosts()), &self.differences)
+        findings(self.hosts())
     }
 
     pub fn violations(&self) -> usize {
-        violations(&shards(self.hosts()), &self.differences)
+        violations(&self.hosts())
     }
 
     pub fn state_hashes(&self) -> Vec<ShardHash> {
@@ -168,30 +120,28 @@ impl Node {
     }
 }
 
-fn findings(hosts: &[Arc<ShardHost>], differences: &Differences) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for host in hosts {
-        let shard = shard_of(host);
-        findings.extend(host.machine().frozen().into_iter().map(|broken| finding(shard, broken)));
-    }
-    let differences = differences.0.lock();
-    findings.extend(differences.iter().map(|((shard, peer), (index, found_at_ms))| Finding {
-        shard: *shard,
-        violation: Violation::StateHash { peer: *peer, index: *index },
-        found_at_ms: *found_at_ms,
-    }));
-    findings
+fn findings(mut hosts: Vec<Arc<ShardHost>>) -> Vec<Finding> {
+    hosts.sort_unstable_by_key(|host| host.group().id());
+    let frozen =
+        hosts.iter().flat_map(|host| host.machine().frozen().into_iter().map(|one| finding(host.shard(), one)));
+    frozen.chain(hosts.iter().flat_map(|host| differences(host))).collect()
 }
 
-fn violations(hosts: &[Arc<ShardHost>], differences: &Differences) -> usize {
-    let frozen: usize = hosts.iter().map(|host| host.machine().frozen_count()).sum();
-    frozen + differences.0.lock().len()
+fn violations(hosts: &[Arc<ShardHost>]) -> usize {
+    hosts.iter().map(|host| host.machine().frozen_count() + differences(host).len()).sum()
+}
+
+/// One finding for each replica that differs from this one.
+fn differences(host: &ShardHost) -> Vec<Finding> {
+    let mut by_peer = BTreeMap::new();
+    for ((peer, _), difference) in host.machine().standing(|standing| standing.differences.clone()) {
+        let violation = Violation::StateHash { peer, index: difference.index };
+        by_peer.entry(peer).or_insert(Finding { shard: host.shard(), violation, found_at_ms: difference.found_at_ms });
+    }
+    by_peer.into_values().collect()
 }
 
 fn finding(shard: ShardId, broken: Broken) -> Finding {
     let Broken { entity, version, detail, found_at_ms } = broken;
     Finding { shard, violation: Violation::Conservation { entity, version, detail }, found_at_ms }
 }
-
-#[cfg(test)]
-mod tests;

@@ -47,6 +47,10 @@ impl Storage for ClosableStorage {
         }
     }
 
+    fn write_blocking(&self, write: Write) -> Result<(), Error> {
+        self.with(|storage| storage.write_blocking(write))?
+    }
+
     fn group(&self, group: GroupId) -> GroupState {
         self.with(|storage| storage.group(group)).unwrap_or_default()
     }

@@ -60,6 +60,9 @@ pub(super) async fn watch(me: InCluster, health: Health) {
         metrics::gauge!(names::SHARDS_OWNED).set(count(&|shard| shard.owner == Some(me.node)));
         let is_held = me.router.hosts().iter().any(|host| host.machine().hold().is_set());
         metrics::gauge!(names::HELD).set(u8::from(is_held));
+        let replicas = me.router.replica_statuses();
+        metrics::gauge!(names::REPLICAS_BARRED).set(replicas.iter().filter(|one| one.bar.is_some()).count() as f64);
+        metrics::gauge!(names::REPLICAS_DISPUTED).set(replicas.iter().filter(|one| one.is_disputed).count() as f64);
         let is_down = |member: &Member| member.node != me.node && !me.peers.transport.is_linked(member.node);
         let links_down = me.view.members().into_iter().filter(is_down).count();
         metrics::gauge!(names::LINKS_DOWN).set(links_down as f64);

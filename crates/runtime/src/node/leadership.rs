@@ -2,6 +2,7 @@
 
 use super::{
     clocks::Comparison,
+    comparison::compare,
     every_second::every_second,
     parts::{InCluster, Spawner},
 };
@@ -16,13 +17,16 @@ use tokio::{sync::watch, time::Instant};
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// A preferred owner gets a shard back only after it has been linked for this long.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
+/// Until this time after it was linked, it also waits for the comparison of its rows.
+const SCAN_PATIENCE: Duration = Duration::from_secs(10);
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 const HAND_OVER_PATIENCE: Duration = Duration::from_millis(500);
 const DRAIN_TICK: Duration = Duration::from_millis(20);
 
 /// Hands shards to their preferred owners, once those are up and almost caught up. A node with a wrong clock gets no
-/// shards, and hands its own to any replica that can take them. Until then it keeps serving them.
-pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>) {
+/// shards, and hands its own to any replica that can take them. Until then it keeps serving them. With `compares`, a
+/// replica is compared before it gets a shard.
+pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, compares: bool) {
     let mut linked_since: HashMap<NodeId, Instant> = HashMap::new();
     let mut tick = every_second();
     for turn in 0_usize.. {
@@ -43,11 +47,17 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>) 
                 let others: Vec<NodeId> = replicas.into_iter().filter(can_own).collect();
                 others.get(turn % others.len().max(1)).copied()
             } else {
-                Some(preferred).filter(|preferred| can_own(preferred) && !host.is_kept())
+                Some(preferred).filter(|preferred| can_own(preferred) && !host.is_kept() && !host.group().is_sending())
             };
-            if let Some(next) = next
-                && host.hand_over(next).await
-            {
+            let Some(next) = next else { continue };
+            if compares {
+                let compared = compare(&member, &host).await;
+                let has_waited = linked_since.get(&next).is_some_and(|since| since.elapsed() >= SCAN_PATIENCE);
+                if !compared.has_answered(next) || !has_waited && compared.awaits_scan(&member, next) {
+                    continue;
+                }
+            }
+            if host.hand_over(next).await {
                 tracing::debug!(shard = host.group().id().0, %next, "handing leadership over");
             }
         }

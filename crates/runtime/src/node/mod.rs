@@ -14,6 +14,7 @@ pub mod audit;
 mod clocks;
 mod closable_storage;
 pub mod common_protocol;
+mod comparison;
 mod disk;
 mod down_members;
 pub mod events;
@@ -33,7 +34,6 @@ pub mod types;
 use self::{
     addresses::Addresses,
     app_versions::AppVersions,
-    audit::Differences,
     clocks::Comparison,
     closable_storage::ClosableStorage,
     events::{Fault, Feed},
@@ -55,7 +55,7 @@ use crate::{
     config::Config,
     owner::{Services, ShardHost, task_queues::Queues},
     replica::Registry,
-    replication::{Group, PeerClient, heartbeats, quiet::Quiet},
+    replication::{Group, Machine as _, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,
     routing::{Router, Routes},
 };
@@ -145,7 +145,8 @@ pub struct Node {
     /// Locked while replicas are opened or closed, and while a purge relies on that they are not.
     fitting: Arc<tokio::sync::Mutex<()>>,
     gossip: Mutex<Option<Arc<Membership>>>,
-    differences: Differences,
+    /// The scans of this node's replicas take turns through this lock.
+    scan_turn: Arc<tokio::sync::Mutex<()>>,
     feed: Arc<Feed>,
     faults: Option<FaultSwitch>,
     stop: CancellationToken,
@@ -210,7 +211,7 @@ impl Node {
             groups: RwLock::default(),
             fitting: Arc::default(),
             gossip: Mutex::default(),
-            differences: Differences::default(),
+            scan_turn: Arc::default(),
             feed: Arc::new(Feed::new(boot_id)),
             faults,
             stop: CancellationToken::new(),
@@ -356,15 +357,15 @@ impl Node {
         self.spawn(common_protocol::remember(members.clone(), self.storage.clone()));
         self.spawn(app_versions::learn(member.clone(), self.app_versions.clone()));
         self.spawn(leadership::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
-        self.spawn(leadership::balance(member.clone(), self.clocks.clone()));
+        self.spawn(leadership::balance(member.clone(), self.clocks.clone(), !config.shard.audit_interval.is_zero()));
         self.spawn(leadership::learn_owners(member.clone()));
         self.spawn(replicas::follow_placements(member.clone()));
         self.spawn(down_members::watch(member.clone(), members, config.cluster.replace_after));
         self.spawn(self.clone().follow_catalog(identity.clone()));
         self.spawn(self.clone().check_regularly());
         self.spawn(self.clone().announce(self.hello().member(member.node)));
-        let (differences, feed) = (self.differences.clone(), self.feed.clone());
-        self.spawn(audit::run(member.clone(), differences, feed, config.shard.audit_interval));
+        self.spawn(audit::run(member.clone(), self.feed.clone(), config.shard.audit_interval));
+        self.spawn(comparison::rounds::run(member.clone(), config.shard.audit_interval));
         // A store without a format has no files to purge.
         if self.storage.format().is_some() {
             let (storage, clock, fitting) = (self.storage.clone(), self.clock.clone(), self.fitting.clone());
@@ -411,7 +412,9 @@ impl Node {
             let leadership = host.leadership();
             let applied_term = host.machine().progress().borrow().0;
             let served = !leadership.is_me || host.is_serving() || host.machine().is_restoring();
-            leadership.leader.is_some() && applied_term >= leadership.term && served && host.group().is_voter()
+            // A barred replica may have lost the list of voters, and its refill may need the next node's upgrade.
+            let votes = host.group().is_voter() || host.machine().is_barred();
+            leadership.leader.is_some() && applied_term >= leadership.term && served && votes
         });
         let routes = member.router.routes();
         // A node without replicas is ready if it reaches another node.

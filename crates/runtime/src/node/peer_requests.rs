@@ -6,7 +6,7 @@ use crate::{
         Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
         bootstrap::{Hello, Introduction, Restart, Welcome},
     },
-    replication::{Service, heartbeats, parse_raft},
+    replication::{Service, heartbeats, parse_raft, transfer::parse_transfer},
     request::CommandReply,
     routing::Router,
 };
@@ -41,9 +41,12 @@ impl Handler for PeerRequestHandler {
             // Large futures are boxed, or every request would copy the largest.
             match service {
                 Service::Raft => {
+                    let replica = |group| node.group(group).ok_or("no replica of that group is here");
+                    if let Some((group, body)) = parse_transfer(&body) {
+                        return Box::pin(replica(group)?.handle_transfer(body)).await;
+                    }
                     let (group, kind, body) = parse_raft(body)?;
-                    let group = node.group(group).ok_or("no replica of that group is here")?;
-                    Box::pin(group.handle(kind, body)).await
+                    Box::pin(replica(group)?.handle(kind, body)).await
                 }
                 Service::Heartbeats => heartbeats::answer(from, &body, |group| node.group(group)),
                 Service::Command => member.router.handle_command(body).await,

@@ -12,7 +12,7 @@ use crate::{
     clock::{ClusterClock, millis},
     owner::ShardHost,
     probe::{self, Point},
-    replica::snapshot,
+    replica::{generations, overlay::read_generation},
     replication::emptied,
 };
 use futures::future::join_all;
@@ -30,10 +30,10 @@ const KEY: &[u8] = b"identity:purged";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for other nodes. The next purge removes what comes later.
 const PEER_PATIENCE: Duration = Duration::from_secs(5);
-/// Longest wait for the replicas' checkpoints, which may wait for a snapshot that is being sent.
+/// Longest wait for the replicas' checkpoints, and for the entries that a replica needs after its snapshot.
 const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(150);
-/// The transfer of a snapshot has broken off if no chunk came for so long.
-const TRANSFER_SILENCE: Duration = Duration::from_secs(3);
+/// The transfer of a snapshot has broken off if no chunk came for a part of `storage.purge_after`, within these bounds.
+const TRANSFER_SILENCE: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(120)];
 /// Interval of the checks if the clock was set back.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Owners delete an answer within this time after its expiry.
@@ -94,12 +94,27 @@ impl Purger {
         let hosts = self.member.router.hosts();
         join_all(hosts.iter().map(|host| self.catch_up(host, began_ms))).await;
         drop(hosts);
+        tracing::info!("purging deleted data from the data directory");
         // A part that fails must not keep the others from being purged.
         let closed = self.empty_closed_replicas().await;
         let unused = self.delete_unused_rows().await;
         let journal = self.purge_journal(hurry_ms).await;
         let state = self.step(PurgeStep::RewriteState).await;
-        closed.and(unused.and(journal).and(state).map_err(io::Error::other))
+        let views = self.wait_for_views(hurry_ms).await;
+        closed.and(unused).and(journal.and(state).map_err(io::Error::other)).and(views)
+    }
+
+    /// Waits until the transfers and the scans have ended that still read the old files.
+    async fn wait_for_views(&self, hurry_ms: u64) -> io::Result<()> {
+        let views: Vec<_> = self.member.router.hosts().iter().flat_map(|host| host.machine().open_views()).collect();
+        let deadline = Instant::now() + CHECKPOINT_PATIENCE;
+        while views.iter().any(|view| view.strong_count() > 0) {
+            if Instant::now() >= deadline && self.clock.now_ms() >= hurry_ms {
+                return Err(io::Error::other("the transfer of a snapshot or a comparison still reads old files"));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Waits until a replica has applied what its owner has, and what was due at `at_ms`. After a restart or a jump of
@@ -128,7 +143,7 @@ impl Purger {
             if view.may_hold(self.member.node, group) || self.member.router.host(group).is_some() {
                 continue;
             }
-            let has_rows = snapshot::has_rows(&*self.storage, group).map_err(io::Error::other)?;
+            let has_rows = generations::has_rows(&*self.storage, group).map_err(io::Error::other)?;
             if has_rows || self.storage.group(group).entries.end > 0 {
                 emptied::note_log_end(&self.storage, group).await?;
                 closed.push(group);
@@ -141,31 +156,35 @@ impl Purger {
         self.step(PurgeStep::ForgetLogs(closed.clone())).await.map_err(io::Error::other)?;
         for group in closed {
             probe::pause(Point::EmptiesReplica, self.member.node).await;
-            snapshot::abandon_rows(&self.storage, group).await.map_err(io::Error::other)?;
+            generations::abandon_rows(&self.storage, group).await.map_err(io::Error::other)?;
             tracing::info!(group = group.0, "deleting the data of a replica that has moved to another node");
         }
         Ok(())
     }
 
     /// Deletes the rows of emptied replicas, of replaced state, and of snapshots that did not arrive in full.
-    async fn delete_unused_rows(&self) -> Result<(), Error> {
-        let deadline = Instant::now() + self.patience();
+    async fn delete_unused_rows(&self) -> io::Result<()> {
+        let [shortest, longest] = TRANSFER_SILENCE;
+        let silence = (self.options.purge_after / 16).clamp(shortest, longest);
+        let deadline = Instant::now() + self.patience().max(silence);
         for group in self.groups() {
             let in_use = loop {
                 let fitting = self.fitting.lock().await;
                 let host = self.member.router.host(group);
                 let is_receiving = match &host {
-                    Some(host) => !host.group().delete_broken_transfer(TRANSFER_SILENCE).await?,
+                    Some(host) => !host.group().delete_broken_transfer(silence).await?,
                     None => false,
                 };
                 if !is_receiving || Instant::now() >= deadline {
-                    let machine = host.as_deref().map(ShardHost::machine);
-                    break snapshot::generation_in_use(&*self.storage, group, machine)?;
+                    break match host {
+                        Some(host) => host.machine().generation(),
+                        None => read_generation(&*self.storage, group).map_err(io::Error::other)?,
+                    };
                 }
                 drop(fitting);
                 sleep(POLL_INTERVAL).await;
             };
-            snapshot::delete_generations_before(&self.storage, group, in_use).await?;
+            generations::delete(&self.storage, group, 0..in_use).await.map_err(io::Error::other)?;
         }
         Ok(())
     }

@@ -7,10 +7,10 @@
 //!   catalog: nothing moving ─▶ c closes its replica
 //! ```
 
-use super::{Node, events, every_second::every_second, parts::InCluster};
+use super::{Node, comparison, events, every_second::every_second, parts::InCluster};
 use crate::{
     catalog::{Command, Placement, View},
-    owner::{Parts, ShardHost},
+    owner::{Parts, ShardHost, comparison::Scans},
     probe::{self, Point},
     replica::ShardMachine,
     replication::{Group, Machine, tidy_closed},
@@ -32,7 +32,7 @@ const LINK_PATIENCE: Duration = Duration::from_secs(1);
 const INITIALIZE_PATIENCE: Duration = Duration::from_secs(3);
 
 impl Node {
-    /// Opens the replicas that belong on this node, and closes those that no group depends on any more.
+    /// Opens the replicas that belong on this node, closes those that no group depends on any more, and opens refilled ones again.
     pub(super) async fn fit_replicas(self: &Arc<Self>, member: &InCluster, view: &View) -> Result<(), String> {
         let _fitting = self.fitting.lock().await;
         for group in view.placements.iter().map(|placement| placement.group) {
@@ -40,7 +40,12 @@ impl Node {
                 (true, None) => self.open_replica(member, group, view).await?,
                 (false, Some(host)) => self.close_replica(member, &host).await?,
                 (false, None) => self.tidy_closed(group).await?,
-                (true, Some(_)) => {}
+                (true, Some(host)) if host.machine().standing(|standing| standing.needs_reopening) => {
+                    self.close_replica(member, &host).await?;
+                    self.wait_until_leases_expire().await;
+                    self.open_replica(member, group, view).await?;
+                }
+                (true, Some(host)) => check_refillable(&host, view)?,
             }
         }
         Ok(())
@@ -50,7 +55,6 @@ impl Node {
         let (options, log_options) = self.config().replica_options(view.shards);
         let machine = self.open_machine(id, options.entities_cached)?;
         machine.keep_receipts(self.config().shard.receipts_kept);
-        machine.drop_old_generation().await.map_err(|e| e.to_string())?;
         let peers = member.peers.clone();
         let replica = Arc::new(machine.clone());
         let (storage, alive) = (self.storage.clone(), self.tasks.token());
@@ -62,8 +66,12 @@ impl Node {
         let services = self.services.clone();
         let node = Arc::downgrade(self);
         let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
-        let parts = Parts { group: group.clone(), machine, options, clock, common_protocol, queues, services, tasks };
-        member.router.add_host(ShardHost::start(parts, Arc::new(member.router.clone())));
+        let scans = Scans::new(self.scan_turn.clone());
+        let parts =
+            Parts { group: group.clone(), machine, options, clock, common_protocol, queues, services, scans, tasks };
+        let host = ShardHost::start(parts, Arc::new(member.router.clone()));
+        member.router.add_host(host.clone());
+        host.spawn(comparison::watch(member.clone(), host.clone(), self.config().shard.audit_interval));
         if let Some(founding) = view.founding(id).filter(|founding| founding.is_on(member.node)) {
             self.spawn(initialize(group.clone(), founding.clone(), self.transport.links()));
         }
@@ -76,7 +84,7 @@ impl Node {
 
     fn open_machine(&self, id: GroupId, entities_cached: usize) -> Result<ShardMachine, String> {
         let (storage, registry) = (self.storage.clone(), self.registry.clone());
-        ShardMachine::open(id, storage, registry, entities_cached).map_err(|e| e.to_string())
+        ShardMachine::open_or_bar(id, storage, registry, entities_cached).map_err(|e| e.to_string())
     }
 
     /// Drops cached entities beyond the limit every second. Checkpoints do so, too, but reads lead to no checkpoint.
@@ -100,9 +108,10 @@ impl Node {
         member.router.remove_host(id);
         self.groups.write().remove(&id);
         host.stop().await;
+        host.group().released().await;
         host.machine().checkpoint().await.map_err(|e| e.to_string())?;
         self.feed().replica_closed(ShardId(id.0));
-        tracing::info!(group = id.0, "this node holds no replica of the group any more");
+        tracing::info!(group = id.0, "this node has closed its replica of the group");
         Ok(())
     }
 
@@ -113,6 +122,18 @@ impl Node {
         }
         let durable = self.open_machine(id, 0)?.applied();
         tidy_closed(&self.storage, id, &durable).await
+    }
+}
+
+/// Fails for a barred replica that is the only one of its group.
+fn check_refillable(host: &ShardHost, view: &View) -> Result<(), String> {
+    match host.machine().standing(|standing| standing.stored.bar.clone()) {
+        Some(bar) if view.replication_factor == 1 || view.members.len() == 1 => Err(format!(
+            "the replica of group {} is wrong, and no other one can refill it: {}; restore a backup",
+            host.group().id().0,
+            bar.reason
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -238,7 +238,7 @@ impl Node {
         if !self.is_counted() {
             // This node may reach the catalog itself, or may be the only node.
             let own = peer_requests::join(self, mine.clone(), Some(cluster), false, start).await;
-            let membership = self.take_answer(own).await;
+            let membership = self.take_answer(own, start).await;
             if membership != MembershipAnswer::Unknown {
                 return membership;
             }
@@ -263,7 +263,7 @@ impl Node {
                 }
                 Ok(_) | Err(_) => continue,
             };
-            let membership = self.take_answer(welcome).await;
+            let membership = self.take_answer(welcome, start).await;
             if membership != MembershipAnswer::Unknown {
                 return membership;
             }
@@ -271,8 +271,10 @@ impl Node {
         MembershipAnswer::Unknown
     }
 
-    async fn take_answer(&self, welcome: Welcome) -> MembershipAnswer {
+    async fn take_answer(&self, welcome: Welcome, asked_with: Start) -> MembershipAnswer {
         match welcome {
+            // The question was late, and this process itself has been counted since.
+            Welcome::OldDirectory(_) if asked_with != self.this_start() => return MembershipAnswer::Unknown,
             Welcome::Joined { view, .. } => {
                 self.note_view(view);
                 return MembershipAnswer::Member;

@@ -13,7 +13,8 @@
 use crate::{
     owner::{Answer, ShardHost},
     replica::backup::{BackupId, Part, Pinned, ShardHead},
-    replication::Position,
+    replication::{Machine as _, Position},
+    request::Unavailable,
 };
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
@@ -214,6 +215,10 @@ impl ShardHost {
     pub async fn cut(self: &Arc<Self>, backup: BackupId, ask: CutAsk) -> Answer {
         let answer = match ask {
             CutAsk::Probe | CutAsk::Hold if self.machine().is_restoring() => CutAnswer::Restoring,
+            CutAsk::Probe | CutAsk::Hold if self.is_serving() && !self.machine().may_send() => {
+                return Answer::Unavailable(Unavailable::replicas_differ(self.shard()));
+            }
+            CutAsk::Read { .. } if !self.machine().may_send() => CutAnswer::Spoiled,
             CutAsk::Probe if self.cuts().pins.lock().len() >= PINS_MAX => CutAnswer::Full,
             CutAsk::Probe => match self.leading().await {
                 Ok(_) => CutAnswer::Done,

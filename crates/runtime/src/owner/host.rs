@@ -3,6 +3,7 @@
 
 use super::{
     OtherShards,
+    comparison::Scans,
     cut::Cuts,
     services::Services,
     session::{Opening, Session},
@@ -15,7 +16,7 @@ use crate::{
         Options, ShardMachine,
         entry::{self, Pack, Proposal},
     },
-    replication::{Group, Lag, Leadership},
+    replication::{Group, Lag, Leadership, Machine as _},
     request::{
         Cause, CommandReply, CommandRequest, Consistency, HISTORY_EVENTS_MAX, Query, QueryReply, QueryRequest,
         Unavailable,
@@ -37,6 +38,8 @@ const IDLE_CHECKPOINT_TICK: Duration = Duration::from_secs(1);
 const CHECKPOINT_PHASES: u16 = 16;
 /// Maximum lag of a replica that can take over leadership, in log entries.
 const TRANSFER_LAG_MAX: u64 = 64;
+/// Time between two attempts of a barred leader to hand its group over.
+const GIVE_UP_PAUSE: Duration = Duration::from_millis(300);
 /// Maximum time for which a node keeps a shard from its preferred owner.
 const KEPT_MAX: Duration = Duration::from_secs(3600);
 
@@ -63,6 +66,7 @@ pub struct ShardHost {
     queues: Queues,
     services: Services,
     cuts: Cuts,
+    scans: Scans,
     /// The shard does not return to its preferred owner before this time.
     kept_until: Mutex<Instant>,
     stop: CancellationToken,
@@ -79,13 +83,14 @@ pub struct Parts {
     /// The node's task queues, shared by its shards.
     pub queues: Queues,
     pub services: Services,
+    pub scans: Scans,
     /// Tracks all tasks of the shard, because they use its storage.
     pub tasks: TaskTracker,
 }
 
 impl ShardHost {
     pub fn start(parts: Parts, others: Arc<dyn OtherShards>) -> Arc<Self> {
-        let Parts { group, machine, options, clock, common_protocol, queues, services, tasks } = parts;
+        let Parts { group, machine, options, clock, common_protocol, queues, services, scans, tasks } = parts;
         let host = Arc::new(Self {
             group,
             machine,
@@ -96,6 +101,7 @@ impl ShardHost {
             queues,
             services,
             cuts: Cuts::default(),
+            scans,
             kept_until: Mutex::new(Instant::now()),
             stop: CancellationToken::new(),
             tasks,
@@ -103,6 +109,7 @@ impl ShardHost {
         host.spawn(host.clone().follow_leadership(others));
         host.spawn(host.clone().take_checkpoints());
         host.spawn(host.clone().run_rebuilds());
+        host.spawn(host.clone().delete_replaced_rows());
         host
     }
 
@@ -138,6 +145,14 @@ impl ShardHost {
         &self.cuts
     }
 
+    pub fn scans(&self) -> &Scans {
+        &self.scans
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.stop.is_cancelled()
+    }
+
     /// Size of the changes after which a checkpoint is due.
     pub fn checkpoint_bytes(&self) -> usize {
         usize::try_from(self.options.checkpoint_bytes.as_u64()).unwrap_or(usize::MAX)
@@ -149,21 +164,20 @@ impl ShardHost {
 
     /// True while this node serves the shard.
     pub fn is_serving(&self) -> bool {
-        self.session.lock().is_some()
+        self.session.lock().is_some() && !self.machine.is_barred()
     }
 
     /// The open session, after a check that this node still leads. The error is the node that may lead instead.
     pub async fn leading(&self) -> Result<Arc<Session>, Option<NodeId>> {
-        let session = self.session.lock().clone();
-        match session {
-            Some(session) if self.group.read_barrier().await.is_ok() => Ok(session),
+        match self.session() {
+            Some(session) if self.group.read_barrier().await.is_ok() && !self.machine.is_barred() => Ok(session),
             _ => Err(self.not_owner()),
         }
     }
 
     /// The open session. This node may have lost the shard without knowing it yet.
     pub(super) fn session(&self) -> Option<Arc<Session>> {
-        self.session.lock().clone()
+        self.session.lock().clone().filter(|_| !self.machine.is_barred())
     }
 
     pub fn active_entities(&self) -> usize {
@@ -185,12 +199,16 @@ impl ShardHost {
 
     /// Opens a session whenever this node leads, and closes it when the term ends.
     async fn follow_leadership(self: Arc<Self>, others: Arc<dyn OtherShards>) {
-        let mut leadership = self.group.leadership();
+        let (mut leadership, mut led_term) = (self.group.leadership(), None);
         loop {
             let current = *leadership.borrow_and_update();
             if current.is_me {
-                probe::reached(Point::Elected, self.group.me());
+                if led_term.replace(current.term) != Some(current.term) {
+                    probe::reached(Point::Elected, self.group.me());
+                }
                 tokio::select! {
+                    biased;
+                    () = self.give_up_when_barred() => {}
                     () = self.serve(current.term, &others) => {}
                     changed = changed_from(&mut leadership, current) => if !changed { return },
                 }
@@ -203,9 +221,34 @@ impl ShardHost {
         }
     }
 
+    /// WRONG-REPLICA-NEVER-SERVES: a barred replica may have to win an election, because it has the longest log. It then
+    /// only passes that log on, and hands the group over. It never returns.
+    async fn give_up_when_barred(&self) {
+        // The machine outlives this task, so the watch cannot close.
+        let _ = self.machine.watch_standing().wait_for(|standing| standing.stored.bar.is_some()).await;
+        probe::reached(Point::LeadsBarred, self.group.me());
+        self.close_session();
+        for turn in 0.. {
+            let mut others = self.group.voters();
+            others.retain(|voter| *voter != self.group.me());
+            // Take turns, so that a replica that does not take over is not asked first forever.
+            let first = turn % others.len().max(1);
+            others.rotate_left(first);
+            for other in others {
+                if self.hand_over(other).await {
+                    break;
+                }
+            }
+            tokio::time::sleep(GIVE_UP_PAUSE).await;
+        }
+    }
+
     /// Serves one term. Returns when a session has failed or when a backup is being restored; the caller then opens a
     /// new session.
     async fn serve(self: &Arc<Self>, term: u64, others: &Arc<dyn OtherShards>) {
+        if self.machine.is_barred() {
+            return std::future::pending().await;
+        }
         let Some(number) = self.catch_up(term).await else { return };
         let mut restoring = self.machine.restoring();
         if restoring.wait_for(|restoring| !restoring).await.is_err() {
@@ -285,7 +328,7 @@ impl ShardHost {
                     .await;
             }
             progress.mark_unchanged();
-            if self.group.is_full_here() {
+            if self.group.is_full_here() || self.machine.is_barred() {
                 // The log still contains all changes.
                 continue;
             }
@@ -302,6 +345,18 @@ impl ShardHost {
                 tracing::error!(shard = %self.shard(), error, "a checkpoint failed");
                 return;
             }
+        }
+    }
+
+    async fn delete_replaced_rows(self: Arc<Self>) {
+        let mut standing = self.machine.watch_standing();
+        loop {
+            let generation = self.machine.generation();
+            if let Err(error) = self.machine.drop_old_generation().await {
+                tracing::warn!(shard = %self.shard(), %error, "replaced rows stay until the next purge");
+            }
+            // The machine outlives this task, so the watch cannot close.
+            let _ = standing.wait_for(|now| now.stored.generation != generation && !now.needs_reopening).await;
         }
     }
 
@@ -325,18 +380,14 @@ impl ShardHost {
 
     async fn checkpoint_and_purge(&self, is_due: bool, outdated: Option<u64>) -> Result<(), String> {
         if is_due {
-            probe::pause(Point::WritesCheckpoint, self.group.me()).await;
+            probe::reached(Point::WritesCheckpoint, self.group.me());
             self.group.checkpoint().await?;
         }
-        match outdated {
-            Some(upto) => self.group.purge(upto).await,
-            None => Ok(()),
-        }
+        self.group.trim_log(outdated).await
     }
 
     pub async fn command(&self, request: CommandRequest) -> CommandReply {
-        let session = self.session.lock().clone();
-        match session {
+        match self.session() {
             Some(_) if request.cause == Cause::Client && !self.group.hears_quorum() => {
                 CommandReply::NotOwner { hint: None }
             }
@@ -353,12 +404,16 @@ impl ShardHost {
         Unavailable::Restoring { shard: self.shard() }
     }
 
-    /// True if this replica may answer a query. For a local read, any replica may, unless it is still empty and being
-    /// filled.
+    /// True if this replica may answer local reads: it is neither barred, nor still empty and being filled.
+    pub fn has_rows_to_show(&self) -> bool {
+        self.machine.progress().borrow().1 > 0 && !self.machine.is_barred()
+    }
+
+    /// True if this replica may answer a query.
     pub async fn may_answer(&self, consistency: Consistency) -> bool {
         match consistency {
-            Consistency::Local => self.machine.progress().borrow().1 > 0,
-            Consistency::Linearizable => self.is_serving() && self.group.read_barrier().await.is_ok(),
+            Consistency::Local => self.has_rows_to_show(),
+            Consistency::Linearizable => self.leading().await.is_ok(),
         }
     }
 
@@ -396,6 +451,9 @@ impl ShardHost {
                 self.history(&request.key, after, limit)
             }
         };
+        if self.machine.is_barred() {
+            return QueryReply::NotOwner { hint: self.not_owner() };
+        }
         answer.unwrap_or_else(|error| {
             tracing::error!(shard = %self.shard(), %error, "a query failed");
             QueryReply::Unavailable(Unavailable::NoQuorum { shard: self.shard() })
@@ -443,9 +501,10 @@ impl ShardHost {
         Instant::now() < *self.kept_until.lock()
     }
 
-    /// Hands leadership to `to`. Returns `false` if that replica does not vote or is too far behind.
+    /// Hands leadership to `to`. Returns `false` if that replica does not vote, is too far behind, or may be wrong.
     pub async fn hand_over(&self, to: NodeId) -> bool {
-        if !self.group.voters().contains(&to) {
+        let may_be_wrong = self.machine.standing(|own| own.barred_peers.contains(&to) || own.differs_from(to));
+        if may_be_wrong && !self.machine.is_barred() || !self.group.voters().contains(&to) {
             return false;
         }
         let lag = self.group.lag();

@@ -2,6 +2,7 @@
 //! letters, and changes of them.
 
 use super::{
+    comparison::{CompareAnswer, CompareAsk, ReplicaStatus},
     cut::{CutAnswer, CutAsk},
     feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
@@ -17,6 +18,7 @@ use crate::{
         dead_letters::{DeadLetter, shorten},
         entry::{Item, KeyedAnswer},
     },
+    replication::Machine as _,
     request::{Idempotency, Unavailable},
 };
 use bytes::Bytes;
@@ -180,6 +182,10 @@ pub enum Ask {
     HandOver {
         to: NodeId,
     },
+    /// A step of a comparison of the replicas. Needs protocol 4.
+    Compare(CompareAsk),
+    /// The status of all replicas on the receiver's node, whatever the group. Needs protocol 4.
+    Replicas,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -208,6 +214,8 @@ pub enum Answer {
     /// Nothing happened. Needs protocol 3.
     Unavailable(Unavailable),
     Feed(FeedAnswer),
+    Compare(CompareAnswer),
+    Replicas(Vec<ReplicaStatus>),
 }
 
 /// Handles a request as the owner.
@@ -238,6 +246,8 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::Hold(_)
         | Ask::Feed(_)
         | Ask::HandOver { .. }
+        | Ask::Compare(_)
+        | Ask::Replicas
         | Ask::RestoreChunks { .. } => Ok(Answer::NotOwner { hint: None }),
     }
 }
@@ -405,7 +415,10 @@ impl ShardHost {
     /// Handles a request if this node is the owner. Requests for a replica's own hash need no owner.
     pub async fn ask(self: &Arc<Self>, ask: Ask) -> Answer {
         let ask = match ask {
-            Ask::StateHash => return Answer::StateHash(self.machine().state_hash()),
+            Ask::Compare(ask) => return Box::pin(self.ask_compare(ask)).await,
+            // WRONG-REPLICA-NEVER-SERVES
+            _ if self.machine().is_barred() => return Answer::NotOwner { hint: self.not_owner() },
+            Ask::StateHash => return Answer::StateHash(self.evidence().hash),
             Ask::Cut { backup, ask } => return Box::pin(self.cut(backup, ask)).await,
             Ask::Restore { backup, step } => return Box::pin(self.restore(backup, step)).await,
             Ask::Service { name, request } => return self.ask_service(&name, request).await,

@@ -11,6 +11,7 @@
 //! term, and its actors are discarded with it.
 
 pub mod actor;
+pub mod comparison;
 pub mod cut;
 pub mod feed;
 pub mod gauges;

@@ -54,7 +54,8 @@ pub struct Meta {
 /// Index of the last entry in a replica's state on disk; 0 if there is none. The replica need not be open.
 pub fn checkpointed_index(storage: &Arc<dyn Storage>, group: GroupId) -> Result<u64, Error> {
     let meta = Overlay::open(storage.clone(), group)?.get(keys::META)?;
-    let meta: Option<Meta> = meta.map(|bytes| decode(&bytes)).transpose()?;
+    // A replica whose row cannot be decoded is barred when it opens.
+    let meta: Option<Meta> = meta.and_then(|bytes| decode(&bytes).ok());
     Ok(meta.and_then(|meta| meta.progress.position).map_or(0, |position| position.index))
 }
 
@@ -97,7 +98,11 @@ pub struct AppliedState {
 impl AppliedState {
     /// Opens the state of the last checkpoint.
     pub fn open(storage: Arc<dyn Storage>, group: GroupId, registry: Arc<Registry>) -> Result<Self, Error> {
-        let mut overlay = Overlay::open(storage, group)?;
+        Self::on(Overlay::open(storage, group)?, registry)
+    }
+
+    /// Opens the state that these rows hold.
+    pub fn on(mut overlay: Overlay, registry: Arc<Registry>) -> Result<Self, Error> {
         let meta: Meta = match overlay.get(keys::META)? {
             Some(bytes) => decode(&bytes)?,
             None => Meta::default(),
@@ -391,6 +396,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
 
 pub fn corrupt(error: codec::Error) -> Error {
     Error::Corrupt { place: "applied state".into(), detail: error.to_string() }
+}
+
+/// True if the store has read a row as it was written, but the row makes no sense.
+pub fn is_wrong_row(error: &Error) -> bool {
+    matches!(error, Error::Corrupt { place, .. } if place.ends_with("applied state"))
 }
 
 #[cfg(test)]

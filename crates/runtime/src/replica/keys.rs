@@ -1,7 +1,7 @@
 //! Keys of a shard's applied state.
 //!
 //! In the state store, every key has a prefix: group (u16) and generation (u32), both big endian. A received snapshot
-//! is written under the next generation. One batch then makes that generation the current one.
+//! is written under a new generation. One batch then makes that generation the current one.
 //!
 //! | key | value |
 //! |---|---|
@@ -41,6 +41,12 @@ pub const ORIGINS: &[u8] = b"bo";
 pub const VERSION_FLOOR: &[u8] = b"bf";
 pub const HOLD: &[u8] = b"bh";
 pub const FEED: &[u8] = b"F";
+/// It is after all keys.
+pub const END: &[u8] = &[0xff];
+/// Takes the place of the generation in the keys of a replica's notes about its generations. Snapshots lack the notes.
+pub const NOTES: u32 = u32::MAX;
+pub const STAGED: &[u8] = b"staged";
+pub const STANDING: &[u8] = b"standing";
 /// Maximum length of a key without the prefix of its group, in bytes.
 pub const BYTES_MAX: usize = STATE_KEY_BYTES_MAX - 6;
 /// Longer subjects of a list are replaced by their hash in its keys.
@@ -51,6 +57,10 @@ pub fn prefix(group: GroupId, generation: u32) -> Vec<u8> {
     key.extend_from_slice(&group.0.to_be_bytes());
     key.extend_from_slice(&generation.to_be_bytes());
     key
+}
+
+pub fn note(group: GroupId, name: &[u8]) -> Vec<u8> {
+    [&prefix(group, NOTES), name].concat()
 }
 
 /// The key that stores a group's current generation. It is outside of all generations.
@@ -164,6 +174,12 @@ fn of_type(kind: u8, entity_type: &str, room: usize) -> Vec<u8> {
     key.push(kind);
     push_short(&mut key, entity_type);
     key
+}
+
+/// The entity type in the key of an entity or of a list's row.
+pub fn parse_type(key: &[u8]) -> Option<&str> {
+    let [_, length, rest @ ..] = key else { return None };
+    std::str::from_utf8(rest.get(..usize::from(*length))?).ok()
 }
 
 /// The key range of all entities of a type.

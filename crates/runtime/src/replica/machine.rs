@@ -1,23 +1,23 @@
-//! The replicated state machine of a shard: applies packed entries, writes checkpoints, and sends and receives
-//! snapshots.
+//! The replicated state machine of a shard: applies packed entries, and lets others read the result.
 
+mod barring;
 mod rebuilds;
+mod snapshots;
 mod state_lock;
 
 use super::{
-    applied::{AppliedState, Outgoing, Timer},
+    applied::{AppliedState, Outgoing, Timer, is_wrong_row},
     applied_entries::LogPlace,
     audit::Auditor,
     backup::Pinned,
     changed_entities::{ChangedEntities, Followers},
-    checkpoint_lock::CheckpointLock,
     entry::{self, Kept, KeyedAnswer, Outcome, Proposal},
+    generations,
     hold::HoldWatch,
-    keys,
     options::Options,
     registry::{Registry, State, app_code::AppCode},
     running_hash::StateHash,
-    snapshot::{Sink, Source, delete_generation},
+    standing::{Standing, Stored},
 };
 use crate::{
     replication::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink, SnapshotSource},
@@ -27,12 +27,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, GroupId, ShardId};
-use quorate_storage::{Error, Storage, Write};
+use quorate_storage::{Error, StateRead, Storage};
 use state_lock::StateLock;
 use std::{
     collections::HashMap,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
@@ -52,8 +52,13 @@ struct Inner {
     /// Number of entries in the index of applied entries.
     receipts_kept: AtomicU64,
     state: StateLock<AppliedState>,
-    /// Held for reading while a snapshot is sent, and for writing while a checkpoint is written.
-    checkpoint_lock: Arc<CheckpointLock>,
+    /// Held while the stored rows or their generations change.
+    writing: tokio::sync::Mutex<snapshots::Staging>,
+    views: Mutex<Vec<Weak<dyn StateRead>>>,
+    /// Locked after `state`.
+    standing: watch::Sender<Standing>,
+    /// Locked after `state`.
+    wanted_scans: Mutex<barring::WantedScans>,
     /// Progress of the last durable checkpoint.
     checkpoint: Mutex<Option<Applied>>,
     auditor: Auditor,
@@ -96,22 +101,30 @@ impl ShardMachine {
         registry: Arc<Registry>,
         entities_cached: usize,
     ) -> Result<Self, Error> {
-        let state = AppliedState::open(storage.clone(), group, registry.clone())?;
+        let state = AppliedState::open(storage.clone(), group, registry)?;
+        let stored = Stored { bar: None, ..Stored::load(&*storage, group, state.overlay.generation())? };
+        Ok(Self::with(state, stored, entities_cached))
+    }
+
+    fn with(state: AppliedState, stored: Stored, entities_cached: usize) -> Self {
         let applied = state.meta.progress.clone();
         let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
         let restoring = state.restores.under_way();
         let hold = HoldWatch::new(state.hold.stage);
         let stopped_count = AtomicUsize::new(state.stopped.len());
         let checkpoint = applied.position.is_some().then_some(applied);
-        Ok(Self(Arc::new(Inner {
-            group,
-            storage,
-            registry,
+        Self(Arc::new(Inner {
+            group: state.overlay.group(),
+            storage: state.overlay.storage().clone(),
+            registry: state.registry.clone(),
             app_code: AppCode::current(),
             entities_cached,
             receipts_kept: AtomicU64::new(Options::default().receipts_kept),
             state: StateLock::new(state),
-            checkpoint_lock: Arc::default(),
+            writing: tokio::sync::Mutex::default(),
+            views: Mutex::default(),
+            standing: watch::Sender::new(Standing { stored, ..Standing::default() }),
+            wanted_scans: Mutex::default(),
             checkpoint: Mutex::new(checkpoint),
             auditor: Auditor::default(),
             stopped_count,
@@ -125,7 +138,7 @@ impl ShardMachine {
             hold,
             flushed: Notify::new(),
             commits: Mutex::default(),
-        })))
+        }))
     }
 
     /// Sets the number of entries in the index of applied entries. Older ones are dropped with the next checkpoints.
@@ -152,15 +165,6 @@ impl ShardMachine {
     #[cfg(test)]
     pub fn disturb(&self) {
         self.0.state.lock().overlay.running_hash.disturb();
-    }
-
-    /// Deletes the state that an installed snapshot replaced, if a crash prevented that.
-    pub async fn drop_old_generation(&self) -> Result<(), Error> {
-        let generation = self.0.state.lock().overlay.generation();
-        match generation.checked_sub(1) {
-            Some(old) => delete_generation(&self.0.storage, self.0.group, old).await,
-            None => Ok(()),
-        }
     }
 
     /// The Raft group whose entries this machine applies.
@@ -391,64 +395,31 @@ impl ShardMachine {
         }
     }
 
-    async fn write_checkpoint(self) -> Result<Applied, Error> {
-        let guard = self.0.checkpoint_lock.write().await;
-        let (changes, applied) = {
-            let mut state = self.0.state.lock();
-            state.prepare_checkpoint(self.0.receipts_kept.load(Ordering::Relaxed))?;
-            (state.overlay.begin_flush(), state.meta.progress.clone())
-        };
-        self.0.storage.write(Write::State(changes)).await?;
-        let written = {
-            let mut state = self.0.state.lock();
-            state.shrink_cache(self.0.entities_cached);
-            state.overlay.flushed()
-        };
-        *self.0.checkpoint.lock() = Some(applied.clone());
-        self.0.flushed.notify_waiters();
-        drop(guard);
-        drop(written);
-        Ok(applied)
-    }
-
-    async fn open_snapshot(self) -> Result<Option<Box<dyn SnapshotSource>>, Error> {
-        let guard = self.0.checkpoint_lock.read().await;
-        let Some(applied) = self.0.checkpoint.lock().clone() else { return Ok(None) };
-        let prefix = keys::prefix(self.0.group, self.0.state.lock().overlay.generation());
-        let storage = self.0.storage.clone();
-        Ok(Some(Box::new(Source { storage, prefix, applied, next: Vec::new(), _guard: guard })))
-    }
-
-    async fn open_sink(self) -> Result<Box<dyn SnapshotSink>, Error> {
-        let generation = self.0.state.lock().overlay.generation() + 1;
-        // The remains of an interrupted transfer must not mix with this one.
-        delete_generation(&self.0.storage, self.0.group, generation).await?;
-        let prefix = keys::prefix(self.0.group, generation);
-        Ok(Box::new(Sink { storage: self.0.storage.clone(), prefix, generation }))
-    }
-
-    async fn install_received(self, received: Box<dyn SnapshotSink>, applied: Applied) -> Result<(), Error> {
-        let foreign = |_| Error::Poisoned { detail: "a snapshot sink of another machine".into() };
-        let sink = received.into_any().downcast::<Sink>().map_err(foreign)?;
-        let _guard = self.0.checkpoint_lock.write().await;
-        let old = self.0.state.lock().overlay.generation();
-        let flip = (keys::generation(self.0.group), Some(sink.generation.to_be_bytes().to_vec().into()));
-        self.0.storage.write(Write::State(vec![flip])).await?;
-        let fresh = AppliedState::open(self.0.storage.clone(), self.0.group, self.0.registry.clone())?;
-        if fresh.meta.progress.position != applied.position {
-            let detail = format!("snapshot ends at {:?}, not {:?}", fresh.meta.progress.position, applied.position);
-            return Err(Error::Corrupt { place: format!("snapshot of group {}", self.0.group.0), detail });
+    /// Applies one entry. Returns no reply if the replica is barred, before or by this entry.
+    fn apply_next(
+        &self,
+        state: &mut AppliedState,
+        committed: CommittedEntry,
+        changed: &mut Vec<EntityKey>,
+    ) -> Result<Option<Bytes>, Error> {
+        let (position, last) = (committed.position, state.meta.progress.position);
+        // APPLY-IS-CONSECUTIVE
+        if last.is_some_and(|last| position.index != last.index + 1 || position.term < last.term) {
+            let place = format!("the log of group {}", self.0.group.0);
+            return Err(Error::Corrupt { place, detail: format!("entry {position:?} follows {last:?}") });
         }
-        let restoring = fresh.restores.under_way();
-        self.0.stopped_count.store(fresh.stopped.len(), Ordering::Release);
-        self.0.hold.set(fresh.hold.stage);
-        *self.0.state.lock() = fresh;
-        self.0.auditor.forget();
-        self.note_restoring(restoring);
-        let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
-        *self.0.checkpoint.lock() = Some(applied);
-        self.0.progress.send_replace(at);
-        delete_generation(&self.0.storage, self.0.group, old).await
+        if self.is_barred() {
+            barring::skip_entry(state, committed);
+            return Ok(None);
+        }
+        match apply_entry(state, committed, changed, &self.0.commits) {
+            Err(error) if is_wrong_row(&error) => {
+                self.bar_until_restart(state, self.generation(), error.to_string());
+                state.meta.progress.position = Some(position);
+                Ok(None)
+            }
+            reply => reply.map(Some),
+        }
     }
 }
 
@@ -491,8 +462,10 @@ impl Machine for ShardMachine {
         let (grew, timers, restoring) = {
             let mut state = self.0.state.lock();
             let (effects, next_timer) = (state.meta.next_effect, state.next_timer_at_ms());
+            let mut scans = self.0.wanted_scans.lock();
             for committed in entries {
-                replies.push(apply_entry(&mut state, committed, &mut changed, &self.0.commits)?);
+                replies.extend(self.apply_next(&mut state, committed, &mut changed)?);
+                self.begin_scans(&mut state, &mut scans);
             }
             if state.has_waiting_rebuilds() {
                 self.0.rebuild_wanted.notify_one();
@@ -520,19 +493,52 @@ impl Machine for ShardMachine {
     }
 
     fn checkpoint(&self) -> BoxFuture<'static, Result<Applied, Error>> {
-        Box::pin(self.clone().write_checkpoint())
+        let machine = self.clone();
+        // A checkpoint that is dropped halfway would lose the changes that it has taken.
+        Box::pin(async move {
+            let written = tokio::spawn(machine.write_checkpoint()).await;
+            written.unwrap_or_else(|error| Err(Error::Poisoned { detail: format!("a checkpoint has ended: {error}") }))
+        })
     }
 
     fn snapshot(&self) -> BoxFuture<'static, Result<Option<Box<dyn SnapshotSource>>, Error>> {
-        Box::pin(self.clone().open_snapshot())
+        Box::pin(self.clone().open_source())
     }
 
     fn receive(&self) -> BoxFuture<'static, Result<Box<dyn SnapshotSink>, Error>> {
-        Box::pin(self.clone().open_sink())
+        Box::pin(self.clone().open_sink(None))
     }
 
     fn install(&self, received: Box<dyn SnapshotSink>, applied: Applied) -> BoxFuture<'static, Result<(), Error>> {
         Box::pin(self.clone().install_received(received, applied))
+    }
+
+    fn checkpointed(&self) -> BoxFuture<'static, Result<Option<Applied>, Error>> {
+        Box::pin(std::future::ready(Ok(self.0.checkpoint.lock().clone())))
+    }
+
+    fn receive_named(&self, transfer: u128) -> BoxFuture<'static, Result<Box<dyn SnapshotSink>, Error>> {
+        Box::pin(self.clone().open_sink(Some(transfer)))
+    }
+
+    fn has_staged(&self) -> Result<bool, Error> {
+        generations::has_rows_from(&*self.0.storage, self.0.group, self.generation() + 1)
+    }
+
+    fn delete_staged(&self) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(self.clone().end_staging())
+    }
+
+    fn is_barred(&self) -> bool {
+        self.standing(|standing| standing.stored.bar.is_some())
+    }
+
+    fn may_send(&self) -> bool {
+        self.standing(|standing| standing.stored.bar.is_none() && !standing.is_disputed())
+    }
+
+    fn refill(&self, received: Box<dyn SnapshotSink>, applied: Applied) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(self.clone().refill_stored(received, applied))
     }
 }
 
@@ -543,11 +549,6 @@ fn apply_entry(
     commits: &Commits,
 ) -> Result<Bytes, Error> {
     let position = committed.position;
-    assert!(
-        state.meta.progress.position.is_none_or(|last| position.index > last.index && position.term >= last.term),
-        "entry {position:?} applied after {:?}",
-        state.meta.progress.position,
-    );
     let entry_hash = match &committed.kind {
         EntryKind::Command(command) => crc32c::crc32c(command),
         EntryKind::Blank | EntryKind::Membership(_) => 0,

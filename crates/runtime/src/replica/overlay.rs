@@ -59,17 +59,21 @@ impl Writer<'_> {
 impl Overlay {
     pub fn open(storage: Arc<dyn Storage>, group: GroupId) -> Result<Self, Error> {
         let generation = read_generation(&*storage, group)?;
-        let prefix = keys::prefix(group, generation);
-        Ok(Self {
+        Ok(Self::at(storage, group, generation))
+    }
+
+    /// The rows of any generation.
+    pub fn at(storage: Arc<dyn Storage>, group: GroupId, generation: u32) -> Self {
+        Self {
             running_hash: RunningHash::default(),
             reads: storage.clone(),
             storage,
             group,
             generation,
-            prefix,
+            prefix: keys::prefix(group, generation),
             dirty: Changes::default(),
             flushing: None,
-        })
+        }
     }
 
     /// A read-only view of the present rows. Later writes and flushes do not change it. Copies the changes in memory,
@@ -98,6 +102,11 @@ impl Overlay {
 
     pub fn storage(&self) -> &Arc<dyn Storage> {
         &self.storage
+    }
+
+    /// The store, or the pin of it.
+    pub fn reads(&self) -> &Arc<dyn StateRead> {
+        &self.reads
     }
 
     pub fn dirty_bytes(&self) -> usize {
@@ -175,13 +184,17 @@ impl Overlay {
 
     /// Takes the changes out for one atomic write. Call [`Overlay::flushed`] before the next call.
     pub fn begin_flush(&mut self) -> Vec<StateChange> {
-        debug_assert!(self.flushing.is_none(), "one flush at a time");
+        assert!(self.flushing.is_none(), "one flush at a time");
         let next = Changes::with_room_of(&self.dirty);
         let changes = Arc::new(std::mem::replace(&mut self.dirty, next));
         self.flushing = Some(changes.clone());
         let mut stored: Vec<StateChange> = changes.shared().map(|(key, change)| (self.full(key), change)).collect();
         self.subtract_first_events(&mut stored);
         stored
+    }
+
+    pub fn is_flushing(&self) -> bool {
+        self.flushing.is_some()
     }
 
     /// Call this when the write of [`Overlay::begin_flush`] is durable. Returns the written changes. Dropping them takes

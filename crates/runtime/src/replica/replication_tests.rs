@@ -3,7 +3,8 @@
 use crate::{
     replica::{Registry, ShardMachine},
     replication::{
-        Group, Options, PeerClient,
+        Applied, CommittedEntry, EntryKind, Group, Machine, Options, PeerClient, Position, SnapshotSink,
+        SnapshotSource,
         log_store::LogStore,
         state_machine::StateMachine,
         types::{Types, to_record},
@@ -112,11 +113,46 @@ async fn a_replica_whose_core_panics_has_stopped_and_does_not_linger() {
     assert!(why.contains("panicked"), "{why}");
 }
 
+/// The suite applies entries with gaps between them, which a shard's machine refuses.
+struct WithoutGaps(ShardMachine);
+
+impl Machine for WithoutGaps {
+    fn applied(&self) -> Applied {
+        self.0.applied()
+    }
+
+    fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Error> {
+        let apply = |entry: CommittedEntry| {
+            let Position { term, index } = entry.position;
+            let gap = self.0.position().map_or(index, |last| last.index + 1)..index;
+            let blanks = gap.map(|index| CommittedEntry { position: Position { term, index }, kind: EntryKind::Blank });
+            Ok(self.0.apply(blanks.chain([entry]).collect())?.pop().unwrap())
+        };
+        entries.into_iter().map(apply).collect()
+    }
+
+    fn checkpoint(&self) -> BoxFuture<'static, Result<Applied, Error>> {
+        self.0.checkpoint()
+    }
+
+    fn snapshot(&self) -> BoxFuture<'static, Result<Option<Box<dyn SnapshotSource>>, Error>> {
+        self.0.snapshot()
+    }
+
+    fn receive(&self) -> BoxFuture<'static, Result<Box<dyn SnapshotSink>, Error>> {
+        self.0.receive()
+    }
+
+    fn install(&self, received: Box<dyn SnapshotSink>, applied: Applied) -> BoxFuture<'static, Result<(), Error>> {
+        self.0.install(received, applied)
+    }
+}
+
 fn parts(storage: Arc<dyn Storage>) -> (LogStore, StateMachine) {
     let group = GroupId(3);
     let log = LogStore::open(group, storage.clone(), CACHE_BYTES, CACHE_BYTES, TaskTracker::new().token()).unwrap();
     let machine = ShardMachine::open(group, storage, Arc::new(Registry::default()), 100).unwrap();
-    (log, StateMachine::new(Arc::new(machine), TaskTracker::new().token()))
+    (log, StateMachine::new(Arc::new(WithoutGaps(machine)), Vec::new()))
 }
 
 struct OnMemory;
@@ -151,10 +187,7 @@ async fn the_log_store_passes_the_conformance_suite_on_sled() {
 
 #[test]
 fn entries_become_records_and_come_back() {
-    use crate::replication::{
-        Position,
-        types::{Command, from_record, log_id},
-    };
+    use crate::replication::types::{Command, from_record, log_id};
     use openraft::{EntryPayload, entry::RaftEntry};
     let id = log_id(Position { term: 3, index: 9 });
     let command = Command(bytes::Bytes::from_static(&[crate::replication::COMMAND_TAG, 7, 7]));

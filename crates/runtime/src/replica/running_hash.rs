@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, VecDeque};
 pub const MARK_EVERY: u64 = 64;
 /// Number of marks kept. A replica that is further behind is compared after it has caught up.
 pub const MARKS_KEPT: usize = 128;
+/// Number of the latest entries that each have a mark in memory. So replicas under load have their latest ones in common.
+const RECENT_KEPT: usize = 64;
 /// Number of bytes that are hashed at once.
 const STEP_BYTES: usize = 16 << 10;
 
@@ -59,20 +61,18 @@ pub enum Compared {
 }
 
 impl StateHash {
-    /// True if the replica has applied nothing yet, not even the entry with index 0.
-    fn is_blank(&self) -> bool {
-        self.now == Mark { index: 0, hash: 0 }
+    /// The hash after each recorded entry. There is none if the replica has applied nothing yet.
+    pub(crate) fn points(&self) -> BTreeMap<u64, u64> {
+        let is_blank = self.now == Mark { index: 0, hash: 0 };
+        self.marks.iter().chain([&self.now]).filter(|_| !is_blank).map(|mark| (mark.index, mark.hash)).collect()
     }
 
     /// Compares the hashes of two replicas at the entries that both have recorded.
     pub fn compare(&self, other: &Self) -> Compared {
-        let points = |hash: &Self| -> BTreeMap<u64, u64> {
-            hash.marks.iter().chain([&hash.now]).map(|mark| (mark.index, mark.hash)).collect()
-        };
-        let (mine, theirs) = (points(self), points(other));
+        let (mine, theirs) = (self.points(), other.points());
         let mut common =
             mine.iter().filter_map(|(index, hash)| Some((*index, *hash == *theirs.get(index)?))).peekable();
-        if self.is_blank() || other.is_blank() || common.peek().is_none() {
+        if common.peek().is_none() {
             return Compared::Incomparable;
         }
         common.find(|(_, same)| !same).map_or(Compared::Same, |(index, _)| Compared::DifferAt(index))
@@ -86,6 +86,7 @@ pub struct RunningHash {
     hasher: Box<blake3::Hasher>,
     /// BLAKE3 is several times as fast with a few large inputs as with many small ones.
     unhashed: Vec<u8>,
+    recent: VecDeque<Mark>,
 }
 
 impl RunningHash {
@@ -128,6 +129,10 @@ impl RunningHash {
         self.saved.hash = *self.hasher.finalize().as_bytes();
         self.hasher.reset();
         self.saved.index = place.index;
+        if self.recent.len() == RECENT_KEPT {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(self.now());
         if place.index.is_multiple_of(MARK_EVERY) {
             self.saved.marks.push_back(self.now());
             if self.saved.marks.len() > MARKS_KEPT {
@@ -138,6 +143,13 @@ impl RunningHash {
 
     pub fn shown(&self) -> StateHash {
         StateHash { now: self.now(), marks: self.saved.marks.iter().copied().collect() }
+    }
+
+    /// Like [`RunningHash::shown`], with a mark for each of the latest entries.
+    pub fn with_recent(&self) -> StateHash {
+        let recent_from = self.recent.front().map_or(u64::MAX, |mark| mark.index);
+        let older = self.saved.marks.iter().filter(|mark| mark.index < recent_from);
+        StateHash { now: self.now(), marks: older.chain(&self.recent).copied().collect() }
     }
 
     /// Makes the hash differ from that of every other replica.

@@ -1,30 +1,50 @@
 //! Snapshots: the rows of one generation, read and staged in bounded chunks.
 
 use super::{
-    ShardMachine,
-    checkpoint_lock::ReadGuard,
+    applied::{Meta, decode},
+    generations::Staged,
     keys,
-    overlay::{first_event::whole_row, read_generation},
+    overlay::Overlay,
+    scan::{Pairs, RowHasher, Scan},
 };
-use crate::replication::{Applied, SnapshotSink, SnapshotSource};
+use crate::replication::{Applied, RowSum, SnapshotSink, SnapshotSource};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_entity::{GroupId, wire};
+use quorate_entity::{GroupId, NodeId, wire};
 use quorate_storage::{Error, StateChange, Storage, Write};
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc};
 
-/// Number of rows read from the store at once.
-const SCAN_STEP: usize = 256;
-
-type Pairs = Vec<(Vec<u8>, Bytes)>;
-
-/// Reads the last checkpoint, and prevents the next one from being written meanwhile.
+/// Reads a pinned checkpoint.
 pub struct Source {
-    pub storage: Arc<dyn Storage>,
-    pub prefix: Vec<u8>,
-    pub applied: Applied,
-    pub next: Vec<u8>,
-    pub _guard: ReadGuard,
+    rows: Overlay,
+    applied: Applied,
+    scan: Scan,
+    /// The rows that were read and did not fit into the last chunk.
+    ahead: VecDeque<(Vec<u8>, Bytes)>,
+    sent: RowHasher,
+}
+
+/// Stores a received snapshot under its own generation.
+pub struct Sink {
+    storage: Arc<dyn Storage>,
+    group: GroupId,
+    pub staged: Staged,
+    /// `None` if an earlier process has received some of the rows.
+    received: Option<RowHasher>,
+    pub verified: Option<Verified>,
+}
+
+/// The staged rows are those of the sender.
+#[derive(Debug, Clone, Copy)]
+pub struct Verified {
+    pub sum: RowSum,
+    pub origin: Option<NodeId>,
+}
+
+impl Source {
+    pub fn new(rows: Overlay, applied: Applied) -> Self {
+        Self { rows, applied, scan: Scan::from(&[]), ahead: VecDeque::new(), sent: RowHasher::default() }
+    }
 }
 
 impl SnapshotSource for Source {
@@ -33,18 +53,18 @@ impl SnapshotSource for Source {
     }
 
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Bytes>, Error> {
-        let mut chunk: Pairs = Vec::new();
-        let mut bytes = 0;
-        let start = [self.prefix.as_slice(), &self.next].concat();
-        for (key, value) in self.storage.scan(&start, &end_of(&self.prefix), SCAN_STEP)? {
-            let value = whole_row(&*self.storage, &self.prefix, &key[self.prefix.len()..], value)?;
+        let (mut chunk, mut bytes) = (Pairs::new(), 0);
+        loop {
+            if self.ahead.is_empty() {
+                self.ahead = self.scan.step(|start, limit| self.rows.scan(start, keys::END, limit))?.into();
+            }
+            let Some((key, value)) = self.ahead.front() else { break };
             bytes += key.len() + value.len();
             if bytes > bytes_max && !chunk.is_empty() {
                 break;
             }
-            let key = key[self.prefix.len()..].to_vec();
-            self.next = [key.as_slice(), &[0]].concat();
-            chunk.push((key, value));
+            self.sent.add(key, value);
+            chunk.extend(self.ahead.pop_front());
         }
         if chunk.is_empty() {
             return Ok(None);
@@ -53,80 +73,86 @@ impl SnapshotSource for Source {
         let encoded = encoded.map_err(|e| Error::Corrupt { place: "snapshot".into(), detail: e.to_string() })?;
         Ok(Some(encoded.into()))
     }
+
+    fn sum(&self) -> Option<RowSum> {
+        Some(self.sent.sum())
+    }
 }
 
-/// Stores a received snapshot under its own generation.
-pub struct Sink {
-    pub storage: Arc<dyn Storage>,
-    pub prefix: Vec<u8>,
-    pub generation: u32,
+impl Sink {
+    pub fn new(storage: Arc<dyn Storage>, group: GroupId, staged: Staged) -> Self {
+        Self { storage, group, staged, received: (staged.chunks == 0).then(RowHasher::default), verified: None }
+    }
+
+    async fn store(&mut self, chunk: Bytes) -> Result<(), Error> {
+        let pairs: Pairs = wire::decode("snapshot chunk", &chunk).map_err(|e| self.unusable(e.to_string()))?;
+        let prefix = keys::prefix(self.group, self.staged.generation);
+        let mut changes: Vec<StateChange> = Vec::with_capacity(pairs.len() + 1);
+        for (key, value) in pairs {
+            if let Some(received) = &mut self.received {
+                received.add(&key, &value);
+            }
+            changes.push(([prefix.as_slice(), &key].concat(), Some(value)));
+        }
+        (self.staged.chunks, self.verified) = (self.staged.chunks + 1, None);
+        changes.push(self.staged.change(self.group)?);
+        self.storage.write(Write::State(changes)).await
+    }
+
+    /// SNAPSHOT-IS-WHOLE: reads the staged rows back from the store.
+    async fn check(&mut self, applied: &Applied, sent: Option<RowSum>, origin: Option<NodeId>) -> Result<(), Error> {
+        let stored = stored_sum(&*self.storage, self.group, self.staged.generation).await?;
+        let expected = sent.or(self.received.as_ref().map(RowHasher::sum));
+        if Some(stored) != expected {
+            return Err(self.unusable(format!("its stored rows are {stored:?}, not {expected:?}")));
+        }
+        let meta = self.storage.get(&[&keys::prefix(self.group, self.staged.generation), keys::META].concat())?;
+        let end = meta.map(|meta| decode::<Meta>(&meta)).transpose()?.and_then(|meta| meta.progress.position);
+        if end != applied.position {
+            return Err(self.unusable(format!("it ends at {end:?}, not {:?}", applied.position)));
+        }
+        self.verified = Some(Verified { sum: stored, origin });
+        Ok(())
+    }
+
+    pub fn unusable(&self, detail: String) -> Error {
+        Error::Corrupt { place: format!("the received snapshot of group {}", self.group.0), detail }
+    }
 }
 
 impl SnapshotSink for Sink {
     fn put(&mut self, chunk: Bytes) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move {
-            let pairs: Pairs = wire::decode("snapshot chunk", &chunk)
-                .map_err(|e| Error::Corrupt { place: "received snapshot".into(), detail: e.to_string() })?;
-            let staged = |(key, value): (Vec<u8>, Bytes)| ([self.prefix.as_slice(), &key].concat(), Some(value));
-            let changes: Vec<StateChange> = pairs.into_iter().map(staged).collect();
-            self.storage.write(Write::State(changes)).await
-        })
+        Box::pin(self.store(chunk))
     }
 
     fn into_any(self: Box<Self>) -> Box<dyn std::any::Any + Send> {
         self
     }
-}
 
-/// Deletes all rows of one generation, in steps.
-pub async fn delete_generation(storage: &Arc<dyn Storage>, group: GroupId, generation: u32) -> Result<(), Error> {
-    let prefix = keys::prefix(group, generation);
-    let end = end_of(&prefix);
-    delete_rows(storage, prefix, &end).await
-}
+    fn chunks(&self) -> u32 {
+        self.staged.chunks
+    }
 
-/// Deletes the rows of all generations before this one.
-pub async fn delete_generations_before(
-    storage: &Arc<dyn Storage>,
-    group: GroupId,
-    generation: u32,
-) -> Result<(), Error> {
-    delete_rows(storage, keys::prefix(group, 0), &keys::prefix(group, generation)).await
-}
-
-/// The generation that a replica reads. `machine` is `None` if the replica is closed.
-pub fn generation_in_use(storage: &dyn Storage, group: GroupId, machine: Option<&ShardMachine>) -> Result<u32, Error> {
-    match machine {
-        Some(machine) => Ok(machine.look(|state| state.overlay.generation())),
-        None => read_generation(storage, group),
+    fn verify<'a>(
+        &'a mut self,
+        applied: &'a Applied,
+        sent: Option<RowSum>,
+        origin: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(self.check(applied, sent, origin))
     }
 }
 
-/// True if a closed replica has state, or a part of a snapshot.
-pub fn has_rows(storage: &dyn Storage, group: GroupId) -> Result<bool, Error> {
-    let generation = read_generation(storage, group)?;
-    Ok(!storage.scan(&keys::prefix(group, generation), &keys::prefix(group, generation + 2), 1)?.is_empty())
-}
-
-/// Moves a closed replica to an empty generation, in one write. The next one may have a part of a snapshot.
-pub async fn abandon_rows(storage: &Arc<dyn Storage>, group: GroupId) -> Result<(), Error> {
-    let empty = read_generation(&**storage, group)? + 2;
-    storage.write(Write::State(vec![(keys::generation(group), Some(empty.to_be_bytes().to_vec().into()))])).await
-}
-
-async fn delete_rows(storage: &Arc<dyn Storage>, mut start: Vec<u8>, end: &[u8]) -> Result<(), Error> {
+/// The sum over the rows of a generation, as they are stored.
+pub async fn stored_sum(storage: &dyn Storage, group: GroupId, generation: u32) -> Result<RowSum, Error> {
+    let (prefix, end) = (keys::prefix(group, generation), keys::prefix(group, generation + 1));
+    let (mut scan, mut hasher) = (Scan::from(&prefix), RowHasher::default());
     loop {
-        let pairs = storage.scan(&start, end, SCAN_STEP)?;
-        let Some((last, _)) = pairs.last() else { return Ok(()) };
-        start.clone_from(last);
-        let deletions = pairs.into_iter().map(|(key, _)| (key, None)).collect();
-        storage.write(Write::State(deletions)).await?;
+        let rows = scan.step(|start, limit| storage.scan(start, &end, limit))?;
+        if rows.is_empty() {
+            return Ok(hasher.sum());
+        }
+        rows.iter().for_each(|(key, value)| hasher.add(&key[prefix.len()..], value));
+        quorate_net::yielding::yield_now().await;
     }
-}
-
-/// The first key after all keys with this prefix. Prefixes end with a generation, which is far from its maximum.
-fn end_of(prefix: &[u8]) -> Vec<u8> {
-    let mut end = prefix.to_vec();
-    end.push(0xff);
-    end
 }

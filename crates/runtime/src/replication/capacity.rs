@@ -63,6 +63,11 @@ impl Replicas {
         self.0.space.is_read_only()
     }
 
+    /// True if this node will soon refuse writes.
+    pub fn is_low_here(&self) -> bool {
+        self.0.space.is_low()
+    }
+
     /// Records a follower's report about its disk.
     pub fn heard(&self, follower: NodeId, is_full: bool) {
         if self.0.group == GroupId::CATALOG || self.is_full(follower) == is_full {

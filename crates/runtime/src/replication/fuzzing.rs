@@ -5,8 +5,9 @@
 
 use super::{
     Position, RpcKind,
-    network::{SnapshotChunk, SnapshotEnd, Transfer},
+    network::Transfer,
     parse_raft,
+    transfer::{self, Place, Request, SnapshotChunk, SnapshotEnd, TransferId, decompress, parse_transfer},
     types::{Entry, Types, decode, encode, from_record, log_id, to_record},
 };
 use bytes::Bytes;
@@ -27,6 +28,9 @@ pub fn raft(bytes: &[u8]) {
         return entry(bytes);
     }
     keeps::<super::heartbeats::Heartbeat>(bytes);
+    if let Some((_, body)) = parse_transfer(&Bytes::copy_from_slice(bytes)) {
+        return keeps::<Request>(&body);
+    }
     let Ok((_, kind, body)) = parse_raft(Bytes::copy_from_slice(bytes)) else { return };
     match kind {
         RpcKind::Append => keeps::<AppendEntriesRequest<Types>>(&body),
@@ -35,7 +39,7 @@ pub fn raft(bytes: &[u8]) {
         RpcKind::SnapshotChunk => keeps::<SnapshotChunk>(&body),
         RpcKind::CompressedChunk => {
             keeps::<SnapshotChunk>(&body);
-            let _ = decode::<SnapshotChunk>(&body).and_then(SnapshotChunk::decompress);
+            let _ = decode::<SnapshotChunk>(&body).and_then(|chunk| decompress(&chunk.bytes));
         }
         RpcKind::SnapshotEnd => keeps::<SnapshotEnd>(&body),
         RpcKind::Confirm => keeps::<u64>(&body),
@@ -87,6 +91,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
         [&[1, 0, 1, kind as u8][..], &body.expect("in memory")].concat()
     };
     let mut seeds: Vec<Vec<u8>> = bodies.into_iter().map(request).collect();
+    let (transfer, at) = (TransferId { term: 3, number: 1 }, Place { chunk: 2, offset: 5 });
+    let piece = Request::Piece { transfer, at, bytes: chunk.bytes, is_last: true };
+    seeds.push([&[1, 0, 1, transfer::KIND][..], &encode(&piece).expect("in memory")].concat());
     let membership = EntryPayload::Membership(openraft::Membership::new_with_defaults(vec![[1, 2, 3].into()], []));
     let entry = Entry::new(log_id(Position { term: 3, index: 9 }), membership);
     seeds.push([&[0][..], &to_record(&entry).expect("in memory").payload].concat());

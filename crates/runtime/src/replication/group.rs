@@ -5,14 +5,15 @@ use super::{
     capacity::{Capacity, Replicas},
     emptied,
     log_store::{LogStore, VotedTerm},
-    machine::{Machine, Position, SnapshotSink},
-    network::{Appended, Factory, PeerClient, RpcKind, SnapshotChunk, SnapshotEnd, Transfer, check_commit},
+    machine::{Machine, Position},
+    network::{Appended, Factory, PeerClient, RpcKind, Transfer, check_append},
     pacing::Pacing,
     quiet::Quiet,
     read_barrier::{LeaderCheck, ReadBarrier},
     rest::Rest,
     state_machine::StateMachine,
-    types::{Command, SnapshotData, Types, decode, encode, position},
+    transfer::{Incoming, Outgoing, SnapshotChunk, decompress},
+    types::{Command, Types, decode, encode, position},
 };
 use crate::{
     catalog::LogEnd,
@@ -21,25 +22,19 @@ use crate::{
 use bytes::Bytes;
 use openraft::{
     Config, Instant as _, Raft, ServerState, SnapshotPolicy,
-    alias::SnapshotOf,
     async_runtime::watch::WatchReceiver,
     errors::{ClientWriteError, InitializeError, RaftError},
     impls::OneshotResponder,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest},
+    raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
 };
 use quorate_entity::{GroupId, NodeId};
 use quorate_storage::Storage;
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
-use tokio_util::task::task_tracker::TaskTrackerToken;
+use tokio_util::{
+    sync::CancellationToken,
+    task::{TaskTracker, task_tracker::TaskTrackerToken},
+};
 
 pub(super) type RaftOf = Raft<Types, StateMachine>;
 
@@ -53,7 +48,7 @@ pub struct Group {
     pub(super) raft: RaftOf,
     /// For the calls of `raft` that log.
     pub(super) quiet: Quiet,
-    machine: Arc<dyn Machine>,
+    pub(super) machine: Arc<dyn Machine>,
     pub(super) replicas: Replicas,
     pub(super) pacing: Pacing,
     pub(super) rest: Rest,
@@ -63,21 +58,17 @@ pub struct Group {
     pub(super) voted_term: VotedTerm,
     leader_check: Arc<LeaderCheck>,
     read_barrier: ReadBarrier,
-    /// The snapshot in transfer, if any. A new transfer replaces an old one.
-    incoming: tokio::sync::Mutex<Option<Incoming>>,
-    /// True from the last chunk of a snapshot until it is installed. Set under the lock of `incoming`.
-    is_installing: AtomicBool,
+    pub(super) network: Factory,
+    pub(super) incoming: Incoming,
+    /// Number of entries that the log keeps behind a checkpoint.
+    pub(super) entries_kept: u64,
+    /// Tracks everything that may change the machine's stored state.
+    tasks: TaskTracker,
+    stop: CancellationToken,
     /// The end of the log before a purge emptied this replica.
     pub(super) former_log_end: Option<Position>,
     /// Locked for reading by each peer request while it is answered. False once the replica stops.
     takes_requests: tokio::sync::RwLock<bool>,
-}
-
-struct Incoming {
-    transfer: u64,
-    next: u32,
-    sink: Box<dyn SnapshotSink>,
-    heard_at: Instant,
 }
 
 /// The leader of a group, as far as this node knows.
@@ -182,19 +173,23 @@ impl Group {
             replicas: replicas.clone(),
             pacing: pacing.clone(),
             rest: rest.clone(),
+            outgoing: Outgoing::default(),
             appended: log.appended(),
             rpc_timeout: options.election_max.max(Duration::from_millis(500)),
             snapshot_chunk: bytes(options.snapshot_chunk),
             snapshot_timeout: options.snapshot_timeout,
         };
         let config = Arc::new(Config { enable_elect: former_log_end.is_none(), ..config(id, options)? });
-        let raft = Raft::new(me.0, config, factory.clone(), log, StateMachine::new(machine.clone(), alive))
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let state_machine = StateMachine::new(machine.clone(), vec![alive, tasks.token()]);
+        let raft = Raft::new(me.0, config, factory.clone(), log, state_machine)
             .await
             .map_err(|e| format!("group {}: {e}", id.0))?;
         replicas.follow(raft.metrics());
         let leadership = follow_leadership(&raft, me);
         let leader_leases = options.leader_leases;
-        let leader_check = Arc::new(LeaderCheck { raft: raft.clone(), network: factory, leader_leases });
+        let leader_check = Arc::new(LeaderCheck { raft: raft.clone(), network: factory.clone(), leader_leases });
+        let incoming = Incoming::new((id, me), raft.clone(), machine.clone(), tasks.clone(), stop.clone());
         let read_barrier = ReadBarrier::start(leader_check.clone());
         let group = Self {
             id,
@@ -210,8 +205,11 @@ impl Group {
             replicas,
             pacing,
             rest,
-            incoming: tokio::sync::Mutex::new(None),
-            is_installing: AtomicBool::new(false),
+            network: factory,
+            incoming,
+            entries_kept: options.entries_kept,
+            tasks,
+            stop,
             former_log_end,
             takes_requests: tokio::sync::RwLock::new(true),
         };
@@ -332,34 +330,10 @@ impl Group {
         self.leader_check.ask_quorum().await
     }
 
-    /// Makes the applied state durable, so that Raft can drop the log before it.
-    pub async fn checkpoint(&self) -> Result<(), String> {
-        self.raft.trigger().snapshot().await.map_err(|e| e.to_string())
-    }
-
-    /// True if the last checkpoint covers the applied part of the log up to `upto`, and has the applied term.
-    ///
-    /// A leader postpones a purge while it sends those entries. If it steps down meanwhile, openraft resumes the purge
-    /// only after a newer checkpoint. The next leader's first entry makes one possible, also in an idle group.
-    pub fn is_checkpointed(&self, upto: u64) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let ids = [metrics.snapshot, metrics.last_applied];
-        let [checkpoint, applied] = ids.map(|id| id.map(|id| id.index()));
-        let [checkpoint_term, applied_term] = ids.map(|id| id.map(|id| position(&id).term));
-        checkpoint >= applied.min(Some(upto)) && checkpoint_term >= applied_term
-    }
-
-    /// Drops the log up to `upto`, as far as the last checkpoint covers it. Replicas that lack some of these entries
-    /// then get a snapshot.
-    pub async fn purge(&self, upto: u64) -> Result<(), String> {
-        self.raft.trigger().purge_log(upto).await.map_err(|e| e.to_string())
-    }
-
     /// Starts an election without waiting for the timeout. The pre-vote makes this harmless while the other replicas
     /// still hear from a leader.
     pub async fn elect(&self) {
-        if self.rest.follows(self.voted_term.get(), Duration::ZERO) || !self.is_refilled() {
+        if self.rest.follows(self.voted_term.get(), Duration::ZERO) || !self.is_refilled() || self.machine.is_barred() {
             return;
         }
         if let Err(error) = self.raft.trigger().elect(true).await {
@@ -380,13 +354,26 @@ impl Group {
 
     /// Answers the requests of peers that have come, refuses later ones, and stops.
     pub async fn shutdown(&self) {
-        // Answers the peer requests that have arrived, refuses later ones, and stops.
         if let Ok(mut takes_requests) = tokio::time::timeout(LAST_ANSWERS_TIMEOUT, self.takes_requests.write()).await {
             *takes_requests = false;
         }
+        self.stop.cancel();
         if let Err(error) = self.quiet.run(self.raft.shutdown()).await {
             tracing::warn!(group = self.id.0, %error, "a raft task ended badly");
         }
+    }
+
+    /// Waits until no installation and no checkpoint of a stopped replica runs any more. Only then may the replica be
+    /// opened again, or its rows be deleted.
+    pub(crate) async fn released(&self) {
+        self.tasks.close();
+        self.tasks.wait().await;
+    }
+
+    /// Answers a request of a snapshot's transfer: see [`super::transfer::parse_transfer`].
+    pub(crate) async fn handle_transfer(&self, body: Bytes) -> Result<Bytes, String> {
+        let reply = self.incoming.answer(decode(&body).map_err(|e| e.to_string())?).await;
+        encode(&reply).map(Bytes::from).map_err(|e| e.to_string())
     }
 
     /// Answers a Raft request of a peer.
@@ -402,7 +389,8 @@ impl Group {
         match kind {
             RpcKind::Append => {
                 let request: AppendEntriesRequest<Types> = decode(&body)?;
-                check_commit(&request)?;
+                check_append(&request)?;
+                let _admitted = self.incoming.admit_append()?;
                 let (term, arrived) = (request.vote.leader_id.term, Instant::now());
                 let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
@@ -429,63 +417,19 @@ impl Group {
                 answer.map_err(io::Error::other)?;
                 encode(&())
             }
-            RpcKind::SnapshotChunk => encode(&self.take_chunk(decode(&body)?).await?),
+            RpcKind::SnapshotChunk => encode(&self.incoming.take_old_chunk(decode(&body)?).await?),
             RpcKind::CompressedChunk => {
                 let chunk: SnapshotChunk = decode(&body)?;
-                encode(&self.take_chunk(chunk.decompress()?).await?)
+                encode(
+                    &self.incoming.take_old_chunk(SnapshotChunk { bytes: decompress(&chunk.bytes)?, ..chunk }).await?,
+                )
             }
-            RpcKind::SnapshotEnd => encode(&self.install(decode(&body)?).await?.vote),
+            RpcKind::SnapshotEnd => encode(&self.incoming.take_old_end(decode(&body)?).await?),
             RpcKind::Confirm => {
                 let term: u64 = decode(&body)?;
                 encode(&(self.voted_term.get() <= term))
             }
         }
-    }
-
-    async fn take_chunk(&self, chunk: SnapshotChunk) -> io::Result<()> {
-        let mut incoming = self.incoming.lock().await;
-        if chunk.sequence == 0 {
-            let sink = self.machine.receive().await.map_err(io::Error::other)?;
-            *incoming = Some(Incoming { transfer: chunk.transfer, next: 0, sink, heard_at: Instant::now() });
-        }
-        let current = incoming.as_mut().filter(|i| i.transfer == chunk.transfer && i.next == chunk.sequence);
-        let current = current.ok_or_else(|| io::Error::other("a chunk of another transfer, or out of order"))?;
-        probe::pause(Point::StoresChunk, self.me).await;
-        current.sink.put(chunk.bytes).await.map_err(io::Error::other)?;
-        current.next += 1;
-        current.heard_at = Instant::now();
-        Ok(())
-    }
-
-    async fn install(&self, end: SnapshotEnd) -> io::Result<SnapshotResponse<Types>> {
-        let incoming = {
-            let mut slot = self.incoming.lock().await;
-            let incoming = slot.take().filter(|i| i.transfer == end.transfer && i.next == end.chunks);
-            let incoming = incoming.ok_or_else(|| io::Error::other("an incomplete snapshot"))?;
-            self.is_installing.store(true, Ordering::SeqCst);
-            incoming
-        };
-        let meta =
-            openraft::alias::SnapshotMetaOf::<Types> { last_log_id: end.last_log_id, last_membership: end.membership };
-        let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Staged(incoming.sink) };
-        tracing::info!(group = self.id.0, chunks = end.chunks, "installing a snapshot");
-        metrics::counter!("quorate_snapshots_installed_total").increment(1);
-        probe::pause(Point::InstallsSnapshot, self.me).await;
-        let installed = self.quiet.run(self.raft.install_full_snapshot(end.vote, snapshot)).await;
-        self.is_installing.store(false, Ordering::SeqCst);
-        installed.map_err(io::Error::other)
-    }
-
-    /// Deletes the rows of a snapshot whose last chunk came `silence` ago or earlier. Returns `false` if a transfer is in
-    /// progress.
-    pub(crate) async fn delete_broken_transfer(&self, silence: Duration) -> Result<bool, quorate_storage::Error> {
-        let mut incoming = self.incoming.lock().await;
-        incoming.take_if(|incoming| incoming.heard_at.elapsed() >= silence);
-        if incoming.is_some() || self.is_installing.load(Ordering::SeqCst) {
-            return Ok(false);
-        }
-        // Every transfer begins with that deletion.
-        self.machine.receive().await.map(|_| true)
     }
 
     /// The id of this node.
@@ -503,7 +447,8 @@ fn config(id: GroupId, options: &Options) -> Result<Config, String> {
         election_timeout_max: millis(options.election_max),
         // The shard decides when to checkpoint: it knows how much memory that would free.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: options.entries_kept,
+        // `Group::trim_log` decides, because it knows which entries the receivers of snapshots need.
+        max_in_snapshot_log_to_keep: u64::MAX,
         install_snapshot_timeout: millis(options.snapshot_timeout),
         max_payload_entries: 256,
         // A replica asks before it raises its term, so a broken link can start an election without harm.

@@ -1,6 +1,9 @@
 //! Openraft's log in the shared journal. Recent entries are in memory; older ones are read from the journal.
 
-use super::types::{Entry, LogId, Types, decode, encode, from_record, position, to_record};
+use super::{
+    Position,
+    types::{Entry, LogId, Types, decode, encode, from_record, position, to_record},
+};
 use crate::{
     catalog::LogEnd,
     probe::{self, Point},
@@ -190,20 +193,24 @@ impl RaftLogReader<Types> for LogStore {
         Ok(self.0.log.lock().vote)
     }
 
-    /// As many entries as fit into one append request, and at least one.
+    /// As many entries as fit into one append request, and at least one. They begin at `start` and have no gap: openraft
+    /// before 0.10.2 can purge them under a former leader's reader, and would send whatever is left.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         const STEP: u64 = 32;
         probe::pause(Point::ReadsLog, None).await;
         let (mut entries, mut bytes, mut next) = (Vec::new(), 0, start);
         while next < end {
             let read = self.read(next, end.min(next + STEP))?;
-            next += STEP;
+            if read.first().is_none_or(|first| first.index() != next) {
+                break;
+            }
             for entry in read {
                 bytes += weight(&entry);
-                if bytes > self.0.append_bytes_max && !entries.is_empty() {
+                if entry.index() != next || bytes > self.0.append_bytes_max && !entries.is_empty() {
                     return Ok(entries);
                 }
                 entries.push(entry);
+                next += 1;
             }
         }
         Ok(entries)
@@ -299,6 +306,13 @@ pub fn log_end(storage: &dyn Storage, group: GroupId) -> io::Result<LogEnd> {
     let found = storage.group(group);
     let vote: Option<VoteOf<Types>> = found.vote.as_deref().map(decode).transpose()?;
     Ok(LogEnd { group, term: vote.map_or(0, |vote| vote.leader_id.term), last: found.entries.end.saturating_sub(1) })
+}
+
+/// The last entry that a replica's log has dropped. The replica need not be open.
+pub(crate) fn purged_position(storage: &dyn Storage, group: GroupId) -> Result<Option<Position>, storage::Error> {
+    let mark = storage.group(group).purged.map(|(_, mark)| decode::<LogId>(&mark)).transpose();
+    let place = format!("the purge mark of group {}", group.0);
+    Ok(mark.map_err(|error| storage::Error::Corrupt { place, detail: error.to_string() })?.as_ref().map(position))
 }
 
 /// Approximate memory of an entry, in bytes.

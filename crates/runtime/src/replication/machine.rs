@@ -1,7 +1,11 @@
 //! The interface of a replicated state machine. It hides openraft.
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::{
+    FutureExt,
+    future::{BoxFuture, ready},
+};
+use quorate_entity::NodeId;
 use quorate_storage as storage;
 
 /// A position in a group's log.
@@ -42,6 +46,16 @@ pub enum EntryKind {
     Membership(Vec<u8>),
 }
 
+/// The number and the checksum of some rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct RowSum {
+    /// The number of rows.
+    pub rows: u64,
+    /// The first 64 bits of a hash over their keys and values, in the order of the keys.
+    pub checksum: u64,
+}
+
 /// The state that a group replicates.
 ///
 /// DETERMINISTIC-APPLY: the result of `apply` depends only on the entries and on what was applied before.
@@ -49,18 +63,18 @@ pub trait Machine: Send + Sync + 'static {
     /// The last applied position, with the voters at that position.
     fn applied(&self) -> Applied;
 
-    /// Applies entries in log order. Returns a reply for each entry, for its proposer on this node. An error is
-    /// final: the group stops on this node.
+    /// Applies entries in log order. Returns a reply for each entry, for its proposer on this node. The outcome of an
+    /// entry without a reply is unknown. An error is final: the group stops on this node.
     fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, storage::Error>;
 
     /// Makes everything applied so far durable. The log before it may then be dropped.
     fn checkpoint(&self) -> BoxFuture<'static, Result<Applied, storage::Error>>;
 
-    /// A reader of the last checkpoint. The checkpoint does not change while the reader exists. `None` before the
-    /// first checkpoint.
+    /// A reader of the last checkpoint. Later checkpoints neither change it nor wait for it. `None` before the first
+    /// checkpoint.
     fn snapshot(&self) -> BoxFuture<'static, Result<Option<Box<dyn SnapshotSource>>, storage::Error>>;
 
-    /// Starts to receive another replica's snapshot. The present state stays in use.
+    /// Starts to receive another replica's snapshot, and ends any earlier transfer. The present state stays in use.
     fn receive(&self) -> BoxFuture<'static, Result<Box<dyn SnapshotSink>, storage::Error>>;
 
     /// Atomically replaces the present state by the received one.
@@ -69,6 +83,46 @@ pub trait Machine: Send + Sync + 'static {
         received: Box<dyn SnapshotSink>,
         applied: Applied,
     ) -> BoxFuture<'static, Result<(), storage::Error>>;
+
+    /// The position of the last checkpoint; `None` before the first one.
+    fn checkpointed(&self) -> BoxFuture<'static, Result<Option<Applied>, storage::Error>> {
+        self.snapshot().map(|source| Ok(source?.map(|source| source.applied()))).boxed()
+    }
+
+    /// Like [`Machine::receive`], but continues the transfer with this name if a part of it is stored.
+    fn receive_named(&self, _transfer: u128) -> BoxFuture<'static, Result<Box<dyn SnapshotSink>, storage::Error>> {
+        self.receive()
+    }
+
+    /// True if rows are stored that were received and not installed.
+    fn has_staged(&self) -> Result<bool, storage::Error> {
+        Ok(true)
+    }
+
+    /// Ends the transfer, and deletes those rows.
+    fn delete_staged(&self) -> BoxFuture<'static, Result<(), storage::Error>> {
+        self.receive().map(|sink| sink.map(drop)).boxed()
+    }
+
+    /// True if the state is known to be wrong. Only a snapshot ends that.
+    fn is_barred(&self) -> bool {
+        false
+    }
+
+    /// False if the state is wrong or in doubt, so that no other replica may get it.
+    fn may_send(&self) -> bool {
+        true
+    }
+
+    /// Like [`Machine::install`], for a barred machine that is past the snapshot. It replaces only the stored state, so the
+    /// group must be opened again.
+    fn refill(
+        &self,
+        _received: Box<dyn SnapshotSink>,
+        _applied: Applied,
+    ) -> BoxFuture<'static, Result<(), storage::Error>> {
+        ready(Err(storage::Error::Refused { detail: "this machine is never barred".into() })).boxed()
+    }
 }
 
 /// Reads a snapshot in chunks of bounded size.
@@ -77,6 +131,10 @@ pub trait SnapshotSource: Send + 'static {
     fn applied(&self) -> Applied;
     /// The next chunk of about `bytes_max`, or `None` at the end.
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Bytes>, storage::Error>;
+    /// The sum over the rows of all chunks so far.
+    fn sum(&self) -> Option<RowSum> {
+        None
+    }
 }
 
 /// Receives a snapshot in chunks.
@@ -85,4 +143,18 @@ pub trait SnapshotSink: Send + 'static {
     fn put(&mut self, chunk: Bytes) -> BoxFuture<'_, Result<(), storage::Error>>;
     /// Lets the machine that created this sink downcast it to its own type.
     fn into_any(self: Box<Self>) -> Box<dyn std::any::Any + Send>;
+    /// The number of chunks that are stored.
+    fn chunks(&self) -> u32 {
+        0
+    }
+    /// Checks that the stored rows end at `applied` and have the sender's sum, or without one the sum of what was
+    /// received. `origin` is the sender.
+    fn verify<'a>(
+        &'a mut self,
+        _applied: &'a Applied,
+        _sent: Option<RowSum>,
+        _origin: Option<NodeId>,
+    ) -> BoxFuture<'a, Result<(), storage::Error>> {
+        ready(Ok(())).boxed()
+    }
 }

@@ -12,6 +12,7 @@
 //! ```
 
 pub(crate) mod capacity;
+mod compaction;
 pub(crate) mod emptied;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
@@ -27,14 +28,16 @@ pub(crate) mod read_barrier;
 pub(crate) mod replicas;
 mod rest;
 pub(crate) mod state_machine;
+mod step_size;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transfer;
 pub(crate) mod types;
 
 pub use capacity::Capacity;
 pub use group::{Group, Lag, Leadership, ProposeError, Proposed, ReadError};
 pub use log_store::log_end;
-pub use machine::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink, SnapshotSource};
+pub use machine::{Applied, CommittedEntry, EntryKind, Machine, Position, RowSum, SnapshotSink, SnapshotSource};
 pub use network::{PeerClient, RpcKind, Service, parse_raft};
 pub use options::Options;
 pub use replicas::tidy_closed;

@@ -2,17 +2,18 @@
 
 use super::{
     capacity::Replicas,
-    machine::SnapshotSource,
+    log_store::weight,
     pacing::Pacing,
     rest::Rest,
-    types::{LogId, Membership, SnapshotData, Types, decode, encode, position},
+    transfer::Outgoing,
+    types::{LogId, SnapshotData, Types, decode, encode, position},
 };
-use crate::probe::{self, Point};
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
-    AnyError, OptionalSend,
+    AnyError, LogIdOptionExt, OptionalSend,
     alias::{SnapshotOf, VoteOf},
+    entry::RaftEntry,
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{Backoff, RPCOption, RaftNetworkFactory, stream_append_sequential, v2::RaftNetworkV2},
     raft::{
@@ -23,17 +24,13 @@ use openraft::{
 use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Error, Transport, is_up};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{
-    io::{self, Read as _},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// Pause between attempts to replicate to a follower without disk space.
 const FULL_BACKOFF: Duration = Duration::from_secs(1);
-/// Largest chunk of a snapshot after decompression, in bytes. A chunk may consist of one large pair.
-const CHUNK_BYTES_MAX: u64 = 64 << 20;
+/// An append gets a millisecond more for this many bytes, so that a follower behind a slow link can catch up.
+const BYTES_PER_MS_MIN: usize = 32;
 /// Length of the header of every request between nodes: cluster id and service.
 pub(crate) const HEADER_BYTES: usize = 17;
 
@@ -175,24 +172,6 @@ pub(super) struct Appended {
     pub is_full: bool,
 }
 
-/// One chunk of a snapshot. The chunks of a transfer are sent in order, from 0.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SnapshotChunk {
-    pub transfer: u64,
-    pub sequence: u32,
-    pub bytes: Bytes,
-}
-
-/// All chunks are sent; the receiver installs the snapshot.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SnapshotEnd {
-    pub transfer: u64,
-    pub chunks: u32,
-    pub vote: VoteOf<Types>,
-    pub last_log_id: Option<LogId>,
-    pub membership: Membership,
-}
-
 /// `TransferLeaderRequest` has no public fields to serialize.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Transfer {
@@ -218,6 +197,7 @@ pub(super) struct Factory {
     pub replicas: Replicas,
     pub pacing: Pacing,
     pub rest: Rest,
+    pub outgoing: Outgoing,
     /// Changes with every append to this node's log.
     pub appended: watch::Receiver<()>,
     pub rpc_timeout: Duration,
@@ -226,8 +206,8 @@ pub(super) struct Factory {
 }
 
 pub(super) struct Network {
-    target: NodeId,
-    factory: Factory,
+    pub target: NodeId,
+    pub factory: Factory,
     /// Openraft sends its heartbeats through clients of their own.
     is_for_heartbeats: bool,
 }
@@ -258,57 +238,47 @@ impl Network {
         argument: &A,
         timeout: Duration,
     ) -> Result<R, Unreachable<Types>> {
+        self.call_as(kind as u8, class, argument, timeout).await
+    }
+
+    pub async fn call_as<A: Serialize, R: DeserializeOwned>(
+        &self,
+        kind: u8,
+        class: Class,
+        argument: &A,
+        timeout: Duration,
+    ) -> Result<R, Unreachable<Types>> {
         let body = encode(argument).map_err(|e| unreachable(&e))?;
         let group = self.factory.group;
         let reply = self.factory.peers.request(self.target, class, Service::Raft, timeout, |out| {
             out.put_u16(group.0);
-            out.put_u8(kind as u8);
+            out.put_u8(kind);
             out.extend_from_slice(&body);
         });
         let reply = reply.await.map_err(|e| unreachable(&e))?;
         decode(&reply).map_err(|e| unreachable(&e))
     }
 
-    async fn send_snapshot(
-        &self,
-        vote: VoteOf<Types>,
-        meta: openraft::alias::SnapshotMetaOf<Types>,
-        mut source: Box<dyn SnapshotSource>,
-    ) -> Result<SnapshotResponse<Types>, Unreachable<Types>> {
-        let (transfer, mut sequence) = (rand::random::<u64>(), 0);
-        let timeout = Duration::from_secs(10);
-        probe::pause(Point::SendsSnapshot, NodeId(vote.leader_id.voted_for)).await;
-        while let Some(bytes) = next_chunk(&mut source, self.factory.snapshot_chunk).map_err(|e| unreachable(&e))? {
-            if self.factory.replicas.is_full(self.target) {
-                return Err(unreachable(&NoSpace));
-            }
-            let chunk = SnapshotChunk { transfer, sequence, bytes: compress(&bytes).map_err(|e| unreachable(&e))? };
-            let () = self.call(RpcKind::CompressedChunk, Class::Command, &chunk, timeout).await?;
-            sequence += 1;
-        }
-        let end = SnapshotEnd {
-            transfer,
-            chunks: sequence,
-            vote,
-            last_log_id: meta.last_log_id,
-            membership: meta.last_membership,
-        };
-        let vote = self.call(RpcKind::SnapshotEnd, Class::Command, &end, self.factory.snapshot_timeout).await?;
-        Ok(SnapshotResponse::new(vote))
+    /// The version of the protocol that the target speaks; 0 if it is not known yet.
+    pub fn version(&self) -> u16 {
+        self.factory.peers.version(self.target)
     }
 }
 
 /// The result of one request of a stream.
 type Appending = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
-/// Refuses an append whose commit position is from a later term than its leader. Openraft before 0.10.2 can build one
-/// when a leader has just been replaced. A follower of the old term would then apply entries that were never committed.
-pub(super) fn check_commit(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
-    match request.leader_commit.as_ref().map(position) {
-        Some(commit) if commit.term > request.vote.leader_id.term => {
-            Err(io::Error::other("the sender of this append no longer leads"))
-        }
-        _ => Ok(()),
+/// Refuses the appends that openraft before 0.10.2 can build when a leader has just been replaced.
+///
+/// - With a commit position from a later term, a follower of the old term would apply entries that were never committed.
+/// - With a gap, which a purge leaves under the leader's reader, the follower's log would lack entries.
+pub(super) fn check_append(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
+    if request.leader_commit.as_ref().is_some_and(|commit| position(commit).term > request.vote.leader_id.term) {
+        return Err(io::Error::other("the sender of this append no longer leads"));
+    }
+    match request.entries.iter().zip(request.prev_log_id.next_index()..).all(|(entry, index)| entry.index() == index) {
+        true => Ok(()),
+        false => Err(io::Error::other("the entries of this append have a gap")),
     }
 }
 
@@ -316,25 +286,6 @@ pub(super) fn check_commit(request: &AppendEntriesRequest<Types>) -> io::Result<
 #[derive(Debug, thiserror::Error)]
 #[error("the follower has no disk space")]
 struct NoSpace;
-
-fn compress(chunk: &[u8]) -> io::Result<Bytes> {
-    zstd::bulk::compress(chunk, zstd::DEFAULT_COMPRESSION_LEVEL).map(Bytes::from)
-}
-
-impl SnapshotChunk {
-    pub fn decompress(self) -> io::Result<Self> {
-        let mut bytes = Vec::new();
-        let decoder = zstd::Decoder::new(&self.bytes[..])?;
-        if decoder.take(CHUNK_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > CHUNK_BYTES_MAX {
-            return Err(io::Error::other("a chunk of a snapshot is too large"));
-        }
-        Ok(Self { bytes: bytes.into(), ..self })
-    }
-}
-
-fn next_chunk(source: &mut Box<dyn SnapshotSource>, bytes_max: usize) -> io::Result<Option<Bytes>> {
-    source.next_chunk(bytes_max).map_err(io::Error::other)
-}
 
 fn unreachable<E: std::error::Error + 'static>(error: &E) -> Unreachable<Types> {
     Unreachable::new(error)
@@ -348,15 +299,16 @@ impl RaftNetworkV2<Types> for Network {
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        check_commit(&request).map_err(|e| unreachable(&e))?;
+        check_append(&request).map_err(|e| unreachable(&e))?;
         if self.is_for_heartbeats && self.factory.rest.take_voucher(self.target) {
             return Ok(AppendEntriesResponse::Success);
         }
         if !request.entries.is_empty() && self.factory.replicas.is_spared(self.target) {
             return Err(unreachable(&NoSpace).into());
         }
-        let Appended { response, is_full } =
-            self.call(RpcKind::Append, Class::Raft, &request, self.factory.rpc_timeout).await?;
+        let bytes: usize = request.entries.iter().map(weight).sum();
+        let timeout = self.factory.rpc_timeout + Duration::from_millis((bytes / BYTES_PER_MS_MIN) as u64);
+        let Appended { response, is_full } = self.call(RpcKind::Append, Class::Raft, &request, timeout).await?;
         self.factory.replicas.heard(self.target, is_full);
         if let (AppendEntriesResponse::Success, Some(last)) = (&response, request.entries.last()) {
             let Factory { replicas, pacing, .. } = &self.factory;
@@ -408,16 +360,16 @@ impl RaftNetworkV2<Types> for Network {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let SnapshotData::Source(source) = snapshot.snapshot else {
+        let SnapshotData::Checkpoint(machine) = snapshot.snapshot else {
             let error = AnyError::error("a received snapshot cannot be sent");
             return Err(StreamingError::Unreachable(Unreachable::new(&error)));
         };
-        let transfer = self.send_snapshot(vote, snapshot.meta, source);
+        // The checkpoint may be newer by now. Openraft then sends some entries that the follower does not need.
+        let after = snapshot.meta.last_log_id.index().unwrap_or(0);
         tokio::select! {
-            result = tokio::time::timeout(self.factory.snapshot_timeout, transfer) => match result {
-                Ok(response) => Ok(response.map_err(StreamingError::Unreachable)?),
-                Err(elapsed) => Err(StreamingError::Unreachable(Unreachable::new(&elapsed))),
-            },
+            sent = self.factory.outgoing.send(self, &*machine, vote, after) => {
+                sent.map(SnapshotResponse::new).map_err(|error| StreamingError::Unreachable(unreachable(&error)))
+            }
             closed = cancel => Err(StreamingError::Closed(closed)),
         }
     }

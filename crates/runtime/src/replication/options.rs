@@ -32,7 +32,7 @@ pub struct Options {
     pub append_bytes_max: ByteSize,
     /// Size of a snapshot chunk.
     pub snapshot_chunk: ByteSize,
-    /// Time limit for the transfer of one snapshot.
+    /// The transfer of a snapshot is given up when its receiver has not answered for this long.
     #[serde(with = "humantime_serde")]
     pub snapshot_timeout: Duration,
 }

@@ -1,7 +1,7 @@
 //! Passes committed entries to a [`Machine`], and the machine's snapshots to openraft.
 
 use super::{
-    machine::{Applied, Machine, SnapshotSink, SnapshotSource},
+    machine::{Applied, Machine, SnapshotSink},
     types::{LogId, Membership, Reply, SnapshotData, Types, committed, encode, position, progress},
 };
 use futures::{FutureExt, Stream, StreamExt};
@@ -20,22 +20,30 @@ const APPLY_BATCH_MAX: usize = 64;
 pub(crate) struct StateMachine {
     machine: Arc<dyn Machine>,
     /// The last field, so that it is dropped after the machine.
-    _alive: TaskTrackerToken,
+    _alive: Vec<TaskTrackerToken>,
 }
 
 impl StateMachine {
-    pub fn new(machine: Arc<dyn Machine>, alive: TaskTrackerToken) -> Self {
+    pub fn new(machine: Arc<dyn Machine>, alive: Vec<TaskTrackerToken>) -> Self {
         Self { machine, _alive: alive }
     }
 
     /// Copies a local snapshot that was never sent.
-    async fn stage(&self, mut source: Box<dyn SnapshotSource>) -> io::Result<Box<dyn SnapshotSink>> {
+    async fn stage(&self, from: &dyn Machine) -> io::Result<Box<dyn SnapshotSink>> {
         const CHUNK_BYTES: usize = 64 << 10;
+        let source = from.snapshot().await.map_err(io::Error::other)?;
+        let mut source = source.ok_or_else(|| io::Error::other("there is no checkpoint to copy"))?;
         let mut sink = self.machine.receive().await.map_err(io::Error::other)?;
         while let Some(chunk) = source.next_chunk(CHUNK_BYTES).map_err(io::Error::other)? {
             sink.put(chunk).await.map_err(io::Error::other)?;
         }
         Ok(sink)
+    }
+
+    fn checkpoint_at(&self, applied: &Applied) -> io::Result<SnapshotOf<Types, SnapshotData>> {
+        let (last_log_id, last_membership) = progress(applied)?;
+        let meta = SnapshotMetaOf::<Types> { last_log_id, last_membership };
+        Ok(SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Checkpoint(self.machine.clone()) })
     }
 
     fn apply_batch(&self, batch: &mut Vec<EntryResponder<Types>>) -> io::Result<()> {
@@ -89,7 +97,7 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, data: SnapshotData) -> io::Result<()> {
         let received = match data {
             SnapshotData::Staged(received) => received,
-            SnapshotData::Source(source) => self.stage(source).await?,
+            SnapshotData::Checkpoint(machine) => self.stage(&*machine).await?,
         };
         let applied =
             Applied { position: meta.last_log_id.as_ref().map(position), membership: encode(&meta.last_membership)? };
@@ -97,11 +105,8 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, SnapshotData>>> {
-        let Some(source) = self.machine.snapshot().await.map_err(io::Error::other)? else {
-            return Ok(None);
-        };
-        let meta = meta_of(&source.applied())?;
-        Ok(Some(SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Source(source) }))
+        let applied = self.machine.checkpointed().await.map_err(io::Error::other)?;
+        applied.map(|applied| self.checkpoint_at(&applied)).transpose()
     }
 }
 
@@ -110,12 +115,6 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
 
     /// A checkpoint serves as the snapshot. It is in the state store, and is read only if a replica needs it.
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotData>> {
-        self.machine.checkpoint().await.map_err(io::Error::other)?;
-        self.get_current_snapshot().await?.ok_or_else(|| io::Error::other("the checkpoint just written is missing"))
+        self.checkpoint_at(&self.machine.checkpoint().await.map_err(io::Error::other)?)
     }
-}
-
-fn meta_of(applied: &Applied) -> io::Result<SnapshotMetaOf<Types>> {
-    let (last_log_id, last_membership) = progress(applied)?;
-    Ok(SnapshotMetaOf::<Types> { last_log_id, last_membership })
 }

@@ -2,11 +2,12 @@
 
 use super::{
     COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind, emptied,
-    network::{Appended, SnapshotChunk, SnapshotEnd, Transfer},
+    network::{Appended, Transfer},
     parse_raft,
+    transfer::{SnapshotChunk, SnapshotEnd},
     types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id, position},
 };
-use crate::replica::{Registry, ShardMachine, snapshot::has_rows};
+use crate::replica::{Registry, ShardMachine, generations::has_rows};
 use bytes::Bytes;
 use futures::future::{BoxFuture, select_all};
 use openraft::{
@@ -24,10 +25,10 @@ use std::{
 };
 use tokio_util::task::TaskTracker;
 
-const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
-fn at(term: u64, index: u64) -> LogId {
+pub(super) fn at(term: u64, index: u64) -> LogId {
     log_id(Position { term, index })
 }
 
@@ -102,7 +103,7 @@ async fn start(network: &Network, me: NodeId) -> Arc<Group> {
     start_on(network, me, Arc::new(MemoryStorage::new())).await
 }
 
-async fn start_on(network: &Network, me: NodeId, storage: Arc<dyn Storage>) -> Arc<Group> {
+pub(super) async fn start_on(network: &Network, me: NodeId, storage: Arc<dyn Storage>) -> Arc<Group> {
     let peer = |node: NodeId| Peer { node, name: format!("n{node}"), address: format!("n{node}:1") };
     let node = Arc::new(Node::default());
     let transport = network.join(&peer(me).name, &peer(me).address, node.clone());
@@ -225,4 +226,17 @@ async fn rows_of_a_snapshot_are_deleted_only_after_its_transfer_has_broken_off()
     assert!(has_rows(&*storage, GroupId(3)).unwrap());
     assert!(replica.delete_broken_transfer(Duration::ZERO).await.unwrap());
     assert!(!has_rows(&*storage, GroupId(3)).unwrap());
+}
+
+#[tokio::test]
+async fn leader_reads_no_entries_that_a_purge_has_cut_off_from_their_start() {
+    use openraft::{RaftLogReader, storage::RaftLogStorage};
+    let (group, storage) = (GroupId(3), Arc::new(MemoryStorage::new()) as Arc<dyn Storage>);
+    let entries = (0..100).map(|index| EntryRecord { index, term: 1, payload: Bytes::from_static(&[0]) }).collect();
+    storage.write(Write::Append { group, entries }).await.unwrap();
+    let mut log = super::log_store::LogStore::open(group, storage, 0, usize::MAX, TaskTracker::new().token()).unwrap();
+    log.purge(at(1, 39)).await.unwrap();
+    for (start, read) in [(5, 0), (39, 0), (40, 60)] {
+        assert_eq!(log.limited_get_log_entries(start, 100).await.unwrap().len(), read, "from {start}");
+    }
 }

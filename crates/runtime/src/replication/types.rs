@@ -2,7 +2,7 @@
 
 use super::{
     COMMAND_TAG,
-    machine::{Applied, CommittedEntry, EntryKind, Position, SnapshotSink, SnapshotSource},
+    machine::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink},
 };
 use bytes::Bytes;
 use openraft::{
@@ -12,7 +12,7 @@ use openraft::{
 };
 use quorate_storage::EntryRecord;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{fmt, io};
+use std::{fmt, io, sync::Arc};
 
 /// A proposed command: opaque bytes that begin with [`COMMAND_TAG`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,9 +71,10 @@ pub(crate) type Entry = DefaultEntryOf<Types>;
 pub(crate) type LogId = LogIdOf<Types>;
 pub(crate) type Membership = StoredMembershipOf<Types>;
 
-/// A snapshot to send (read from the checkpoint) or a received one (stored beside the state).
+/// A snapshot to send (the machine's last checkpoint, which is not opened yet) or a received one (stored beside the
+/// state).
 pub(crate) enum SnapshotData {
-    Source(Box<dyn SnapshotSource>),
+    Checkpoint(Arc<dyn Machine>),
     Staged(Box<dyn SnapshotSink>),
 }
 

@@ -9,6 +9,7 @@ use std::fmt::Display;
 // Nodes send these texts to each other: never change them.
 const OWNER_TOO_OLD: &str = "the owner runs a build that is too old";
 const HELD: &str = "an operator has held the cluster";
+const REPLICAS_DIFFER: &str = "replicas differ, and no majority agrees";
 
 impl Unavailable {
     /// The error for an owner's reply that does not fit the request.
@@ -36,11 +37,21 @@ impl Unavailable {
     pub fn is_held(&self) -> bool {
         matches!(self, Self::Overloaded { limit } if limit == HELD)
     }
+
+    /// The error for a backup of a shard whose replicas differ, while nobody knows which of them is right.
+    pub fn replicas_differ(shard: impl Display) -> Self {
+        Self::Overloaded { limit: format!("{REPLICAS_DIFFER} in shard {shard}; `quorate status` names them") }
+    }
+
+    /// True if a shard's replicas differ, and no majority agrees. Nothing happened. An operator must choose between them.
+    pub fn is_replicas_differ(&self) -> bool {
+        matches!(self, Self::Overloaded { limit } if limit.starts_with(REPLICAS_DIFFER))
+    }
 }
 
 /// The text of [`Unavailable::Overloaded`].
 pub(super) fn describe_overload(limit: &str) -> String {
-    match limit == HELD || limit.starts_with(OWNER_TOO_OLD) {
+    match limit == HELD || [OWNER_TOO_OLD, REPLICAS_DIFFER].iter().any(|reason| limit.starts_with(reason)) {
         true => limit.to_owned(),
         false => format!("overloaded: {limit} is at its limit"),
     }

@@ -2,7 +2,7 @@
 
 use super::router::{Router, SendFailure, Target, pause};
 use crate::{
-    owner::{Answer, Ask, ShardRequest},
+    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus},
     replica::StateHash,
     replication::Service,
     request::Unavailable,
@@ -68,6 +68,11 @@ impl Router {
         }
     }
 
+    /// The status of this node's replicas.
+    pub fn replica_statuses(&self) -> Vec<ReplicaStatus> {
+        self.hosts().iter().map(|host| host.replica_status()).collect()
+    }
+
     async fn try_ask(&self, request: &ShardRequest, attempt: u32, deadline: Instant) -> Answer {
         match self.target(request.group, attempt) {
             Target::Nobody => Answer::NotOwner { hint: None },
@@ -90,6 +95,7 @@ impl Router {
     pub async fn handle_ask(&self, from: NodeId, body: Bytes) -> Result<Bytes, String> {
         let request: ShardRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
         let answer = match self.host(request.group) {
+            _ if matches!(request.ask, Ask::Replicas) => Answer::Replicas(self.replica_statuses()),
             Some(host) => {
                 // A service can wait for a long time. It must not give a task to a caller that no answer can reach.
                 let is_service = matches!(request.ask, Ask::Service { .. });

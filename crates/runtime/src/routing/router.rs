@@ -315,7 +315,7 @@ impl Router {
 
     /// This node's replica, if it can answer local reads.
     fn showing(&self, group: GroupId) -> Option<Arc<ShardHost>> {
-        self.host(group).filter(|host| host.machine().progress().borrow().1 > 0)
+        self.host(group).filter(|host| host.has_rows_to_show())
     }
 
     /// A replica on another node; a different one for each attempt.

@@ -15,7 +15,11 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-RUN, STOP, DRAIN, READY, ENDED = "run", "stop", "drain", "ready", "ended"
+RUN = "run"
+STOP = "stop"
+DRAIN = "drain"
+READY = "ready"
+ENDED = "ended"
 """The first item of a message:
 
 - `RUN, number, start_by, is_alone, id, queue, payload, attempt`; numbers count up from 1

@@ -1,5 +1,6 @@
 //! Fault injection, for nodes that were started with `--allow-faults`. All others respond with 403.
 
+mod ownership;
 mod request;
 
 pub use request::NewFault;
@@ -25,7 +26,7 @@ use axum::{
 use quorate_runtime::cluster::{FaultError, FaultStatus};
 
 pub fn routes() -> Routes {
-    routes![list, inject, end]
+    routes![list, inject, end].and(ownership::routes())
 }
 
 /// List the active faults of this node.

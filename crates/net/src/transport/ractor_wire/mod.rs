@@ -229,7 +229,8 @@ impl RactorWire {
         if !self.sessions.register(&connection) {
             return Err("the link id is taken".to_owned());
         }
-        let stream = Box::new(LinkStream { channel, label: connection.label() });
+        let stream =
+            Box::new(LinkStream { channel, label: connection.label(), last_part: connection.last_part.clone() });
         let mut stage = connection.stage.subscribe();
         let handed = self.server.cast(NodeServerMessage::ConnectionOpenedExternal { stream, is_server });
         let result = match handed {

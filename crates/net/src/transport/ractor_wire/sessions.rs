@@ -6,7 +6,10 @@
 //! Invariant: a session without one of our labels came in through `ractor_cluster`'s own loopback listener, which
 //! nobody should use. It is stopped at once.
 
-use super::{batch_receiver::Batch, stream::Socket};
+use super::{
+    batch_receiver::Batch,
+    stream::{LastPart, Socket},
+};
 use crate::transport::{
     links::Links,
     wire::{Line, LinkId, Process},
@@ -41,6 +44,7 @@ pub(super) struct Connection {
     pub peer_name: String,
     pub process: Process,
     pub socket: Socket,
+    pub last_part: LastPart,
     pub stage: watch::Sender<Stage>,
     session: OnceLock<ActorRef<NodeSessionMessage>>,
     receiver: OnceLock<ActorRef<Batch>>,
@@ -66,6 +70,7 @@ impl Connection {
             peer_name,
             process,
             socket,
+            last_part: LastPart::default(),
             stage,
             session: OnceLock::new(),
             receiver: OnceLock::new(),
@@ -93,6 +98,10 @@ impl Line for Connection {
         if let Some(session) = self.session.get() {
             session.stop(Some("hung up".to_owned()));
         }
+    }
+
+    fn since_last_part(&self) -> Option<Duration> {
+        self.last_part.lock().map(|at| at.elapsed())
     }
 }
 

@@ -1,12 +1,14 @@
 //! A connection in the form that `ractor_cluster` takes, with or without TLS, and a handle that closes it from outside.
 
+use parking_lot::Mutex;
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::{
     io,
     net::Shutdown,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader, ReadBuf},
@@ -15,6 +17,8 @@ use tokio::{
 use tokio_rustls::TlsStream;
 
 const READ_BUFFER_BYTES: usize = 128 * 1024;
+/// A smaller read is no part of a large batch. It may be a ping of `ractor_cluster`, which proves nothing about the link.
+const PART_BYTES_MIN: usize = 512;
 
 /// Sets the options that every connection has: no delay, and probes when idle.
 pub(super) fn tune(stream: &TcpStream, keepalive: Duration) -> io::Result<()> {
@@ -87,6 +91,24 @@ impl Socket {
 pub(super) struct LinkStream {
     pub channel: Channel,
     pub label: String,
+    pub last_part: LastPart,
+}
+
+/// The time at which a part of a large batch last arrived.
+pub(super) type LastPart = Arc<Mutex<Option<Instant>>>;
+
+/// Reads a stream, and notes the time.
+struct Timed<R>(R, LastPart);
+
+impl<R: AsyncRead + Unpin> AsyncRead for Timed<R> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = into.filled().len();
+        let read = Pin::new(&mut self.0).poll_read(cx, into);
+        if into.filled().len() - before >= PART_BYTES_MIN {
+            *self.1.lock() = Some(Instant::now());
+        }
+        read
+    }
 }
 
 impl ClusterBidiStream for LinkStream {
@@ -94,11 +116,11 @@ impl ClusterBidiStream for LinkStream {
         match self.channel {
             Channel::Plain(tcp) => {
                 let (read, write) = tcp.into_split();
-                (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, read)), Box::new(write))
+                (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, self.last_part))), Box::new(write))
             }
             Channel::Tls(tls) => {
                 let (read, write) = tokio::io::split(tls);
-                (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, read)), Box::new(write))
+                (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, self.last_part))), Box::new(write))
             }
         }
     }

@@ -227,3 +227,32 @@ async fn a_node_of_another_cluster_gets_no_link_although_names_and_ids_agree() {
         pair.close().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn link_stays_up_while_one_batch_takes_longer_than_the_allowed_silence() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    const STEP_BYTES: usize = 4 << 10;
+    let (options, tag, handler) = (Options::default(), rand::random::<u32>(), Arc::new(Obedient::default()));
+    let a = Node::ractor(1, &format!("{tag:08x}-1"), &options, handler.clone()).await;
+    let mut b = Node::ractor(2, &format!("{tag:08x}-2"), &options, handler).await;
+    // It carries 200 kB per second towards the second node, over one connection only.
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let behind = std::mem::replace(&mut b.peer.address, proxy.local_addr().unwrap().to_string());
+    tokio::spawn(async move {
+        let (mut from_a, mut to_a) = proxy.accept().await?.0.into_split();
+        let (mut from_b, mut to_b) = tokio::net::TcpStream::connect(behind).await?.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_b, &mut to_a).await });
+        let mut step = [0; STEP_BYTES];
+        while let read @ 1.. = from_a.read(&mut step).await? {
+            to_b.write_all(&step[..read]).await?;
+            tokio::time::sleep(Duration::from_millis(20) * read as u32 / STEP_BYTES as u32).await;
+        }
+        std::io::Result::Ok(())
+    });
+    let pair = Pair { a, b, network: None, certificates: None };
+    pair.acquaint();
+    pair.wait_up().await;
+    let request = Bytes::from(vec![7; 500_000]);
+    assert_eq!(pair.a.ask(&pair.b, request.clone()).await.map(|reply| reply.len()), Ok(request.len()));
+    pair.close().await;
+}

@@ -70,6 +70,7 @@ impl Cluster {
     /// A shard has no quorum, owners keep changing, or ([`Unavailable::Overloaded`]) other backups are being read.
     pub async fn backup(&self) -> Result<Backup, Unavailable> {
         let router = self.founded_way().await?;
+        let hold = Box::pin(self.hold_id(&router)).await;
         let mut attempt = 1;
         let pins = loop {
             match Box::pin(Pins::take(&router)).await {
@@ -90,7 +91,7 @@ impl Cluster {
         let types = self.node().registry().entity_types();
         let types =
             types.filter(|of| state_format >= 3 || of.name() != <StoredSettings as quorate_entity::Entity>::TYPE);
-        let header = BackupHeader {
+        let mut header = BackupHeader {
             backup: pins.backup,
             cluster: router.cluster(),
             taken_at_ms: now_ms(),
@@ -99,6 +100,12 @@ impl Cluster {
             entity_types: types.map(|of| (of.name().to_owned(), of.versions())).collect(),
             shards: pins.shards.iter().map(|(head, _)| head.clone()).collect(),
         };
+        // The cut is in the hold only if that has lasted until now.
+        if let Some(id) = hold
+            && Box::pin(self.hold_id(&router)).await == hold
+        {
+            header.record_hold(id);
+        }
         Ok(Backup { header, pins })
     }
 }

@@ -3,6 +3,9 @@
 //!
 //! A restore records them among the origins of shard 0, which every build stores and copies into its backups. Such an
 //! origin covers no effect, names [`NO_SHARD`], and has the time of the restored backup as its offset.
+//!
+//! A backup of a held cluster records the hold in the same way, with [`HOLD`] and the id of the hold. A restore passes
+//! that record on. So a store can tell that a later backup of the old cluster has no other data than the restored one.
 
 use super::{BackupHeader, Origin, ShardHead};
 use crate::{cluster::Cluster, request::Unavailable};
@@ -10,6 +13,7 @@ use quorate_entity::{ClusterId, ShardId};
 use std::collections::BTreeMap;
 
 const NO_SHARD: ShardId = ShardId(u16::MAX);
+const HOLD: ShardId = ShardId(u16::MAX - 1);
 
 /// A cluster and its ancestors: the cluster whose backup it was restored from, and the ancestors of that one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,9 +24,18 @@ pub struct Lineage {
     /// For each ancestor, the time of its backup that was restored, in milliseconds since the epoch. Builds of format 2
     /// did not record the time.
     pub ancestors: BTreeMap<ClusterId, Option<u64>>,
+    /// The id of the hold during which a cluster's backup was taken: this backup, or the restored one of an ancestor.
+    holds: BTreeMap<ClusterId, u64>,
 }
 
 impl Lineage {
+    /// True if `backup` is the lineage of an ancestor's backup from the same hold as the restored one. Both backups then
+    /// have the same data, whichever is later.
+    pub fn is_restored_from_hold_of(&self, backup: &Self) -> bool {
+        let hold = backup.holds.get(&backup.cluster);
+        backup.cluster != self.cluster && hold.is_some() && hold == self.holds.get(&backup.cluster)
+    }
+
     fn of(cluster: ClusterId, heads: &[ShardHead]) -> Self {
         let mut ancestors = BTreeMap::new();
         for origin in heads.iter().flat_map(|head| &head.origins).filter(|origin| origin.cluster != cluster) {
@@ -32,7 +45,9 @@ impl Lineage {
                 *taken_at_ms = Some(origin.offset);
             }
         }
-        Self { cluster, ancestors }
+        let holds = heads.iter().flat_map(|head| &head.origins);
+        let holds = holds.filter(|origin| origin.shard == HOLD && origin.effects == 0);
+        Self { cluster, ancestors, holds: holds.map(|origin| (origin.cluster, origin.offset)).collect() }
     }
 }
 
@@ -42,19 +57,26 @@ impl BackupHeader {
         Lineage::of(self.cluster, &self.shards)
     }
 
+    /// Records that this backup was taken during a hold.
+    pub(super) fn record_hold(&mut self, id: u64) {
+        if let Some(first) = self.shards.first_mut() {
+            first.origins.insert(0, hold_record((self.cluster, id)));
+        }
+    }
+
     /// Adds the record of a restore of this backup to the heads of the new cluster's shards.
     pub(super) fn with_record(&self, heads: &[ShardHead]) -> Vec<ShardHead> {
-        let mut ancestors = self.lineage().ancestors;
+        let Lineage { mut ancestors, holds, .. } = self.lineage();
         ancestors.insert(self.cluster, Some(self.taken_at_ms));
         let records = ancestors.into_iter().filter_map(|(cluster, taken_at_ms)| {
             Some(Origin { effects: 0, cluster, shard: NO_SHARD, offset: taken_at_ms? })
         });
         let mut heads = heads.to_vec();
         for head in &mut heads {
-            head.origins.retain(|origin| origin.shard != NO_SHARD);
+            head.origins.retain(|origin| ![NO_SHARD, HOLD].contains(&origin.shard));
         }
         if let Some(first) = heads.first_mut() {
-            first.origins.splice(..0, records);
+            first.origins.splice(..0, records.chain(holds.into_iter().map(hold_record)));
         }
         heads
     }
@@ -70,4 +92,8 @@ impl Cluster {
         let heads: Vec<_> = router.hosts().iter().map(|host| host.machine().look(|state| state.head())).collect();
         Ok(Lineage::of(router.cluster(), &heads))
     }
+}
+
+fn hold_record((cluster, id): (ClusterId, u64)) -> Origin {
+    Origin { effects: 0, cluster, shard: HOLD, offset: id }
 }

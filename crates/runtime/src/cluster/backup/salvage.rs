@@ -69,7 +69,7 @@ pub struct SalvagedShard {
 pub enum Coverage {
     /// It was a voter. It lacks the writes that the other voters acknowledged without it.
     Replica,
-    /// It had given up its replica, or was still filling it. It may lack any number of writes.
+    /// It had given up its replica, was still filling it, or had barred it. It may lack any number of writes.
     Outdated,
     /// It has no data of the shard. The shard is empty in the backup.
     Missing,
@@ -248,7 +248,10 @@ impl Replica {
 fn coverage(replica: &Replayed, identity: &Identity) -> Result<Coverage, storage::Error> {
     Ok(if replica.machine.position().is_none() {
         Coverage::Missing
-    } else if identity.view.may_hold(identity.node, replica.machine.group()) && replica.is_voter(identity.node)? {
+    } else if identity.view.may_hold(identity.node, replica.machine.group())
+        && replica.is_voter(identity.node)?
+        && !replica.was_barred()?
+    {
         Coverage::Replica
     } else {
         Coverage::Outdated

@@ -11,6 +11,7 @@ use crate::{
         ShardMachine,
         applied::{AppliedState, Delivery, Outgoing, Timer, decode},
         keys,
+        standing::Stored,
     },
     replication::{CommittedEntry, Machine as _, types},
 };
@@ -59,7 +60,16 @@ impl Replayed {
             return Err(corrupt(group, &format!("it lacks the entries {next}..{}", log.start)));
         }
         for_each_entry(&**storage, group, next..log.end, |entry| machine.apply(vec![entry]).map(drop))?;
+        if let Some(bar) = machine.standing(|standing| standing.stored.bar.clone()) {
+            return Err(corrupt(group, &bar.reason));
+        }
         Ok(Self { machine, replayed: log.end - next, log })
+    }
+
+    /// True if the node had barred this replica.
+    pub fn was_barred(&self) -> Result<bool, Error> {
+        let storage = self.machine.look(|state| state.overlay.storage().clone());
+        Ok(Stored::load(&*storage, self.machine.group(), self.machine.generation())?.bar.is_some())
     }
 
     /// True if the node votes in the shard's group at the end of its log.

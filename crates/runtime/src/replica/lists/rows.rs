@@ -19,7 +19,7 @@ use quorate_storage::{Error, Write};
 use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, mpsc},
+    sync::Arc,
 };
 
 /// Number of entities or rows read at once during a rebuild.
@@ -213,13 +213,9 @@ impl AppliedState {
     /// Writes all changes and waits for that. Use it only before the replica applies entries.
     fn write_now(&mut self) -> Result<(), Error> {
         let changes = self.overlay.begin_flush();
-        let (done, written) = mpsc::channel();
-        // The receiver may be gone, because the caller has failed.
-        let done = Box::new(move |result| drop(done.send(result)));
-        self.overlay.storage().submit(Write::State(changes), done);
-        let written = written.recv();
+        let written = self.overlay.storage().write_blocking(Write::State(changes));
         self.overlay.flushed();
-        written.unwrap_or_else(|_| Err(Error::Poisoned { detail: "the writer thread is gone".into() }))
+        written
     }
 }
 

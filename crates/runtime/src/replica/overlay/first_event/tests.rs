@@ -3,7 +3,6 @@ use crate::{
     replica::{
         Registry,
         applied::AppliedState,
-        checkpoint_lock::CheckpointLock,
         entry::{Change, Item, KeyedAnswer, Outcome},
         snapshot::Source,
     },
@@ -125,9 +124,7 @@ fn directory_of_format_2_gets_whole_rows() {
 fn snapshot_has_whole_rows() {
     let storage = in_memory();
     let applied = stored_note(&storage).meta.progress;
-    let lock = Arc::<CheckpointLock>::default();
-    let (prefix, _guard) = (keys::prefix(GROUP, 0), block_on(lock.read()));
-    let mut source = Source { storage, prefix, applied, next: Vec::new(), _guard };
+    let mut source = Source::new(Overlay::at(storage, GROUP, 0), applied);
     let chunk = source.next_chunk(usize::MAX).unwrap().unwrap();
     let rows: Vec<(Vec<u8>, Bytes)> = wire::decode("chunk", &chunk).unwrap();
     assert_eq!(rows.iter().filter(|(_, row)| row.len() > DETAILS_BYTES).count(), 3);

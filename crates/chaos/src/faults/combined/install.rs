@@ -1,0 +1,89 @@
+//! Makes a node install snapshots, and shows when it does.
+
+use crate::{
+    cluster::{Node, list},
+    faults::{Stage, Trouble, disk::slow_down, network},
+};
+use std::{collections::BTreeMap, time::Duration};
+
+/// With these settings on all nodes, the logs soon drop the entries that an absent replica lacks.
+pub const SETTINGS: [&str; 2] = ["replication.entries_kept=16", "shard.checkpoint_interval=500ms"];
+/// A replica that lacks this many entries needs a snapshot.
+const LAG_MIN: u64 = 32;
+/// Time for the checkpoints, after which the logs drop their entries.
+const CHECKPOINTS_TAKE: Duration = Duration::from_secs(1);
+/// A node logs this when it has received a snapshot.
+const BEGINS: &str = "installing a snapshot";
+
+/// A log index for each shard.
+type Indexes = BTreeMap<u64, u64>;
+
+pub struct Watch {
+    /// The length of the node's log file before the first snapshot.
+    log_offset: u64,
+    /// The ends of the node's Raft logs. It can apply a later entry only after a snapshot.
+    ends: Indexes,
+}
+
+/// Cuts the node off until it needs snapshots. Returns the number of the slow disk.
+pub async fn cause(stage: &Stage<'_>, node: &Node, delay: Duration) -> Result<(Watch, u64), Trouble> {
+    network::cut_off(stage, node.number).await?;
+    let ends = stage.until(|| ends_if_behind(stage, node)).await.map_err(Trouble::Missed)?;
+    tokio::time::sleep(CHECKPOINTS_TAKE).await;
+    let watch = Watch { log_offset: node.log_length(), ends };
+    let slow_disk = slow_down(node, delay).await?;
+    stage.network.restore(stage.number).await.map_err(Trouble::NotDone)?;
+    Ok((watch, slow_disk))
+}
+
+impl Watch {
+    /// True if the node has begun to install a snapshot of a shard, and still has the state from before.
+    pub async fn is_installing(&self, node: &Node) -> bool {
+        let begun = begun(&node.log_from(self.log_offset));
+        !begun.is_empty() && self.is_any_old(&begun, &indexes(node, "applied_index").await)
+    }
+
+    fn is_any_old(&self, shards: &[u64], applied: &Indexes) -> bool {
+        let is_old = |shard| applied.get(shard).zip(self.ends.get(shard)).is_some_and(|(applied, end)| applied <= end);
+        shards.iter().any(is_old)
+    }
+}
+
+/// Returns the ends of the node's logs once a quarter of them are far behind.
+async fn ends_if_behind(stage: &Stage<'_>, node: &Node) -> Result<Indexes, String> {
+    let ends = indexes(node, "last_log_index").await;
+    let theirs = indexes(stage.cluster.node(node.number + 1), "applied_index").await;
+    let is_behind = |(shard, end): &(&u64, &u64)| theirs.get(shard).is_some_and(|applied| *applied >= *end + LAG_MIN);
+    let shared = ends.keys().filter(|shard| theirs.contains_key(shard)).count();
+    match ends.iter().filter(is_behind).count() >= shared.div_ceil(4).max(1) {
+        true => Ok(ends),
+        false => Err(format!("the load has written too little for {} to need snapshots", node.name)),
+    }
+}
+
+/// A field of each shard that the node has a replica of. Empty if the node does not answer.
+async fn indexes(node: &Node, field: &str) -> Indexes {
+    let shards = node.ask("/admin/v1/shards").await.unwrap_or_default();
+    list(&shards).iter().filter_map(|shard| shard["shard"].as_u64().zip(shard[field].as_u64())).collect()
+}
+
+/// The groups whose installation has begun in this part of a log file.
+fn begun(log: &str) -> Vec<u64> {
+    let words = log.lines().filter_map(|line| line.split_once(BEGINS)).flat_map(|(_, fields)| fields.split(' '));
+    words.filter_map(|word| word.strip_prefix("group=")?.parse().ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn installation_lasts_from_its_log_line_until_the_replica_has_a_later_state() {
+        let begun = begun("INFO sending a snapshot group=1 to=2\nINFO installing a snapshot group=3 chunks=1\n");
+        assert_eq!(begun, [3]);
+        let watch = Watch { log_offset: 0, ends: [(1, 10), (3, 10)].into() };
+        assert!(watch.is_any_old(&begun, &[(1, 50), (3, 10)].into()));
+        assert!(!watch.is_any_old(&begun, &[(1, 10), (3, 50)].into()));
+        assert!(!watch.is_any_old(&begun, &Indexes::new()), "a node without an answer shows no phase");
+    }
+}

@@ -1,0 +1,185 @@
+//! A plan together with its combined faults.
+//!
+//! ```text
+//! the plan's faults, at their times ─▶ the combined faults, one after the other
+//! ```
+//!
+//! A combined fault takes as long as its phase and its recovery, so the load may last longer than the plan's duration.
+
+use crate::{
+    combined::{Combination, Phase, WantedCombination},
+    fault::Kind,
+    plan::{self, Plan, Wanted, WantedEvent},
+    schedule::Event,
+};
+use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use serde::Deserialize;
+use std::{path::Path, time::Duration};
+
+/// The usual time of a combined fault. It decides how many of them are drawn for a duration.
+const COMBINATION_TAKES: Duration = Duration::from_secs(15);
+
+/// All faults of a run.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Scenario {
+    pub plan: Plan,
+    /// They run in this order, after the plan's faults.
+    pub combined: Vec<Combination>,
+}
+
+/// Like [`Wanted`], with combined faults.
+#[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
+pub struct WantedScenario {
+    timed: Wanted,
+    /// The combined faults in the list of kinds. `timed.faults` has the rest of that list.
+    phases: Vec<Phase>,
+    /// An explicit list, instead of `phases`.
+    combined: Vec<WantedCombination>,
+}
+
+/// A plan file: the keys of [`Wanted`], and `combined`. With a flattened `Wanted`, serde would accept unknown keys.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct File {
+    nodes: Option<u16>,
+    #[serde(with = "humantime_serde::option")]
+    duration: Option<Duration>,
+    clients: Option<usize>,
+    seed: Option<u64>,
+    faults: Option<Vec<AnyKind>>,
+    #[serde(with = "humantime_serde::option")]
+    recover_within: Option<Duration>,
+    fault: Vec<WantedEvent>,
+    combined: Vec<WantedCombination>,
+}
+
+/// A name in a list of faults.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+enum AnyKind {
+    Timed(Kind),
+    Combined(Phase),
+}
+
+impl Scenario {
+    /// Describes the scenario for people, before the run starts.
+    pub fn render(&self) -> String {
+        let lines = self.combined.iter().map(|combination| format!("  {:>9}  {:11}  {combination}\n", "then", ""));
+        self.plan.render() + &lines.collect::<String>()
+    }
+}
+
+impl WantedScenario {
+    /// Reads a plan file.
+    ///
+    /// # Errors
+    /// One line that names the file, the position and the fix.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        plan::read_toml::<File>(path).map(Self::from)
+    }
+
+    /// Sets the kinds of faults, from `all` or from names with commas between them.
+    ///
+    /// # Errors
+    /// A name is unknown.
+    pub fn with_faults(self, names: &str) -> Result<Self, String> {
+        if names == "all" {
+            let all = Kind::all().map(AnyKind::Timed).chain(Phase::all().map(AnyKind::Combined));
+            return Ok(self.with_kinds(all.collect()));
+        }
+        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
+        let kinds = names.map(|name| AnyKind::try_from(name.to_owned())).collect::<Result<_, _>>()?;
+        Ok(self.with_kinds(kinds))
+    }
+
+    /// Fills missing options from `other`.
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        Self {
+            phases: if self.timed.faults.is_some() { self.phases } else { other.phases },
+            combined: if self.combined.is_empty() { other.combined } else { self.combined },
+            timed: self.timed.or(other.timed),
+        }
+    }
+
+    /// Completes the scenario. `seed` is used if the options name none.
+    ///
+    /// # Errors
+    /// One line that names the invalid option and the fix.
+    pub fn decide(self, seed: u64) -> Result<Scenario, String> {
+        let Self { mut timed, phases, mut combined } = self;
+        if !combined.is_empty() && !phases.is_empty() {
+            return Err("`faults` names combined faults, and `[[combined]]` is given; leave one of them out".into());
+        }
+        if !combined.is_empty() && timed.fault.is_empty() {
+            // The default faults are for a run that names none.
+            timed.faults.get_or_insert_default();
+        }
+        let plan = timed.decide(seed)?;
+        let mut dice = StdRng::seed_from_u64(plan.seed);
+        combined.extend(rounds(phases, &plan, &mut dice));
+        let draw = |(number, wanted): (usize, &WantedCombination)| {
+            let here = |error| format!("combined fault {number} ({}): {error}", wanted.kind.name());
+            wanted.draw(plan.ground(), &mut dice).map_err(here)
+        };
+        let combined = (1..).zip(&combined).map(draw).collect::<Result<_, _>>()?;
+        Ok(Scenario { plan, combined })
+    }
+
+    fn with_kinds(mut self, kinds: Vec<AnyKind>) -> Self {
+        let timed = self.timed.faults.insert(Vec::new());
+        self.phases.clear();
+        for kind in kinds {
+            match kind {
+                AnyKind::Timed(kind) => timed.push(kind),
+                AnyKind::Combined(phase) => self.phases.push(phase),
+            }
+        }
+        self
+    }
+}
+
+impl From<Wanted> for WantedScenario {
+    fn from(timed: Wanted) -> Self {
+        Self { timed, ..Self::default() }
+    }
+}
+
+impl From<File> for WantedScenario {
+    fn from(File { nodes, duration, clients, seed, faults, recover_within, fault, combined }: File) -> Self {
+        let timed = Wanted { nodes, duration, clients, seed, faults: None, recover_within, fault };
+        let wanted = Self { timed, phases: Vec::new(), combined };
+        match faults {
+            Some(kinds) => wanted.with_kinds(kinds),
+            None => wanted,
+        }
+    }
+}
+
+impl TryFrom<String> for AnyKind {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Self, String> {
+        match Phase::named(&name) {
+            Some(phase) => Ok(Self::Combined(phase)),
+            None => name.parse().map(Self::Timed).map_err(|known: String| format!("{known}, {}", Phase::names())),
+        }
+    }
+}
+
+/// Every phase once, and again while a whole round fits into the time that the plan's faults leave.
+fn rounds(mut phases: Vec<Phase>, plan: &Plan, dice: &mut StdRng) -> Vec<WantedCombination> {
+    let left = plan.duration.saturating_sub(plan.events.iter().map(Event::ends).max().unwrap_or_default());
+    let fitting = left.as_secs().checked_div(COMBINATION_TAKES.as_secs() * phases.len() as u64).unwrap_or(0);
+    let mut all = Vec::new();
+    for _ in 0..fitting.max(1) {
+        phases.shuffle(dice);
+        all.extend(phases.iter().copied().map(WantedCombination::any));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests;

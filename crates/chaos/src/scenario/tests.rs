@@ -1,0 +1,84 @@
+use super::*;
+use std::{collections::HashSet, path::PathBuf};
+
+fn wanted(text: &str) -> Result<WantedScenario, String> {
+    toml::from_str::<File>(text).map(WantedScenario::from).map_err(|error| error.message().to_owned())
+}
+
+fn read(text: &str) -> Result<Scenario, String> {
+    wanted(text)?.decide(1)
+}
+
+fn drawn(names: &str, seed: u64) -> Scenario {
+    WantedScenario::default().with_faults(names).and_then(|wanted| wanted.decide(seed)).expect("a scenario")
+}
+
+#[test]
+fn every_plan_in_cluster_config_can_be_carried_out() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-config/chaos");
+    let entries = std::fs::read_dir(&dir).expect("the plans").map(|entry| entry.expect("an entry").path());
+    let files: Vec<PathBuf> = entries.filter(|path| path.extension().is_some_and(|e| e == "toml")).collect();
+    assert!(files.len() >= 4, "{files:?}");
+    for file in files {
+        let scenario = WantedScenario::read(&file).and_then(|wanted| wanted.decide(1));
+        let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+        assert!(!scenario.plan.events.is_empty() || !scenario.combined.is_empty(), "{}", file.display());
+    }
+}
+
+#[test]
+fn all_faults_have_each_phase_once_and_the_same_timed_faults_as_without_phases() {
+    let scenario = drawn("all", 7);
+    let timed = Wanted { faults: Some(Kind::all().collect()), ..Wanted::default() };
+    assert_eq!(Ok(&scenario.plan), timed.decide(7).as_ref());
+    let phases: HashSet<Phase> = scenario.combined.iter().map(|one| one.phase).collect();
+    assert_eq!((scenario.combined.len(), phases), (4, Phase::all().collect()));
+    assert!(scenario.render().contains("during-purge n"), "{}", scenario.render());
+}
+
+#[test]
+fn seed_decides_the_combinations_and_they_fill_the_duration() {
+    assert_eq!(drawn("during-install", 7), drawn("during-install", 7));
+    assert_ne!(drawn("during-install", 7).combined, drawn("during-install", 8).combined);
+    let all: Vec<Combination> = (1..=10).flat_map(|seed| drawn("during-install", seed).combined).collect();
+    assert_eq!(all.len(), 40);
+    let mixes: HashSet<_> = all.iter().map(|one| (one.reset, one.kill_after.is_some())).collect();
+    assert_eq!(mixes, [(true, false), (false, true), (true, true)].into());
+    assert_eq!(all.iter().map(|one| one.node).collect::<HashSet<_>>(), [1, 2, 3].into());
+}
+
+#[test]
+fn faults_on_the_command_line_replace_the_phases_of_a_file() {
+    let file = || wanted("faults = [\"kill\", \"during-purge\"]").expect("a plan");
+    let with_flags = |flags: WantedScenario| flags.or(file()).decide(1).expect("a scenario").combined.len();
+    assert_eq!(with_flags(WantedScenario::default()), 1);
+    assert_eq!(with_flags(WantedScenario::default().with_faults("pause").expect("a fault")), 0);
+}
+
+#[test]
+fn explicit_combination_is_kept_and_replaces_the_default_faults() {
+    let text = "[[combined]]\nkind = \"during-install\"\nnode = 2\ndelay = \"400ms\"\nwith = [\"reset\"]";
+    let Scenario { plan, combined } = read(text).expect("a scenario");
+    assert_eq!(plan.events, []);
+    let names: Vec<String> = combined.iter().map(Combination::to_string).collect();
+    assert_eq!(names, ["during-install n2 (slow-disk 400 ms, reset)"]);
+}
+
+#[test]
+fn invalid_combination_is_refused_with_the_fix() {
+    let purge = |more: &str| format!("[[combined]]\nkind = \"during-purge\"\n{more}");
+    let cases = [
+        (purge("node = 4"), "combined fault 1 (during-purge): `node` = 4"),
+        (purge("delay = \"1m\""), "`delay`"),
+        (purge("with = []"), "`with` takes"),
+        (purge("with = [\"pause\"]"), "`with` takes"),
+        (purge("at = \"1s\""), "unknown field `at`"),
+        ("[[combined]]\nkind = \"kill\"".to_owned(), "`kill` is not a combined fault"),
+        (format!("faults = [\"during-join\"]\n{}", purge("")), "leave one of them out"),
+        ("faults = [\"during\"]".to_owned(), "cut-link, during-install"),
+    ];
+    for (text, expected) in cases {
+        let error = read(&text).expect_err(&text);
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}

@@ -1,0 +1,73 @@
+//! Shows which replicas are wrong, and lets an operator name one.
+
+use super::handle::Cluster;
+use crate::{
+    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus},
+    replication::Service,
+    request::Unavailable,
+    routing::Router,
+};
+use futures::future::join_all;
+use quorate_entity::{GroupId, NodeId, ShardId};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Time limit for the answers of the other members.
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The reason why a replica is not refilled. Nothing happened.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RefillError {
+    /// The node has no replica of the shard.
+    #[error("this node has no replica of shard {0}")]
+    NoReplica(ShardId),
+    /// No other replica could take its place.
+    #[error("no other replica of shard {0} can be its source: they are barred, down, or run an older release")]
+    NoSource(ShardId),
+    /// The node could not act.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+}
+
+impl Cluster {
+    /// The replicas on this node and on the members that answer within a second, by shard and node.
+    pub async fn replicas(&self) -> Vec<ReplicaStatus> {
+        let Ok(router) = self.node().router(Duration::ZERO).await else { return Vec::new() };
+        let others = self.node().known_members().into_iter().filter(|member| member.node != router.me());
+        let theirs = join_all(others.map(|member| replicas_on(&router, member.node))).await;
+        let mut all: Vec<_> = theirs.into_iter().flatten().chain(router.replica_statuses()).collect();
+        all.sort_unstable_by_key(|replica| (replica.shard, replica.node));
+        all
+    }
+
+    /// Bars this node's replica of a shard, so that the shard's owner refills it. Its present rows are then deleted. Use
+    /// it for the wrong replicas when replicas differ and no majority agrees. Repeating the call during the bar changes
+    /// nothing.
+    ///
+    /// # Errors
+    /// [`RefillError`].
+    pub async fn refill(&self, shard: ShardId) -> Result<(), RefillError> {
+        let host =
+            self.node().router(ASK_TIMEOUT).await?.host(GroupId(shard.0)).ok_or(RefillError::NoReplica(shard))?;
+        let (me, voters, machine) = (host.group().me(), host.group().voters(), host.machine());
+        let is_source = |other: &ReplicaStatus| {
+            other.shard == shard && other.node != me && voters.contains(&other.node) && other.bar.is_none()
+        };
+        if !self.replicas().await.iter().any(is_source) {
+            return Err(RefillError::NoSource(shard));
+        }
+        machine.bar(machine.generation(), "an operator has asked for its refill".into()).await.map_err(|error| {
+            tracing::error!(%shard, %error, "a bar cannot be stored");
+            Unavailable::OutcomeUnknown { shard }.into()
+        })
+    }
+}
+
+async fn replicas_on(router: &Router, node: NodeId) -> Vec<ReplicaStatus> {
+    let request = ShardRequest { group: GroupId::CATALOG, ask: Ask::Replicas };
+    match router.send(node, Service::Shard, &request, Instant::now() + ASK_TIMEOUT).await {
+        Ok(Answer::Replicas(replicas)) => replicas,
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,85 @@
+//! Checkpoints of a group, the entries that its log may drop after them, and the snapshots that replace those entries.
+
+use super::{Group, types::position};
+use crate::probe::{self, Point};
+use openraft::{LogIdOptionExt, async_runtime::watch::WatchReceiver};
+use quorate_entity::NodeId;
+use std::{io, time::Duration};
+
+impl Group {
+    /// Makes the applied state durable, so that Raft can drop the log before it.
+    pub async fn checkpoint(&self) -> Result<(), String> {
+        self.raft.trigger().snapshot().await.map_err(|e| e.to_string())
+    }
+
+    /// True if the last checkpoint covers the applied part of the log up to `upto`, and has the applied term.
+    ///
+    /// A leader postpones a purge while it sends those entries. If it steps down meanwhile, openraft resumes the purge
+    /// only after a newer checkpoint. The next leader's first entry makes one possible, also in an idle group.
+    pub fn is_checkpointed(&self, upto: u64) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let ids = [metrics.snapshot, metrics.last_applied];
+        let [checkpoint, applied] = ids.map(|id| id.map(|id| id.index()));
+        let [checkpoint_term, applied_term] = ids.map(|id| id.map(|id| position(&id).term));
+        checkpoint >= applied.min(Some(upto)) && checkpoint_term >= applied_term
+    }
+
+    /// Drops the log up to `upto`, as far as the last checkpoint covers it. Replicas that lack some of these entries
+    /// then get a snapshot.
+    pub async fn purge(&self, upto: u64) -> Result<(), String> {
+        self.raft.trigger().purge_log(upto).await.map_err(|e| e.to_string())
+    }
+
+    /// Drops the entries beyond `replication.entries_kept`, and those up to `outdated`.
+    ///
+    /// The entries after a snapshot in transfer stay while the disk has room. Without them, its receiver would need the
+    /// next snapshot at once, and a large shard would never be filled.
+    pub(crate) async fn trim_log(&self, outdated: Option<u64>) -> Result<(), String> {
+        let (checkpoint, purged) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.snapshot.index(), metrics.purged.index())
+        };
+        let Some(checkpoint) = checkpoint else { return Ok(()) };
+        let mut upto = checkpoint.checked_sub(self.entries_kept).max(outdated).min(Some(checkpoint));
+        let needed = self.network.outgoing.needed_after(&self.lag().matched, checkpoint, self.network.snapshot_timeout);
+        if needed.is_some() && needed < upto && !self.replicas.is_low_here() {
+            probe::reached(Point::KeepsEntries, None);
+            upto = needed;
+        }
+        match upto.filter(|_| upto > purged) {
+            Some(upto) => self.purge(upto).await,
+            None => Ok(()),
+        }
+    }
+
+    /// True while this leader sends a snapshot. Another leader would have to begin again.
+    pub(crate) fn is_sending(&self) -> bool {
+        self.network.outgoing.is_sending()
+    }
+
+    pub(crate) fn is_sending_to(&self, replica: NodeId) -> bool {
+        self.network.outgoing.is_sending_to(replica)
+    }
+
+    /// Sends a new checkpoint to a barred replica, for as long as this replica leads.
+    pub(crate) async fn refill(&self, replica: NodeId) -> io::Result<()> {
+        let (mut leadership, vote) = (self.leadership(), self.raft.metrics().borrow_watched().vote);
+        let send = async {
+            let after = self.machine.checkpoint().await.map_err(io::Error::other)?.position.map_or(0, |at| at.index);
+            self.network.outgoing.send(&self.network.client(replica), &*self.machine, vote, after).await.map(drop)
+        };
+        tokio::select! {
+            biased;
+            _ = leadership.wait_for(|now| !now.is_me || now.term != vote.leader_id.term) => Ok(()),
+            sent = send => sent,
+        }
+    }
+
+    /// Deletes the rows of a snapshot whose last chunk came `silence` ago or earlier. Returns `false` if a transfer is in
+    /// progress.
+    pub(crate) async fn delete_broken_transfer(&self, silence: Duration) -> io::Result<bool> {
+        self.incoming.delete_broken_transfer(silence).await
+    }
+}
