@@ -2,20 +2,29 @@
 //!
 //! As on a real disk, the journal and the state store have a queue each, so either can overtake the other.
 
+use crate::counters;
 use bytes::Bytes;
 use bytesize::ByteSize;
 use parking_lot::Mutex;
 use quorate::entity::GroupId;
 use quorate_storage::{
-    DiskSpace, Done, EntryRecord, Error, FORMAT, GroupState, MemoryStorage, Options, PurgeStep, StateRead, Steps,
-    Storage, Write,
+    DiskSpace, Done, EntryRecord, Error, FORMAT, GroupState, MemoryStorage, Options, PurgeStep, StateChange, StateRead,
+    Steps, Storage, Write,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::sync::{Notify, watch};
 
 /// Log numbers from here on belong to no group. See [`Logs`].
 const SPARE_LOGS: u16 = 2_000;
+/// The share of a node's runs in which its disk loses one row of a snapshot, and the chunks that it may be in.
+const LOSES_ROW: (f64, Range<u32>) = (0.15, 0..100);
+const ROW_IS_LOST: &str = "disk loses a row of a snapshot";
 
 /// The time that a flush takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,8 +59,11 @@ pub struct Disk {
 pub struct Store {
     journal: MemoryStorage,
     state: MemoryStorage,
+    state_steps: Weak<Mutex<Steps>>,
     logs: Arc<Mutex<Logs>>,
     purge: Mutex<Purge>,
+    /// Number of chunks of snapshots that are stored whole before one loses a row.
+    whole_chunks: Mutex<Option<u32>>,
 }
 
 /// The number under which the journal has each group's log. A store in memory cannot forget a log, so a forgotten log is
@@ -72,6 +84,7 @@ struct Purge {
 impl Disk {
     /// Creates an empty disk.
     pub fn new(seed: u64) -> Self {
+        counters::declare(ROW_IS_LOST);
         let (mut random, speeds) = (StdRng::seed_from_u64(seed), watch::Sender::new(Speeds::USUAL));
         let store = Store::open(None, &speeds, &mut random);
         Self { store, speeds, random }
@@ -107,15 +120,32 @@ impl Store {
                 Some(crashed) => crashed.crash_stepped(waker),
                 None => MemoryStorage::stepped(&options(), waker),
             };
-            tokio::spawn(flush(steps, wake, speeds.subscribe(), speed, StdRng::from_rng(random)));
-            store
+            let steps = Arc::new(Mutex::new(steps));
+            tokio::spawn(flush(steps.clone(), wake, speeds.subscribe(), speed, StdRng::from_rng(random)));
+            (store, Arc::downgrade(&steps))
         };
+        let (journal, _) = part(crashed.map(|store| &store.journal), |speeds| speeds.journal);
+        let (state, state_steps) = part(crashed.map(|store| &store.state), |speeds| speeds.state);
         Arc::new(Self {
-            journal: part(crashed.map(|store| &store.journal), |speeds| speeds.journal),
-            state: part(crashed.map(|store| &store.state), |speeds| speeds.state),
+            journal,
+            state,
+            state_steps,
             logs: Arc::new(Mutex::new(crashed.map(|store| store.logs.lock().clone()).unwrap_or_default())),
             purge: Mutex::default(),
+            whole_chunks: Mutex::new(random.random_bool(LOSES_ROW.0).then(|| random.random_range(LOSES_ROW.1))),
         })
+    }
+
+    /// A chunk is written together with the note `staged`.
+    fn may_lose_row(&self, changes: &mut Vec<StateChange>) {
+        let [_, .., (last, _)] = &changes[..] else { return };
+        let mut whole_chunks = self.whole_chunks.lock();
+        let Some(left) = whole_chunks.filter(|_| last.ends_with(b"\xff\xff\xff\xffstaged")) else { return };
+        *whole_chunks = left.checked_sub(1);
+        if left == 0 {
+            counters::count(ROW_IS_LOST);
+            changes.remove(0);
+        }
     }
 
     /// True if a row or a log entry has these bytes.
@@ -160,13 +190,25 @@ impl Store {
 impl Storage for Store {
     fn submit(&self, mut write: Write, done: Done) {
         match &mut write {
-            Write::State(_) => return self.state.submit(write, done),
+            Write::State(changes) => {
+                self.may_lose_row(changes);
+                return self.state.submit(write, done);
+            }
             Write::Append { group, .. }
             | Write::Truncate { group, .. }
             | Write::Vote { group, .. }
             | Write::Purge { group, .. } => *group = self.log_of(*group),
         }
         self.journal.submit(write, done);
+    }
+
+    /// The caller has the only thread, so the write takes no time.
+    fn write_blocking(&self, write: Write) -> Result<(), Error> {
+        assert!(matches!(write, Write::State(_)), "the journal is never written with a blocked thread");
+        let (done, written) = std::sync::mpsc::channel();
+        self.submit(write, Box::new(move |result| drop(done.send(result))));
+        while self.state_steps.upgrade().is_some_and(|steps| steps.lock().step()) {}
+        written.try_recv().expect("all queued writes have ended")
     }
 
     fn group(&self, group: GroupId) -> GroupState {
@@ -226,14 +268,14 @@ impl StateRead for Store {
 
 /// Flushes group after group, as a writer thread would, in virtual time.
 async fn flush(
-    mut steps: Steps,
+    steps: Arc<Mutex<Steps>>,
     wake: Arc<Notify>,
     mut speeds: watch::Receiver<Speeds>,
     speed: fn(&Speeds) -> Speed,
     mut random: StdRng,
 ) {
-    while !steps.is_closed() {
-        if !steps.is_waiting() {
+    while !steps.lock().is_closed() {
+        if !steps.lock().is_waiting() {
             wake.notified().await;
             continue;
         }
@@ -246,7 +288,7 @@ async fn flush(
         tokio::time::sleep(Duration::from_micros(random.random_range(range_us))).await;
         // An error means that the disk is gone.
         let _ = speeds.wait_for(|speeds| speed(speeds) != Speed::Stalled).await;
-        steps.step();
+        steps.lock().step();
     }
 }
 

@@ -46,6 +46,8 @@ const TARGETS: &[(Point, u64)] = &[
     (Point::SendsSnapshot, 60),
     (Point::StoresChunk, 30),
     (Point::InstallsSnapshot, 5),
+    (Point::IsOutvoted, 2),
+    (Point::RefillsBehindLog, 2),
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -137,7 +139,7 @@ impl Trouble {
         counters::declare(&counter);
         loop {
             pause(&mut random, 0..=pause_max_s * 1_000).await;
-            let Some(node) = self.world.slot_of(points.next(point).await) else { continue };
+            let Some(node) = points.next(point).await.and_then(|node| self.world.slot_of(node)) else { continue };
             counters::count(&counter);
             let faults = (0..random.random_range(1..=3)).map(|_| {
                 let mut random = StdRng::from_rng(&mut random);

@@ -14,6 +14,7 @@ mod backups;
 mod check;
 mod conditions;
 mod counters;
+mod damage;
 mod disk;
 mod faults;
 mod gateway;
@@ -176,6 +177,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");
     assert!(until(FOUNDED_WITHIN, || world.is_settled()).await, "a new cluster becomes ready");
     let backlogs = tokio::spawn(replicas::watch_backlogs(world.clone(), points));
+    let verdicts = tokio::spawn(damage::watch_verdicts(world.clone(), points));
     let mut loads = Loads::start(&world, seed).await;
     let started = Instant::now();
     let load = load::start(&world, args.customers, seed, started);
@@ -204,6 +206,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     }
     // The restored world has a node with the same id.
     backlogs.abort();
+    verdicts.abort();
     let (backups, wrong) = taken.check(&world, &history, &loads, seed).await;
     found.extend(wrong);
     (Summary { faults, backups, ..Summary::of(&history) }, found)

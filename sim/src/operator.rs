@@ -1,7 +1,9 @@
-//! An operator who works while the faults go on: adds, removes and replaces members, and holds the cluster.
+//! An operator who works while the faults go on: adds, removes and replaces members, and holds the cluster. A
+//! damaged replica takes the turn of a change of members, because a shard survives only one of them at a time.
 
 use crate::{
     counters,
+    damage::damage_and_wait,
     faults::pause,
     settings::one_of,
     violation,
@@ -11,7 +13,7 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// The share of the worlds in which members change, and of those with holds.
+/// The share of the worlds in which members change, of those with damaged replicas, and of those with holds.
 const WORLDS_SHARE: f64 = 0.5;
 const PAUSE_MS: RangeInclusive<u64> = 1_000..=20_000;
 const HOLD_PAUSE_MS: RangeInclusive<u64> = 5_000..=90_000;
@@ -32,10 +34,11 @@ pub async fn operate(world: &Arc<World>, end: Instant, seed: u64) {
     [JOINS, LEAVES, REPLACES, HOLDS].into_iter().for_each(counters::declare);
     let mut random = StdRng::seed_from_u64(seed ^ 0x09E4);
     let (of_members, of_holds) = (StdRng::from_rng(&mut random), StdRng::from_rng(&mut random));
-    let [changes_members, holds] = [(); 2].map(|()| random.random_bool(WORLDS_SHARE));
+    let [changes_members, damages, holds] = [(); 3].map(|()| random.random_bool(WORLDS_SHARE));
     let members = async {
-        if changes_members && world.members().len() >= MEMBERS_MIN {
-            change_members(world, end, of_members).await;
+        if (changes_members || damages) && world.members().len() >= MEMBERS_MIN {
+            let damage_share = f64::from(u8::from(damages)) / f64::from(1 + u8::from(changes_members));
+            change_members(world, end, damage_share, of_members).await;
         }
     };
     let holds = async {
@@ -44,17 +47,21 @@ pub async fn operate(world: &Arc<World>, end: Instant, seed: u64) {
         }
     };
     if timeout_at(end + SETTLED_WITHIN, async { tokio::join!(members, holds) }).await.is_err() {
-        violation("NOT SETTLED: a change of members or the end of a hold is not complete".into());
+        violation("NOT SETTLED: a change of members, a refill or the end of a hold is not complete".into());
     }
 }
 
 /// Makes one change at a time, as the manual demands.
-async fn change_members(world: &World, end: Instant, mut random: StdRng) {
+async fn change_members(world: &Arc<World>, end: Instant, damage_share: f64, mut random: StdRng) {
     loop {
         pause(&mut random, PAUSE_MS).await;
         until(end.saturating_duration_since(Instant::now()), || world.is_settled()).await;
         if Instant::now() >= end {
             return;
+        }
+        if random.random_bool(damage_share) {
+            damage_and_wait(world, &mut random).await;
+            continue;
         }
         let members = world.members();
         let (member, spare) = (one_of(&mut random, &members), (0..world.size()).find(|i| !members.contains(i)));

@@ -10,11 +10,13 @@ use tokio::sync::broadcast;
 
 /// The share of the points at which a world pauses at all.
 const PAUSED_SHARE: f64 = 0.3;
+/// A leader reads its log all the time, so few reads pause. The long pauses let followers fall behind.
+const READ_PAUSES: (f64, u64) = (0.02, 16_384);
 /// Number of reached points that a listener may lag behind.
 const BACKLOG_MAX: usize = 4_096;
 
 pub struct Points {
-    reached: broadcast::Sender<(Point, NodeId)>,
+    reached: broadcast::Sender<(Point, Option<NodeId>)>,
     /// The probability and the longest time of a pause, in milliseconds.
     pauses: Mutex<BTreeMap<Point, (f64, u64)>>,
     random: Mutex<StdRng>,
@@ -28,19 +30,18 @@ impl Points {
         for point in Point::ALL {
             counters::declare(&name(*point));
             if random.random_bool(PAUSED_SHARE) {
-                // A leader reads its log all the time.
-                let probability = if *point == Point::ReadsLog { 0.02 } else { random.random_range(0.05..0.5) };
-                pauses.insert(*point, (probability, 1 << random.random_range(1..=11)));
+                pauses.insert(*point, (random.random_range(0.05..0.5), 1 << random.random_range(1..=12)));
             }
         }
+        pauses.insert(Point::ReadsLog, READ_PAUSES);
         let reached = broadcast::Sender::new(BACKLOG_MAX);
         let points = Box::leak(Box::new(Self { reached, pauses: Mutex::new(pauses), random: Mutex::new(random) }));
         probe::observe(points);
         points
     }
 
-    /// Waits until a node reaches the point, and returns that node.
-    pub async fn next(&self, wanted: Point) -> NodeId {
+    /// Waits until a node reaches the point, and returns that node if the point knows it.
+    pub async fn next(&self, wanted: Point) -> Option<NodeId> {
         let mut reached = self.reached.subscribe();
         loop {
             // An error means that some points were missed.
@@ -60,8 +61,8 @@ impl Points {
 impl Observer for Points {
     fn reached(&self, point: Point, node: Option<NodeId>) {
         counters::count(&name(point));
-        if let Some(node) = node {
-            tracing::debug!(?point, %node);
+        if point != Point::ReadsLog {
+            tracing::debug!(?point, node = node.map(|node| node.0));
             // An error means that nobody listens.
             let _ = self.reached.send((point, node));
         }
@@ -70,6 +71,8 @@ impl Observer for Points {
     fn pause_at(&self, point: Point) -> Option<Duration> {
         let (probability, longest_ms) = *self.pauses.lock().get(&point)?;
         let mut random = self.random.lock();
+        // Each order of magnitude is equally likely.
+        let longest_ms = longest_ms >> random.random_range(0..longest_ms.ilog2());
         random.random_bool(probability).then(|| Duration::from_millis(random.random_range(1..=longest_ms)))
     }
 }

@@ -9,11 +9,14 @@ use bytes::Bytes;
 use quorate_runtime::probe::Point;
 use quorate_storage::StateRead;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::Instant;
 
 /// The time in which all replicas of a held cluster have applied and stored everything.
 const STORED_WITHIN: Duration = Duration::from_secs(30);
 /// Checkpoints may be behind for this long after the node's own disk was slow.
 const BACKLOG_ENDS_WITHIN: Duration = Duration::from_secs(10);
+/// A burst of changes may be ahead of the checkpoints for this long.
+const BURST: Duration = Duration::from_secs(1);
 /// The kinds of rows that each replica writes at its own time: progress, hash, receipts, and versions of lists.
 const OWN_KINDS: &[u8] = b"mcgv";
 /// The first byte of a row that is stored as a difference. Each replica chooses that form for itself.
@@ -23,14 +26,18 @@ pub type Rows = BTreeMap<Vec<u8>, Bytes>;
 
 /// MINORITY-NEVER-STALLS: only an owner's own disk may keep its checkpoints back.
 pub async fn watch_backlogs(world: Arc<World>, points: &Points) {
+    // The first and the last refusal of each machine's present backlog.
+    let mut backlogs: BTreeMap<usize, (Instant, Instant)> = BTreeMap::new();
     loop {
-        let node = points.next(Point::CheckpointsAreBehind).await;
-        if let Some(slot) = world.slot_of(node).filter(|slot| world.was_fast_for(*slot, BACKLOG_ENDS_WITHIN)) {
-            return violation(format!(
-                "MINORITY-NEVER-STALLS: {} has a fast disk, and its checkpoints wait",
-                name(slot)
-            ));
+        let slot = points.next(Point::CheckpointsAreBehind).await.and_then(|node| world.slot_of(node));
+        let Some(slot) = slot.filter(|slot| world.was_fast_for(*slot, BACKLOG_ENDS_WITHIN)) else { continue };
+        let now = Instant::now();
+        let began = backlogs.get(&slot).filter(|(_, last)| now - *last < BURST).map_or(now, |(began, _)| *began);
+        if now - began > BURST {
+            let name = name(slot);
+            return violation(format!("MINORITY-NEVER-STALLS: {name} has a fast disk, and its checkpoints wait"));
         }
+        backlogs.insert(slot, (began, now));
     }
 }
 
@@ -57,9 +64,9 @@ pub async fn compare_rows(world: &World) -> Vec<String> {
 /// The first row in which a replica differs from the first one.
 fn difference(world: &World, shard: u16, machines: &[usize]) -> Option<String> {
     let (first, others) = machines.split_first()?;
-    let (_, ours) = rows(world, *first, shard);
+    let ours = rows(world, *first, shard);
     others.iter().find_map(|other| {
-        let (_, theirs) = rows(world, *other, shard);
+        let theirs = rows(world, *other, shard);
         let mut keys = ours.keys().chain(theirs.keys()).filter(|key| !OWN_KINDS.contains(&key[0]));
         let key = keys.find(|key| !ours.get(*key).zip(theirs.get(*key)).is_some_and(|(a, b)| are_alike(a, b)))?;
         let (key, first, other) = (key.escape_ascii(), name(*first), name(*other));
@@ -72,12 +79,16 @@ fn are_alike(one: &Bytes, other: &Bytes) -> bool {
     one == other || one.first() == Some(&DIFFERENCE) || other.first() == Some(&DIFFERENCE)
 }
 
-/// The prefix of a replica's rows in its store, and the rows without it. docs/storage-format.md has the keys.
-pub fn rows(world: &World, machine: usize, shard: u16) -> (Vec<u8>, Rows) {
-    let (store, shard) = (world.store(machine), shard.to_be_bytes());
-    let generation = store.get(&[&b"generation:"[..], &shard].concat()).expect("memory can be read");
-    let prefix = [&shard[..], generation.as_deref().unwrap_or(&[0; 4])].concat();
-    let rows = store.scan(&prefix, &[&prefix[..], &[u8::MAX]].concat(), usize::MAX).expect("memory can be read");
-    let rows = rows.into_iter().map(|(key, value)| (key[prefix.len()..].to_vec(), value)).collect();
-    (prefix, rows)
+/// The prefix of a replica's rows in its store. docs/storage-format.md has the keys.
+pub fn prefix(world: &World, machine: usize, shard: u16) -> Vec<u8> {
+    let shard = shard.to_be_bytes();
+    let generation = world.store(machine).get(&[&b"generation:"[..], &shard].concat()).expect("memory can be read");
+    [&shard[..], generation.as_deref().unwrap_or(&[0; 4])].concat()
+}
+
+/// The stored rows of a replica, without their prefix.
+pub fn rows(world: &World, machine: usize, shard: u16) -> Rows {
+    let prefix = prefix(world, machine, shard);
+    let rows = world.store(machine).scan(&prefix, &[&prefix[..], &[u8::MAX]].concat(), usize::MAX);
+    rows.expect("memory can be read").into_iter().map(|(key, value)| (key[prefix.len()..].to_vec(), value)).collect()
 }

@@ -236,7 +236,8 @@ impl World {
         let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
         let builder = Cluster::simulated(config, Environment { storage, network, gossip });
         let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
-        let builder = quorate::work::register(builder).entity::<crate::tell_order::Notebook>();
+        let builder =
+            quorate::work::register(builder).entity::<crate::tell_order::Notebook>().entity::<crate::damage::Canary>();
         let cluster = match builder.start().await {
             Ok(cluster) => cluster,
             Err(error) => return error.to_string(),
