@@ -55,6 +55,7 @@ pub use failure::Failure;
 
 use args::{Args, Command};
 use clap::Parser;
+use futures::FutureExt as _;
 use std::process::ExitCode;
 
 /// Parses the arguments of this process and runs the command.
@@ -80,38 +81,46 @@ pub fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<(), Failure> {
     match command {
-        Command::Dev(args) => multi_threaded()?.block_on(dev::run(args)),
+        Command::Dev(args) => block_on(&multi_threaded()?, dev::run(args)),
         Command::Node(args) => node::run(&args),
-        Command::Status(args) => single_threaded()?.block_on(operator::status(&args)),
-        Command::Ready(target) => single_threaded()?.block_on(operator::ready(&target)),
-        Command::Members(args) => single_threaded()?.block_on(operator::members(&args)),
-        Command::Leave(args) => single_threaded()?.block_on(leave::leave(&args)),
-        Command::Remove(args) => single_threaded()?.block_on(leave::remove(&args)),
-        Command::Shards(args) => single_threaded()?.block_on(operator::shards(&args)),
-        Command::Entity(args) => single_threaded()?.block_on(operator::entity(&args)),
-        Command::Tasks(args) => single_threaded()?.block_on(tasks::tasks(&args)),
-        Command::Queues(args) => single_threaded()?.block_on(queues::run(&args)),
-        Command::Sagas(args) => single_threaded()?.block_on(tasks::sagas(&args)),
-        Command::DeadLetters(args) => single_threaded()?.block_on(tasks::dead_letters(&args.command)),
-        Command::Replicas(args) => single_threaded()?.block_on(replicas::show(&args)),
-        Command::Refill(args) => single_threaded()?.block_on(replicas::refill(&args)),
-        Command::Hold(args) => single_threaded()?.block_on(hold::run(&args)),
-        Command::Erase(args) => single_threaded()?.block_on(erase::run(&args)),
-        Command::Backup(args) => single_threaded()?.block_on(backup::backup(&args)),
-        Command::Restore(args) => single_threaded()?.block_on(backup::restore(&args)),
+        Command::Status(args) => block_on(&single_threaded()?, operator::status(&args)),
+        Command::Ready(target) => block_on(&single_threaded()?, operator::ready(&target)),
+        Command::Members(args) => block_on(&single_threaded()?, operator::members(&args)),
+        Command::Leave(args) => block_on(&single_threaded()?, leave::leave(&args)),
+        Command::Remove(args) => block_on(&single_threaded()?, leave::remove(&args)),
+        Command::Shards(args) => block_on(&single_threaded()?, operator::shards(&args)),
+        Command::Entity(args) => block_on(&single_threaded()?, operator::entity(&args)),
+        Command::Tasks(args) => block_on(&single_threaded()?, tasks::tasks(&args)),
+        Command::Queues(args) => block_on(&single_threaded()?, queues::run(&args)),
+        Command::Sagas(args) => block_on(&single_threaded()?, tasks::sagas(&args)),
+        Command::DeadLetters(args) => block_on(&single_threaded()?, tasks::dead_letters(&args.command)),
+        Command::Replicas(args) => block_on(&single_threaded()?, replicas::show(&args)),
+        Command::Refill(args) => block_on(&single_threaded()?, replicas::refill(&args)),
+        Command::Hold(args) => block_on(&single_threaded()?, hold::run(&args)),
+        Command::Erase(args) => block_on(&single_threaded()?, erase::run(&args)),
+        Command::Backup(args) => block_on(&single_threaded()?, backup::backup(&args)),
+        Command::Restore(args) => block_on(&single_threaded()?, backup::restore(&args)),
         Command::Salvage(args) => backup::salvage(&args),
         #[cfg(feature = "mirror")]
-        Command::Mirror(args) => single_threaded()?.block_on(mirror::run(args)),
+        Command::Mirror(args) => block_on(&single_threaded()?, mirror::run(args)),
         Command::Config(args) => config::run(&args),
         Command::Certs(args) => certs::run(&args),
-        Command::Verify(args) => single_threaded()?.block_on(verify::run(&args)),
+        Command::Verify(args) => block_on(&single_threaded()?, verify::run(&args)),
         // One thread leaves the other cores to the cluster under load.
-        Command::Bench(args) => single_threaded()?.block_on(bench::run(&args)),
+        Command::Bench(args) => block_on(&single_threaded()?, bench::run(&args)),
         Command::Chaos(args) => {
             let begun = chaos::begin(&args)?;
-            multi_threaded()?.block_on(chaos::run(args, begun))
+            block_on(&multi_threaded()?, chaos::run(args, begun))
         }
     }
+}
+
+/// Boxes the command, so that the compiler generates tokio's scheduler once for all commands.
+fn block_on(
+    runtime: &tokio::runtime::Runtime,
+    command: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    runtime.block_on(command.boxed_local())
 }
 
 fn single_threaded() -> Result<tokio::runtime::Runtime, Failure> {

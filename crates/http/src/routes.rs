@@ -77,10 +77,13 @@ impl App {
 impl Routes {
     /// Adds a handler for each operation that `declaration` returns.
     #[doc(hidden)]
-    pub fn route<H: Handler<T, Api>, T: 'static>(mut self, handler: H, declaration: fn() -> OpenApi) -> Self {
-        let declared = declaration();
+    pub fn route<H: Handler<T, Api>, T: 'static>(self, handler: H, declaration: fn() -> OpenApi) -> Self {
+        self.add(&|method| on(method, handler.clone()), declaration())
+    }
+
+    fn add(mut self, handler: &dyn Fn(MethodFilter) -> MethodRouter<Api>, declared: OpenApi) -> Self {
         for (path, item) in &declared.paths.paths {
-            self.handlers.extend(methods(item).map(|method| (path.clone(), on(method, handler.clone()))));
+            self.handlers.extend(methods(item).map(|method| (path.clone(), handler(method))));
         }
         self.description.merge(declared);
         self

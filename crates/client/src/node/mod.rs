@@ -10,6 +10,7 @@ pub use stream::{Answer, Download};
 
 use crate::outbound::{Origin, Trust};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     HeaderMap, Method, Request,
@@ -282,12 +283,14 @@ impl Client {
         request
     }
 
-    async fn exchange(&self, request: Request<Full<Bytes>>) -> Result<Response, Error> {
-        let mut connection = self.connection().await?;
-        let response = connection.send_request(request).await.map_err(|error| self.broken(&error))?;
-        let response = self.whole(response).await?;
-        *self.idle.lock().await = Some(connection);
-        Ok(response)
+    fn exchange(&self, request: Request<Full<Bytes>>) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(async move {
+            let mut connection = self.connection().await?;
+            let response = connection.send_request(request).await.map_err(|error| self.broken(&error))?;
+            let response = self.whole(response).await?;
+            *self.idle.lock().await = Some(connection);
+            Ok(response)
+        })
     }
 
     /// Reads the whole body, up to the limit.

@@ -296,68 +296,69 @@ impl Problem {
     /// The only mapping from the runtime's errors to the response for the client. `rejected` translates
     /// the entity's own rejection.
     pub fn of_ask<R>(error: AskError<R>, rejected: impl FnOnce(R) -> Problem) -> Self {
-        use Unavailable as U;
         match error {
             AskError::Rejected(reason) => Self { is_decision: true, ..rejected(reason) },
             AskError::RejectedBefore(reason) => Self { is_decision: true, replayed: true, ..rejected(reason) },
             AskError::IdempotencyKeyReused => Self::key_reused(),
             AskError::VersionMismatch { actual } => Self::version_mismatch(actual),
-            AskError::Unavailable(unavailable) => match unavailable {
-                why if why.is_owner_too_old() => Self::new(
-                    Code::Upgrading,
-                    "the node that owns the resource runs a build that is too old; nothing happened",
-                )
-                .retry_after(5),
-                U::NoQuorum { shard } => Self::new(
-                    Code::NoQuorum,
-                    format!("shard {shard} currently has no quorum or no owner; nothing happened"),
-                )
-                .retry_after(1),
-                why if why.is_replicas_differ() => Self::new(Code::Conflict, why.to_string()),
-                why if why.is_held() => {
-                    Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5)
-                }
-                U::OutcomeUnknown { shard } => Self::new(
-                    Code::OutcomeUnknown,
-                    format!("the owner of shard {shard} was lost or too slow; retry with the same Idempotency-Key"),
-                )
-                .retry_after(1),
-                U::Overloaded { limit } => {
-                    Self::new(Code::Overloaded, format!("{limit} is at its limit; nothing happened")).retry_after(1)
-                }
-                U::EntityFailed { .. } => Self::new(Code::EntityFailed, "nothing happened; the entity was restarted"),
-                U::UnknownType { entity_type } => {
-                    Self::new(Code::UnknownEntityType, format!("no entity type `{entity_type}` is registered"))
-                }
-                U::Invalid { detail } => Self::new(Code::ValidationFailed, detail),
-                U::Frozen { .. } => {
-                    Self::new(Code::Frozen, "the stored state of the resource violates an invariant; nothing happened")
-                }
-                U::Stopped { .. } => Self::new(Code::Stopped, "an operator has stopped the resource; nothing happened"),
-                U::Restoring { shard } => Self::new(
-                    Code::Restoring,
-                    format!("a backup is being restored into shard {shard}; nothing happened"),
-                )
-                .retry_after(5),
-                U::InvalidDecision { .. } => {
-                    Self::new(Code::EntityFailed, "nothing happened; the entity's decision cannot be committed")
-                }
-                U::DecisionTooLarge { bytes, limit, .. } => Self::new(
-                    Code::DecisionTooLarge,
-                    format!("the change takes {bytes} bytes, and the limit is {limit}; nothing happened"),
-                ),
-                U::DiskFull { shard } => Self::new(
-                    Code::DiskFull,
-                    format!(
-                        "too few replicas of shard {shard} have disk space left; free some on the nodes, and writes \
+            AskError::Unavailable(unavailable) => Self::of_unavailable(unavailable),
+        }
+    }
+
+    fn of_unavailable(unavailable: Unavailable) -> Self {
+        use Unavailable as U;
+        match unavailable {
+            why if why.is_owner_too_old() => Self::new(
+                Code::Upgrading,
+                "the node that owns the resource runs a build that is too old; nothing happened",
+            )
+            .retry_after(5),
+            U::NoQuorum { shard } => Self::new(
+                Code::NoQuorum,
+                format!("shard {shard} currently has no quorum or no owner; nothing happened"),
+            )
+            .retry_after(1),
+            why if why.is_replicas_differ() => Self::new(Code::Conflict, why.to_string()),
+            why if why.is_held() => {
+                Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5)
+            }
+            U::OutcomeUnknown { shard } => Self::new(
+                Code::OutcomeUnknown,
+                format!("the owner of shard {shard} was lost or too slow; retry with the same Idempotency-Key"),
+            )
+            .retry_after(1),
+            U::Overloaded { limit } => {
+                Self::new(Code::Overloaded, format!("{limit} is at its limit; nothing happened")).retry_after(1)
+            }
+            U::EntityFailed { .. } => Self::new(Code::EntityFailed, "nothing happened; the entity was restarted"),
+            U::UnknownType { entity_type } => {
+                Self::new(Code::UnknownEntityType, format!("no entity type `{entity_type}` is registered"))
+            }
+            U::Invalid { detail } => Self::new(Code::ValidationFailed, detail),
+            U::Frozen { .. } => {
+                Self::new(Code::Frozen, "the stored state of the resource violates an invariant; nothing happened")
+            }
+            U::Stopped { .. } => Self::new(Code::Stopped, "an operator has stopped the resource; nothing happened"),
+            U::Restoring { shard } => {
+                Self::new(Code::Restoring, format!("a backup is being restored into shard {shard}; nothing happened"))
+                    .retry_after(5)
+            }
+            U::InvalidDecision { .. } => {
+                Self::new(Code::EntityFailed, "nothing happened; the entity's decision cannot be committed")
+            }
+            U::DecisionTooLarge { bytes, limit, .. } => Self::new(
+                Code::DecisionTooLarge,
+                format!("the change takes {bytes} bytes, and the limit is {limit}; nothing happened"),
+            ),
+            U::DiskFull { shard } => Self::new(
+                Code::DiskFull,
+                format!(
+                    "too few replicas of shard {shard} have disk space left; free some on the nodes, and writes \
                          are taken again; nothing happened"
-                    ),
-                )
-                .retry_after(10),
-                U::ShuttingDown => {
-                    Self::new(Code::ShuttingDown, "this node is stopping; nothing happened").retry_after(1)
-                }
-            },
+                ),
+            )
+            .retry_after(10),
+            U::ShuttingDown => Self::new(Code::ShuttingDown, "this node is stopping; nothing happened").retry_after(1),
         }
     }
 

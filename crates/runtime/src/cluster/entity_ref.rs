@@ -14,6 +14,7 @@ use crate::{
     },
     routing::Router,
 };
+use futures::future::BoxFuture;
 use quorate_entity::{Condition, Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
 use quorate_telemetry::Traceparent;
 use std::{marker::PhantomData, sync::Arc, time::Duration};
@@ -78,7 +79,7 @@ impl<E: Entity> EntityRef<E> {
         let router = self.node.router(timeout).await?;
         let key = request.key.clone();
         let span = tracing::debug_span!("ask", entity = %request.key);
-        let asked = Box::pin(command_if(&router, request, condition, timeout.saturating_sub(started.elapsed())));
+        let asked = command_if(&router, request, condition, timeout.saturating_sub(started.elapsed()));
         let reply = Traceparent::run(None, span, asked).await;
         counted::<E>(understand::<E>(reply, || ShardId(router.group_of(&key).0)), started.elapsed())
     }
@@ -98,7 +99,7 @@ impl<E: Entity> EntityRef<E> {
     pub async fn state(&self, consistency: Consistency) -> Result<Snapshot<E::State>, Unavailable> {
         let (router, timeout) = self.open().await?;
         let request = QueryRequest { key: self.key()?, query: Query::State, consistency };
-        match Box::pin(router.query(request, timeout)).await? {
+        match router.query(request, timeout).await? {
             QueryReply::State(stored) => self.snapshot(&router, stored, consistency).await,
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -125,7 +126,7 @@ impl<E: Entity> EntityRef<E> {
         let (router, timeout) = self.open().await?;
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
         let request = QueryRequest { key: self.key()?, query: Query::History { after, limit }, consistency };
-        match Box::pin(router.query(request, timeout)).await? {
+        match router.query(request, timeout).await? {
             QueryReply::History(stored) => Ok(stored),
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -195,7 +196,7 @@ impl<E: Entity> EntityRef<E> {
             let step = left.min(STEP);
             let query = query(u64::try_from(step.as_millis()).unwrap_or(u64::MAX));
             let request = QueryRequest { key: self.key()?, query, consistency: Consistency::Linearizable };
-            let reply = Box::pin(router.query(request, step + margin)).await?;
+            let reply = router.query(request, step + margin).await?;
             let is_new = match &reply {
                 QueryReply::State(stored) => stored.version > after,
                 QueryReply::History(events) => !events.is_empty(),
@@ -242,7 +243,7 @@ impl<E: Entity> EntityRef<E> {
         while after < version {
             let query = Query::History { after, limit: PAGE };
             let request = QueryRequest { key: self.key()?, query, consistency };
-            let QueryReply::History(events) = Box::pin(router.query(request, timeout)).await? else {
+            let QueryReply::History(events) = router.query(request, timeout).await? else {
                 return Err(Unavailable::unexpected_reply());
             };
             let Some(last) = events.last().map(|e| e.sequence) else { return Err(Unavailable::unexpected_reply()) };
@@ -257,27 +258,31 @@ impl<E: Entity> EntityRef<E> {
 
 /// Sends a command. The owner compares one version, so if it refuses at another one for which `condition` holds, the
 /// command is sent again for that version.
-async fn command_if(
-    router: &Router,
+fn command_if<'a>(
+    router: &'a Router,
     mut request: CommandRequest,
-    condition: Option<&Condition>,
+    condition: Option<&'a Condition>,
     timeout: Duration,
-) -> CommandReply {
+) -> BoxFuture<'a, CommandReply> {
     let Some(condition) = condition.filter(|_| request.if_version.is_some()) else {
-        return router.command(request, timeout).await;
+        return router.command(request, timeout);
     };
     let started = tokio::time::Instant::now();
-    loop {
-        match router.command(request.clone(), timeout.saturating_sub(started.elapsed())).await {
-            CommandReply::VersionMismatch { actual } if condition.holds(actual) => request.if_version = Some(actual),
-            reply => return reply,
+    Box::pin(async move {
+        loop {
+            match router.command(request.clone(), timeout.saturating_sub(started.elapsed())).await {
+                CommandReply::VersionMismatch { actual } if condition.holds(actual) => {
+                    request.if_version = Some(actual)
+                }
+                reply => return reply,
+            }
+            // The last attempt needs time, too: without an answer, its outcome would be unknown.
+            if started.elapsed() > timeout / 2 {
+                let limit = "the time for a condition on an entity that keeps changing".into();
+                return CommandReply::Unavailable(Unavailable::Overloaded { limit });
+            }
         }
-        // The last attempt needs time, too: without an answer, its outcome would be unknown.
-        if started.elapsed() > timeout / 2 {
-            let limit = "the time for a condition on an entity that keeps changing".into();
-            return CommandReply::Unavailable(Unavailable::Overloaded { limit });
-        }
-    }
+    })
 }
 
 fn encode<E: Entity>(command: impl Into<E::Command>) -> Result<Versioned, Unavailable> {

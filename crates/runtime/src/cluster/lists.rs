@@ -19,7 +19,7 @@ use crate::{
     request::{Consistency, Unavailable},
     routing::Router,
 };
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use quorate_entity::{Entity, GroupId, Place};
 use std::{collections::VecDeque, ops::RangeInclusive};
 use tokio::time::Instant;
@@ -176,18 +176,20 @@ impl PageRequest {
     }
 
     /// Asks every shard whose entries are used up for more.
-    async fn fill(&self, merge: &mut Merge) -> Result<(), Unavailable> {
-        let asked = merge.empty().map(|(shard, after)| {
-            let asked = ListQuery { after, ..self.query.clone() };
-            let request = ListRequest { group: GroupId(shard), asked, consistency: self.consistency };
-            async move { Ok((shard, self.router.list(&request, self.deadline).await?)) }
-        });
-        let asked: Vec<_> = asked.collect();
-        let parts = stream::iter(asked).buffer_unordered(OWNERS_ASKED).try_collect::<Vec<_>>().await;
-        for (shard, part) in parts.map_err(|error| self.explain(error, merge))? {
-            merge.add(shard, part);
-        }
-        Ok(())
+    fn fill<'a>(&'a self, merge: &'a mut Merge) -> BoxFuture<'a, Result<(), Unavailable>> {
+        Box::pin(async move {
+            let asked = merge.empty().map(|(shard, after)| {
+                let asked = ListQuery { after, ..self.query.clone() };
+                let request = ListRequest { group: GroupId(shard), asked, consistency: self.consistency };
+                async move { Ok((shard, self.router.list(&request, self.deadline).await?)) }
+            });
+            let asked: Vec<_> = asked.collect();
+            let parts = stream::iter(asked).buffer_unordered(OWNERS_ASKED).try_collect::<Vec<_>>().await;
+            for (shard, part) in parts.map_err(|error| self.explain(error, merge))? {
+                merge.add(shard, part);
+            }
+            Ok(())
+        })
     }
 
     /// A shard that has answered before has a quorum, so the cause is the length of the list.

@@ -155,75 +155,79 @@ pub struct Node {
 }
 
 impl Node {
-    pub async fn start(
+    pub fn start(
         config: Config,
         (registry, services): (Arc<Registry>, Services),
         engines: Engines,
-    ) -> Result<Arc<Self>, String> {
-        let Engines { storage, empty, links, gossip, clock, faults, boot_id } = engines;
-        let identity = Identity::load(&*storage).map_err(|e| e.to_string())?;
-        check_name(&config, identity.as_ref())?;
-        let handler = Arc::new(PeerRequestHandler::default());
-        let transport = links(handler.clone()).await?;
-        let (storage, used) = match identity {
-            Some(identity) => match restart::begin(&config, &transport, (storage, empty), identity, boot_id).await {
-                Ok(begun) => begun,
-                Err(why) => {
-                    transport.close(Duration::ZERO).await;
-                    return Err(why);
+    ) -> BoxFuture<'static, Result<Arc<Self>, String>> {
+        Box::pin(async move {
+            let Engines { storage, empty, links, gossip, clock, faults, boot_id } = engines;
+            let identity = Identity::load(&*storage).map_err(|e| e.to_string())?;
+            check_name(&config, identity.as_ref())?;
+            let handler = Arc::new(PeerRequestHandler::default());
+            let transport = links(handler.clone()).await?;
+            let (storage, used) = match identity {
+                Some(identity) => {
+                    match restart::begin(&config, &transport, (storage, empty), identity, boot_id).await {
+                        Ok(begun) => begun,
+                        Err(why) => {
+                            transport.close(Duration::ZERO).await;
+                            return Err(why);
+                        }
+                    }
                 }
-            },
-            None => (storage, None),
-        };
-        let directory = storage.space().is_on_disk().then(|| Arc::new(ClosableStorage::new(storage.clone())));
-        let storage = directory.clone().map_or(storage, |closable| closable as Arc<dyn Storage>);
-        let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
-        let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
-        let node = Arc::new(Self {
-            config,
-            registry,
-            clock: ClusterClock::new(clock),
-            clocks: Arc::default(),
-            health: Health::default(),
-            app_versions: AppVersions::default(),
-            queues,
-            quiet: Quiet::for_node(),
-            services,
-            storage,
-            directory,
-            transport,
-            instance,
-            stored_cluster: used.as_ref().map(|used| used.identity.view.cluster),
-            callers: Arc::default(),
-            addresses: Mutex::default(),
-            started: Instant::now(),
-            attachment: OnceLock::new(),
-            start: Mutex::new(used.as_ref().map_or(Start::FIRST, |used| used.start)),
-            is_counted: AtomicBool::new(used.is_none()),
-            phase: watch::Sender::new(Phase::Joining),
-            failure: watch::Sender::new(None),
-            left: watch::Sender::new(false),
-            stopping: watch::Sender::new(false),
-            stopped: OnceCell::new(),
-            member: Arc::default(),
-            view: KnownView::default(),
-            view_from_peer: Mutex::default(),
-            groups: RwLock::default(),
-            fitting: Arc::default(),
-            gossip: Mutex::default(),
-            scan_turn: Arc::default(),
-            feed: Arc::new(Feed::new(boot_id)),
-            faults,
-            stop: CancellationToken::new(),
-            tasks: TaskTracker::new(),
-        });
-        handler.attach(&node);
-        if let Some(faults) = &node.faults {
-            faults.attach(&node);
-        }
-        node.spawn(disk::watch(node.storage.clone(), node.member.clone()));
-        node.spawn(node.clone().join_and_serve(used, gossip));
-        Ok(node)
+                None => (storage, None),
+            };
+            let directory = storage.space().is_on_disk().then(|| Arc::new(ClosableStorage::new(storage.clone())));
+            let storage = directory.clone().map_or(storage, |closable| closable as Arc<dyn Storage>);
+            let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
+            let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
+            let node = Arc::new(Self {
+                config,
+                registry,
+                clock: ClusterClock::new(clock),
+                clocks: Arc::default(),
+                health: Health::default(),
+                app_versions: AppVersions::default(),
+                queues,
+                quiet: Quiet::for_node(),
+                services,
+                storage,
+                directory,
+                transport,
+                instance,
+                stored_cluster: used.as_ref().map(|used| used.identity.view.cluster),
+                callers: Arc::default(),
+                addresses: Mutex::default(),
+                started: Instant::now(),
+                attachment: OnceLock::new(),
+                start: Mutex::new(used.as_ref().map_or(Start::FIRST, |used| used.start)),
+                is_counted: AtomicBool::new(used.is_none()),
+                phase: watch::Sender::new(Phase::Joining),
+                failure: watch::Sender::new(None),
+                left: watch::Sender::new(false),
+                stopping: watch::Sender::new(false),
+                stopped: OnceCell::new(),
+                member: Arc::default(),
+                view: KnownView::default(),
+                view_from_peer: Mutex::default(),
+                groups: RwLock::default(),
+                fitting: Arc::default(),
+                gossip: Mutex::default(),
+                scan_turn: Arc::default(),
+                feed: Arc::new(Feed::new(boot_id)),
+                faults,
+                stop: CancellationToken::new(),
+                tasks: TaskTracker::new(),
+            });
+            handler.attach(&node);
+            if let Some(faults) = &node.faults {
+                faults.attach(&node);
+            }
+            node.spawn(disk::watch(node.storage.clone(), node.member.clone()));
+            node.spawn(node.clone().join_and_serve(used, gossip));
+            Ok(node)
+        })
     }
 
     /// Runs a task until the node stops.
@@ -519,33 +523,35 @@ impl Node {
 
     /// Stops the node. A second call waits for the first one.
     pub async fn shutdown(&self) {
-        self.stopped.get_or_init(|| Box::pin(self.stop_parts())).await;
+        self.stopped.get_or_init(|| self.stop_parts()).await;
     }
 
-    async fn stop_parts(&self) {
-        self.stopping.send_replace(true);
-        self.begin_draining();
-        let hosts = self.hosts();
-        if let Some(member) = self.member.get() {
-            leadership::drain(&member.router, &self.transport.links()).await;
-        }
-        self.stop.cancel();
-        let gossip = self.gossip.lock().take();
-        if let Some(gossip) = gossip {
-            gossip.leave().await;
-        }
-        join_all(hosts.iter().map(|host| host.stop())).await;
-        self.transport.close(CLOSE_TIMEOUT).await;
-        // The tasks use the storage, so they end before it is closed.
-        self.tasks.close();
-        if tokio::time::timeout(CLOSE_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::warn!(tasks = self.tasks.len(), "some tasks of the stopped node do not end");
-        }
-        if let Some(directory) = self.directory.clone()
-            && let Err(error) = tokio::task::spawn_blocking(move || directory.close()).await
-        {
-            tracing::warn!(%error, "the data directory cannot be closed");
-        }
+    fn stop_parts(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.stopping.send_replace(true);
+            self.begin_draining();
+            let hosts = self.hosts();
+            if let Some(member) = self.member.get() {
+                leadership::drain(&member.router, &self.transport.links()).await;
+            }
+            self.stop.cancel();
+            let gossip = self.gossip.lock().take();
+            if let Some(gossip) = gossip {
+                gossip.leave().await;
+            }
+            join_all(hosts.iter().map(|host| host.stop())).await;
+            self.transport.close(CLOSE_TIMEOUT).await;
+            // The tasks use the storage, so they end before it is closed.
+            self.tasks.close();
+            if tokio::time::timeout(CLOSE_TIMEOUT, self.tasks.wait()).await.is_err() {
+                tracing::warn!(tasks = self.tasks.len(), "some tasks of the stopped node do not end");
+            }
+            if let Some(directory) = self.directory.clone()
+                && let Err(error) = tokio::task::spawn_blocking(move || directory.close()).await
+            {
+                tracing::warn!(%error, "the data directory cannot be closed");
+            }
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use crate::{
     request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
     routing::Router,
 };
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use quorate_entity::{Entity, EntityKey, NodeId, encode_command};
 use quorate_net::transport::LinkView;
@@ -78,6 +79,10 @@ impl KnownView {
 
 impl Spawner {
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
         let stop = self.stop.clone();
         self.tasks.spawn(async move {
             tokio::select! {

@@ -22,6 +22,7 @@ use crate::{
         Unavailable,
     },
 };
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, NodeId, ShardId};
 use std::{
@@ -113,7 +114,7 @@ impl ShardHost {
         host
     }
 
-    async fn until_stopped(self: Arc<Self>, task: impl Future<Output = ()>) {
+    async fn until_stopped(self: Arc<Self>, task: BoxFuture<'static, ()>) {
         tokio::select! {
             () = self.stop.cancelled() => {}
             () = task => {}
@@ -122,7 +123,7 @@ impl ShardHost {
 
     /// Runs a task until the host stops.
     pub fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(self.clone().until_stopped(task));
+        self.tasks.spawn(self.clone().until_stopped(Box::pin(task)));
     }
 
     pub fn group(&self) -> &Arc<Group> {

@@ -21,6 +21,7 @@ use crate::{
     replication::Group,
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{GroupId, ShardId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -141,8 +142,12 @@ impl Session {
 
     /// Runs a task until the session ends.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        // The task is boxed, because the futures that wrap it would otherwise copy it.
-        let (stop, task) = (self.stop.clone(), Box::pin(task));
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    /// The task is boxed, because the futures that wrap it would otherwise copy it.
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
+        let stop = self.stop.clone();
         self.running.spawn(async move {
             tokio::select! {
                 () = stop.cancelled() => {}

@@ -5,22 +5,25 @@ use crate::{
     owner::{Answer, Ask, CutAnswer, CutAsk, ShardRequest},
     replica::backup::BackupId,
 };
+use futures::future::BoxFuture;
 use quorate_entity::{GroupId, NodeId};
 use tokio::time::Instant;
 
 impl Router {
     /// Sends a backup request to one node. `None` if it does not answer before `deadline`.
-    pub async fn ask_cut(
+    pub fn ask_cut(
         &self,
         node: NodeId,
         (group, backup): (GroupId, BackupId),
         ask: CutAsk,
         deadline: Instant,
-    ) -> Option<CutAnswer> {
-        let request = ShardRequest { group, ask: Ask::Cut { backup, ask } };
-        match self.ask_node(node, request, deadline).await? {
-            Answer::Cut(answer) => Some(answer),
-            _ => None,
-        }
+    ) -> BoxFuture<'_, Option<CutAnswer>> {
+        Box::pin(async move {
+            let request = ShardRequest { group, ask: Ask::Cut { backup, ask } };
+            match self.ask_node(node, request, deadline).await? {
+                Answer::Cut(answer) => Some(answer),
+                _ => None,
+            }
+        })
     }
 }

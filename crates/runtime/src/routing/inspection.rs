@@ -8,55 +8,60 @@ use crate::{
     request::Unavailable,
 };
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use quorate_entity::{GroupId, NodeId, ShardId, wire};
 use std::time::Duration;
 use tokio::time::Instant;
 
 impl Router {
     /// Sends a request to a shard's owner. Tries for at most `timeout`.
-    pub async fn ask_shard(&self, request: ShardRequest, timeout: Duration) -> Result<Answer, Unavailable> {
-        let (group, deadline) = (request.group, Instant::now() + timeout);
-        let changes = matches!(
-            request.ask,
-            Ask::Resolve { .. }
-                | Ask::SetStopped { .. }
-                | Ask::Restore { .. }
-                | Ask::RestoreChunks { .. }
-                | Ask::Service { .. }
-        );
-        let may_repeat = !matches!(&request.ask, Ask::Resolve { idempotency: None, .. });
-        let (mut attempt, mut unknown) = (0, false);
-        loop {
-            // Boxed, to keep the futures of the callers small.
-            match Box::pin(self.try_ask(&request, attempt, deadline)).await {
-                Answer::NotOwner { hint } => self.learn(group, hint),
-                Answer::Unknown if may_repeat => unknown = changes,
-                Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) }),
-                Answer::Unavailable(_) if unknown => {
-                    return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) });
+    pub fn ask_shard(&self, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
+        Box::pin(async move {
+            let (group, deadline) = (request.group, Instant::now() + timeout);
+            let changes = matches!(
+                request.ask,
+                Ask::Resolve { .. }
+                    | Ask::SetStopped { .. }
+                    | Ask::Restore { .. }
+                    | Ask::RestoreChunks { .. }
+                    | Ask::Service { .. }
+            );
+            let may_repeat = !matches!(&request.ask, Ask::Resolve { idempotency: None, .. });
+            let (mut attempt, mut unknown) = (0, false);
+            loop {
+                // Boxed, to keep the futures of the callers small.
+                match self.try_ask(&request, attempt, deadline).await {
+                    Answer::NotOwner { hint } => self.learn(group, hint),
+                    Answer::Unknown if may_repeat => unknown = changes,
+                    Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) }),
+                    Answer::Unavailable(_) if unknown => {
+                        return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) });
+                    }
+                    Answer::Unavailable(why) => return Err(why),
+                    answer => return Ok(answer),
                 }
-                Answer::Unavailable(why) => return Err(why),
-                answer => return Ok(answer),
+                attempt += 1;
+                if !pause(attempt, deadline).await {
+                    let shard = ShardId(group.0);
+                    return Err(match unknown {
+                        true => Unavailable::OutcomeUnknown { shard },
+                        false => Unavailable::NoQuorum { shard },
+                    });
+                }
             }
-            attempt += 1;
-            if !pause(attempt, deadline).await {
-                let shard = ShardId(group.0);
-                return Err(match unknown {
-                    true => Unavailable::OutcomeUnknown { shard },
-                    false => Unavailable::NoQuorum { shard },
-                });
-            }
-        }
+        })
     }
 
     /// Sends a request to one node, which may be this one. `None` if it does not answer before `deadline`.
-    pub async fn ask_node(&self, node: NodeId, request: ShardRequest, deadline: Instant) -> Option<Answer> {
-        if node != self.me() {
-            return self.send(node, Service::Shard, &request, deadline).await.ok();
-        }
-        let host = self.host(request.group)?;
-        let answer = Box::pin(async move { host.ask(request.ask).await });
-        tokio::time::timeout_at(deadline, answer).await.ok()
+    pub fn ask_node(&self, node: NodeId, request: ShardRequest, deadline: Instant) -> BoxFuture<'_, Option<Answer>> {
+        Box::pin(async move {
+            if node != self.me() {
+                return self.send(node, Service::Shard, &request, deadline).await.ok();
+            }
+            let host = self.host(request.group)?;
+            let answer = Box::pin(async move { host.ask(request.ask).await });
+            tokio::time::timeout_at(deadline, answer).await.ok()
+        })
     }
 
     /// The running hash of another node's replica; `None` if that node does not answer.

@@ -140,57 +140,59 @@ impl Router {
     }
 
     /// Sends a command to its owner. Tries for at most `timeout`.
-    pub async fn command(&self, request: CommandRequest, timeout: Duration) -> CommandReply {
-        self.command_after(None, request, timeout).await
+    pub fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {
+        self.command_after(None, request, timeout)
     }
 
     /// Like [`Router::command`], with the reply to a first attempt if there was one.
-    pub(super) async fn command_after(
+    pub(super) fn command_after(
         &self,
         mut first: Option<CommandReply>,
         mut request: CommandRequest,
         timeout: Duration,
-    ) -> CommandReply {
-        request.traceparent = Traceparent::current();
-        let group = self.group_of(&request.key);
-        let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
-        let deadline = Instant::now() + timeout;
-        let (mut attempt, mut unknown) = (0, false);
-        let mut overloaded = None;
-        loop {
-            let reply = match first.take() {
-                Some(reply) => reply,
-                None => self.try_command(group, attempt, &request, deadline).await,
-            };
-            match reply {
-                CommandReply::NotOwner { hint } => self.learn(group, hint),
-                CommandReply::TryAgain => {}
-                // An earlier attempt with the same key was faster. Its answer is stored by now.
-                CommandReply::Duplicate if request.cause == Cause::Client => unknown = true,
-                CommandReply::Unknown if may_repeat => unknown = true,
-                // Only a full link is worth a retry. The caller must know about a full shard.
-                CommandReply::Unavailable(Unavailable::Overloaded { ref limit }) if limit == LINK_WINDOW => {
-                    overloaded = Some(reply);
+    ) -> BoxFuture<'_, CommandReply> {
+        Box::pin(async move {
+            request.traceparent = Traceparent::current();
+            let group = self.group_of(&request.key);
+            let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
+            let deadline = Instant::now() + timeout;
+            let (mut attempt, mut unknown) = (0, false);
+            let mut overloaded = None;
+            loop {
+                let reply = match first.take() {
+                    Some(reply) => reply,
+                    None => self.try_command(group, attempt, &request, deadline).await,
+                };
+                match reply {
+                    CommandReply::NotOwner { hint } => self.learn(group, hint),
+                    CommandReply::TryAgain => {}
+                    // An earlier attempt with the same key was faster. Its answer is stored by now.
+                    CommandReply::Duplicate if request.cause == Cause::Client => unknown = true,
+                    CommandReply::Unknown if may_repeat => unknown = true,
+                    // Only a full link is worth a retry. The caller must know about a full shard.
+                    CommandReply::Unavailable(Unavailable::Overloaded { ref limit }) if limit == LINK_WINDOW => {
+                        overloaded = Some(reply);
+                    }
+                    // The answer says that nothing happened, but that is true only of the last attempt.
+                    CommandReply::Unavailable(Unavailable::DiskFull { .. }) if unknown => return CommandReply::Unknown,
+                    CommandReply::Unavailable(ref why) if unknown && why.is_held() => return CommandReply::Unknown,
+                    CommandReply::Unavailable(why) if request.cause == Cause::Client => {
+                        return match self.0.registry.explain_refusal(&request.key, &request.command, why) {
+                            // An earlier attempt may have taken effect at another owner.
+                            why if unknown && why.is_owner_too_old() => CommandReply::Unknown,
+                            why => CommandReply::Unavailable(why),
+                        };
+                    }
+                    other => return other,
                 }
-                // The answer says that nothing happened, but that is true only of the last attempt.
-                CommandReply::Unavailable(Unavailable::DiskFull { .. }) if unknown => return CommandReply::Unknown,
-                CommandReply::Unavailable(ref why) if unknown && why.is_held() => return CommandReply::Unknown,
-                CommandReply::Unavailable(why) if request.cause == Cause::Client => {
-                    return match self.0.registry.explain_refusal(&request.key, &request.command, why) {
-                        // An earlier attempt may have taken effect at another owner.
-                        why if unknown && why.is_owner_too_old() => CommandReply::Unknown,
-                        why => CommandReply::Unavailable(why),
-                    };
+                attempt += 1;
+                if !pause(attempt, deadline).await {
+                    let shard = ShardId(group.0);
+                    let no_quorum = CommandReply::Unavailable(Unavailable::NoQuorum { shard });
+                    return if unknown { CommandReply::Unknown } else { overloaded.unwrap_or(no_quorum) };
                 }
-                other => return other,
             }
-            attempt += 1;
-            if !pause(attempt, deadline).await {
-                let shard = ShardId(group.0);
-                let no_quorum = CommandReply::Unavailable(Unavailable::NoQuorum { shard });
-                return if unknown { CommandReply::Unknown } else { overloaded.unwrap_or(no_quorum) };
-            }
-        }
+        })
     }
 
     async fn try_command(
@@ -228,25 +230,27 @@ impl Router {
     }
 
     /// Answers a query. Tries for at most `timeout`.
-    pub async fn query(&self, request: QueryRequest, timeout: Duration) -> Result<QueryReply, Unavailable> {
-        let group = self.group_of(&request.key);
-        let deadline = Instant::now() + timeout;
-        let mut attempt = 0;
-        loop {
-            let reply = match request.consistency {
-                Consistency::Local => self.try_local(group, attempt, &request, deadline).await,
-                Consistency::Linearizable => self.try_query(group, attempt, &request, deadline).await,
-            };
-            match reply {
-                QueryReply::NotOwner { hint } => self.learn(group, hint),
-                QueryReply::Unavailable(unavailable) => return Err(unavailable),
-                answer => return Ok(answer),
+    pub fn query(&self, request: QueryRequest, timeout: Duration) -> BoxFuture<'_, Result<QueryReply, Unavailable>> {
+        Box::pin(async move {
+            let group = self.group_of(&request.key);
+            let deadline = Instant::now() + timeout;
+            let mut attempt = 0;
+            loop {
+                let reply = match request.consistency {
+                    Consistency::Local => self.try_local(group, attempt, &request, deadline).await,
+                    Consistency::Linearizable => self.try_query(group, attempt, &request, deadline).await,
+                };
+                match reply {
+                    QueryReply::NotOwner { hint } => self.learn(group, hint),
+                    QueryReply::Unavailable(unavailable) => return Err(unavailable),
+                    answer => return Ok(answer),
+                }
+                attempt += 1;
+                if !pause(attempt, deadline).await {
+                    return Err(Unavailable::NoQuorum { shard: ShardId(group.0) });
+                }
             }
-            attempt += 1;
-            if !pause(attempt, deadline).await {
-                return Err(Unavailable::NoQuorum { shard: ShardId(group.0) });
-            }
-        }
+        })
     }
 
     async fn try_query(&self, group: GroupId, attempt: u32, request: &QueryRequest, deadline: Instant) -> QueryReply {
@@ -415,7 +419,7 @@ impl OtherShards for Router {
     }
 
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {
-        Box::pin(self.command(request, timeout))
+        self.command(request, timeout)
     }
 
     fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>> {

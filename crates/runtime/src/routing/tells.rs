@@ -10,6 +10,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use quorate_entity::{NodeId, codec, wire};
 use quorate_telemetry::Traceparent;
 use std::time::Duration;
@@ -38,41 +39,45 @@ impl Router {
 
     /// Sends a command with an idempotency key, which waits at the owner. The wait must be shorter than `timeout`, and
     /// does not count against the time for further attempts.
-    pub async fn settle(&self, mut request: SettleRequest, timeout: Duration) -> SettleReply {
-        request.command.traceparent = Traceparent::current();
-        let (group, started) = (self.group_of(&request.command.key), Instant::now());
-        let deadline = started + timeout;
-        let first = match self.target(group, 0) {
-            Target::Here(host) => {
-                let reply = timeout_at(deadline, host.settle(request.clone())).await;
-                Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
+    pub fn settle(&self, mut request: SettleRequest, timeout: Duration) -> BoxFuture<'_, SettleReply> {
+        Box::pin(async move {
+            request.command.traceparent = Traceparent::current();
+            let (group, started) = (self.group_of(&request.command.key), Instant::now());
+            let deadline = started + timeout;
+            let first = match self.target(group, 0) {
+                Target::Here(host) => {
+                    let reply = timeout_at(deadline, host.settle(request.clone())).await;
+                    Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
+                }
+                Target::Node(node) if self.knows_tells(node) => {
+                    let reply = self.send(node, Service::Tells, &(SETTLE, &request), deadline).await;
+                    Some(reply.unwrap_or_else(|failure| self.command_failed(group, failure).into()))
+                }
+                Target::Node(_) | Target::Nobody => None,
+            };
+            match first {
+                Some(done @ SettleReply { reply: CommandReply::Done { .. }, .. }) => done,
+                first => {
+                    let used = started.elapsed().saturating_sub(Duration::from_millis(request.wait_ms));
+                    let first = first.map(|first| first.reply);
+                    self.command_after(first, request.command, timeout.saturating_sub(used)).await.into()
+                }
             }
-            Target::Node(node) if self.knows_tells(node) => {
-                let reply = self.send(node, Service::Tells, &(SETTLE, &request), deadline).await;
-                Some(reply.unwrap_or_else(|failure| self.command_failed(group, failure).into()))
-            }
-            Target::Node(_) | Target::Nobody => None,
-        };
-        match first {
-            Some(done @ SettleReply { reply: CommandReply::Done { .. }, .. }) => done,
-            first => {
-                let used = started.elapsed().saturating_sub(Duration::from_millis(request.wait_ms));
-                let first = first.map(|first| first.reply);
-                Box::pin(self.command_after(first, request.command, timeout.saturating_sub(used))).await.into()
-            }
-        }
+        })
     }
 
     /// Returns `true` when the tells have taken effect, and `false` if that is not known within the request's wait.
-    pub async fn told(&self, request: ToldRequest) -> bool {
-        let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-        match self.target(self.group_of(&request.from), 0) {
-            Target::Here(host) => host.told(request).await,
-            Target::Node(node) if self.knows_tells(node) => {
-                self.send(node, Service::Tells, &(TOLD, request), deadline).await.unwrap_or(false)
+    pub fn told(&self, request: ToldRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
+            match self.target(self.group_of(&request.from), 0) {
+                Target::Here(host) => host.told(request).await,
+                Target::Node(node) if self.knows_tells(node) => {
+                    self.send(node, Service::Tells, &(TOLD, request), deadline).await.unwrap_or(false)
+                }
+                Target::Node(_) | Target::Nobody => false,
             }
-            Target::Node(_) | Target::Nobody => false,
-        }
+        })
     }
 
     /// Handles a peer's request. Never forwards it.

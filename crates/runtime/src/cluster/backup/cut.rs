@@ -21,7 +21,7 @@ use crate::{
 use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
-    future::join_all,
+    future::{BoxFuture, join_all},
     stream::{self, BoxStream},
 };
 use quorate_entity::{GroupId, NodeId, ShardId};
@@ -73,7 +73,7 @@ impl Cluster {
         let hold = Box::pin(self.hold_id(&router)).await;
         let mut attempt = 1;
         let pins = loop {
-            match Box::pin(Pins::take(&router)).await {
+            match Pins::take(&router).await {
                 Ok(pins) => break pins,
                 Err(unavailable @ Unavailable::Restoring { .. }) => return Err(unavailable),
                 Err(unavailable) if attempt == ATTEMPTS => return Err(unavailable),
@@ -139,17 +139,19 @@ struct Pins {
 }
 
 impl Pins {
-    async fn take(router: &Router) -> Result<Self, Unavailable> {
-        let mut pins =
-            Self { router: router.clone(), backup: BackupId::random(), shards: Vec::new(), asked: Vec::new() };
-        pins.probe().await?;
-        let begun = Instant::now();
-        pins.hold_all().await?;
-        let held = begun.elapsed();
-        pins.pin_all().await?;
-        tracing::info!(backup = %pins.backup, ?held, pinned = ?begun.elapsed(), "a cut over all shards");
-        metrics::histogram!("quorate_backup_pause_seconds").record(begun.elapsed().as_secs_f64());
-        Ok(pins)
+    fn take(router: &Router) -> BoxFuture<'_, Result<Self, Unavailable>> {
+        Box::pin(async move {
+            let mut pins =
+                Self { router: router.clone(), backup: BackupId::random(), shards: Vec::new(), asked: Vec::new() };
+            pins.probe().await?;
+            let begun = Instant::now();
+            pins.hold_all().await?;
+            let held = begun.elapsed();
+            pins.pin_all().await?;
+            tracing::info!(backup = %pins.backup, ?held, pinned = ?begun.elapsed(), "a cut over all shards");
+            metrics::histogram!("quorate_backup_pause_seconds").record(begun.elapsed().as_secs_f64());
+            Ok(pins)
+        })
     }
 
     /// Checks that every shard has an owner that could hold it. If one has none, writes to the other shards do not

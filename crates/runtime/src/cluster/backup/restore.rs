@@ -27,7 +27,10 @@ use crate::{
 };
 use batches::{Batch, Batches};
 use bytes::Bytes;
-use futures::{Stream, StreamExt, future::try_join_all};
+use futures::{
+    Stream, StreamExt,
+    future::{BoxFuture, try_join_all},
+};
 use quorate_entity::{ClusterId, GroupId, ShardId};
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -121,11 +124,11 @@ impl Cluster {
         while let Some(part) = file.next().await {
             reader.feed(&part.map_err(|error| RestoreError::Unreadable(error.to_string()))?);
             while let Some(section) = reader.next_section().map_err(|error| refused(&reader, error))? {
-                Box::pin(restore.take(section)).await?;
+                restore.take(section).await?;
             }
         }
         // A file that is cut short leaves its good part, so that a repetition has less to do.
-        Box::pin(restore.flush()).await?;
+        restore.flush().await?;
         match restore.header {
             Some(header) if reader.is_whole() => Ok(RestoredBackup {
                 backup: header.backup,
@@ -178,29 +181,32 @@ struct Collected {
 }
 
 impl Restoring {
-    async fn take(&mut self, section: Section) -> Result<(), RestoreError> {
-        match (section, &mut self.format_1) {
-            (Section::Header(header), _) if header.state_format == 1 => {
-                self.check_members(STATE_FORMAT).map_err(RestoreError::Incompatible)?;
-                self.format_1 = Some(Collected { shards: vec![Pairs::new(); header.shards.len()], header, bytes: 0 });
-            }
-            (section, None) => self.send_section(section).await?,
-            (Section::Chunk { shard, chunk, pairs, .. }, Some(collected)) => {
-                self.pairs += pairs.len() as u64;
-                collected.bytes += chunk.len();
-                if collected.bytes > FORMAT_1_BYTES_MAX {
-                    return Err(not_converted("it has more than 4 GiB"));
+    fn take(&mut self, section: Section) -> BoxFuture<'_, Result<(), RestoreError>> {
+        Box::pin(async move {
+            match (section, &mut self.format_1) {
+                (Section::Header(header), _) if header.state_format == 1 => {
+                    self.check_members(STATE_FORMAT).map_err(RestoreError::Incompatible)?;
+                    self.format_1 =
+                        Some(Collected { shards: vec![Pairs::new(); header.shards.len()], header, bytes: 0 });
                 }
-                collected.shards[usize::from(shard.0)].extend(pairs);
-            }
-            (Section::Trailer, collected) => {
-                if let Some(collected) = collected.take() {
-                    self.send_converted(collected).await?;
+                (section, None) => self.send_section(section).await?,
+                (Section::Chunk { shard, chunk, pairs, .. }, Some(collected)) => {
+                    self.pairs += pairs.len() as u64;
+                    collected.bytes += chunk.len();
+                    if collected.bytes > FORMAT_1_BYTES_MAX {
+                        return Err(not_converted("it has more than 4 GiB"));
+                    }
+                    collected.shards[usize::from(shard.0)].extend(pairs);
                 }
+                (Section::Trailer, collected) => {
+                    if let Some(collected) = collected.take() {
+                        self.send_converted(collected).await?;
+                    }
+                }
+                (Section::Header(_) | Section::End { .. }, Some(_)) => {}
             }
-            (Section::Header(_) | Section::End { .. }, Some(_)) => {}
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     async fn send_converted(&mut self, Collected { header, shards, .. }: Collected) -> Result<(), RestoreError> {
@@ -283,10 +289,12 @@ impl Restoring {
     }
 
     /// Sends the collected chunks to all shards at once.
-    async fn flush(&mut self) -> Result<(), RestoreError> {
-        let (batches, this) = (self.batches.take(), &*self);
-        let sent: Vec<_> = batches.into_iter().map(|(shard, batch)| this.send_batch(shard, batch)).collect();
-        try_join_all(sent).await.map(drop)
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), RestoreError>> {
+        Box::pin(async move {
+            let (batches, this) = (self.batches.take(), &*self);
+            let sent: Vec<_> = batches.into_iter().map(|(shard, batch)| this.send_batch(shard, batch)).collect();
+            try_join_all(sent).await.map(drop)
+        })
     }
 
     async fn send_batch(&self, shard: ShardId, chunks: Batch) -> Result<(), RestoreError> {

@@ -50,8 +50,7 @@ impl<E: Entity> EntityRef<E> {
         let request =
             SettleRequest { command, receivers: receivers.to_owned(), wait_ms: millis(wait.min(timeout / 2)) };
         let span = tracing::debug_span!("ask", entity = %key);
-        let SettleReply { reply, events, waited } =
-            Traceparent::run(None, span, Box::pin(router.settle(request, timeout))).await;
+        let SettleReply { reply, events, waited } = Traceparent::run(None, span, router.settle(request, timeout)).await;
         let answer = understand::<E>(reply, || ShardId(router.group_of(&key).0));
         let answer = counted::<E>(answer, started.elapsed().saturating_sub(waited))?;
         Ok(Settling { answer, events: events.and_then(|events| recorded::<E>(events).ok()), waited })
@@ -64,6 +63,6 @@ impl<E: Entity> EntityRef<E> {
         let started = Instant::now();
         let (Ok(from), Ok(router)) = (self.key(), self.node.router(wait).await) else { return false };
         let wait_ms = millis(wait.saturating_sub(started.elapsed()));
-        Box::pin(router.told(ToldRequest { from, version, receivers: receivers.to_owned(), wait_ms })).await
+        router.told(ToldRequest { from, version, receivers: receivers.to_owned(), wait_ms }).await
     }
 }

@@ -23,6 +23,7 @@ use crate::{
     },
     request::Unavailable,
 };
+use futures::future::BoxFuture;
 use quorate_entity::{GroupId, ShardId};
 use settings::FEED_PROTOCOL;
 use std::{pin::pin, time::Duration};
@@ -109,12 +110,12 @@ impl ShardFeed {
     ) -> Result<FeedPage, FeedError> {
         let deadline = Instant::now() + options.wait.min(FEED_WAIT_MAX);
         let mut stop = pin!(stop);
-        let mut page = Box::pin(self.first_page(cursor, &options)).await?;
+        let mut page = self.first_page(cursor, &options).await?;
         while page.changes.is_empty() && !cursor.is_in_snapshot() && Instant::now() < deadline {
             let next = tokio::select! {
                 biased;
                 () = &mut stop => break,
-                next = Box::pin(self.next_page(&page, &options, deadline)) => next,
+                next = self.next_page(&page, &options, deadline) => next,
             };
             page = next?;
         }
@@ -126,38 +127,51 @@ impl ShardFeed {
         })
     }
 
-    async fn first_page(&self, cursor: &FeedCursor, options: &FeedOptions) -> Result<Page, FeedError> {
-        let parts = self.cluster.founded_way().await?.shards();
-        match (cursor.shard, self.shard.0 < parts) {
-            (Some(shard), _) if shard != self.shard => return Err(FeedError::InvalidCursor),
-            // A cluster with more shards has returned the cursor.
-            (Some(_), false) => return Err(FeedError::Reset),
-            (None, false) => return Err(FeedError::UnknownPart { parts }),
-            (_, true) => {}
-        }
-        if self.cluster.common_protocol() >= FEED_PROTOCOL {
-            match self.page(cursor.start.clone(), options).await {
-                Err(FeedError::Off) => {}
-                page => return page,
+    fn first_page<'a>(
+        &'a self,
+        cursor: &'a FeedCursor,
+        options: &'a FeedOptions,
+    ) -> BoxFuture<'a, Result<Page, FeedError>> {
+        Box::pin(async move {
+            let parts = self.cluster.founded_way().await?.shards();
+            match (cursor.shard, self.shard.0 < parts) {
+                (Some(shard), _) if shard != self.shard => return Err(FeedError::InvalidCursor),
+                // A cluster with more shards has returned the cursor.
+                (Some(_), false) => return Err(FeedError::Reset),
+                (None, false) => return Err(FeedError::UnknownPart { parts }),
+                (_, true) => {}
             }
-        }
-        // The stored settings decide. A restored shard gets them a moment late, and this node may not know the versions
-        // of all members.
-        let (_, settings) = self.cluster.feed_settings().await?;
-        if settings.types.is_empty() {
-            return Err(FeedError::Off);
-        }
-        self.send_settings(settings).await?;
-        self.page(cursor.start.clone(), options).await
+            if self.cluster.common_protocol() >= FEED_PROTOCOL {
+                match self.page(cursor.start.clone(), options).await {
+                    Err(FeedError::Off) => {}
+                    page => return page,
+                }
+            }
+            // The stored settings decide. A restored shard gets them a moment late, and this node may not know the versions
+            // of all members.
+            let (_, settings) = self.cluster.feed_settings().await?;
+            if settings.types.is_empty() {
+                return Err(FeedError::Off);
+            }
+            self.send_settings(settings).await?;
+            self.page(cursor.start.clone(), options).await
+        })
     }
 
     /// Waits for a change after an empty page, and reads again.
-    async fn next_page(&self, empty: &Page, options: &FeedOptions, deadline: Instant) -> Result<Page, FeedError> {
-        if !empty.has_more {
-            // At the deadline, the read shows whether the shard still has an owner.
-            let _ = tokio::time::timeout_at(deadline, self.until_grown(empty.next.index, deadline)).await;
-        }
-        self.page(Start::At(empty.next.clone()), options).await
+    fn next_page<'a>(
+        &'a self,
+        empty: &'a Page,
+        options: &'a FeedOptions,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Page, FeedError>> {
+        Box::pin(async move {
+            if !empty.has_more {
+                // At the deadline, the read shows whether the shard still has an owner.
+                let _ = tokio::time::timeout_at(deadline, self.until_grown(empty.next.index, deadline)).await;
+            }
+            self.page(Start::At(empty.next.clone()), options).await
+        })
     }
 
     /// Also ends if the owner does not answer.
@@ -186,7 +200,7 @@ impl ShardFeed {
         let timeout = self.cluster.config().shard.command_timeout;
         let router = self.cluster.node().router(timeout).await?;
         let request = ShardRequest { group: GroupId(self.shard.0), ask: Ask::Feed(ask) };
-        match Box::pin(router.ask_shard(request, timeout + wait)).await? {
+        match router.ask_shard(request, timeout + wait).await? {
             Answer::Feed(answer) => Ok(answer),
             _ => Err(Unavailable::unexpected_reply()),
         }
