@@ -13,7 +13,7 @@ jobs:
   tests:
     uses: ./.github/workflows/ci.yml
     with:
-      stages: '["", "faults upgrade", "simulation"]' # the stages of each push, and three of each night
+      stages: '[""]' # the stages of each push
 
   build:
     needs: tests

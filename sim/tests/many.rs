@@ -14,13 +14,14 @@ fn simulate(arguments: &[&str]) -> (Output, String) {
 
 #[test]
 fn worlds_that_take_too_long_fail_in_the_order_of_their_seeds() {
-    let (output, said) = simulate(&["--first", "5", "--seeds", "3", "--jobs", "3", "--wall-max", "0"]);
+    let (output, said) =
+        simulate(&["--first", "5", "--seeds", "3", "--jobs", "3", "--minutes", "60", "--wall-max", "0"]);
     assert_eq!(output.status.code(), Some(1), "{said}");
     let told: Vec<&str> = said.lines().filter(|line| line.contains("FAILED") || line.contains("repeat")).collect();
     assert_eq!(told.len(), 6, "{said}");
     for (i, seed) in [5, 6, 7].into_iter().enumerate() {
         assert!(told[2 * i].starts_with(&format!("seed {seed} FAILED")), "{said}");
-        assert!(told[2 * i + 1].contains(&format!("cargo run -p sim -- --seed {seed} --minutes 2 ")), "{said}");
+        assert!(told[2 * i + 1].contains(&format!("cargo run -p sim -- --seed {seed} --minutes 60 ")), "{said}");
     }
     assert!(said.contains("violation: TOO SLOW: no end after 0 s") && said.contains("3 worlds"), "{said}");
 }
@@ -34,7 +35,8 @@ fn a_world_without_memory_fails_and_takes_nothing_else_along() {
 
 #[test]
 fn an_expected_violation_ends_the_run_and_a_run_without_one_is_a_failure() {
-    let (output, said) = simulate(&["--seeds", "500", "--jobs", "1", "--wall-max", "0", "--expect-violation"]);
+    let (output, said) =
+        simulate(&["--seeds", "500", "--jobs", "1", "--minutes", "60", "--wall-max", "0", "--expect-violation"]);
     assert_eq!((output.status.code(), said.matches("FAILED").count()), (Some(0), 1), "{said}");
     let (output, said) = simulate(&["--seeds", "1", "--minutes", "1", "--expect-violation"]);
     assert_eq!(output.status.code(), Some(1), "{said}");
@@ -45,7 +47,7 @@ fn an_expected_violation_ends_the_run_and_a_run_without_one_is_a_failure() {
 fn a_world_that_is_given_up_has_left_its_trace() {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("given-up.trace");
     let name = file.to_str().expect("a path of letters");
-    let (output, said) = simulate(&["--seed", "5", "--wall-max", "1", "--trace", name]);
+    let (output, said) = simulate(&["--seed", "5", "--minutes", "60", "--wall-max", "1", "--trace", name]);
     assert_eq!(output.status.code(), Some(1), "{said}");
     let trace = fs::read_to_string(&file).expect("a trace");
     // Its length depends on the machine's speed. A trace that was not flushed would be empty, or end inside a line.
