@@ -44,7 +44,8 @@ from .runs.errors import (
     WorkflowFailedError,
 )
 from .runs.handle import Handle
-from .runs.reference import ActorMethod, ActorRef
+from .runs.receivers import ActorMethod
+from .runs.reference import ActorRef
 from .runs.steps import RunningStep, current_step
 from .runs.types import ChildEnd
 from .task import AsyncResult, Signature, Task

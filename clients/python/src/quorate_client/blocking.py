@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from . import framework
 from .collection import BlockingCollection, Collection, Indexes
@@ -12,18 +12,16 @@ from .erasures import BlockingErasures, Erasures
 from .feed import BlockingFeed, Feed
 from .http import Caller, blocking, run_blocking
 from .resources import Documents, Queues, Schedules, Tasks
+from .result import ResultApp
 from .runs.lists import BlockingRuns, Runs
 from .shop import Inventory, Orders, Payments
 from .task import AsyncResult, Signature, encode_all
-
-if TYPE_CHECKING:
-    from .app import Quorate
 
 R = TypeVar("R")
 
 
 class Blocking:
-    def __init__(self, app: Quorate, caller: Caller) -> None:
+    def __init__(self, app: ResultApp, caller: Caller) -> None:
         self._app = app
         self.caller = caller
         self.orders = BlockingOrders(Orders(caller))

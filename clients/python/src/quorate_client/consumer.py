@@ -17,17 +17,16 @@ import logging
 import math
 import time
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
+from typing import Any, Literal, Protocol, TypeVar, cast
 
+from .client import Client
 from .errors import NotFoundError, QuorateError, VersionMismatchError
 from .feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
 from .http import Caller, run_blocking
 from .keys import resource_name
 from .resources import Documents
 from .spans import Span
-
-if TYPE_CHECKING:
-    from .app import Quorate
+from .task import Task
 
 log = logging.getLogger("quorate.worker")
 
@@ -55,10 +54,21 @@ WARNING_SECONDS = 10.0
 """A consumer that waits says so this often, not once for each part and retry."""
 
 
+class ConsumerApp(Client, Protocol):
+    """The part of `Quorate` that a consumer needs."""
+
+    consumers: dict[str, Consumer]
+    documents: Documents
+    feed: Feed
+
+    @property
+    def task(self) -> Callable[..., Any]: ...
+
+
 class Consumer:
     def __init__(
         self,
-        app: Quorate,
+        app: ConsumerApp,
         name: str,
         function: Callable[[list[Change]], Any],
         *,
@@ -75,7 +85,8 @@ class Consumer:
             raise ValueError(f'start is "snapshot", "oldest" or "now", not {start!r}')
         if not 1 <= limit <= 1000:
             raise ValueError(f"limit is 1 to 1000 changes, not {limit}")
-        self.app = app
+        self.app: Any = app
+        """The whole `Quorate` object."""
         self.name = name
         self.function = function
         self.source = self.source_of(function)
@@ -100,7 +111,7 @@ class Consumer:
             backoff_min=0.2,
             backoff_max=30,
         )
-        self.task = declare(in_loop if self._is_async else in_thread)
+        self.task: Task[[int], Any, Any] = declare(in_loop if self._is_async else in_thread)
 
     @staticmethod
     def source_of(function: Callable[..., Any]) -> str:
@@ -247,7 +258,7 @@ class _Cursor:
         return (await Feed(self._caller).page(self._part, "now", types=consumer.types))["cursor"]
 
 
-def served_by(app: Quorate, queues: Sequence[str]) -> list[Consumer]:
+def served_by(app: ConsumerApp, queues: Sequence[str]) -> list[Consumer]:
     """The consumers whose tasks are in these queues."""
     return [consumer for consumer in app.consumers.values() if consumer.task.queue in queues]
 

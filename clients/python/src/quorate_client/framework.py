@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import Any
 from weakref import WeakSet
 
 from .hooks import Hooks
-
-if TYPE_CHECKING:
-    from .app import Quorate
 
 
 class Framework:
@@ -29,5 +26,5 @@ class Framework:
 
 current = Framework()
 
-apps: WeakSet[Quorate] = WeakSet()
-"""All apps of this process."""
+apps: WeakSet[Any] = WeakSet()
+"""All `Quorate` objects of this process."""

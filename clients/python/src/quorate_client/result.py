@@ -7,18 +7,17 @@ import collections
 import contextlib
 import time
 import warnings
-from collections.abc import Awaitable, Generator, Iterator
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from collections.abc import Awaitable, Generator, Iterator, Mapping
+from typing import Any, Generic, Protocol, TypeVar, cast
 from weakref import WeakKeyDictionary
 
+from .client import Client
 from .errors import NodesUnreachableError, TaskCancelledError, TaskFailedError, UnavailableError
 from .http import AsyncIO, Caller, prefer, run_blocking
 from .names import find
 from .parameters import Parameters
+from .resources import Tasks
 from .types import TaskInfo, TaskStatus
-
-if TYPE_CHECKING:
-    from .app import Quorate
 
 R = TypeVar("R")
 
@@ -40,6 +39,17 @@ POLLS_PER_SECOND = 200
 _ENDED = ("succeeded", "failed", "cancelled")
 
 
+class _Function(Protocol):
+    parameters: Parameters
+
+
+class ResultApp(Client, Protocol):
+    """The part of `Quorate` that a result needs."""
+
+    @property
+    def functions(self) -> Mapping[str, _Function]: ...
+
+
 def has_loop() -> bool:
     """True in asynchronous code: there, calls must be awaited."""
     try:
@@ -54,7 +64,7 @@ class AsyncResult(Generic[R]):
 
     def __init__(
         self,
-        app: Quorate,
+        app: ResultApp,
         task_id: str | None,
         sending: asyncio.Future[TaskInfo] | None = None,
         *,
@@ -119,7 +129,7 @@ class AsyncResult(Generic[R]):
     def status(self) -> Any:
         """The present status, such as `"queued"` or `"succeeded"`. In asynchronous code, await it."""
         self._awaited = True
-        return self._status() if has_loop() else self._app.sync.tasks.get(self.id)["status"]
+        return self._status() if has_loop() else run_blocking(self._read_status(self._app.sync.caller))
 
     def ready(self) -> Any:
         """True if the task has succeeded, has failed or was cancelled. In asynchronous code, await it."""
@@ -128,7 +138,10 @@ class AsyncResult(Generic[R]):
 
     async def _status(self) -> TaskStatus:
         await self
-        return (await self._app.tasks.get(self.id))["status"]
+        return await self._read_status(self._app.caller)
+
+    async def _read_status(self, caller: Caller) -> TaskStatus:
+        return (await Tasks(caller).get(self.id))["status"]
 
     async def _ready(self) -> bool:
         return await self._status() in _ENDED

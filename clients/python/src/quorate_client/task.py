@@ -5,13 +5,14 @@ from __future__ import annotations
 import copy
 import functools
 import inspect
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast
 
 from typing_extensions import Unpack
 
 from . import framework, tracing
 from .codecs import plain
+from .hooks import Hooks
 from .http import encode
 from .options import TaskOptions, check, new_task
 from .parameters import Parameters
@@ -19,16 +20,22 @@ from .result import LAST_ANSWER as LAST_ANSWER
 from .result import POLL_PAUSE as POLL_PAUSE
 from .result import WAIT_MAX as WAIT_MAX
 from .result import AsyncResult as AsyncResult
+from .result import ResultApp
 from .result import ended as ended
 from .result import has_loop as has_loop
 from .result import unanswered as unanswered
 
-if TYPE_CHECKING:
-    from .app import Quorate
-
 P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
+
+
+class TaskApp(ResultApp, Hashable, Protocol):
+    """The part of `Quorate` that a task needs."""
+
+    hooks: Hooks
+
+    def enqueue(self, signature: Signature[R]) -> AsyncResult[R]: ...
 
 
 class Signature(Generic[R]):
@@ -36,14 +43,15 @@ class Signature(Generic[R]):
 
     def __init__(
         self,
-        app: Quorate,
+        app: TaskApp,
         name: str,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
         options: TaskOptions,
         parameters: Parameters | None = None,
     ) -> None:
-        self.app = app
+        self.app: Any = app
+        """The whole `Quorate` object."""
         self.name = name
         self.args = args
         self.kwargs = kwargs
@@ -74,7 +82,8 @@ class Signature(Generic[R]):
             ) from error
 
     def delay(self) -> AsyncResult[R]:
-        return self.app.enqueue(self)
+        app: TaskApp = self.app
+        return app.enqueue(self)
 
 
 def encode_all(signatures: Iterable[Signature[Any]], *, traced: bool = False) -> list[bytes]:
@@ -90,7 +99,7 @@ class Task(Generic[P, C, R]):
 
     def __init__(
         self,
-        app: Quorate,
+        app: TaskApp,
         function: Callable[P, C],
         name: str,
         options: TaskOptions,
@@ -102,7 +111,8 @@ class Task(Generic[P, C, R]):
         check(options)
         functools.update_wrapper(self, function)
         self.is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
-        self.app = app
+        self.app: Any = app
+        """The whole `Quorate` object."""
         self.function = function
         self.name = name
         self.options = options

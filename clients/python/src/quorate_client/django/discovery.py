@@ -2,31 +2,16 @@
 
 from __future__ import annotations
 
-import django
-from django.apps import apps
-from django.conf import settings
-from django.db import connections
-
 from .. import framework
 from ..app import Quorate
-
-ENTRIES = {"quorate_client.django", "quorate_client.django.apps.QuorateConfig"}
-
-
-def set_up() -> None:
-    """Loads the project, if it has installed Quorate's app."""
-    if not ENTRIES & set(settings.INSTALLED_APPS):
-        return
-    if not apps.ready:
-        django.setup()
-    # A child process opens its own.
-    connections.close_all()
+from ..worker.django_project import ENTRIES as ENTRIES
+from ..worker.django_project import set_up as set_up
 
 
 def find_app() -> Quorate:
     """An app with all tasks of the project. Each `tasks.py` may have a `Quorate` object of its own."""
     used = (app for app in framework.apps if app.functions or app.kinds)
-    found = sorted(used, key=lambda app: min(app.functions or app.kinds))
+    found: list[Quorate] = sorted(used, key=lambda app: min(app.functions or app.kinds))
     if not found:
         raise ValueError("the project has no tasks; declare them in the tasks.py of an app in INSTALLED_APPS")
     first, *others = found

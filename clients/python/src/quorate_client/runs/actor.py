@@ -15,10 +15,10 @@ from ..task import Task
 from ..types import Json
 from . import targets
 from .actor_class import ActorDef
-from .definition import WorkflowDef
-from .handle import Inbox
-from .reference import ActorMethod, ActorRef
-from .steps import NO_OPTIONS
+from .call_options import NO_OPTIONS
+from .receivers import ActorMethod, Inbox
+from .reference import ActorRef
+from .startable import Startable
 
 P = ParamSpec("P")
 S = TypeVar("S")
@@ -70,14 +70,14 @@ class Actor(Generic[S]):
 
     @overload
     def send(
-        self, target: Task[P, Any, Any] | WorkflowDef[P, Any] | ActorMethod[P], /, *args: P.args, **kwargs: P.kwargs
+        self, target: Task[P, Any, Any] | Startable[P, Any] | ActorMethod[P], /, *args: P.args, **kwargs: P.kwargs
     ) -> None: ...
     @overload
     def send(self, target: Inbox, data: Json = None, /) -> None: ...
     @overload
     def send(
         self,
-        target: Task[..., Any, Any] | WorkflowDef[..., Any],
+        target: Task[..., Any, Any] | Startable[..., Any],
         /,
         *args: Any,
         notify: Callable[..., Any] | None,

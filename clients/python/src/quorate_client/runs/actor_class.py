@@ -5,49 +5,24 @@ from __future__ import annotations
 import functools
 import inspect
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from contextvars import ContextVar
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 from ..codecs import Codec, codec_of, resolve
 from ..spans import Span, span_text
-from ..task import Task
-from .kinds import Kind
-from .values import bound_parameters, check_size, dump_call
-
-if TYPE_CHECKING:
-    from ..app import Quorate
-    from .actor import Actor
+from .kinds import Kind, KindApp
+from .receivers import Method
 
 in_turn: ContextVar[bool] = ContextVar("quorate_in_turn", default=False)
-
-
-class Method:
-    """A method that takes messages."""
-
-    def __init__(self, app: Quorate, kind: str, name: str, function: Callable[..., Any]) -> None:
-        self.name = name
-        self.parameters = bound_parameters(function)
-        self.task: Task[..., Any, Any] = Task(app, function, f"{kind}.{name}", {})
-        """The method runs like an attempt of this task."""
-
-    def dump(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
-        """`{args, kwargs?}` of a message."""
-        return dump_call(self.task.name, self.parameters, args, kwargs)
-
-    def message(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
-        """`{method, args, kwargs?}` in a commit. Raises `ValueError` if the cluster would refuse its size."""
-        message = {"method": self.name, **self.dump(args, kwargs)}
-        check_size(f"the message to `{self.task.name}`", message)
-        return message
 
 
 class ActorDef(Kind):
     def __init__(
         self,
-        app: Quorate,
-        cls: type[Actor[Any]],
+        app: KindApp,
+        cls: type[Any],
         base: type,
         name: str,
         *,
@@ -85,7 +60,7 @@ class ActorDef(Kind):
             raise TypeError(f"`{name}` takes no messages of `{self.name}`; those that do: {', '.join(self.methods)}")
         return self.methods[name]
 
-    def instance(self, key: str, state: Any, version: int | None, *, now: datetime, message_id: str) -> Actor[Any]:
+    def instance(self, key: str, state: Any, version: int | None, *, now: datetime, message_id: str) -> Any:
         """An actor with a stored state, which it may change. Without a `version` there is no such state."""
         actor = self.cls()
         actor.key, actor.now, actor.message_id = key, now, message_id

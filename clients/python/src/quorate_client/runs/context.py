@@ -8,26 +8,23 @@ import dataclasses
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, NoReturn, ParamSpec, TypeVar, overload
+from typing import Any, Generic, NoReturn, ParamSpec, TypeVar, overload
 
 from ..codecs import plain
 from ..parameters import Parameters
 from ..spans import Span, span_text, time_left, time_text
 from ..task import Task
 from ..types import Json
-from .definition import WorkflowDef
+from .call_options import NO_OPTIONS
 from .errors import ChildFailedError, StepFailedError, error_text
-from .handle import Inbox
-from .journal import time_of
 from .operation import Closed, Operation
-from .reference import ActorMethod
-from .steps import NO_OPTIONS, Step
+from .playback import Playback
+from .receivers import ActorMethod, Inbox
+from .startable import Startable
+from .steps import Step
 from .targets import op_for
 from .types import Entry
-from .values import check_size, digest
-
-if TYPE_CHECKING:
-    from .playback import Playback
+from .values import check_size, digest, time_of
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -66,7 +63,7 @@ class Workflow:
     An operation gets its name and starts when its method is called, not when it is awaited.
     """
 
-    def __init__(self, definition: WorkflowDef[..., Any], playback: Playback, key: str, version: int) -> None:
+    def __init__(self, definition: Startable[..., Any], playback: Playback, key: str, version: int) -> None:
         self.key = key
         self.version = version
         """The `version` of the code with which the run began."""
@@ -114,7 +111,7 @@ class Workflow:
         """
         return self._step(Step(self._definition.app, fn, args, kwargs, self._options), self._options.name)
 
-    def call(self, target: Task[P, Any, R] | WorkflowDef[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Child[R]:
+    def call(self, target: Task[P, Any, R] | Startable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Child[R]:
         """Starts a task or a workflow, once. It is cancelled if this workflow ends first."""
         label, op, hashed, parameters = op_for(target, args, kwargs, self._options)
         if op["op"] != "child":
@@ -124,7 +121,7 @@ class Workflow:
 
     @overload
     def send(
-        self, target: Task[P, Any, Any] | WorkflowDef[P, Any] | ActorMethod[P], /, *args: P.args, **kwargs: P.kwargs
+        self, target: Task[P, Any, Any] | Startable[P, Any] | ActorMethod[P], /, *args: P.args, **kwargs: P.kwargs
     ) -> Awaitable[None]: ...
     @overload
     def send(self, target: Inbox, data: Json = None, /) -> Awaitable[None]: ...

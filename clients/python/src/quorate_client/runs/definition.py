@@ -2,27 +2,22 @@
 
 from __future__ import annotations
 
-import contextlib
-import copy
 import functools
 import inspect
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
+from collections.abc import Callable, Coroutine
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
-from typing_extensions import TypedDict, TypeVarTuple, Unpack
+from typing_extensions import TypeVarTuple, Unpack
 
 from .. import tracing
 from ..codecs import plain
 from ..http import Caller, conditions, encode, fresh_key
-from ..parameters import Arguments
-from ..spans import Span, span_text, time_left
+from ..spans import Span, span_text
+from .context import Workflow
 from .handle import Handle
-from .kinds import Kind, after_commit, path_of
-from .values import bound_parameters, dump_call
-
-if TYPE_CHECKING:
-    from ..app import Quorate
-    from .context import Workflow
+from .kinds import KindApp, after_commit, path_of
+from .startable import Startable, StartOptions
+from .values import bound_parameters
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -31,18 +26,6 @@ B = TypeVar("B")
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 Ts = TypeVarTuple("Ts")
-
-
-class StartOptions(TypedDict, total=False):
-    key: str | None
-    """Names the run. A second start with the same key and arguments finds the first one. By default it is random."""
-    delay: Span | None
-    deadline: Span | None
-    """The run is cancelled after this time."""
-    priority: int
-    """0 to 9. Runs with higher numbers come first."""
-    signal: tuple[str, Any] | None
-    """The name and the data of a signal. It is also delivered if the run exists."""
 
 
 class _Takes(Protocol[Unpack[Ts], T_co]):
@@ -61,12 +44,12 @@ class WorkflowDecorator(Protocol):
     ) -> WorkflowDef[P, R]: ...
 
 
-class WorkflowDef(Kind, Generic[P, R]):
+class WorkflowDef(Startable[P, R], Generic[P, R]):
     """The result of `@app.workflow`."""
 
     def __init__(
         self,
-        app: Quorate,
+        app: KindApp,
         function: Callable[Concatenate[Workflow, P], Coroutine[Any, Any, R]],
         name: str,
         *,
@@ -115,43 +98,3 @@ class WorkflowDef(Kind, Generic[P, R]):
     def handle(self, key: str) -> Handle[R]:
         """The run with this key. Sends no request."""
         return Handle(self.app, self.lane_of(key), key, self.parameters)
-
-    def with_options(self, **options: Unpack[StartOptions]) -> WorkflowDef[P, R]:
-        """The same workflow with other options: `fulfil.with_options(key="ord_1", delay="1h").start(…)`."""
-        if unknown := options.keys() - StartOptions.__annotations__.keys():
-            raise TypeError(
-                f"`{min(unknown)}` is no option of a run; those are {', '.join(StartOptions.__annotations__)}"
-            )
-        changed = copy.copy(self)
-        changed.options = cast(StartOptions, {**self.options, **options})
-        return changed
-
-    def settings(self) -> dict[str, Any]:
-        """The times and the priority of a new run, as the API reads them."""
-        spans = {"delay": self.options.get("delay"), "deadline": self.options.get("deadline")}
-        settings: dict[str, Any] = {name: span_text(time_left(one)) for name, one in spans.items() if one is not None}
-        if priority := self.options.get("priority"):
-            settings["priority"] = priority
-        return settings
-
-    def dump_input(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
-        return dump_call(self.name, self.parameters, args, kwargs)
-
-    def load_input(self, data: Any) -> Arguments:
-        """The arguments for the function, as a copy. Raises `TypeError` if they do not fit."""
-        args, kwargs = self._arguments(copy.deepcopy(data))
-        self.parameters.check(args, kwargs)
-        return self.parameters.load(args, kwargs)
-
-    def _arguments(self, data: Any) -> Arguments:
-        """Programs in other languages may send the keyword arguments, or the only argument."""
-        if data is None:
-            return [], {}
-        if isinstance(data, dict):
-            args, kwargs = data.get("args", []), data.get("kwargs", {})
-            if data and data.keys() <= {"args", "kwargs"} and isinstance(args, list) and isinstance(kwargs, dict):
-                return args, kwargs
-            with contextlib.suppress(TypeError):
-                self.parameters.check((), data)
-                return [], data
-        return [data], {}

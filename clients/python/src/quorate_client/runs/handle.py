@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Coroutine
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import Any, Generic, TypeVar, cast
 
+from ..client import Client
 from ..codecs import plain
 from ..http import Caller, conditions, encode, run_blocking
 from ..parameters import Parameters
@@ -13,27 +13,16 @@ from ..result import last_state
 from ..types import Json, Page
 from .errors import WorkflowCancelledError, WorkflowFailedError
 from .kinds import after_commit, either, path_of
+from .receivers import Inbox
 from .types import Entry, WorkflowInfo
 
-if TYPE_CHECKING:
-    from ..app import Quorate
-
 R = TypeVar("R")
-
-
-@dataclass(frozen=True)
-class Inbox:
-    """The signals of one name in a run. It is a target of `ctx.send` and `Actor.send`."""
-
-    kind: str
-    key: str
-    name: str
 
 
 class Handle(Generic[R]):
     """In asynchronous code, await its methods. In code without an event loop they block."""
 
-    def __init__(self, app: Quorate, kind: str, key: str, parameters: Parameters) -> None:
+    def __init__(self, app: Client, kind: str, key: str, parameters: Parameters) -> None:
         self.kind = kind
         self.key = key
         self._app = app

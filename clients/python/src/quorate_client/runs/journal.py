@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Iterable
-from datetime import datetime
 from typing import NamedTuple
 
-from ..scalars import SCALARS
 from .types import Entry
 from .values import digest
+from .values import time_of as time_of
 
 LABEL_BYTES_MAX = 110
 """A name has at most 128 bytes, with its counter."""
@@ -83,11 +82,6 @@ class Journal:
         if found.hash not in (None, asked.hash):
             raise MismatchError(f"the code asks for {_text(asked)} with other arguments than the journal has")
         return entry
-
-
-def time_of(text: str) -> datetime:
-    time: datetime = SCALARS[datetime][1](text)
-    return time
 
 
 def _text(identity: Identity) -> str:

@@ -5,15 +5,14 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote
 
 from .. import framework
+from ..client import Client
 from ..http import Caller, run_blocking
 from ..result import has_loop
-
-if TYPE_CHECKING:
-    from ..app import Quorate
+from ..task import TaskApp
 
 T = TypeVar("T")
 
@@ -21,13 +20,20 @@ _NAME = re.compile(r"[A-Za-z0-9_.-]{1,64}")
 _KEY = re.compile(r"[!-.0-~]{1,180}")
 
 
+class KindApp(TaskApp, Protocol):
+    """The part of `Quorate` that a workflow or an actor needs."""
+
+    kinds: dict[str, Kind]
+
+
 class Kind:
     """Each of its lanes is a kind of its own in the cluster, and lives on one shard."""
 
-    def __init__(self, app: Quorate, name: str, *, module: str, version: int, lanes: int) -> None:
+    def __init__(self, app: KindApp, name: str, *, module: str, version: int, lanes: int) -> None:
         if version < 1 or lanes < 1:
             raise ValueError(f"`version` and `lanes` of `{name}` must be at least 1")
-        self.app = app
+        self.app: Any = app
+        """The whole `Quorate` object."""
         self.name = name
         self.module = module
         self.version = version
@@ -57,7 +63,7 @@ def path_of(*parts: str) -> str:
     return "/v1/" + "/".join(quote(part, safe="") for part in parts)
 
 
-def either(app: Quorate, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> Coroutine[Any, Any, T]:
+def either(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> Coroutine[Any, Any, T]:
     """Returns the request to be awaited. In code without an event loop it blocks, and returns the answer itself."""
     if has_loop():
         return request(app.caller)
@@ -65,7 +71,7 @@ def either(app: Quorate, request: Callable[[Caller], Coroutine[Any, Any, T]]) ->
 
 
 def after_commit(
-    app: Quorate, request: Callable[[Caller], Coroutine[Any, Any, object]], answer: T
+    app: Client, request: Callable[[Caller], Coroutine[Any, Any, object]], answer: T
 ) -> Coroutine[Any, Any, T]:
     """Like `either`, for a write whose answer is known. Like `delay()`, it waits for an open transaction of Django."""
 

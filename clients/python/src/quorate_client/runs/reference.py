@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from .. import tracing
+from ..client import Client
 from ..errors import InvalidRequestError
 from ..http import Caller, conditions, encode, prefer
 from ..result import pause, waiting_for
+from .actor_class import ActorDef
 from .errors import ActorRejectedError
-from .journal import time_of
 from .kinds import after_commit, either, path_of
+from .receivers import ActorMethod, Method
 from .types import ActorInfo
-
-if TYPE_CHECKING:
-    from .actor import Actor
-    from .actor_class import ActorDef, Method
+from .values import time_of
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -26,13 +24,8 @@ S = TypeVar("S")
 A_co = TypeVar("A_co", covariant=True)
 
 
-@dataclass(frozen=True)
-class ActorMethod(Generic[P]):
-    """A method of one actor. It is a target of `ctx.send` and `Actor.send`."""
-
-    kind: str
-    key: str
-    method: Method
+class _HasState(Protocol[S]):
+    state: S
 
 
 class ActorRef(Generic[A_co]):
@@ -44,7 +37,7 @@ class ActorRef(Generic[A_co]):
         self.kind = definition.lane_of(key)
         self.key = key
         self._definition = definition
-        self._app = definition.app
+        self._app: Client = definition.app
         self._timeout = self._app.caller.timeout if timeout is None else timeout
         self._idempotency_key = idempotency_key
 
@@ -93,7 +86,7 @@ class ActorRef(Generic[A_co]):
         """A target for a workflow or another actor: `ctx.send(Cart.ref(key).method(Cart.add), "mug", 1)`."""
         return ActorMethod(self.kind, self.key, self._definition.method(method))
 
-    def state(self: ActorRef[Actor[S]]) -> Coroutine[Any, Any, S]:
+    def state(self: ActorRef[_HasState[S]]) -> Coroutine[Any, Any, S]:
         """The state after the last turn. Needs no worker. Raises `NotFoundError` if there is no such actor."""
 
         async def read(caller: Caller) -> Any:

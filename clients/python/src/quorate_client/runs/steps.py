@@ -10,15 +10,13 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..parameters import innermost
-from ..spans import Span, seconds
-from ..task import Task
+from ..spans import seconds
+from ..task import Task, TaskApp
+from .call_options import NO_OPTIONS, Options
 from .values import as_data, digest
-
-if TYPE_CHECKING:
-    from ..app import Quorate
 
 RETRIES = 9
 BACKOFF_MIN = 0.1
@@ -46,32 +44,12 @@ def current_step() -> RunningStep:
     return running_step.get()
 
 
-@dataclass(frozen=True)
-class Options:
-    """Those of `ctx.options(…)`. `None` leaves the choice to the function's `@app.task`, or else to the defaults."""
-
-    name: str | None = None
-    retries: int | None = None
-    retry_for: tuple[type[Exception], ...] | None = None
-    backoff_min: Span | None = None
-    backoff_max: Span | None = None
-    timeout: Span | None = None
-
-    def of_task(self) -> dict[str, Any]:
-        """The options that a task has, too."""
-        options = {"retries": self.retries, "backoff_min": self.backoff_min, "backoff_max": self.backoff_max}
-        return {name: value for name, value in options.items() if value is not None}
-
-
-NO_OPTIONS = Options()
-
-
 class Step:
     """It runs like an attempt of `task`: between the hooks, with its timeout, and with its result converted."""
 
     def __init__(
         self,
-        app: Quorate,
+        app: TaskApp,
         function: Callable[..., Any],
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
@@ -94,7 +72,7 @@ class Step:
         return min(first * 2.0 ** min(attempt - 1, 60) * random.uniform(0.5, 1.5), limit)
 
 
-def _task_of(app: Quorate, function: Callable[..., Any], options: Options) -> Task[..., Any, Any]:
+def _task_of(app: TaskApp, function: Callable[..., Any], options: Options) -> Task[..., Any, Any]:
     if isinstance(function, Task):
         task = function
     else:
@@ -111,7 +89,7 @@ def _task_of(app: Quorate, function: Callable[..., Any], options: Options) -> Ta
     return task
 
 
-def _new_task(app: Quorate, function: Callable[..., Any]) -> Task[..., Any, Any]:
+def _new_task(app: TaskApp, function: Callable[..., Any]) -> Task[..., Any, Any]:
     named = function if hasattr(function, "__name__") else innermost(function)
     name = getattr(named, "__name__", type(named).__name__)
     try:

@@ -13,10 +13,9 @@ from ..http import fresh_key
 from ..parameters import Parameters
 from ..spans import span_text
 from ..task import Task
-from .definition import WorkflowDef
-from .handle import Inbox
-from .reference import ActorMethod
-from .steps import Options
+from .call_options import Options
+from .receivers import ActorMethod, Inbox
+from .startable import Startable
 from .values import check_size, digest
 
 
@@ -32,7 +31,7 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
     """Raises `TypeError` if the arguments do not fit, and `ValueError` if they are too large."""
     if isinstance(target, Task):
         return _task(target, args, kwargs, options)
-    if isinstance(target, WorkflowDef):
+    if isinstance(target, Startable):
         return _workflow(target, args, kwargs, options)
     if isinstance(target, ActorMethod):
         to = {"actor": {"kind": target.kind, "key": target.key}, **target.method.message(args, kwargs)}
@@ -59,7 +58,7 @@ def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, A
 
 
 def _workflow(
-    workflow: WorkflowDef[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options
+    workflow: Startable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options
 ) -> Target:
     if workflow.options.get("signal"):
         raise TypeError("a child cannot start with a signal; send it afterwards, to `handle.inbox(…)`")

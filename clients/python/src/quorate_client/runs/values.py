@@ -10,6 +10,7 @@ import hashlib
 import json
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from typing import Any
 
 from ..http import encode
@@ -43,6 +44,11 @@ def check_size(what: str, value: object, bytes_max: int = VALUE_BYTES_MAX) -> in
     if size > bytes_max:
         raise ValueError(f"{what} has {size} bytes of JSON; the limit is {bytes_max}")
     return size
+
+
+def time_of(text: str) -> datetime:
+    time: datetime = SCALARS[datetime][1](text)
+    return time
 
 
 def as_data(value: Any) -> Any:

@@ -30,7 +30,7 @@ def load(name: str) -> Quorate:
 
 def _set_up_django() -> None:
     if os.environ.get("DJANGO_SETTINGS_MODULE") and importlib.util.find_spec("django"):
-        from ..django.discovery import set_up
+        from .django_project import set_up
 
         set_up()
 

@@ -18,11 +18,12 @@ from typing import Any
 from ...runs import lifecycle
 from ...runs.definition import WorkflowDef
 from ...runs.handle import read_journal
-from ...runs.journal import Journal, time_of
+from ...runs.journal import Journal
 from ...runs.operation import Operation
 from ...runs.playback import Playback
 from ...runs.steps import RunningStep, Step
 from ...runs.types import Origin
+from ...runs.values import time_of
 from ...spans import time_text
 from ..functions import describe
 from ..leased import Leased

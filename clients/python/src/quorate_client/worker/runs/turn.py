@@ -14,11 +14,11 @@ from typing import Any
 from ... import tracing
 from ...http import encode
 from ...running import RunningTask, running
-from ...runs.actor import Effects
-from ...runs.actor_class import ActorDef, Method, in_turn
+from ...runs.actor import Actor, Effects
+from ...runs.actor_class import ActorDef, in_turn
 from ...runs.errors import Reject
-from ...runs.journal import time_of
-from ...runs.values import check_size
+from ...runs.receivers import Method
+from ...runs.values import check_size, time_of
 from .. import functions
 from ..leased import Leased
 from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened
@@ -98,7 +98,7 @@ class Turn:
             method, args, kwargs = self._read(message)
             version = run.payload["code_version"] if state is None else definition.version
             key, stored = run.id.split(":", 2)[2], json.loads(state or self._stored)
-            actor = definition.instance(key, stored, version, now=self._now, message_id=message["id"])
+            actor: Actor[Any] = definition.instance(key, stored, version, now=self._now, message_id=message["id"])
             trace = {"traceparent": message["traceparent"]} if message.get("traceparent") else {}
             current = RunningTask(message["id"], method.task.name, run.queue, run.attempt, args, kwargs, trace)
             running.set(current)
