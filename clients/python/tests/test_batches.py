@@ -3,7 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
-from quorate_client.batches import ITEMS_MAX, Batches
+from quorate_client.transport.batches import ITEMS_MAX, Batches
 from quorate_client.worker import reports
 from quorate_client.worker.functions import Succeeded
 from quorate_client.worker.leased import Holdings, Leased

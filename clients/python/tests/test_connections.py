@@ -12,8 +12,8 @@ import httpx
 import pytest
 
 from quorate_client import InvalidRequestError, Quorate, direct
-from quorate_client.result import CONNECTED_MAX
-from quorate_client.wire import read_response, request_bytes
+from quorate_client.tasks.result import CONNECTED_MAX
+from quorate_client.transport.wire import read_response, request_bytes
 
 
 @pytest.fixture(params=["direct", "httpx"])

@@ -13,8 +13,8 @@ from quorate_client import (
     UnavailableError,
 )
 from quorate_client.errors import ApiError
-from quorate_client.http import Caller, run_blocking
-from quorate_client.retries import PAUSE_MAX, SEARCH_SECONDS, Nodes, Retries
+from quorate_client.transport.http import Caller, run_blocking
+from quorate_client.transport.retries import PAUSE_MAX, SEARCH_SECONDS, Nodes, Retries
 
 NODES = ["http://a", "http://b", "http://c"]
 

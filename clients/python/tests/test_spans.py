@@ -2,7 +2,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from quorate_client.spans import per_second, seconds, span_text, time_text
+from quorate_client.values.spans import per_second, seconds, span_text, time_text
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,25 @@ await send_receipt.delay("ord_1")
 ```
 """
 
+from ._moved import *  # noqa: F403 - the module paths of releases
+from .actors.actor import Actor
+from .actors.reference import ActorRef
+from .api.collection import Collection
+from .api.feed import Change, CursorGoneError, FeedPage
 from .app import Quorate
-from .collection import Collection
+from .current.running import RunningTask, current_task
+from .durable.errors import (
+    ActorRejectedError,
+    Cancelled,
+    ChildFailedError,
+    Fail,
+    Reject,
+    StepFailedError,
+    WorkflowCancelledError,
+    WorkflowFailedError,
+)
+from .durable.receivers import ActorMethod
+from .durable.types import ChildEnd
 from .errors import (
     ApiError,
     ConflictError,
@@ -28,27 +45,11 @@ from .errors import (
     UnavailableError,
     VersionMismatchError,
 )
-from .feed import Change, CursorGoneError, FeedPage
-from .running import RunningTask, current_task
-from .runs.actor import Actor
-from .runs.context import Child, Workflow
-from .runs.definition import WorkflowDef
-from .runs.errors import (
-    ActorRejectedError,
-    Cancelled,
-    ChildFailedError,
-    Fail,
-    Reject,
-    StepFailedError,
-    WorkflowCancelledError,
-    WorkflowFailedError,
-)
-from .runs.handle import Handle
-from .runs.receivers import ActorMethod
-from .runs.reference import ActorRef
-from .runs.steps import RunningStep, current_step
-from .runs.types import ChildEnd
 from .task import AsyncResult, Signature, Task
+from .workflows.context import Child, Workflow
+from .workflows.definition import WorkflowDef
+from .workflows.handle import Handle
+from .workflows.steps import RunningStep, current_step
 
 __all__ = [
     "Actor",

@@ -13,33 +13,33 @@ from typing import Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, cast
 
 from typing_extensions import Unpack
 
-from . import framework
-from .batches import Batches
+from .actors.actor import Actor
+from .actors.actor_class import ActorDef
+from .api.collection import Collection, Indexes
+from .api.erasures import Erasures
+from .api.feed import Feed, Include
+from .api.resources import Documents, Queues, Schedules, Tasks
+from .api.shop import Inventory, Orders, Payments
 from .blocking import Blocking
-from .collection import Collection, Indexes
 from .consumer import Consumer, Handler, Start
-from .enqueue import enqueue, enqueue_all, enqueue_batch
-from .erasures import Erasures
-from .feed import Feed, Include
-from .hooks import Hook, Hooks
-from .http import AsyncIO, BlockingIO, Caller, run_blocking
-from .keys import resource_name
-from .names import check_unambiguous, default_name, find
-from .options import TaskOptions, check
-from .resources import Documents, Queues, Schedules, Tasks
-from .retries import Nodes
-from .running import refuse_in_workflow
-from .runs.actor import Actor
-from .runs.actor_class import ActorDef
-from .runs.context import Workflow
-from .runs.definition import WorkflowDecorator, WorkflowDef
-from .runs.kinds import Kind
-from .runs.lists import Runs
+from .current import framework
+from .current.hooks import Hook, Hooks
+from .current.running import refuse_in_workflow
+from .durable.kinds import Kind
+from .durable.lists import Runs
 from .schedule import Schedule
-from .shop import Inventory, Orders, Payments
-from .spans import Span, per_second, seconds
 from .task import AsyncResult, Signature, Task, encode_all, has_loop
+from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
+from .tasks.names import check_unambiguous, default_name, find
+from .tasks.options import TaskOptions, check
+from .transport.batches import Batches
+from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
+from .transport.retries import Nodes
 from .types import TaskInfo
+from .values.keys import resource_name
+from .values.spans import Span, per_second, seconds
+from .workflows.context import Workflow
+from .workflows.definition import WorkflowDecorator, WorkflowDef
 
 P = ParamSpec("P")
 R = TypeVar("R")

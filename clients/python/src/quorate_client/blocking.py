@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TypeVar
 
-from . import framework
-from .collection import BlockingCollection, Collection, Indexes
-from .enqueue import enqueue_all
-from .erasures import BlockingErasures, Erasures
-from .feed import BlockingFeed, Feed
-from .http import Caller, blocking, run_blocking
-from .resources import Documents, Queues, Schedules, Tasks
-from .result import ResultApp
-from .runs.lists import BlockingRuns, Runs
-from .shop import Inventory, Orders, Payments
+from .api.collection import BlockingCollection, Collection, Indexes
+from .api.erasures import BlockingErasures, Erasures
+from .api.feed import BlockingFeed, Feed
+from .api.resources import Documents, Queues, Schedules, Tasks
+from .api.shop import Inventory, Orders, Payments
+from .current import framework
+from .durable.lists import BlockingRuns, Runs
 from .task import AsyncResult, Signature, encode_all
+from .tasks.enqueue import enqueue_all
+from .tasks.result import ResultApp
+from .transport.http import Caller, blocking, run_blocking
 
 R = TypeVar("R")
 

@@ -19,14 +19,14 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Literal, Protocol, TypeVar, cast
 
-from .client import Client
+from .api.feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
+from .api.resources import Documents
 from .errors import NotFoundError, QuorateError, VersionMismatchError
-from .feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
-from .http import Caller, run_blocking
-from .keys import resource_name
-from .resources import Documents
-from .spans import Span
 from .task import Task
+from .transport.client import Client
+from .transport.http import Caller, run_blocking
+from .values.keys import resource_name
+from .values.spans import Span
 
 log = logging.getLogger("quorate.worker")
 

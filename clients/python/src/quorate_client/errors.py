@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import httpx
 
-from .spans import Span, time_left
+from .values.spans import Span, time_left
 
 if TYPE_CHECKING:
     from .types import TaskInfo

@@ -14,8 +14,8 @@ from __future__ import annotations
 import functools
 from typing import TYPE_CHECKING
 
-from .. import framework
 from ..app import Quorate
+from ..current import framework
 from .integration import Django
 
 if TYPE_CHECKING:

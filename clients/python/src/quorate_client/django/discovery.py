@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from .. import framework
 from ..app import Quorate
+from ..current import framework
 from ..worker.django_project import ENTRIES as ENTRIES
 from ..worker.django_project import set_up as set_up
 

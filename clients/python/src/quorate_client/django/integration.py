@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable
 from asgiref.sync import sync_to_async
 from django.db import connections, transaction
 
-from ..framework import Framework
-from ..hooks import Hook
-from ..result import has_loop
+from ..current.framework import Framework
+from ..current.hooks import Hook
+from ..tasks.result import has_loop
 
 
 class Django(Framework):

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ..app import Quorate
-from ..hooks import Hook
+from ..current.hooks import Hook
 from ..worker.functions import Failed, Succeeded
 from ..worker.leased import Leased
 from ..worker.runs.commits import Answer, Commits

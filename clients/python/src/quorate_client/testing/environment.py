@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, NamedTuple
 
-from ..runs.actor_class import ActorDef
-from ..scalars import SCALARS
-from ..spans import Span, seconds, span_text
+from ..actors.actor_class import ActorDef
 from ..types import Page
+from ..values.scalars import SCALARS
+from ..values.spans import Span, seconds, span_text
 from ..worker import Worker
 
 POLL_SECONDS = 0.005

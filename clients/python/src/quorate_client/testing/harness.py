@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from typing import Any
 
 from ..app import Quorate
-from ..retries import Nodes
+from ..transport.retries import Nodes
 from ..worker import Worker
 from ..worker.runner import InProcess
 from ..worker.runs.executor import Executor

@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
-from ..runs import lifecycle
-from ..runs.definition import WorkflowDef
-from ..runs.journal import Journal
-from ..runs.playback import Playback
-from ..runs.types import Entry, Origin
+from ..durable.types import Entry, Origin
+from ..workflows import lifecycle
+from ..workflows.definition import WorkflowDef
+from ..workflows.journal import Journal
+from ..workflows.playback import Playback
 
 PATIENCE_SECONDS = 0.1
 """Time that a function gets to ask for the rest of the journal, once it seems to wait."""

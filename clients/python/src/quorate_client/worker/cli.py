@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import NoReturn
 
 from ..errors import QuorateError
-from ..spans import seconds
+from ..values.spans import seconds
 from .launch import Launcher
 from .loading import configure_logging
 from .loading import load as load

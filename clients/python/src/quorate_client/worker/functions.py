@@ -11,13 +11,13 @@ from concurrent import futures
 from dataclasses import dataclass
 from typing import Any
 
-from .. import framework, tracing
+from ..current import framework, tracing
+from ..current.hooks import Hooks
+from ..current.running import RunningTask, running
 from ..errors import Retry
-from ..hooks import Hooks
-from ..http import encode
-from ..names import find
-from ..running import RunningTask, running
 from ..task import Task
+from ..tasks.names import find
+from ..transport.http import encode
 from .leased import Leased
 from .threads import in_thread
 from .tracebacks import FRAMES_MAX as FRAMES_MAX

@@ -23,8 +23,8 @@ from typing import Any
 
 from ..app import Quorate
 from ..errors import QuorateError
-from ..names import find
 from ..task import Task
+from ..tasks.names import find
 from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased

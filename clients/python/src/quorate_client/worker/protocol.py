@@ -10,9 +10,9 @@ from typing import TypedDict, cast
 from typing_extensions import NotRequired
 
 from ..errors import ConflictError, QuorateError
-from ..http import Caller, decode, encode
-from ..spans import span_text, time_left
+from ..transport.http import Caller, decode, encode
 from ..types import LeasedTask, TaskInfo
+from ..values.spans import span_text, time_left
 from .leased import Leased
 from .runs.protocol import HAND_BACK_SECONDS, RunProtocol
 

@@ -10,8 +10,8 @@ import typing
 from collections.abc import Coroutine
 from typing import Any
 
-from ..batches import Batches
 from ..errors import InvalidRequestError, QuorateError
+from ..transport.batches import Batches
 from .functions import Failed, HandedBack, Outcome, Succeeded
 from .leased import Holdings, Leased
 from .protocol import Completed, Protocol, completion

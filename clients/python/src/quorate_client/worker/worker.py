@@ -23,7 +23,7 @@ from typing import Any
 from ..app import Quorate
 from ..consumer import served_by
 from ..errors import QuorateError
-from ..names import find
+from ..tasks.names import find
 from .functions import Failed, HandedBack, Outcome, describe
 from .leased import Holdings, Leased
 from .leases import Leases

@@ -9,12 +9,12 @@ import logging
 from concurrent import futures
 from typing import Any, NamedTuple
 
-from ... import tracing
+from ...current import tracing
+from ...current.running import RunningTask, running
+from ...durable.errors import Fail
 from ...errors import Retry
-from ...running import RunningTask, running
-from ...runs.errors import Fail
-from ...runs.steps import RunningStep, Step, running_step
-from ...spans import span_text
+from ...values.spans import span_text
+from ...workflows.steps import RunningStep, Step, running_step
 from .. import functions
 from .commits import shortened
 

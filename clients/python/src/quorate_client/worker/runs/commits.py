@@ -6,10 +6,10 @@ import asyncio
 import time
 from typing import Any
 
-from ...batches import Batches
 from ...errors import InvalidRequestError, UnavailableError
-from ...http import Caller, decode, encode
-from ...retries import Retries
+from ...transport.batches import Batches
+from ...transport.http import Caller, decode, encode
+from ...transport.retries import Retries
 from ..leased import Leased
 
 Answer = dict[str, Any]

@@ -15,16 +15,16 @@ from concurrent import futures
 from datetime import datetime, timedelta
 from typing import Any
 
-from ...runs import lifecycle
-from ...runs.definition import WorkflowDef
-from ...runs.handle import read_journal
-from ...runs.journal import Journal
-from ...runs.operation import Operation
-from ...runs.playback import Playback
-from ...runs.steps import RunningStep, Step
-from ...runs.types import Origin
-from ...runs.values import time_of
-from ...spans import time_text
+from ...durable.types import Origin
+from ...durable.values import time_of
+from ...values.spans import time_text
+from ...workflows import lifecycle
+from ...workflows.definition import WorkflowDef
+from ...workflows.handle import read_journal
+from ...workflows.journal import Journal
+from ...workflows.operation import Operation
+from ...workflows.playback import Playback
+from ...workflows.steps import RunningStep, Step
 from ..functions import describe
 from ..leased import Leased
 from .attempts import attempt

@@ -6,12 +6,12 @@ import hashlib
 import logging
 from concurrent import futures
 
-from ... import tracing
+from ...actors.actor_class import ActorDef
 from ...app import Quorate
+from ...current import tracing
+from ...current.running import RunningTask, running
 from ...errors import QuorateError
-from ...running import RunningTask, running
-from ...runs.actor_class import ActorDef
-from ...runs.definition import WorkflowDef
+from ...workflows.definition import WorkflowDef
 from ..functions import Failed, Succeeded, describe
 from ..leased import Leased
 from .commits import Commits, Lease, LeaseLostError

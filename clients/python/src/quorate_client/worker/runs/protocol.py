@@ -6,8 +6,8 @@ import time
 from typing import Any
 
 from ...errors import ApiError, ConflictError
-from ...http import Caller, decode, encode
-from ...spans import span_text, time_left
+from ...transport.http import Caller, decode, encode
+from ...values.spans import span_text, time_left
 from ..leased import Leased
 from .commits import LOST, post, shortened
 

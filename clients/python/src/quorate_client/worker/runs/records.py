@@ -6,10 +6,10 @@ import json
 import logging
 from typing import Any, cast
 
-from ... import tracing
-from ...runs.definition import WorkflowDef
-from ...runs.lifecycle import Ending
-from ...runs.types import Entry
+from ...current import tracing
+from ...durable.types import Entry
+from ...workflows.definition import WorkflowDef
+from ...workflows.lifecycle import Ending
 from ..functions import Succeeded, checked, describe
 from ..leased import Leased
 from .commits import shortened

@@ -11,14 +11,14 @@ from concurrent import futures
 from dataclasses import dataclass, field
 from typing import Any
 
-from ... import tracing
-from ...http import encode
-from ...running import RunningTask, running
-from ...runs.actor import Actor, Effects
-from ...runs.actor_class import ActorDef, in_turn
-from ...runs.errors import Reject
-from ...runs.receivers import Method
-from ...runs.values import check_size, time_of
+from ...actors.actor import Actor, Effects
+from ...actors.actor_class import ActorDef, in_turn
+from ...current import tracing
+from ...current.running import RunningTask, running
+from ...durable.errors import Reject
+from ...durable.receivers import Method
+from ...durable.values import check_size, time_of
+from ...transport.http import encode
 from .. import functions
 from ..leased import Leased
 from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened

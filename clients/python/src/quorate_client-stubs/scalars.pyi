@@ -1,0 +1,1 @@
+from quorate_client.values.scalars import *

@@ -1,0 +1,1 @@
+"""Declares actors, and sends messages to them. `worker.runs.turn` executes them."""

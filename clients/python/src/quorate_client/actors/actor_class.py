@@ -1,0 +1,83 @@
+"""`ActorDef`: the class of an actor as its app knows it, with the types of its state and its methods."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import sys
+from collections.abc import Callable
+from contextvars import ContextVar
+from datetime import datetime
+from typing import Any, get_args, get_origin
+
+from ..durable.kinds import Kind, KindApp
+from ..durable.receivers import Method as Method
+from ..values.codecs import Codec, codec_of, resolve
+from ..values.spans import Span, span_text
+
+in_turn: ContextVar[bool] = ContextVar("quorate_in_turn", default=False)
+
+
+class ActorDef(Kind):
+    def __init__(
+        self,
+        app: KindApp,
+        cls: type[Any],
+        base: type,
+        name: str,
+        *,
+        version: int,
+        expires: Span | None,
+        retries: int,
+        lanes: int,
+    ) -> None:
+        """`base` is `Actor`. Its own methods take no messages."""
+        super().__init__(app, name, module=cls.__module__, version=version, lanes=lanes)
+        if retries < 0:
+            raise ValueError(f"`retries` of `{name}` must not be negative")
+        self.cls = cls
+        self.expires = None if expires is None else span_text(expires)
+        self.retries = retries
+        self._base = base
+        self.methods = {
+            one: Method(app, name, one, function)
+            for one in dir(cls)
+            if not one.startswith("_")
+            and not hasattr(base, one)
+            and inspect.isfunction(function := inspect.getattr_static(cls, one))
+        }
+
+    @staticmethod
+    def is_in_turn() -> bool:
+        """True inside of the method of any actor."""
+        return in_turn.get()
+
+    def method(self, function: Callable[..., Any]) -> Method:
+        """Takes `Cart.add` and `self.add`."""
+        name = getattr(function, "__name__", repr(function))
+        plain = getattr(function, "__func__", function)
+        if name not in self.methods or all(vars(owner).get(name) is not plain for owner in self.cls.__mro__):
+            raise TypeError(f"`{name}` takes no messages of `{self.name}`; those that do: {', '.join(self.methods)}")
+        return self.methods[name]
+
+    def instance(self, key: str, state: Any, version: int | None, *, now: datetime, message_id: str) -> Any:
+        """An actor with a stored state, which it may change. Without a `version` there is no such state."""
+        actor = self.cls()
+        actor.key, actor.now, actor.message_id = key, now, message_id
+        if not version:
+            actor.state = actor.initial()
+        elif version < self.version:
+            actor.state = actor.upgrade(state, version)
+        else:
+            actor.state = self.codec.load(state)
+        return actor
+
+    @functools.cached_property
+    def codec(self) -> Codec:
+        """That of `S` in `Actor[S]`, or else of the result of `initial`."""
+        for cls in self.cls.__mro__:
+            for base in vars(cls).get("__orig_bases__", ()):
+                if get_origin(base) is self._base and not getattr(base, "__parameters__", ()):
+                    return codec_of(resolve(get_args(base)[0], vars(sys.modules[cls.__module__])))
+        initial = self.cls.initial
+        return codec_of(resolve(initial.__annotations__.get("return", Any), initial.__globals__))

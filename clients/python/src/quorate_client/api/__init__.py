@@ -1,0 +1,1 @@
+"""The resources of the HTTP API, with a method for each route."""

@@ -1,0 +1,320 @@
+"""Orders, payments and inventory. docs/shop.md describes their rules.
+
+`idempotency_key` names the operation: repeated calls with the same key have one effect. Without one, each call is an
+operation of its own. `wait` is the time in seconds that the node waits for a final state before it answers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, cast
+from urllib.parse import quote
+
+from ..transport.http import Caller, conditions, encode
+from ..types import (
+    Address,
+    Adjustment,
+    Event,
+    ImportedStock,
+    Money,
+    Order,
+    OrderItem,
+    Page,
+    Payment,
+    Reservation,
+    Stock,
+    Units,
+)
+from ..values.spans import Span, span_text, time_text
+
+IMPORT_TIMEOUT = 600.0
+"""Time that a node has to import a table."""
+
+
+class Orders:
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+
+    async def place(
+        self,
+        *,
+        customer_id: str,
+        items: Sequence[OrderItem],
+        currency: str,
+        payment_method: str | None = None,
+        adjustments: Sequence[Adjustment] = (),
+        email: str | None = None,
+        shipping_address: Address | None = None,
+        billing_address: Address | None = None,
+        backorder: bool = False,
+        metadata: Mapping[str, str] | None = None,
+        gateway_customer: str | None = None,
+        return_url: str | None = None,
+        wait: float = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Order:
+        """Returns the order once it is durable. It is `pending` then, unless `wait` lets it get further.
+
+        `gateway_customer` is the gateway's id of the customer who owns a saved payment method. The customer comes back
+        to `return_url` after confirming the payment.
+        """
+        body = {
+            "customer_id": customer_id,
+            "items": list(items),
+            "currency": currency,
+            "payment_method": payment_method,
+            "adjustments": list(adjustments),
+            "email": email,
+            "shipping_address": shipping_address,
+            "billing_address": billing_address,
+            "backorder": backorder,
+            "metadata": metadata,
+            "gateway_customer": gateway_customer,
+            "return_url": return_url,
+        }
+        return await self._caller.write(Order, "POST", "/v1/orders", body, key=idempotency_key, wait=wait)
+
+    async def get(self, order_id: str) -> Order:
+        return await self._caller.read(Order, f"/v1/orders/{quote(order_id, safe='')}")
+
+    async def list(
+        self,
+        *,
+        customer_id: str | None = None,
+        status: str | Sequence[str] | None = None,
+        number: str | None = None,
+        sku: str | None = None,
+        email: str | None = None,
+        metadata: tuple[str, str] | None = None,
+        created_after: datetime | None = None,
+        created_before: datetime | None = None,
+        limit: int = 20,
+        starting_after: str | None = None,
+    ) -> Page[Order]:
+        """Newest first. `metadata` is a name and its value."""
+        params = {
+            "customer_id": customer_id,
+            "status": status if status is None or isinstance(status, str) else ",".join(status),
+            "number": number,
+            "sku": sku,
+            "email": email,
+            "metadata": metadata and "=".join(metadata),
+            "created_after": created_after and time_text(created_after),
+            "created_before": created_before and time_text(created_before),
+            "limit": limit,
+            "starting_after": starting_after,
+        }
+        return await self._caller.read(Page[Order], "/v1/orders", params)
+
+    async def events(self, order_id: str, *, limit: int = 20, starting_after: str | None = None) -> Page[Event]:
+        """Oldest first."""
+        params = {"limit": limit, "starting_after": starting_after}
+        return await self._caller.read(Page[Event], f"/v1/orders/{quote(order_id, safe='')}/events", params)
+
+    async def cancel(
+        self,
+        order_id: str,
+        *,
+        items: Sequence[Units] | None = None,
+        reason: str | None = None,
+        wait: float = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Order:
+        """Cancels and refunds units that are not shipped: `items`, or all of them."""
+        return await self._change(order_id, "cancel", {"items": items, "reason": reason}, idempotency_key, wait)
+
+    async def fulfill(
+        self,
+        order_id: str,
+        *,
+        items: Sequence[Units] | None = None,
+        tracking: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> Order:
+        """Records what was sent: `items`, or all that is left."""
+        return await self._change(order_id, "fulfillments", {"items": items, "tracking": tracking}, idempotency_key)
+
+    async def take_back(
+        self,
+        order_id: str,
+        *,
+        items: Sequence[Units] | None = None,
+        reason: str | None = None,
+        restock: bool = True,
+        refund_shipping: bool = False,
+        wait: float = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Order:
+        """Refunds what came back: `items`, or all that was sent. With `restock=False` the items stay out of stock."""
+        # Defaults are left out, because older nodes refuse these members.
+        body = {
+            "items": items,
+            "reason": reason,
+            "restock": None if restock else False,
+            "refund_shipping": refund_shipping or None,
+        }
+        return await self._change(order_id, "returns", body, idempotency_key, wait)
+
+    async def refund(
+        self,
+        order_id: str,
+        *,
+        amount: Money | None = None,
+        reason: str | None = None,
+        wait: float = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Order:
+        """Gives back `amount`, or all that was paid, without a return."""
+        return await self._change(order_id, "refunds", {"amount": amount, "reason": reason}, idempotency_key, wait)
+
+    async def update(self, order_id: str, changes: Mapping[str, Any], *, idempotency_key: str | None = None) -> Order:
+        """Changes `email`, `shipping_address`, `billing_address` or `metadata`. `None` removes a value."""
+        path = f"/v1/orders/{quote(order_id, safe='')}"
+        response = await self._caller.send(
+            "PATCH", path, content=encode(changes), headers=conditions(idempotency_key, None)
+        )
+        return cast(Order, response.json())
+
+    async def _change(
+        self, order_id: str, action: str, body: Mapping[str, Any], key: str | None, wait: float = 0.0
+    ) -> Order:
+        path = f"/v1/orders/{quote(order_id, safe='')}/{action}"
+        return await self._caller.write(Order, "POST", path, body, key=key, wait=wait)
+
+
+class Payments:
+    """Payments without an order. Those of orders can only be read."""
+
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+
+    async def create(
+        self,
+        *,
+        amount: Money,
+        payment_method: str,
+        capture: bool = False,
+        metadata: Mapping[str, str] | None = None,
+        gateway_customer: str | None = None,
+        return_url: str | None = None,
+        wait: float = 0.0,
+        idempotency_key: str | None = None,
+    ) -> Payment:
+        """`gateway_customer` and `return_url` are those of `Orders.place`."""
+        body = {
+            "amount": amount,
+            "payment_method": payment_method,
+            "capture": capture,
+            "metadata": metadata,
+            "gateway_customer": gateway_customer,
+            "return_url": return_url,
+        }
+        return await self._caller.write(Payment, "POST", "/v1/payments", body, key=idempotency_key, wait=wait)
+
+    async def get(self, payment_id: str) -> Payment:
+        return await self._caller.read(Payment, f"/v1/payments/{quote(payment_id, safe='')}")
+
+    async def capture(
+        self, payment_id: str, *, amount: Money | None = None, wait: float = 0.0, idempotency_key: str | None = None
+    ) -> Payment:
+        """Takes the authorized money, or a part of it; the rest is released."""
+        return await self._change(payment_id, "capture", {"amount": amount}, wait, idempotency_key)
+
+    async def void(self, payment_id: str, *, wait: float = 0.0, idempotency_key: str | None = None) -> Payment:
+        return await self._change(payment_id, "void", {}, wait, idempotency_key)
+
+    async def refund(
+        self, payment_id: str, *, amount: Money | None = None, wait: float = 0.0, idempotency_key: str | None = None
+    ) -> Payment:
+        """Gives back the captured money, or a part of it."""
+        return await self._change(payment_id, "refunds", {"amount": amount}, wait, idempotency_key)
+
+    async def _change(
+        self, payment_id: str, action: str, body: Mapping[str, Any], wait: float, key: str | None
+    ) -> Payment:
+        path = f"/v1/payments/{quote(payment_id, safe='')}/{action}"
+        return await self._caller.write(Payment, "POST", path, body, key=key, wait=wait)
+
+
+class Inventory:
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+
+    async def get(self, sku: str) -> Stock:
+        return await self._caller.read(Stock, stock_path(sku))
+
+    async def list(
+        self,
+        *,
+        search: str | None = None,
+        available_max: int | None = None,
+        limit: int = 20,
+        starting_after: str | None = None,
+    ) -> Page[Stock]:
+        """Sorted by SKU. `search` is a part of the SKU, in any letter case."""
+        params = {"search": search, "available_max": available_max, "limit": limit, "starting_after": starting_after}
+        return await self._caller.read(Page[Stock], "/v1/inventory", params)
+
+    async def put(
+        self, sku: str, *, on_hand: int | None = None, counted: int | None = None, backorder_limit: int | None = None
+    ) -> Stock:
+        """Replaces the number of units. Give `on_hand`, or `counted`: all units on the shelf, also the sold ones."""
+        body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
+        return await self._caller.write(Stock, "PUT", stock_path(sku), body)
+
+    async def update(
+        self, sku: str, *, on_hand: int | None = None, counted: int | None = None, backorder_limit: int | None = None
+    ) -> Stock:
+        """Like `put`, for a SKU that exists. Values that are not given stay."""
+        body = {"on_hand": on_hand, "counted": counted, "backorder_limit": backorder_limit}
+        return await self._caller.write(Stock, "PATCH", stock_path(sku), body)
+
+    async def import_table(
+        self, table: bytes, *, media_type: str = "text/csv", dry_run: bool = False, idempotency_key: str | None = None
+    ) -> ImportedStock:
+        """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/tables.md."""
+        response = await self._caller.send(
+            "POST",
+            "/v1/inventory/import",
+            params={"dry_run": True} if dry_run else None,
+            content=table,
+            headers={"content-type": media_type, **conditions(idempotency_key)},
+            wait=IMPORT_TIMEOUT,
+        )
+        return cast(ImportedStock, response.json())
+
+    async def adjust(self, sku: str, *, delta: int, reason: str, idempotency_key: str | None = None) -> Stock:
+        """Adds units, or takes some."""
+        path = f"{stock_path(sku)}/adjustments"
+        return await self._caller.write(Stock, "POST", path, {"delta": delta, "reason": reason}, key=idempotency_key)
+
+    async def reserve(self, items: Sequence[Units], *, ttl: Span, idempotency_key: str | None = None) -> Reservation:
+        """Holds units of several SKUs for some time, all or none."""
+        body = {"items": list(items), "ttl": span_text(ttl)}
+        return await self._caller.write(Reservation, "POST", "/v1/reservations", body, key=idempotency_key)
+
+    async def reservation(self, reservation_id: str) -> Reservation:
+        return await self._caller.read(Reservation, f"/v1/reservations/{quote(reservation_id, safe='')}")
+
+    async def commit(self, reservation_id: str) -> Reservation:
+        """Takes the units."""
+        return await self._change(reservation_id, "commit", {})
+
+    async def release(self, reservation_id: str) -> Reservation:
+        """Gives the units back."""
+        return await self._change(reservation_id, "release", {})
+
+    async def extend(self, reservation_id: str, *, ttl: Span) -> Reservation:
+        return await self._change(reservation_id, "extend", {"ttl": span_text(ttl)})
+
+    async def _change(self, reservation_id: str, action: str, body: Mapping[str, Any]) -> Reservation:
+        path = f"/v1/reservations/{quote(reservation_id, safe='')}/{action}"
+        return await self._caller.write(Reservation, "POST", path, body)
+
+
+def stock_path(sku: str) -> str:
+    # Unescaped, these names are steps of a path or other routes.
+    if sku in (".", "..", "export", "import"):
+        return f"/v1/inventory/%{ord(sku[0]):02X}{sku[1:]}"
+    return f"/v1/inventory/{quote(sku, safe='')}"

@@ -1,0 +1,87 @@
+"""`Kind`: what the declarations of workflows and actors have in common."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Callable, Coroutine
+from typing import Any, Protocol, TypeVar, cast
+from urllib.parse import quote
+
+from ..current import framework
+from ..task import TaskApp
+from ..tasks.result import has_loop
+from ..transport.client import Client
+from ..transport.http import Caller, run_blocking
+
+T = TypeVar("T")
+
+_NAME = re.compile(r"[A-Za-z0-9_.-]{1,64}")
+_KEY = re.compile(r"[!-.0-~]{1,180}")
+
+
+class KindApp(TaskApp, Protocol):
+    """The part of `Quorate` that a workflow or an actor needs."""
+
+    kinds: dict[str, Kind]
+
+
+class Kind:
+    """Each of its lanes is a kind of its own in the cluster, and lives on one shard."""
+
+    def __init__(self, app: KindApp, name: str, *, module: str, version: int, lanes: int) -> None:
+        if version < 1 or lanes < 1:
+            raise ValueError(f"`version` and `lanes` of `{name}` must be at least 1")
+        self.app: Any = app
+        """The whole `Quorate` object."""
+        self.name = name
+        self.module = module
+        self.version = version
+        self.lanes = [name] if lanes == 1 else [f"{name}.{number}" for number in range(lanes)]
+        if not _NAME.fullmatch(self.lanes[-1]):
+            raise ValueError(f"`{self.lanes[-1]}` is no name of a kind; use up to 64 letters, digits, `_`, `.` and `-`")
+
+    def lane_of(self, key: str) -> str:
+        """Raises `ValueError` for a key that the cluster would refuse."""
+        if not isinstance(key, str) or not _KEY.fullmatch(key):
+            raise ValueError(f"{key!r} is no key of `{self.name}`; use 1 to 180 visible ASCII characters without `/`")
+        return self.lanes[zlib.crc32(key.encode()) % len(self.lanes)]
+
+    def register(self) -> None:
+        """Adds it to its app. A module may declare a kind again."""
+        for lane in self.lanes:
+            other = self.app.kinds.get(lane)
+            if other is not None and (type(other), other.module, other.name) != (type(self), self.module, self.name):
+                raise ValueError(f"`{other.module}` has a workflow or actor `{lane}`, too; give one another name=")
+        self.app.kinds.update(dict.fromkeys(self.lanes, self))
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name}>"
+
+
+def path_of(*parts: str) -> str:
+    return "/v1/" + "/".join(quote(part, safe="") for part in parts)
+
+
+def either(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> Coroutine[Any, Any, T]:
+    """Returns the request to be awaited. In code without an event loop it blocks, and returns the answer itself."""
+    if has_loop():
+        return request(app.caller)
+    return cast("Coroutine[Any, Any, T]", run_blocking(request(app.sync.caller)))
+
+
+def after_commit(
+    app: Client, request: Callable[[Caller], Coroutine[Any, Any, object]], answer: T
+) -> Coroutine[Any, Any, T]:
+    """Like `either`, for a write whose answer is known. Like `delay()`, it waits for an open transaction of Django."""
+
+    async def send(caller: Caller) -> T:
+        await request(caller)
+        return answer
+
+    def send_later() -> None:
+        run_blocking(send(app.sync.caller))
+
+    if not has_loop() and framework.current.after_commit(send_later):
+        return cast("Coroutine[Any, Any, T]", answer)
+    return either(app, send)

@@ -1,0 +1,75 @@
+"""Turns a task, a workflow, a method or an inbox with its arguments into the op that starts or sends it."""
+
+from __future__ import annotations
+
+import copy
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ..current import tracing
+from ..task import Task
+from ..transport.http import fresh_key
+from ..values.codecs import plain
+from ..values.parameters import Parameters
+from ..values.spans import span_text
+from .call_options import Options
+from .receivers import ActorMethod, Inbox
+from .startable import Startable
+from .values import check_size, digest
+
+
+class Target(NamedTuple):
+    label: str
+    """The default name in a journal."""
+    op: dict[str, Any]
+    hash: str
+    parameters: Parameters | None = None
+
+
+def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], options: Options) -> Target:
+    """Raises `TypeError` if the arguments do not fit, and `ValueError` if they are too large."""
+    if isinstance(target, Task):
+        return _task(target, args, kwargs, options)
+    if isinstance(target, Startable):
+        return _workflow(target, args, kwargs, options)
+    if isinstance(target, ActorMethod):
+        to = {"actor": {"kind": target.kind, "key": target.key}, **target.method.message(args, kwargs)}
+        return Target(target.method.task.name, {"op": "send", "to": to}, digest(to))
+    if isinstance(target, Inbox):
+        if kwargs or len(args) > 1:
+            raise TypeError("a signal has one value as its data")
+        data = copy.deepcopy(plain(args[0])) if args else None
+        check_size(f"the signal `{target.name}`", data)
+        to = {"workflow": {"kind": target.kind, "key": target.key}, "signal": target.name, "data": data}
+        return Target(f"send:{target.name}", {"op": "send", "to": to}, digest(to))
+    raise TypeError(f"{target!r} is no task, workflow, `ref.method(…)` or `handle.inbox(…)`; a function is a step")
+
+
+def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options) -> Target:
+    body = json.loads(task.with_options(**options.of_task()).s(*args, **kwargs).encode())
+    hashed = digest(body["payload"])
+    if trace := tracing.current_context():
+        body["payload"]["trace"] = trace
+    if options.timeout is not None:
+        body["deadline"] = span_text(options.timeout)
+    check_size(f"the call of `{task.name}`", body["payload"])
+    return Target(task.name, {"op": "child", "task": body}, hashed, task.parameters)
+
+
+def _workflow(
+    workflow: Startable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options
+) -> Target:
+    if workflow.options.get("signal"):
+        raise TypeError("a child cannot start with a signal; send it afterwards, to `handle.inbox(…)`")
+    if options.timeout is not None:
+        workflow = workflow.with_options(deadline=options.timeout)
+    key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
+    check_size(f"the call of `{workflow.name}`", data)
+    hashed = digest([workflow.name, key, data])
+    # The cluster makes up a key, but the lane depends on it.
+    if key is None and len(workflow.lanes) > 1:
+        key = fresh_key()
+    names = {"kind": workflow.name} if key is None else {"kind": workflow.lane_of(key), "key": key}
+    body = {**names, "input": data, **workflow.settings()}
+    return Target(workflow.name, {"op": "child", "workflow": body}, hashed, workflow.parameters)

@@ -1,5 +1,0 @@
-"""Workflows and actors, as a program declares and calls them. `worker.runs` executes them.
-
-Both are *runs* in the cluster: tasks that can be parked, and that have an inbox. A workflow remembers a journal, over
-which its function is replayed. An actor remembers one state.
-"""

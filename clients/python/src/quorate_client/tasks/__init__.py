@@ -1,0 +1,1 @@
+"""Names tasks, sends them, and waits for their results."""

@@ -1,0 +1,47 @@
+"""Sends new tasks to the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import cast
+
+from ..transport.batches import fitting
+from ..transport.http import Caller, fresh_key
+from ..types import TaskInfo
+
+PREFIXES_MAX = 1000
+"""Queues whose prefix for keys is remembered."""
+
+
+async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = "") -> TaskInfo:
+    """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
+    prefixes = caller.key_prefixes
+    headers = {"idempotency-key": key or prefixes.get(queue, "") + fresh_key()}
+    answer = await caller.request("POST", "/v1/tasks", content=task, headers=headers, queue=queue)
+    if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
+        prefixes[queue] = answer.headers.get("idempotency-key-prefix", "")
+    return cast(TaskInfo, answer.json())
+
+
+async def enqueue_batch(
+    caller: Caller, tasks: Sequence[bytes], key: str | None = None, *, queue: str = ""
+) -> list[TaskInfo]:
+    """If a task is invalid, none is enqueued."""
+    if len(tasks) == 1:
+        return [await enqueue(caller, tasks[0], key, queue=queue)]
+    content = b'{"tasks":[' + b",".join(tasks) + b"]}"
+    headers = {"idempotency-key": key or fresh_key()}
+    answer = await caller.request("POST", "/v1/tasks/batch", content=content, headers=headers, queue=queue)
+    return cast("list[TaskInfo]", answer.json()["tasks"])
+
+
+async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -> list[TaskInfo]:
+    """Uses as few requests as possible. If a task is invalid, the ones before it may be enqueued."""
+    left = list(tasks)
+    enqueued: list[TaskInfo] = []
+    while left:
+        count = fitting(left)
+        # The same tasks are always split in the same way.
+        enqueued += await enqueue_batch(caller, left[:count], key and f"{key}.{len(enqueued)}")
+        left = left[count:]
+    return enqueued

@@ -1,0 +1,1 @@
+"""Sends requests to the nodes: connections, retries and batches."""

@@ -1,0 +1,1 @@
+"""Declares, starts and replays workflows. `worker.runs.execution` runs their steps."""

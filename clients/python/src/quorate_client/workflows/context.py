@@ -1,0 +1,238 @@
+"""`Workflow`: the context through which a workflow's function does everything that has to be remembered."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import dataclasses
+import uuid
+from collections.abc import Awaitable, Callable, Coroutine, Generator
+from datetime import datetime
+from typing import Any, Generic, NoReturn, ParamSpec, TypeVar, overload
+
+from ..durable.call_options import NO_OPTIONS
+from ..durable.errors import ChildFailedError, StepFailedError, error_text
+from ..durable.receivers import ActorMethod, Inbox
+from ..durable.startable import Startable
+from ..durable.targets import op_for
+from ..durable.types import Entry
+from ..durable.values import check_size, digest, time_of
+from ..task import Task
+from ..types import Json
+from ..values.codecs import plain
+from ..values.parameters import Parameters
+from ..values.spans import Span, span_text, time_left, time_text
+from .operation import Closed, Operation
+from .playback import Playback
+from .steps import Step
+
+P = ParamSpec("P")
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
+
+PROGRESS_BYTES_MAX = 4 * 1024
+
+
+class Restart(BaseException):
+    """Ends the function for `ctx.restart`. `except Exception` does not catch it."""
+
+    def __init__(self, data: Json) -> None:
+        self.input = data
+
+
+class Child(Generic[R_co]):
+    """A task or a workflow that `ctx.call` has started. Awaiting it gives its result, or raises `ChildFailedError`."""
+
+    def __init__(self, playback: Playback, operation: Operation[R_co], parameters: Parameters | None) -> None:
+        self.name = operation.name
+        self._playback = playback
+        self._operation = operation
+        self._parameters = parameters
+
+    def cancel(self) -> None:
+        """Asks the child to cancel. It may still succeed."""
+        self._playback.cancel_child(self.name)
+
+    def __await__(self) -> Generator[Any, None, R_co]:
+        return self._operation.__await__()
+
+
+class Workflow:
+    """The function is replayed at each wake-up. So it may await only these methods and `asyncio.gather`.
+
+    An operation gets its name and starts when its method is called, not when it is awaited.
+    """
+
+    def __init__(self, definition: Startable[..., Any], playback: Playback, key: str, version: int) -> None:
+        self.key = key
+        self.version = version
+        """The `version` of the code with which the run began."""
+        self._definition = definition
+        self._playback = playback
+        self._options = NO_OPTIONS
+        self._loop = asyncio.get_running_loop()
+        self._compensations: list[tuple[Step, str | None]] = []
+
+    @property
+    def is_replaying(self) -> bool:
+        """True while the function passes what the journal has already. Use it to keep logs from repeating."""
+        return self._playback.is_replaying
+
+    def options(
+        self,
+        *,
+        name: str | None = None,
+        retries: int | None = None,
+        retry_for: tuple[type[Exception], ...] | None = None,
+        backoff_min: Span | None = None,
+        backoff_max: Span | None = None,
+        timeout: Span | None = None,
+    ) -> Workflow:
+        """The same context with options: `ctx.options(retries=3).step(…)`.
+
+        `name` is that of the entry in the journal. `timeout` limits one attempt of a step, or a whole child or wait.
+        """
+        given: dict[str, Any] = {"name": name, "retries": retries, "retry_for": retry_for, "timeout": timeout}
+        given |= {"backoff_min": backoff_min, "backoff_max": backoff_max}
+        changed = copy.copy(self)
+        changed._options = dataclasses.replace(
+            self._options, **{option: value for option, value in given.items() if value is not None}
+        )
+        return changed
+
+    @overload
+    def step(self, fn: Callable[P, Coroutine[Any, Any, R]], /, *args: P.args, **kwargs: P.kwargs) -> Awaitable[R]: ...
+    @overload
+    def step(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Awaitable[R]: ...
+    def step(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Awaitable[Any]:
+        """Runs a function in this worker, and records its result. After that it never runs again.
+
+        An exception is retried, by default 9 times. Then this raises `StepFailedError`.
+        """
+        return self._step(Step(self._definition.app, fn, args, kwargs, self._options), self._options.name)
+
+    def call(self, target: Task[P, Any, R] | Startable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Child[R]:
+        """Starts a task or a workflow, once. It is cancelled if this workflow ends first."""
+        label, op, hashed, parameters = op_for(target, args, kwargs, self._options)
+        if op["op"] != "child":
+            raise TypeError("ctx.call takes a task or a workflow; use ctx.send, or call an actor inside of a step")
+        operation = self._ask(label, hashed, op, lambda entry: _end_of_child(entry["name"], entry, parameters))
+        return Child(self._playback, operation, parameters)
+
+    @overload
+    def send(
+        self, target: Task[P, Any, Any] | Startable[P, Any] | ActorMethod[P], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Awaitable[None]: ...
+    @overload
+    def send(self, target: Inbox, data: Json = None, /) -> Awaitable[None]: ...
+    def send(self, target: Any, /, *args: Any, **kwargs: Any) -> Awaitable[None]:
+        """Starts a task or a workflow that outlives this one, or sends a message or a signal. It happens once."""
+        label, op, hashed, _ = op_for(target, args, kwargs, self._options)
+        return self._ask(label, hashed, op | {"detach": True} if op["op"] == "child" else op, lambda _: None)
+
+    def sleep(self, duration: Span | datetime) -> Awaitable[None]:
+        """Waits for a duration, or until a time, without a worker."""
+        until = {"until": time_text(duration)} if isinstance(duration, datetime) else _after(duration)
+        return self._ask("sleep", None, {"op": "wait", "any": [until]}, lambda _: None)
+
+    def signal(self, name: str, *, timeout: Span | None = None) -> Awaitable[Any]:
+        """Takes the oldest signal of this name, or waits for one. Returns its data, or raises `TimeoutError`."""
+        return self._wait(f"signal:{name}", (name,), timeout, lambda entry: copy.deepcopy(entry.get("value")))
+
+    def first(self, *sources: str | Child[Any], timeout: Span | None = None) -> Awaitable[tuple[int, Any]]:
+        """Waits for the first of several signals and children. Returns its index, and its data or result.
+
+        The cluster decides, once. Other signals stay in the inbox, and other children go on.
+        """
+
+        def read(entry: Entry) -> tuple[int, Any]:
+            index = entry["winner"]
+            source = sources[index]
+            if isinstance(source, str):
+                return index, copy.deepcopy(entry.get("value"))
+            return index, _end_of_child(source.name, entry, source._parameters)
+
+        if not sources or not all(isinstance(source, str | Child) for source in sources):
+            raise TypeError("ctx.first takes names of signals, and children from ctx.call; a time is its timeout=")
+        return self._wait("first", sources, timeout, read)
+
+    def now(self) -> Awaitable[datetime]:
+        """The cluster's time. A replay gets the same."""
+        op = {"op": "step", "value": time_text(self._playback.clock())}
+        return self._ask("now", None, op, lambda entry: time_of(entry["value"]))
+
+    def uuid(self) -> Awaitable[uuid.UUID]:
+        """A random UUID. A replay gets the same."""
+        op = {"op": "step", "value": str(uuid.uuid4())}
+        return self._ask("uuid", None, op, lambda entry: uuid.UUID(entry["value"]))
+
+    def progress(self, value: Json) -> None:
+        """Sets what `info()` and the console show as `progress`: JSON of at most 4 KiB."""
+        check_size("the progress", plain(value), PROGRESS_BYTES_MAX)
+        op = {"op": "progress", "value": copy.deepcopy(value)}
+        if _is_in(self._loop):
+            self._playback.note("progress", op)
+        else:
+            self._loop.call_soon_threadsafe(self._playback.note, "progress", op)
+
+    def on_failure(self, fn: Callable[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None:
+        """Has a function run as a step if the workflow fails or is cancelled. The last one runs first.
+
+        Register it before the step that it undoes, because a failed step may have half happened.
+        """
+        step = Step(self._definition.app, fn, args, kwargs, self._options)
+        step.is_compensation = True
+        self._compensations.append((step, self._options.name))
+
+    def restart(self, *args: Any, **kwargs: Any) -> NoReturn:
+        """Starts the function again with these arguments, an empty journal and today's version. Unread signals stay."""
+        if self._playback.is_closed:
+            raise Closed
+        data = self._definition.dump_input(args, kwargs)
+        check_size("the new input", data)
+        raise Restart(data)
+
+    def _ask(self, label: str, hashed: str | None, op: dict[str, Any], read: Callable[[Entry], R]) -> Operation[R]:
+        return self._playback.ask(label, self._options.name, hashed, op, read)
+
+    def _step(self, step: Step, name: str | None) -> Operation[Any]:
+        def read(entry: Entry) -> Any:
+            if entry["status"] != "done":
+                raise StepFailedError(entry["name"], error_text(entry.get("error")))
+            return step.task.parameters.load_result(copy.deepcopy(entry.get("value")))
+
+        return self._playback.ask(step.task.name, name, step.hash, step, read)
+
+    def _wait(
+        self, label: str, sources: tuple[str | Child[Any], ...], timeout: Span | None, read: Callable[[Entry], R]
+    ) -> Operation[R]:
+        """The hash leaves out the timeout, so code may change it."""
+        named = [{"signal": source} if isinstance(source, str) else {"child": source.name} for source in sources]
+        timeout = self._options.timeout if timeout is None else timeout
+
+        def read_in_time(entry: Entry) -> R:
+            if entry["status"] == "timeout":
+                raise TimeoutError(f"the time of `{entry['name']}` is up")
+            return read(entry)
+
+        op = {"op": "wait", "any": named if timeout is None else [*named, _after(timeout)]}
+        return self._ask(label, digest(named), op, read_in_time)
+
+
+def _after(duration: Span) -> dict[str, str]:
+    return {"after": span_text(time_left(duration))}
+
+
+def _end_of_child(name: str, entry: Entry, parameters: Parameters | None) -> Any:
+    if entry["status"] != "done":
+        raise ChildFailedError(name, error_text(entry.get("error")))
+    value = copy.deepcopy(entry.get("value"))
+    return parameters.load_result(value) if parameters else value
+
+
+def _is_in(loop: asyncio.AbstractEventLoop) -> bool:
+    """False in the thread of a step."""
+    try:
+        return asyncio.get_running_loop() is loop
+    except RuntimeError:
+        return False

@@ -1,0 +1,101 @@
+"""`WorkflowDef`: a function that runs as a workflow, and how it is started."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable, Coroutine
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
+
+from typing_extensions import TypeVarTuple, Unpack
+
+from ..current import tracing
+from ..durable.kinds import KindApp, after_commit, path_of
+from ..durable.startable import Startable
+from ..durable.startable import StartOptions as StartOptions
+from ..durable.values import bound_parameters
+from ..transport.http import Caller, conditions, encode, fresh_key
+from ..values.codecs import plain
+from ..values.spans import Span, span_text
+from .context import Workflow
+from .handle import Handle
+
+P = ParamSpec("P")
+R = TypeVar("R")
+A = TypeVar("A")
+B = TypeVar("B")
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+Ts = TypeVarTuple("Ts")
+
+
+class _Takes(Protocol[Unpack[Ts], T_co]):
+    """A workflow that can be called with these positional arguments, and its result."""
+
+    @property
+    def function(self) -> Callable[[Workflow, Unpack[Ts]], Coroutine[Any, Any, T_co]]: ...
+
+
+_Started = Coroutine[Any, Any, Handle[T]]
+
+
+class WorkflowDecorator(Protocol):
+    def __call__(
+        self, function: Callable[Concatenate[Workflow, P], Coroutine[Any, Any, R]], /
+    ) -> WorkflowDef[P, R]: ...
+
+
+class WorkflowDef(Startable[P, R], Generic[P, R]):
+    """The result of `@app.workflow`."""
+
+    def __init__(
+        self,
+        app: KindApp,
+        function: Callable[Concatenate[Workflow, P], Coroutine[Any, Any, R]],
+        name: str,
+        *,
+        version: int,
+        deadline: Span | None,
+        lanes: int,
+    ) -> None:
+        if not any(map(inspect.iscoroutinefunction, (function, inspect.unwrap(function)))):
+            raise TypeError(f"the workflow `{name}` must be an `async def` function")
+        functools.update_wrapper(cast(Any, self), function, updated=())
+        super().__init__(app, name, module=function.__module__, version=version, lanes=lanes)
+        self.function = function
+        self.parameters = bound_parameters(function)
+        self.options: StartOptions = {"deadline": None if deadline is None else span_text(deadline)}
+
+    # A `ParamSpec` allows no further keyword such as `key`. The overloads for few arguments allow default values.
+    @overload
+    def start(self, *args: P.args, **kwargs: P.kwargs) -> _Started[R]: ...
+    @overload
+    def start(self: _Takes[T], *, key: str | None, **kwargs: Any) -> _Started[T]: ...
+    @overload
+    def start(self: _Takes[A, T], a: A, /, *, key: str | None, **kwargs: Any) -> _Started[T]: ...
+    @overload
+    def start(self: _Takes[A, B, T], a: A, b: B, /, *, key: str | None, **kwargs: Any) -> _Started[T]: ...
+    @overload
+    def start(self: _Takes[Unpack[Ts], T], *args: Unpack[Ts], key: str | None, **kwargs: Any) -> _Started[T]: ...
+    def start(self, *args: Any, **kwargs: Any) -> Any:  # type: ignore[misc] # mypy cannot compare it with the types of `self`
+        """Starts a run: `await fulfil.start("ord_1", key="ord_1")`. When it returns, the run is durable.
+
+        Raises `ConflictError` if a run with this key has other arguments. Without an event loop it blocks.
+        """
+        key = kwargs.pop("key", self.options.get("key"))
+        handle = self.handle(fresh_key() if key is None else key)
+        body = self.settings() | {"input": self.dump_input(args, kwargs)}
+        headers = tracing.context_of_start(self.name)
+        if signal := self.options.get("signal"):
+            body["signal"] = {"name": signal[0], "data": plain(signal[1])}
+            headers |= conditions()
+        content, path = encode(body), path_of("workflows", handle.kind, handle.key)
+
+        async def put(caller: Caller) -> None:
+            await caller.request("PUT", path, content=content, headers=headers, queue=handle.kind)
+
+        return after_commit(self.app, put, handle)
+
+    def handle(self, key: str) -> Handle[R]:
+        """The run with this key. Sends no request."""
+        return Handle(self.app, self.lane_of(key), key, self.parameters)

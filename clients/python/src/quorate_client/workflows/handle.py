@@ -1,0 +1,109 @@
+"""`Handle`: one run of a workflow, seen from outside."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+from typing import Any, Generic, TypeVar, cast
+
+from ..durable.errors import WorkflowCancelledError, WorkflowFailedError
+from ..durable.kinds import after_commit, either, path_of
+from ..durable.receivers import Inbox as Inbox
+from ..durable.types import Entry, WorkflowInfo
+from ..tasks.result import last_state
+from ..transport.client import Client
+from ..transport.http import Caller, conditions, encode, run_blocking
+from ..types import Json, Page
+from ..values.codecs import plain
+from ..values.parameters import Parameters
+
+R = TypeVar("R")
+
+
+class Handle(Generic[R]):
+    """In asynchronous code, await its methods. In code without an event loop they block."""
+
+    def __init__(self, app: Client, kind: str, key: str, parameters: Parameters) -> None:
+        self.kind = kind
+        self.key = key
+        self._app = app
+        self._parameters = parameters
+        self._path = path_of("workflows", kind, key)
+
+    def get(self, timeout: float | None = None) -> Coroutine[Any, Any, R]:
+        """Waits for the end of the run, and returns its result. A blocked run has not ended.
+
+        Raises `WorkflowFailedError`, `WorkflowCancelledError`, or `TimeoutError` after `timeout` seconds.
+        """
+        return either(self._app, lambda caller: self._result(caller, timeout))
+
+    def wait(self, timeout: float | None = None) -> R:
+        """`get` with the right type for code without an event loop."""
+        return run_blocking(self._result(self._app.sync.caller, timeout))
+
+    def info(self) -> Coroutine[Any, Any, WorkflowInfo]:
+        """The status, the progress, and the open waits."""
+        return either(self._app, lambda caller: caller.read(WorkflowInfo, self._path))
+
+    def journal(self) -> Coroutine[Any, Any, list[Entry]]:
+        """All entries. The first one also has `run`, with the input and the version that `replay` needs."""
+        return either(self._app, self._journal)
+
+    def signal(self, name: str, data: Json = None) -> Coroutine[Any, Any, None]:
+        """Sends a signal. The run keeps it until a wait takes it. Raises `ConflictError` if the run has ended."""
+        path, content = path_of("workflows", self.kind, self.key, "signals", name), encode(plain(data))
+        return after_commit(
+            self._app,
+            lambda caller: caller.request("POST", path, content=content, headers=conditions(), queue=self.kind),
+            None,
+        )
+
+    def inbox(self, name: str) -> Inbox:
+        """A target for signals from a workflow or an actor: `ctx.send(fulfil.handle(key).inbox("picked"), data)`."""
+        return Inbox(self.kind, self.key, name)
+
+    def cancel(self, force: bool = False) -> Coroutine[Any, Any, None]:
+        """Has the workflow meet `Cancelled`. With `force` the run ends at once, and no `on_failure` function runs."""
+        return self._change("POST", "/cancel", {"force": force})
+
+    def resume(self) -> Coroutine[Any, Any, None]:
+        """Lets a blocked run go on."""
+        return self._change("POST", "/resume")
+
+    def delete(self) -> Coroutine[Any, Any, None]:
+        """Erases a run that has ended. Its key is then free."""
+        return self._change("DELETE", "")
+
+    def _change(self, method: str, action: str, body: dict[str, Any] | None = None) -> Coroutine[Any, Any, None]:
+        async def write(caller: Caller) -> None:
+            await caller.write(object, method, self._path + action, body)
+
+        return either(self._app, write)
+
+    async def _result(self, caller: Caller, timeout: float | None) -> R:
+        info: WorkflowInfo = await last_state(caller, self._path, f"{self.kind}/{self.key}", timeout, queue=self.kind)
+        if info["status"] == "failed":
+            raise WorkflowFailedError(info)
+        if info["status"] == "cancelled":
+            raise WorkflowCancelledError(info)
+        return cast(R, self._parameters.load_result(info.get("result")))
+
+    async def _journal(self, caller: Caller) -> list[Entry]:
+        entries = await read_journal(caller, self.kind, self.key, [])
+        if entries:
+            info = await caller.read(WorkflowInfo, self._path)
+            entries[0]["run"] = {"key": self.key, "input": info.get("input"), "code_version": info["code_version"]}
+        return entries
+
+    def __repr__(self) -> str:
+        return f"<Handle {self.kind}/{self.key}>"
+
+
+async def read_journal(caller: Caller, kind: str, key: str, known: list[Entry]) -> list[Entry]:
+    """Reads the rest of a journal that begins with `known`."""
+    entries = list(known)
+    while True:
+        after = {"starting_after": entries[-1]["name"] if entries else None}
+        page = await caller.read(Page[Entry], path_of("workflows", kind, key, "journal"), after)
+        entries += page["data"]
+        if not page["has_more"]:
+            return entries

@@ -1,0 +1,123 @@
+"""`Step`: one call of a function that a workflow records, and the rules for its attempts."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import functools
+import inspect
+import random
+from collections.abc import Callable, Mapping, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any
+
+from ..durable.call_options import NO_OPTIONS as NO_OPTIONS
+from ..durable.call_options import Options as Options
+from ..durable.values import as_data, digest
+from ..task import Task, TaskApp
+from ..values.parameters import innermost
+from ..values.spans import seconds
+
+RETRIES = 9
+BACKOFF_MIN = 0.1
+BACKOFF_MAX = 30.0
+
+_SCALARS = (str, int, bool, type(None))
+_NO_DATA = (TypeError, ValueError, RecursionError)
+
+
+@dataclass(frozen=True)
+class RunningStep:
+    idempotency_key: str
+    """The same in all attempts and after a restore, and different for each other step. Pass it to other systems."""
+    attempt: int
+    """1 for the first attempt. One that was lost with its worker does not count."""
+    name: str
+    run_id: str
+
+
+running_step: ContextVar[RunningStep] = ContextVar("quorate_running_step")
+
+
+def current_step() -> RunningStep:
+    """The step that runs this code. Raises `LookupError` outside of a step."""
+    return running_step.get()
+
+
+class Step:
+    """It runs like an attempt of `task`: between the hooks, with its timeout, and with its result converted."""
+
+    def __init__(
+        self,
+        app: TaskApp,
+        function: Callable[..., Any],
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        options: Options,
+    ) -> None:
+        self.task = _task_of(app, function, options)
+        self.task.parameters.check(args, kwargs)
+        self.args, self.kwargs, self.hash = _captured(args, kwargs)
+        self.is_compensation = False
+        """True if it blocks the run instead of failing."""
+
+    def pause_after(self, attempt: int) -> float | None:
+        """The time until the next attempt, or `None` after the last one."""
+        options = self.task.options
+        retries, least, most = options.get("retries"), options.get("backoff_min"), options.get("backoff_max")
+        if attempt > (RETRIES if retries is None else retries):
+            return None
+        first = BACKOFF_MIN if least is None else seconds(least)
+        limit = max(BACKOFF_MAX, first) if most is None else seconds(most)
+        return min(first * 2.0 ** min(attempt - 1, 60) * random.uniform(0.5, 1.5), limit)
+
+
+def _task_of(app: TaskApp, function: Callable[..., Any], options: Options) -> Task[..., Any, Any]:
+    if isinstance(function, Task):
+        task = function
+    else:
+        # The cache would keep all that a local function or a bound method refers to, also after its run is parked.
+        is_lasting = inspect.isfunction(function) and "<locals>" not in function.__qualname__
+        task = (_cached_task if is_lasting else _new_task)(app, function)
+    if options is NO_OPTIONS or options == Options(options.name):
+        return task
+    task = task.with_options(**options.of_task())
+    if options.retry_for is not None:
+        task.retry_for = (options.retry_for,) if isinstance(options.retry_for, type) else options.retry_for
+    if options.timeout is not None:
+        task.timeout = seconds(options.timeout)
+    return task
+
+
+def _new_task(app: TaskApp, function: Callable[..., Any]) -> Task[..., Any, Any]:
+    named = function if hasattr(function, "__name__") else innermost(function)
+    name = getattr(named, "__name__", type(named).__name__)
+    try:
+        return Task(app, function, name, {})
+    except ValueError:
+        # Some built-in functions have no signature.
+        return Task(app, lambda *args, **kwargs: function(*args, **kwargs), name, {})
+
+
+_cached_task = functools.lru_cache(maxsize=1024)(_new_task)
+
+
+def _captured(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any], str]:
+    """The arguments, and the hash of those that are data. Others, such as a connection, are passed as they are.
+
+    Data is copied. A step that changed it would do so in the first execution, and not in a replay.
+    """
+    given, named = list(args), dict(kwargs)
+    if not named and all(type(value) in _SCALARS for value in given):
+        return given, named, digest({str(at): value for at, value in enumerate(given)})
+    hashed: dict[str, Any] = {}
+    for at, value in enumerate(args):
+        with contextlib.suppress(*_NO_DATA):
+            hashed[str(at)] = as_data(value)
+            given[at] = copy.deepcopy(value)
+    for name, value in kwargs.items():
+        with contextlib.suppress(*_NO_DATA):
+            hashed[name] = as_data(value)
+            named[name] = copy.deepcopy(value)
+    return given, named, digest(hashed)
