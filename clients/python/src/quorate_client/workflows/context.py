@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any, Generic, NoReturn, ParamSpec, TypeVar, overload
 
 from ..durable.call_options import NO_OPTIONS
-from ..durable.errors import ChildFailedError, StepFailedError, error_text
+from ..durable.errors import ChildFailedError, error_text
 from ..durable.receivers import ActorMethod, Inbox
 from ..durable.startable import Startable
 from ..durable.targets import op_for
@@ -71,7 +71,7 @@ class Workflow:
         self._playback = playback
         self._options = NO_OPTIONS
         self._loop = asyncio.get_running_loop()
-        self._compensations: list[tuple[Step, str | None]] = []
+        self._compensations: list[Step] = []
 
     @property
     def is_replaying(self) -> bool:
@@ -109,7 +109,7 @@ class Workflow:
 
         An exception is retried, by default 9 times. Then this raises `StepFailedError`.
         """
-        return self._step(Step(self._definition.app, fn, args, kwargs, self._options), self._options.name)
+        return self._playback.ask_step(Step(self._definition.app, fn, args, kwargs, self._options))
 
     def call(self, target: Task[P, Any, R] | Startable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Child[R]:
         """Starts a task or a workflow, once. It is cancelled if this workflow ends first."""
@@ -182,7 +182,7 @@ class Workflow:
         """
         step = Step(self._definition.app, fn, args, kwargs, self._options)
         step.is_compensation = True
-        self._compensations.append((step, self._options.name))
+        self._compensations.append(step)
 
     def restart(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Starts the function again with these arguments, an empty journal and today's version. Unread signals stay."""
@@ -194,14 +194,6 @@ class Workflow:
 
     def _ask(self, label: str, hashed: str | None, op: dict[str, Any], read: Callable[[Entry], R]) -> Operation[R]:
         return self._playback.ask(label, self._options.name, hashed, op, read)
-
-    def _step(self, step: Step, name: str | None) -> Operation[Any]:
-        def read(entry: Entry) -> Any:
-            if entry["status"] != "done":
-                raise StepFailedError(entry["name"], error_text(entry.get("error")))
-            return step.task.parameters.load_result(copy.deepcopy(entry.get("value")))
-
-        return self._playback.ask(step.task.name, name, step.hash, step, read)
 
     def _wait(
         self, label: str, sources: tuple[str | Child[Any], ...], timeout: Span | None, read: Callable[[Entry], R]

@@ -50,7 +50,7 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
     while step := next((one for one in playback.unresolved.values() if isinstance(one.work, Step)), None):
         await step.ended()
     while is_undone and context._compensations:
-        await _compensate(context, *context._compensations.pop())
+        await _compensate(playback, context._compensations.pop())
     return ending
 
 
@@ -72,11 +72,11 @@ async def _call(definition: WorkflowDef[..., Any], playback: Playback, context: 
         return Ending("cancelled" if any(isinstance(one, Cancelled) for one in errors) else "fail", error)
 
 
-async def _compensate(context: Workflow, step: Step, name: str | None) -> None:
+async def _compensate(playback: Playback, step: Step) -> None:
     """A cancellation that comes meanwhile does not skip it."""
     while True:
         with contextlib.suppress(Cancelled):
-            await context._step(step, name)
+            await playback.ask_step(step)
             return
 
 

@@ -70,6 +70,10 @@ class Playback:
         """The names of the entries that the function has not asked for."""
         return list(self._unasked)
 
+    def ask_step(self, step: Step) -> Operation[Any]:
+        """A step that has to run goes into `fresh`, where the worker's `Execution` finds it."""
+        return self.ask(step.task.name, step.chosen_name, step.hash, step, step.result)
+
     def ask(
         self,
         label: str,

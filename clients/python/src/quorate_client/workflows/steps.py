@@ -14,6 +14,8 @@ from typing import Any
 
 from ..durable.call_options import NO_OPTIONS as NO_OPTIONS
 from ..durable.call_options import Options as Options
+from ..durable.errors import StepFailedError, error_text
+from ..durable.types import Entry
 from ..durable.values import as_data, digest
 from ..task import Task, TaskApp
 from ..values.parameters import innermost
@@ -59,8 +61,15 @@ class Step:
         self.task = _task_of(app, function, options)
         self.task.parameters.check(args, kwargs)
         self.args, self.kwargs, self.hash = _captured(args, kwargs)
+        self.chosen_name = options.name
         self.is_compensation = False
         """True if it blocks the run instead of failing."""
+
+    def result(self, entry: Entry) -> Any:
+        """The value of `await ctx.step(…)`. It always comes from the journal, so a replay gets the same."""
+        if entry["status"] != "done":
+            raise StepFailedError(entry["name"], error_text(entry.get("error")))
+        return self.task.parameters.load_result(copy.deepcopy(entry.get("value")))
 
     def pause_after(self, attempt: int) -> float | None:
         """The time until the next attempt, or `None` after the last one."""

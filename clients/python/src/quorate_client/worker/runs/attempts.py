@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import hashlib
 import json
 import logging
 from concurrent import futures
@@ -12,10 +13,12 @@ from typing import Any, NamedTuple
 from ...current import tracing
 from ...current.running import RunningTask, running
 from ...durable.errors import Fail
+from ...durable.types import Entry
 from ...errors import Retry
 from ...values.spans import span_text
 from ...workflows.steps import RunningStep, Step, running_step
 from .. import functions
+from ..leased import Leased
 from .commits import shortened
 
 log = logging.getLogger("quorate.worker")
@@ -25,6 +28,12 @@ class Attempted(NamedTuple):
     fields: dict[str, Any]
     blocks: bool = False
     """True after the last attempt of an `on_failure` function. Its entry stays open, so `resume` tries it again."""
+
+
+def next_attempt(run: Leased, name: str, entry: Entry | None) -> RunningStep:
+    """A step has an `entry` if an earlier attempt has failed."""
+    key = hashlib.sha256(f"{run.id} {run.payload['instance']} {name}".encode()).hexdigest()[:32]
+    return RunningStep(key, entry["attempts"] + 1 if entry else 1, name, run.id)
 
 
 async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.Executor) -> Attempted:

@@ -1,5 +1,11 @@
 """`Execution`: one lease of a workflow. It replays the function, runs the new steps, and commits.
 
+```text
+_run_function ──▶ _start_fresh ──▶ _run_step ──▶ _commit ──▶ the cluster's log
+      ▲                                                             │
+      └───────────────── journal ◀── _learn ◀── answer ─────────────┘
+```
+
 The function gets an outcome only after the cluster has recorded it. There is one commit at a time; whatever happens
 meanwhile goes into the next one.
 """
@@ -8,7 +14,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import logging
 import time
 from concurrent import futures
@@ -24,12 +29,12 @@ from ...workflows.handle import read_journal
 from ...workflows.journal import Journal
 from ...workflows.operation import Operation
 from ...workflows.playback import Playback
-from ...workflows.steps import RunningStep, Step
+from ...workflows.steps import Step
 from ..functions import describe
 from ..leased import Leased
-from .attempts import attempt
+from .attempts import attempt, next_attempt
 from .commits import Answer, Lease, RefusedError, fitting, shortened
-from .records import entry_of, then_of
+from .records import changed_entries, then_of
 from .wakeup import Wakeup
 
 log = logging.getLogger("quorate.worker")
@@ -94,6 +99,108 @@ class Execution:
             for step in self._steps.values():
                 step.cancel()
 
+    # The path of a step, in its order
+
+    async def _advance(self) -> bool:
+        """Commits once, or waits for something to commit. False when the lease is over."""
+        await self._run_function()
+        self._wakeup.clear()
+        self._start_fresh()
+        then = "continue" if self._steps else self._ending()
+        if then != "continue" or self._finished or self._ops or self._has_more_news:
+            return await self._commit(then)
+        is_waiting = len(self._playback.unresolved) > len(self._steps)
+        timeout = (NEWS_SECONDS if self._steps else PARK_SECONDS) if is_waiting else None
+        return await self._wakeup.wait(timeout) or await self._commit("continue" if self._steps else "park")
+
+    async def _run_function(self) -> None:
+        """Gives the function its recorded outcomes, until it waits for a new one or has ended."""
+        await self._playback.catch_up()
+        if self._main.done() and self._playback.unasked:
+            # Asyncio tasks that the function has left behind may still ask for them.
+            self._wakeup.clear()
+            await self._wakeup.wait(PARK_SECONDS)
+            await self._playback.catch_up()
+        await self._check_branches()
+
+    def _start_fresh(self) -> None:
+        playback = self._playback
+        has_bug = self._main.done() and (self._main.cancelled() or self._main.result().kind == "bug")
+        if playback.mismatch or self._block or has_bug or self._is_draining:
+            return
+        if playback.fresh and playback.size > ENTRIES_MAX:
+            self._block = f"the journal is full (journal-full): it takes {ENTRIES_MAX} entries; use restart or children"
+            return
+        fresh, playback.fresh = playback.fresh, []
+        for operation in fresh:
+            if operation.name not in self._steps and operation.name not in playback.journal.ranks:
+                self._start(operation)
+        self._ops += playback.notes.values()
+        playback.notes.clear()
+
+    def _start(self, operation: Operation[Any]) -> None:
+        # The cluster itself cancels a wait. An operation that nobody awaits would swallow the cancellation.
+        if self._is_cancel_pending and operation.is_awaited and operation.identity.type != "wait":
+            self._is_cancel_pending = False
+            self._ops.append({name: value for name, value in operation.op(cancelled=True).items() if name != "value"})
+        elif isinstance(operation.work, Step):
+            self._steps[operation.name] = asyncio.create_task(self._run_step(operation, operation.work))
+        else:
+            self._ops.append(operation.op())
+
+    async def _run_step(self, operation: Operation[Any], step: Step) -> None:
+        """Runs one attempt, and leaves its op for the next commit."""
+        name = operation.name
+        try:
+            # A step's timeout begins when it has its thread.
+            async with contextlib.nullcontext() if step.task.is_async else self._thread_places:
+                if self._is_draining:
+                    self._playback.fresh.append(operation)
+                else:
+                    current = next_attempt(self._run, name, self._playback.journal.entries.get(name))
+                    started_at = time_text(self._now())
+                    fields, blocks = await attempt(step, current, self._run.queue, self._threads)
+                    if blocks:
+                        self._block = f"the on_failure function `{name}` failed: {fields['error']}"
+                    self._finished.append(operation.op(started_at=started_at, **fields))
+        except Exception as error:
+            self._block = f"the options of `{name}` do not work: {describe(error)}"
+        del self._steps[name]
+        self._wakeup.set()
+
+    async def _commit(self, then: Any) -> bool:
+        """False if it has ended the lease."""
+        waiting = self._finished + self._ops
+        count = fitting(waiting)
+        ops, finished = waiting[:count], self._finished[:count]
+        self._finished, self._ops = self._finished[count:], self._ops[count - len(finished) :]
+        then = then if count == len(waiting) else "continue"
+        if then != "continue":
+            self._playback.close()
+        try:
+            answer = await self._lease.commit(ops, then)
+        except RefusedError as error:
+            if self._block is not None or (then == "continue" and not ops):
+                await self._lease.commit([], {"block": shortened(self._block or str(error))})
+                return False
+            # The steps that have run are still recorded, together with the block.
+            self._block = f"the cluster has refused an operation: {error}"
+            self._finished, self._ops = finished + self._finished, []
+            return True
+        if then != "continue":
+            return False
+        self._learn(ops, answer)
+        self._replay_after(finished)
+        return True
+
+    def _learn(self, ops: list[dict[str, Any]], answer: Answer) -> None:
+        for entry in changed_entries(ops, answer["news"], self._playback.journal.entries):
+            self._playback.learn(entry)
+        self._has_more_news = answer["has_more"]
+        self._is_cancel_pending = answer["cancel_pending"] and not any(op.get("cancelled") for op in self._ops)
+
+    # The start and the end of a pass
+
     def _begin(self, journal: Journal) -> None:
         run = self._run.payload
         self._playback = Playback(journal, self._wakeup.set, self._now)
@@ -103,24 +210,6 @@ class Execution:
     def _now(self) -> datetime:
         now, since = self._leased_at
         return now + timedelta(seconds=time.monotonic() - since)
-
-    async def _advance(self) -> bool:
-        """Commits once, or waits for something to commit. False when the lease is over."""
-        await self._playback.catch_up()
-        if self._main.done() and self._playback.unasked:
-            # Asyncio tasks that the function has left behind may still ask for them.
-            self._wakeup.clear()
-            await self._wakeup.wait(PARK_SECONDS)
-            await self._playback.catch_up()
-        await self._check_branches()
-        self._wakeup.clear()
-        self._start_fresh()
-        then = "continue" if self._steps else self._ending()
-        if then != "continue" or self._finished or self._ops or self._has_more_news:
-            return await self._commit(then)
-        is_waiting = len(self._playback.unresolved) > len(self._steps)
-        timeout = (NEWS_SECONDS if self._steps else PARK_SECONDS) if is_waiting else None
-        return await self._wakeup.wait(timeout) or await self._commit("continue" if self._steps else "park")
 
     async def _check_branches(self) -> None:
         """Unchanged code asks for all entries without a new outcome. Otherwise a branch may have renamed a step."""
@@ -150,97 +239,6 @@ class Execution:
     def _blocked(self, reason: str) -> Any:
         log.warning("%s is blocked: %s", self._run.id, reason)
         return {"block": shortened(reason)}
-
-    def _start_fresh(self) -> None:
-        playback = self._playback
-        has_bug = self._main.done() and (self._main.cancelled() or self._main.result().kind == "bug")
-        if playback.mismatch or self._block or has_bug or self._is_draining:
-            return
-        if playback.fresh and playback.size > ENTRIES_MAX:
-            self._block = f"the journal is full (journal-full): it takes {ENTRIES_MAX} entries; use restart or children"
-            return
-        fresh, playback.fresh = playback.fresh, []
-        for operation in fresh:
-            if operation.name not in self._steps and operation.name not in playback.journal.ranks:
-                self._start(operation)
-        self._ops += playback.notes.values()
-        playback.notes.clear()
-
-    def _start(self, operation: Operation[Any]) -> None:
-        # The cluster itself cancels a wait. An operation that nobody awaits would swallow the cancellation.
-        if self._is_cancel_pending and operation.is_awaited and operation.identity.type != "wait":
-            self._is_cancel_pending = False
-            self._ops.append({name: value for name, value in operation.op(cancelled=True).items() if name != "value"})
-        elif isinstance(operation.work, Step):
-            self._steps[operation.name] = asyncio.create_task(self._attempt(operation, operation.work))
-        else:
-            self._ops.append(operation.op())
-
-    async def _attempt(self, operation: Operation[Any], step: Step) -> None:
-        try:
-            # A step's timeout begins when it has its thread.
-            async with contextlib.nullcontext() if step.task.is_async else self._thread_places:
-                if self._is_draining:
-                    self._playback.fresh.append(operation)
-                else:
-                    op = await self._run_step(operation, step)
-                    self._finished.append(op)
-        except Exception as error:
-            self._block = f"the options of `{operation.name}` do not work: {describe(error)}"
-        del self._steps[operation.name]
-        self._wakeup.set()
-
-    async def _run_step(self, operation: Operation[Any], step: Step) -> dict[str, Any]:
-        """Returns the op that records the attempt."""
-        name, run = operation.name, self._run
-        entry = self._playback.journal.entries.get(name)
-        key = hashlib.sha256(f"{run.id} {run.payload['instance']} {name}".encode()).hexdigest()[:32]
-        current = RunningStep(key, entry["attempts"] + 1 if entry else 1, name, run.id)
-        started_at = time_text(self._now())
-        attempted = await attempt(step, current, run.queue, self._threads)
-        if attempted.blocks:
-            self._block = f"the on_failure function `{name}` failed: {attempted.fields['error']}"
-        return operation.op(started_at=started_at, **attempted.fields)
-
-    async def _commit(self, then: Any) -> bool:
-        """False if it has ended the lease."""
-        waiting = self._finished + self._ops
-        count = fitting(waiting)
-        ops, finished = waiting[:count], self._finished[:count]
-        self._finished, self._ops = self._finished[count:], self._ops[count - len(finished) :]
-        then = then if count == len(waiting) else "continue"
-        if then != "continue":
-            self._playback.close()
-        try:
-            answer = await self._lease.commit(ops, then)
-        except RefusedError as error:
-            if self._block is not None or (then == "continue" and not ops):
-                await self._lease.commit([], {"block": shortened(self._block or str(error))})
-                return False
-            # The steps that have run are still recorded, together with the block.
-            self._block = f"the cluster has refused an operation: {error}"
-            self._finished, self._ops = finished + self._finished, []
-            return True
-        if then != "continue":
-            return False
-        self._learn(ops, answer)
-        self._replay_after(finished)
-        return True
-
-    def _learn(self, ops: list[dict[str, Any]], answer: Answer) -> None:
-        """Keeps the cluster's order: news about other entries, the ops of the commit, and news that those caused."""
-        playback = self._playback
-        recorded = {op["name"]: op for op in ops if "name" in op}
-        for entry in answer["news"]:
-            if entry["name"] not in recorded:
-                playback.learn(entry)
-        for name, op in recorded.items():
-            playback.learn(entry_of(op, playback.journal.entries.get(name)))
-        for entry in answer["news"]:
-            if entry["name"] in recorded:
-                playback.learn(entry)
-        self._has_more_news = answer["has_more"]
-        self._is_cancel_pending = answer["cancel_pending"] and not any(op.get("cancelled") for op in self._ops)
 
     def _replay_after(self, finished: list[dict[str, Any]]) -> None:
         journal = self._playback.journal

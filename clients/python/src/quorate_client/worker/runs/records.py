@@ -17,6 +17,14 @@ from .commits import shortened
 log = logging.getLogger("quorate.worker")
 
 
+def changed_entries(ops: list[dict[str, Any]], news: list[Entry], before: dict[str, Entry]) -> list[Entry]:
+    """Keeps the cluster's order: news about other entries, the ops of the commit, and news that those caused."""
+    recorded = {op["name"]: entry_of(op, before.get(op["name"])) for op in ops if "name" in op}
+    earlier = [entry for entry in news if entry["name"] not in recorded]
+    caused = [entry for entry in news if entry["name"] in recorded]
+    return [*earlier, *recorded.values(), *caused]
+
+
 def entry_of(op: dict[str, Any], before: Entry | None) -> Entry:
     """The entry that an op has become, without its times. The answer to a commit does not repeat it."""
     entry: dict[str, Any] = {
