@@ -21,11 +21,25 @@ from quorate_client import Quorate, TaskFailedError
 
 HERE = Path(__file__).parent
 BINARY = Path(os.environ.get("QUORATE_BIN", HERE.parents[2] / "target/debug/quorate"))
+PORTS = range(25_000, 26_000)
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Tests that kill nodes take longest, so they start first."""
+    items.sort(key=lambda item: "own_cluster" not in getattr(item, "fixturenames", ()))
+
+
+def own_ports() -> range:
+    """Each process of pytest-xdist has its own, because a free port is bound only later."""
+    number = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    size = len(PORTS) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    return PORTS[number * size : (number + 1) * size]
 
 
 def free_ports(count: int) -> int:
     """The first of several free ports in a row, for TCP and UDP."""
-    for first in random.sample(range(25_000, 25_990, count), 100):
+    firsts = own_ports()[:-count:count]
+    for first in random.sample(firsts, len(firsts)):
         with contextlib.suppress(OSError), contextlib.ExitStack() as sockets:
             for port in range(first, first + count):
                 for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
@@ -34,11 +48,11 @@ def free_ports(count: int) -> int:
     raise RuntimeError("no free ports")
 
 
-def wait_until(condition: Callable[[], bool], why: str, timeout: float = 30.0) -> None:
+def wait_until(condition: Callable[[], bool], why: str, timeout: float = 30.0, pause: float = 0.02) -> None:
     deadline = time.monotonic() + timeout
     while not condition():
         assert time.monotonic() < deadline, f"not within {timeout} s: {why}"
-        time.sleep(0.02)
+        time.sleep(pause)
 
 
 def on(app, task):
@@ -83,19 +97,22 @@ class Cluster:
         environment = {**os.environ, "QUORATE__HTTP__DRAIN_DELAY": "0s"}
         with (folder / "dev.log").open("w") as log:
             self._process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        wait_until(self._is_ready, f"three nodes are ready; see {folder}")
+        # A new client for each request would load all root certificates each time.
+        with httpx.Client() as client:
+            wait_until(lambda: self._is_ready(client), f"three nodes are ready; see {folder}")
 
-    def _is_ready(self) -> bool:
+    def _is_ready(self, client: httpx.Client) -> bool:
         assert self._process.poll() is None, (self.folder / "dev.log").read_text()
         try:
-            return all(httpx.get(f"{url}/readyz").is_success for url in self.urls)
+            return all(client.get(f"{url}/readyz").is_success for url in self.urls)
         except httpx.TransportError:
             return False
 
     def owner(self, entity: str) -> int:
         """The number of the node that owns an entity, such as `task/tsk_mail.1`."""
-        node = httpx.get(f"{self.urls[0]}/admin/v1/entities/{entity}").json()["owner"]
-        members = httpx.get(f"{self.urls[0]}/admin/v1/members").json()["data"]
+        with httpx.Client() as client:
+            node = client.get(f"{self.urls[0]}/admin/v1/entities/{entity}").json()["owner"]
+            members = client.get(f"{self.urls[0]}/admin/v1/members").json()["data"]
         return int(next(member["name"] for member in members if member["node"] == node).removeprefix("n")) - 1
 
     def kill(self, number: int) -> None:

@@ -46,6 +46,7 @@ def node(tmp_path):
         process.wait(timeout=30)
 
 
+@pytest.mark.alone
 async def test_the_client_trusts_whom_it_is_told_to(node, tmp_path):
     trust = ssl.create_default_context(cafile=tmp_path / "ca.crt")
     app = Quorate(node, verify=trust)

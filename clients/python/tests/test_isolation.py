@@ -111,6 +111,7 @@ def test_tasks_leave_an_event_loop_that_stays_blocked(lab):
     lab.assert_first_attempts_succeed([neighbour])
 
 
+@pytest.mark.alone
 def test_a_timeout_ends_any_function_and_what_it_has_started(lab):
     lab.worker()
     neighbour = lab.send(faulty.healthy, "gate")

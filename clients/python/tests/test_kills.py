@@ -3,13 +3,18 @@
 import collections
 import time
 
+import pytest
+
 import work
 from conftest import wait_until
 from quorate_client import Quorate
 
 TASKS = 10_000
+PAUSE = 0.2
+"""Each check reads all notes or asks all shards, so frequent ones would slow the tasks down."""
 
 
+@pytest.mark.alone
 def test_all_tasks_succeed_when_a_worker_and_the_owner_of_their_queue_die(own_cluster, start_worker, tmp_path, capsys):
     app = Quorate(own_cluster.urls)
     notes = tmp_path / "squares"
@@ -22,15 +27,22 @@ def test_all_tasks_succeed_when_a_worker_and_the_owner_of_their_queue_die(own_cl
     sent = app.sync.enqueue_all([work.square.s(number) for number in range(TASKS)])
     enqueued = time.monotonic()
     workers = [start_worker("--queues=squares", "--lease=10s", of=own_cluster) for _ in range(2)]
-    wait_until(lambda: len(runs()) > TASKS // 10, "a tenth is done", timeout=120)
+    wait_until(lambda: len(runs()) > TASKS // 10, "a tenth is done", timeout=120, pause=PAUSE)
     workers[0].process.kill()
-    wait_until(lambda: len(runs()) > TASKS // 4, "a quarter is done", timeout=120)
+    wait_until(lambda: len(runs()) > TASKS // 4, "a quarter is done", timeout=120, pause=PAUSE)
     own_cluster.kill(own_cluster.owner(f"task/{sent[0].id}"))
-    wait_until(lambda: len(runs()) == TASKS, "all have run", timeout=120)
-    wait_until(lambda: len(succeeded(app)) == TASKS, "all have succeeded", timeout=120)
+    wait_until(lambda: len(runs()) == TASKS, "all have run", timeout=120, pause=PAUSE)
+    results = {}
+
+    def have_all_succeeded():
+        nonlocal results
+        results = succeeded(app)
+        return len(results) == TASKS
+
+    wait_until(have_all_succeeded, "all have succeeded", timeout=120, pause=PAUSE)
     done = time.monotonic()
 
-    assert succeeded(app) == {result.id: number * number for number, result in enumerate(sent)}
+    assert results == {result.id: number * number for number, result in enumerate(sent)}
     again = runs().total() - TASKS
     with capsys.disabled():
         print(

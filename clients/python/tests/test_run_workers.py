@@ -38,6 +38,7 @@ def test_a_crashed_process_repeats_only_its_running_step_and_holds_back_no_earli
     assert (actor.state(), actor.info()["attempts"], actor.info()["waiting"]) == (3, 2, 1)
 
 
+@pytest.mark.alone
 def test_a_step_keeps_its_lease_and_is_recorded_when_its_worker_stops(lab, declared):
     play, _ = declared
     worker = lab.worker("--lease=2s", module="flows")

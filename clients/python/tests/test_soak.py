@@ -5,6 +5,7 @@
 
 import os
 import re
+import sys
 from pathlib import Path
 from typing import NamedTuple
 
@@ -86,7 +87,7 @@ def test_every_healthy_task_succeeds_and_resources_stay_bounded(own_cluster, sta
 
     most = Usage(*map(max, zip(*usages, strict=True)))
     with capsys.disabled():
-        print(f"\n{ROUNDS} rounds: at most {most}; after the first round {warm}")
+        print(f"\n{ROUNDS} rounds: at most {most}; after the first round {warm}", file=sys.stderr)
     # Each place has a process, one that is ending, and two that its task has started.
     assert most.processes <= 4 * CONCURRENCY + 2
     assert most.files <= 120

@@ -53,6 +53,7 @@ async def run():
     await example.close()
 
 
+@pytest.mark.alone
 async def test_results_come_back_from_functions_of_both_kinds(app, start_worker):
     start_worker()
     add, join = on(app, work.add), on(app, work.join)
@@ -100,6 +101,7 @@ async def test_the_same_key_creates_one_task(app):
     assert [sent.id for sent in await app.enqueue_all(batch, idempotency_key=key)] == [sent.id for sent in first]
 
 
+@pytest.mark.alone
 async def test_a_task_that_is_not_done_in_time_is_a_timeout(app):
     waiting = await on(app, work.add).with_options(queue="nobody").delay(1, 2)
     with pytest.raises(TimeoutError, match="still queued"):
@@ -136,6 +138,7 @@ async def test_a_cancelled_task_is_stopped_in_its_worker(app, start_worker, tmp_
     )
 
 
+@pytest.mark.alone
 async def test_a_long_task_keeps_its_lease(app, start_worker, tmp_path):
     start_worker("--lease=1s", "--queues=slow")
     start_worker("--lease=1s", "--queues=slow")
@@ -166,6 +169,7 @@ def test_sigterm_returns_tasks_that_have_not_started(app, start_worker):
     assert tasks().count(("queued", 0)) >= 2, "at most one has started"
 
 
+@pytest.mark.alone
 def test_tasks_that_do_not_finish_in_time_go_to_another_worker(app, start_worker, tmp_path):
     worker = start_worker("--queues=slow", "--grace=100ms")
     sent = on(app, work.sleep).delay(2), on(app, work.block).delay(2)
@@ -178,6 +182,7 @@ def test_tasks_that_do_not_finish_in_time_go_to_another_worker(app, start_worker
     assert [result.wait(timeout=20) for result in sent] == ["slept", "blocked"]
 
 
+@pytest.mark.alone
 async def test_a_rate_holds_for_all_workers(app, start_worker):
     start_worker("--queues=limited")
     start_worker("--queues=limited")

@@ -433,6 +433,7 @@ async def test_a_request_outside_of_a_step_blocks_the_run_and_is_not_sent(quorat
         assert [note["id"] for note in (await app.documents.list("notes"))["data"]] == ["step-document", "step-task"]
 
 
+@pytest.mark.alone
 async def test_branches_need_unique_names_and_replay_in_the_recorded_order(quorate_test, app):
     async def fail(text):
         raise Fail(text)
@@ -574,6 +575,7 @@ async def test_a_worker_that_has_lost_its_lease_records_nothing(quorate_test, ap
         assert (await run.get(timeout=10), len(set(attempts))) == ("second", 1)
 
 
+@pytest.mark.alone
 def test_bad_input_gets_a_clear_error_also_without_an_event_loop(quorate_test, app):
     @app.workflow
     async def double(ctx, number: Decimal) -> Decimal:
