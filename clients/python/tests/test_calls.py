@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from quorate_client import Quorate
-from quorate_client.task import arguments
+from quorate_client.tasks.task import arguments
 
 
 @pytest.fixture

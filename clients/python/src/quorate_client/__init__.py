@@ -45,7 +45,7 @@ from .errors import (
     UnavailableError,
     VersionMismatchError,
 )
-from .task import AsyncResult, Signature, Task
+from .tasks.task import AsyncResult, Signature, Task
 from .workflows.context import Child, Workflow
 from .workflows.definition import WorkflowDef
 from .workflows.handle import Handle

@@ -27,11 +27,11 @@ from .current.hooks import Hook, Hooks
 from .current.running import refuse_in_workflow
 from .durable.kinds import Kind
 from .durable.lists import Runs
-from .schedule import Schedule
-from .task import AsyncResult, Signature, Task, encode_all, has_loop
 from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
 from .tasks.names import check_unambiguous, default_name, find
 from .tasks.options import TaskOptions, check
+from .tasks.schedule import Schedule
+from .tasks.task import AsyncResult, Signature, Task, encode_all, has_loop
 from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes

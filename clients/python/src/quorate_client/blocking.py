@@ -12,9 +12,9 @@ from .api.resources import Documents, Queues, Schedules, Tasks
 from .api.shop import Inventory, Orders, Payments
 from .current import framework
 from .durable.lists import BlockingRuns, Runs
-from .task import AsyncResult, Signature, encode_all
 from .tasks.enqueue import enqueue_all
 from .tasks.result import ResultApp
+from .tasks.task import AsyncResult, Signature, encode_all
 from .transport.http import Caller, blocking, run_blocking
 
 R = TypeVar("R")

@@ -22,7 +22,7 @@ from typing import Any, Literal, Protocol, TypeVar, cast
 from .api.feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
 from .api.resources import Documents
 from .errors import NotFoundError, QuorateError, VersionMismatchError
-from .task import Task
+from .tasks.task import Task
 from .transport.client import Client
 from .transport.http import Caller, run_blocking
 from .values.keys import resource_name

@@ -8,7 +8,7 @@ from types import ModuleType
 
 from ..api import collection, erasures, feed, resources, shop
 from ..current import framework, hooks, running, tracing
-from ..tasks import enqueue, names, options, result
+from ..tasks import enqueue, names, options, result, schedule, task
 from ..transport import batches, direct, http, retries, wire
 from ..values import codecs, keys, parameters, scalars, spans
 from . import runs
@@ -34,8 +34,10 @@ __all__ = [
     "running",
     "runs",
     "scalars",
+    "schedule",
     "shop",
     "spans",
+    "task",
     "tracing",
     "wire",
 ]

@@ -14,7 +14,7 @@ from ..durable import targets
 from ..durable.call_options import NO_OPTIONS
 from ..durable.receivers import ActorMethod, Inbox
 from ..durable.startable import Startable
-from ..task import Task
+from ..tasks.task import Task
 from ..types import Json
 from ..values.spans import Span, time_left, time_text
 from .actor_class import ActorDef

@@ -9,8 +9,8 @@ from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote
 
 from ..current import framework
-from ..task import TaskApp
 from ..tasks.result import has_loop
+from ..tasks.task import TaskApp
 from ..transport.client import Client
 from ..transport.http import Caller, run_blocking
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, ParamSpec
 
-from ..task import Task, TaskApp
+from ..tasks.task import Task, TaskApp
 from .values import bound_parameters, check_size, dump_call
 
 P = ParamSpec("P")

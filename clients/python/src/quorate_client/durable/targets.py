@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..current import tracing
-from ..task import Task
+from ..tasks.task import Task
 from ..transport.http import fresh_key
 from ..values.codecs import plain
 from ..values.parameters import Parameters

@@ -1,1 +1,1 @@
-"""Names tasks, sends them, and waits for their results."""
+"""Declares tasks and their schedules, sends them, and waits for their results."""

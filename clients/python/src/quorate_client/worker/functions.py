@@ -15,8 +15,8 @@ from ..current import framework, tracing
 from ..current.hooks import Hooks
 from ..current.running import RunningTask, running
 from ..errors import Retry
-from ..task import Task
 from ..tasks.names import find
+from ..tasks.task import Task
 from ..transport.http import encode
 from .leased import Leased
 from .threads import in_thread

@@ -23,8 +23,8 @@ from typing import Any
 
 from ..app import Quorate
 from ..errors import QuorateError
-from ..task import Task
 from ..tasks.names import find
+from ..tasks.task import Task
 from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased

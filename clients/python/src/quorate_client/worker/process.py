@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from ..task import Task
+from ..tasks.task import Task
 from . import channel
 from .channel import Frames, Status, frame
 from .child import Descriptors

@@ -18,7 +18,7 @@ from collections import abc
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ..task import Task
+from ..tasks.task import Task
 
 _CONTAINERS = (abc.MutableMapping, abc.MutableSequence, abc.MutableSet)
 _CHANGING_METHODS = {

@@ -17,7 +17,7 @@ from ..durable.startable import Startable
 from ..durable.targets import op_for
 from ..durable.types import Entry
 from ..durable.values import check_size, digest, time_of
-from ..task import Task
+from ..tasks.task import Task
 from ..types import Json
 from ..values.codecs import plain
 from ..values.parameters import Parameters

@@ -17,7 +17,7 @@ from ..durable.call_options import Options as Options
 from ..durable.errors import StepFailedError, error_text
 from ..durable.types import Entry
 from ..durable.values import as_data, digest
-from ..task import Task, TaskApp
+from ..tasks.task import Task, TaskApp
 from ..values.parameters import innermost
 from ..values.spans import seconds
 

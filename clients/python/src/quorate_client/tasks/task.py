@@ -10,20 +10,20 @@ from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast
 
 from typing_extensions import Unpack
 
-from .current import framework, tracing
-from .current.hooks import Hooks
-from .tasks.options import TaskOptions, check, new_task
-from .tasks.result import LAST_ANSWER as LAST_ANSWER
-from .tasks.result import POLL_PAUSE as POLL_PAUSE
-from .tasks.result import WAIT_MAX as WAIT_MAX
-from .tasks.result import AsyncResult as AsyncResult
-from .tasks.result import ResultApp
-from .tasks.result import ended as ended
-from .tasks.result import has_loop as has_loop
-from .tasks.result import unanswered as unanswered
-from .transport.http import encode
-from .values.codecs import plain
-from .values.parameters import Parameters
+from ..current import framework, tracing
+from ..current.hooks import Hooks
+from ..transport.http import encode
+from ..values.codecs import plain
+from ..values.parameters import Parameters
+from .options import TaskOptions, check, new_task
+from .result import LAST_ANSWER as LAST_ANSWER
+from .result import POLL_PAUSE as POLL_PAUSE
+from .result import WAIT_MAX as WAIT_MAX
+from .result import AsyncResult as AsyncResult
+from .result import ResultApp
+from .result import ended as ended
+from .result import has_loop as has_loop
+from .result import unanswered as unanswered
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
+from ..values.spans import span_text
 from .task import Signature
-from .values.spans import span_text
 
 
 @dataclass(frozen=True)

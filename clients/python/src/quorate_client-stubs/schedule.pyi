@@ -1,0 +1,1 @@
+from quorate_client.tasks.schedule import *
