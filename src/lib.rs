@@ -95,7 +95,6 @@ pub use cluster::{
     Unavailable, app,
 };
 pub use config::Config;
-pub use deprecated::root::*;
 pub use entity::{Context, Decision, Draft, Effect, Entity, Published};
 #[cfg(feature = "shop")]
 pub use quorate_client::outbound;
@@ -104,6 +103,23 @@ pub use quorate_entity as entity;
 pub use quorate_http as http;
 pub use quorate_telemetry::Traceparent;
 pub use quorate_testing as testing;
+
+// The paths of release 4fdab28.
+#[cfg(feature = "cli")]
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use deprecated::root::chaos;
+#[cfg(feature = "http")]
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use deprecated::root::ingress;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use deprecated::root::{catalog, impairment, membership, replication, shard, storage, telemetry, transport};
+#[cfg(feature = "shop")]
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use deprecated::root::{commerce, gateway, webhooks};
 
 /// Compiles the Rust blocks of the guide.
 #[cfg(doctest)]

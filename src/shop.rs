@@ -1,6 +1,15 @@
 //! The shop: orders, payments and stock as an app on the runtime. See [`quorate_shop`].
 
-pub use quorate_shop::*;
+pub use quorate_shop::{
+    AdjustStock, CancelOrder, CreatePayment, Currency, FieldError, FulfillOrder, Money, Options, Order, OrderView,
+    Payment, PaymentView, PlaceOrder, PutStock, RefundOrder, Reservation, ReservationView, ReturnOrder, SagaView,
+    Stock, StockView, UpdateOrder, app, gateway, in_progress, money, order, payment, reservation, retention, stock,
+    webhooks,
+};
+
+// Internals that a release has exported.
+#[doc(hidden)]
+pub use quorate_shop::{erasure, openapi, tail, timeline};
 
 use crate::cluster::{App, AppBuilder, Builder, StartError};
 use gateway::PaymentGateway;

@@ -1,6 +1,10 @@
 //! Tasks, schedules and documents for programs in any language, as an app on the runtime. See [`quorate_work`].
 
-pub use quorate_work::*;
+pub use quorate_work::{app, documents, json, queues, runs, schedules, settle_runs, settle_tasks, tasks};
+
+// Internals that a release has exported.
+#[doc(hidden)]
+pub use quorate_work::{erasure, openapi};
 
 use crate::cluster::{App, AppBuilder, Builder};
 

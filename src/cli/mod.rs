@@ -50,6 +50,7 @@ mod tasks;
 mod verify;
 
 #[allow(deprecated)]
+#[doc(hidden)]
 pub use crate::deprecated::nested::http;
 pub use failure::Failure;
 

@@ -18,5 +18,7 @@ impl Cluster {
 #[cfg(feature = "cli")]
 #[deprecated(note = "use `quorate_client::node`")]
 pub mod http {
-    pub use quorate_client::node::*;
+    pub use quorate_client::node::{
+        Answer, Client, Connection, Download, Error, Response, base_url, member_url, segment,
+    };
 }

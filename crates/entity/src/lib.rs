@@ -27,6 +27,7 @@ mod list;
 mod published;
 #[doc(hidden)]
 mod task;
+#[doc(hidden)]
 pub mod wire;
 
 pub use codec::{Codec, Versioned};

@@ -15,7 +15,7 @@
 //! | `server` | [`serve`]: connections, their limit, slow clients, TLS, and the orderly shutdown |
 //! | `middleware`, [`auth`] | request ids, panics, metrics, CORS and unknown paths; access tokens |
 //! | [`mod@routes`] | declares routes with their description |
-//! | `api` | [`Api`], and all that handlers use: [`problem`], [`extract`], [`reply`], [`resource`], [`lists`], [`table`], [`sse`] |
+//! | `api` | [`Api`], and all that handlers use: [`problem`], [`extract`], [`reply`], `resource`, `lists`, `table`, `sse` |
 //! | `options` | [`Options`] |
 //!
 //! This crate keeps no state except counters and limits: any node answers any request.
@@ -34,10 +34,10 @@ pub mod routes;
 mod server;
 
 pub use admin::Readiness;
-pub use api::{
-    Api, Draining, IdempotencyKey, body, change, conditions, extract, headers, identity, lists, problem, reply,
-    resource, sse, table, time,
-};
+pub use api::{Api, Draining, IdempotencyKey, change, extract, headers, identity, problem, reply, time};
+// The included apps share these.
+#[doc(hidden)]
+pub use api::{body, conditions, lists, resource, sse, table};
 pub use options::{Options, tls};
 pub use routes::{App, Routes};
 pub use server::serve;

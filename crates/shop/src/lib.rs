@@ -17,7 +17,7 @@
 //! | [`gateway`] | the card gateway interface, the built-in sandbox, and a gateway over HTTP |
 //! | [`webhooks`] | endpoints outside the cluster that receive events |
 //! | [`in_progress`] | orders, payments and reservations that wait for their next step |
-//! | [`erasure`], [`retention`] | redact orders and payments on request; redact and delete by age |
+//! | `erasure`, [`retention`] | redact orders and payments on request; redact and delete by age |
 //! | [`mod@app`] | registers all this with a cluster, and collects the routes |
 //!
 //! Entities are pure: they use no clock, no randomness and no I/O. Each has a folder of its own, with its routes.
@@ -33,6 +33,7 @@ pub mod app;
 mod console;
 mod currencies;
 mod dry_run;
+#[doc(hidden)]
 pub mod erasure;
 mod exports;
 mod fields;
@@ -44,6 +45,7 @@ mod history;
 pub mod in_progress;
 mod lists;
 pub mod money;
+#[doc(hidden)]
 pub mod openapi;
 pub mod order;
 pub mod payment;
@@ -53,7 +55,9 @@ pub mod reservation;
 pub mod retention;
 mod routes;
 pub mod stock;
+#[doc(hidden)]
 pub mod tail;
+#[doc(hidden)]
 pub mod timeline;
 pub mod webhooks;
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`mod@app`] | registers this app with a cluster |
 //! | `api`, `console` | all routes; the console's pages |
-//! | [`erasure`] | the entity types that erasures reach |
+//! | `erasure` | the entity types that erasures reach |
 //! | `jobs` | turns the jobs of entities and schedules into tasks |
 //! | `dispatcher` | gives the tasks and runs of a shard to workers |
 //! | [`queues`] | the settings of queues |
@@ -24,6 +24,7 @@ mod console;
 mod dispatcher;
 pub mod documents;
 mod duration;
+#[doc(hidden)]
 pub mod erasure;
 mod jobs;
 pub mod json;
@@ -36,9 +37,14 @@ pub mod tasks;
 /// Tasks that are enqueued at certain times: the entity, and the handler of its jobs.
 pub mod schedules {
     // The handler needs the dispatcher, so it cannot be in the entity's folder.
-    pub use crate::{jobs::occurrences::run, schedule_entity::*};
+    pub use crate::jobs::occurrences::run;
+    pub use crate::schedule_entity::{
+        ALL, Command, Event, HANDLER, Missed, Occurrence, Plan, Rejection, Reply, Run, Schedule, State, Timing,
+    };
+    pub(crate) use crate::schedule_entity::{request, view};
 }
 
+#[doc(hidden)]
 pub use api::openapi;
 pub use app::{app, register};
 pub use dispatcher::{settle_runs, settle_tasks};

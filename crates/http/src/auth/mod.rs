@@ -5,7 +5,7 @@
 //! request ─▶ access (what the route needs) ─▶ check ◀───────────────┘ ─▶ route, or 401, or 403
 //! ```
 //!
-//! - [`access`] is the table of the access that each route requires. The probes and the console's page require none.
+//! - `access` is the table of the access that each route requires. The probes and the console's page require none.
 //! - [`check`] runs inside the middleware for request ids, and before everything else. Nothing of a request is read before
 //!   the caller is known, and all paths get the same answer, except for axum's `allow` header.
 //!
@@ -13,6 +13,7 @@
 //! cannot be used let nobody in, unless others were in use before. Without tokens there is no such layer
 //! and no cost per request, and `local` guards administration.
 
+#[doc(hidden)]
 pub mod access;
 pub(crate) mod local;
 mod tokens;

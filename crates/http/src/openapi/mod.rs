@@ -7,7 +7,14 @@ mod complete;
 mod flatten;
 mod problems;
 
-pub use crate::api::schemas::*;
+pub use crate::api::schemas::{
+    ConsistencyParam, ConsistencyWord, KeyHeader, PageParams, ProblemResponse, WriteHeaders,
+};
+
+// Internals that a release has exported.
+#[doc(hidden)]
+pub use crate::api::schemas::{Binary, ClusterEventType, ClusterStreamHeaders, StreamedClusterEvent, either_way};
+#[doc(hidden)]
 pub use complete::WEBHOOKS;
 
 use crate::{

@@ -71,4 +71,6 @@ pub use lists::{Listed, Listing};
 pub use quorate_entity::Place;
 pub use receipt::{InvalidReceipt, ReceiptStatus, Verdict};
 pub use replicas::RefillError;
-pub use types::*;
+pub use types::{
+    Answer, AskError, AskOptions, Consistency, EntityStatus, Idempotency, Receipt, Recorded, Snapshot, Unavailable,
+};

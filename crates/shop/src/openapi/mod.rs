@@ -6,8 +6,16 @@ mod schemas;
 mod tests;
 
 pub(crate) use exact::{SagaStatus, delta, metadata, metadata_changes};
-pub use quorate_http::openapi::*;
-pub use schemas::*;
+pub use quorate_http::openapi::{
+    __path_docs, __path_docs_file, __path_docs_page, __path_openapi_json, Binary, ClusterEventType,
+    ClusterStreamHeaders, ConsistencyParam, ConsistencyWord, KeyHeader, PageParams, ProblemResponse,
+    StreamedClusterEvent, WEBHOOKS, WriteHeaders, docs, docs_file, docs_page, document, either_way, openapi_json,
+    routes,
+};
+pub use schemas::{
+    CreateHeaders, DeliveryFilters, ExportFormat, ExportParams, ImportParams, OrderFilters, PaymentFilters,
+    ReservationFilters, SagaFilters, SettleHeaders, StockFilters, StreamHeaders, StreamedEvent,
+};
 
 use crate::{gateway, webhooks as webhook_endpoints};
 use std::sync::LazyLock;

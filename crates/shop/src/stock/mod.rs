@@ -38,6 +38,7 @@
 //! backorders, plus the cost of those that it opens or ends itself.
 
 pub(crate) mod archive;
+#[doc(hidden)]
 pub mod change;
 mod commits;
 pub(crate) mod import;

@@ -11,16 +11,18 @@
 //! - [`endpoints`] is the one entity that holds all endpoints. Every node keeps a `copy` of it.
 //! - `tap` adds a message for each endpoint that wants an event to the log entry that holds the event.
 //!   Without endpoints it adds nothing.
-//! - [`delivery`], one per endpoint and subject, has the subject's events sent one after the other, in
+//! - `delivery`, one per endpoint and subject, has the subject's events sent one after the other, in
 //!   order. `sender` reads them from the subject's history.
-//! - [`announcement`] is for an owner whose copy is missing or too old: it looks up the endpoints later.
+//! - `announcement` is for an owner whose copy is missing or too old: it looks up the endpoints later.
 //!
 //! Guarantees: an event is sent at least once, always under the same id. For one subject and one
 //! endpoint, no event is sent before the previous one was accepted or discarded. Each endpoint has its
 //! own queue, so a slow one does not delay the others. docs/design.md#webhooks has the reasons.
 
+#[doc(hidden)]
 pub mod announcement;
 pub(crate) mod copy;
+#[doc(hidden)]
 pub mod delivery;
 pub mod endpoints;
 pub(crate) mod events;
@@ -57,7 +59,7 @@ const ANNOUNCE_RETRY: Retry =
 
 /// Registers the entities and the queues of webhooks. Call it after the shop's entities are registered,
 /// because their events are sent. The queues can be changed afterwards, under the names from
-/// [`delivery::handler`]. An `https` receiver needs a certificate signed by an authority in `trust`.
+/// `delivery::handler`. An `https` receiver needs a certificate signed by an authority in `trust`.
 pub fn register(mut builder: Builder, trust: Trust) -> Builder {
     let queue = TaskQueue { concurrency: Some(CONCURRENCY), retry: RETRY, ..TaskQueue::default() };
     for slot in 0..ENDPOINTS_MAX {
@@ -102,6 +104,6 @@ fn on_node(node: &mut Extension<'_>, trust: &Trust) {
 }
 
 /// Time for which a node can use its copy of the endpoints without a new confirmation. After it, events
-/// go through [`announcement`]. So this is also the maximum time until a change takes effect on every
+/// go through `announcement`. So this is also the maximum time until a change takes effect on every
 /// node.
 pub const COPY_VALID: Duration = Duration::from_secs(10);

@@ -9,6 +9,7 @@ use crate::{
 use quorate_runtime::cluster::{Idempotency, NodeHandle, TaskError};
 
 /// Enqueues the task. Repetitions find it under its id.
+#[doc(hidden)]
 pub async fn run(node: NodeHandle, occurrence: Occurrence) -> Result<(), TaskError> {
     let again = |why: String| TaskError::Retry(why);
     let cluster = node.cluster().ok_or_else(|| again("this node is stopping".into()))?;
