@@ -1,4 +1,4 @@
-"""Records a release in tests/released/COMMIT: its examples, unchanged, and its public names.
+"""Records a release in tests/released/COMMIT: its examples, unchanged, and its public names and signatures.
 
     record.py COMMIT SOURCES [BINARY]
 
@@ -19,7 +19,10 @@ from pathlib import Path
 import names
 import node_names
 import processes
-import rust_names
+import rust_signatures
+import rustdoc
+import signatures
+from rust_names import Crates
 
 HERE = Path(__file__).parent
 SUFFIXES = {"rust": "rs", "python": "py"}
@@ -33,11 +36,13 @@ def main() -> None:
     arguments = parser.parse_args()
     folder = HERE / arguments.commit
     record_examples(arguments.sources, folder)
-    rust = rust_names.documented(arguments.sources).distinct_names()
+    crates = Crates(rustdoc.Workspace(arguments.sources).document())
+    rust = crates.distinct_names()
     if arguments.binary:
         record_interfaces(arguments.sources, arguments.binary.resolve(), folder)
+        signatures.write(folder / "names/signatures.txt", rust_signatures.describe(crates, {}))
     else:
-        today = rust_names.documented(HERE.parents[1]).names()
+        today = Crates(rustdoc.Workspace(HERE.parents[1]).document()).names()
         rust = {path: members & today[path] for path, members in rust.items() if path in today}
     names.write(folder / "names/rust.txt", rust)
 

@@ -4,35 +4,34 @@ Most items of `quorate` are re-exports of other crates, which cargo-semver-check
 """
 
 import json
-import os
-import subprocess
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from names import Names
 
-RUSTDOC = Path(__file__).parent / "rustdoc-json"
 # Programs cannot name these traits.
 UNSTABLE_TRAITS = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
-# Nearly every type has these, and few programs need them.
+# Nearly every type has these. Only the signatures list them.
 MINOR_TRAITS = {"RefUnwindSafe", "Unpin", "UnwindSafe"}
 
 
 @dataclass(frozen=True)
 class Item:
     crate: str
+    id: str
     kind: str
     name: str
-    inner: Any
+    inner: Any = field(compare=False)
+    attributes: list[Any] = field(compare=False)
 
 
 class Crates:
     """Crates that refer to each other."""
 
     def __init__(self, files: Iterable[Path]) -> None:
-        self.crates = {file.stem: json.loads(file.read_text()) for file in files}
+        self.crates = {file.stem: json.loads(file.read_text(), object_hook=pruned) for file in files}
         self.ids = {
             (summary["kind"], *summary["path"]): id
             for crate in self.crates.values()
@@ -52,8 +51,8 @@ class Crates:
         found: Names = {}
         seen = set()
         for path, item in sorted(self.paths(), key=lambda pair: pair[0]):
-            found.setdefault(path, set()).update(() if id(item.inner) in seen else self.members(item))
-            seen.add(id(item.inner))
+            found.setdefault(path, set()).update(() if item in seen else self.members(item))
+            seen.add(item)
         return found
 
     def paths(self) -> Iterator[tuple[str, Item]]:
@@ -81,14 +80,15 @@ class Crates:
         return globbed | named
 
     def item(self, crate: str, id: int | str | None) -> Item:
-        """Finds an item in the crate that defines it. An item from outside of the workspace has no members."""
-        if found := self.crates[crate]["index"].get(str(id)):
+        """Finds an item in the crate that defines it. An item from outside of the workspace has only its path."""
+        found = self.crates[crate]["index"].get(str(id))
+        if found and found["crate_id"] == 0:
             [(kind, inner)] = found["inner"].items()
-            return Item(crate, kind, found["name"], inner)
+            return Item(crate, str(id), kind, found["name"], inner, found["attrs"])
         summary = self.crates[crate]["paths"].get(str(id))
         if summary and summary["crate_id"] != 0 and (there := self.ids.get((summary["kind"], *summary["path"]))):
             return self.item(summary["path"][0], there)
-        return Item(crate, "foreign", "", None)
+        return Item(crate, str(id), "foreign", "::".join(summary["path"]) if summary else "", None, [])
 
     def items(self, crate: str, ids: Iterable[int | None]) -> list[Item]:
         return [self.item(crate, id) for id in ids if id is not None]
@@ -99,19 +99,19 @@ class Crates:
         if item.kind == "type_alias":
             return self.members(self.named_by(item.crate, item.inner["type"]))
         if item.kind == "struct":
-            return {f".{field}" for field in self.fields(item)} | self.methods_and_traits(item)
+            return {f".{field.name}" for field in self.fields(item)} | self.methods_and_traits(item)
         if item.kind == "enum":
             variants = self.items(item.crate, item.inner["variants"])
-            fields = {f"{variant.name}.{field}" for variant in variants for field in self.fields(variant)}
+            fields = {f"{variant.name}.{field.name}" for variant in variants for field in self.fields(variant)}
             return {variant.name for variant in variants} | fields | self.methods_and_traits(item)
         return set()
 
-    def fields(self, item: Item) -> list[str]:
+    def fields(self, item: Item) -> list[Item]:
         shape = item.inner["kind"]
         if isinstance(shape, str):
             return []
         [(style, fields)] = shape.items()
-        return [field.name for field in self.items(item.crate, fields if style == "tuple" else fields["fields"])]
+        return self.items(item.crate, fields if style == "tuple" else fields["fields"])
 
     def methods_and_traits(self, item: Item) -> set[str]:
         found = set()
@@ -134,18 +134,6 @@ class Crates:
         return self.item(crate, type.get("resolved_path", {}).get("id"))
 
 
-def documented(workspace: Path) -> Crates:
-    """Runs rustdoc on the libraries of a workspace. It shares the checked dependencies with `cargo doc`."""
-    command = ["cargo", "metadata", "--format-version=1", "--no-deps"]
-    metadata = json.loads(subprocess.check_output(command, cwd=workspace))
-    targets = (target for package in metadata["packages"] for target in package["targets"])
-    folder = Path(metadata["target_directory"]) / "doc"
-    files = [folder / f"{target['name']}.json" for target in targets if "lib" in target["kind"]]
-    for file in files:
-        file.unlink(missing_ok=True)
-    # Cargo does not know the wrapper's output. Without their HTML, it runs rustdoc on the crates again.
-    for file in files:
-        (folder / file.stem / "index.html").unlink(missing_ok=True)
-    command = ["cargo", "doc", "--quiet", "--locked", "--no-deps", "--lib", "--workspace"]
-    subprocess.run(command, cwd=workspace, env={**os.environ, "RUSTDOC": str(RUSTDOC)}, check=True)
-    return Crates(files)
+def pruned(value: dict[str, Any]) -> dict[str, Any]:
+    """Drops the details of blanket impls. They are most of the JSON, and no check reads them."""
+    return {"blanket_impl": True, "trait": None} if value.get("blanket_impl") else value

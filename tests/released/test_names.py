@@ -12,7 +12,6 @@ import pytest
 import names
 import node_names
 import processes
-import rust_names
 from conftest import ROOT
 
 HERE = Path(__file__).parent
@@ -31,16 +30,6 @@ def recorded(pattern):
 def assert_kept(released, today):
     missing = names.missing(names.read(released), today)
     assert not missing, "these have disappeared; keep them as deprecated names:\n" + "\n".join(missing)
-
-
-@pytest.fixture(scope="module")
-def rust():
-    return rust_names.documented(ROOT).names()
-
-
-@recorded("names/rust.txt")
-def test_rust_items_are_kept(released, rust):
-    assert_kept(released, rust)
 
 
 @recorded("names/flags.txt")
@@ -109,40 +98,6 @@ def replace(file, old, new):
     text = file.read_text()
     assert old in text
     file.write_text(text.replace(old, new))
-
-
-def test_rust_items_that_disappear_behind_a_reexport_are_noticed(tmp_path):
-    def listed(inner):
-        (tmp_path / "inner.rs").write_text(inner)
-        (tmp_path / "outer.rs").write_text("pub mod shop { pub use inner::*; }")
-        for command in (
-            ["rustc", "--emit=metadata", "inner.rs"],
-            [rust_names.RUSTDOC, "inner.rs"],
-            [rust_names.RUSTDOC, "--extern=inner=libinner.rmeta", "outer.rs"],
-        ):
-            subprocess.run([*command, "--edition=2024", "--crate-type=lib"], cwd=tmp_path, check=True)
-        found = rust_names.Crates(tmp_path.glob("doc/*.json")).names()
-        return {path: members for path, members in found.items() if path.startswith("outer")}
-
-    released = listed("""
-        mod order { #[derive(Clone)] pub struct Order { pub id: u8 } impl Order { pub fn total(&self) {} } }
-        pub use order::Order;
-        pub enum Status { Open, Paid { at: u8 } }
-        pub fn register() {}
-    """)
-    today = listed("""
-        mod moved { pub struct Order { id: u8, pub new: u8 } impl Order { pub(crate) fn total(&self) {} } }
-        pub use moved::Order;
-        pub enum Status { Paid { on: u8 }, New }
-    """)
-    assert names.missing(released, today) == [
-        "outer::shop::Order: +Clone",
-        "outer::shop::Order: .id",
-        "outer::shop::Order: total",
-        "outer::shop::Status: Open",
-        "outer::shop::Status: Paid.at",
-        "outer::shop::register",
-    ]
 
 
 def test_a_route_and_a_field_that_disappear_are_noticed(node):
