@@ -134,7 +134,7 @@ def test_metrics_and_a_label_that_disappear_are_noticed(node, tmp_path):
 @recorded("python")
 def test_a_python_name_that_disappears_is_noticed(released, tmp_path):
     shutil.copytree(CLIENT / "quorate_client", tmp_path / "quorate_client")
-    replace(tmp_path / "quorate_client/task.py", "def apply_async(", "def apply_later(")
+    replace(tmp_path / "quorate_client/tasks/task.py", "def apply_async(", "def apply_later(")
     assert any("apply_async: Public object was removed" in found for found in python_breakages(released, tmp_path))
 
 
