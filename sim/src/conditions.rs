@@ -13,6 +13,7 @@ pub enum Condition {
     Down(usize),
     Isolated(usize),
     Cut { from: usize, to: usize },
+    ResetsNewLinks(usize),
     Loss(usize, f64),
     Delay { from: usize, to: usize, by: Duration },
     Disk(usize, Speeds),
@@ -53,6 +54,11 @@ impl World {
                         self.gossip.cut_off(&address(node));
                     }
                     Condition::Cut { from, to } if from == node => cut(from, to),
+                    Condition::ResetsNewLinks(at) if at == node => others().for_each(|other| {
+                        self.network.reset_new_links(&address(node), &address(other));
+                        self.network.reset_new_links(&address(other), &address(node));
+                        self.network.disconnect(&address(node), &address(other));
+                    }),
                     Condition::Loss(at, share) if at == node => others().for_each(|other| {
                         self.network.drop_probability(&address(node), &address(other), share);
                         self.network.drop_probability(&address(other), &address(node), share);

@@ -63,6 +63,8 @@ enum Fault {
     Delay,
     /// A few resets of all connections of a node.
     Reset,
+    /// Each connection of a node is reset as soon as it is open.
+    ResetLoop,
     SlowDisk,
     /// The journal, the state store or both take seconds for each flush.
     VerySlowDisk,
@@ -77,7 +79,7 @@ enum Fault {
 }
 
 /// Each kind with its weight at random times, and at points.
-const FAULTS: [(Fault, usize, usize); 16] = [
+const FAULTS: [(Fault, usize, usize); 17] = [
     (Fault::Crash, 4, 3),
     (Fault::CrashAll, 1, 0),
     (Fault::CrashLoop, 1, 1),
@@ -87,6 +89,7 @@ const FAULTS: [(Fault, usize, usize); 16] = [
     (Fault::Loss, 1, 0),
     (Fault::Delay, 2, 2),
     (Fault::Reset, 1, 6),
+    (Fault::ResetLoop, 1, 0),
     (Fault::SlowDisk, 2, 2),
     (Fault::VerySlowDisk, 1, 3),
     (Fault::StalledDisk, 2, 4),
@@ -182,6 +185,7 @@ fn conditions(world: &World, fault: Fault, node: usize, random: &mut StdRng) -> 
         Fault::Isolate => vec![Condition::Isolated(node)],
         Fault::CutPair => vec![Condition::Cut { from: node, to: other }, Condition::Cut { from: other, to: node }],
         Fault::CutOneWay => vec![Condition::Cut { from: node, to: other }],
+        Fault::ResetLoop => vec![Condition::ResetsNewLinks(node)],
         Fault::Loss => vec![Condition::Loss(node, random.random_range(0.01..0.3))],
         Fault::Delay => {
             let by = Duration::from_millis(random.random_range(5..=700));

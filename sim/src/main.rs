@@ -79,6 +79,9 @@ struct Args {
     /// Stop at the first world that fails, and succeed only if one does: for a bug put in on purpose
     #[arg(long, conflicts_with = "seed")]
     expect_violation: bool,
+    /// Stop only at a violation with this text, and succeed only if there is one
+    #[arg(long, requires = "expect_violation")]
+    shows_as: Option<String>,
     /// Simulate one world, in this process
     #[arg(long)]
     seed: Option<u64>,

@@ -40,7 +40,7 @@ pub fn run(args: &Args) -> ExitCode {
                 while let Some(seed) = next(&seeds) {
                     let ended = one(args, seed);
                     let is_over =
-                        matches!(ended.outcome, Outcome::None(_)) || args.expect_violation && ended.is_wrong();
+                        matches!(ended.outcome, Outcome::None(_)) || args.expect_violation && ended.is_expected(args);
                     if is_over {
                         *lock(&seeds) = 0..0;
                     }
@@ -77,8 +77,9 @@ fn simulate(args: &Args, seed: u64) -> std::io::Result<Outcome> {
 }
 
 impl Ended {
-    fn is_wrong(&self) -> bool {
-        matches!(self.outcome, Outcome::Wrong(_))
+    /// True if the world has failed, and in the way that `--shows-as` names.
+    fn is_expected(&self, args: &Args) -> bool {
+        matches!(&self.outcome, Outcome::Wrong(said) if args.shows_as.as_ref().is_none_or(|text| said.contains(text)))
     }
 }
 
@@ -114,6 +115,7 @@ impl Told<'_> {
             }
             Outcome::None(why) => println!("seed {seed} was not simulated: {why}"),
         }
+        self.sum.has_expected |= ended.is_expected(self.args);
         self.sum.count(seed, ended);
     }
 }
@@ -126,6 +128,7 @@ struct Tally {
     counters: Counters,
     took: Duration,
     wrong: Vec<u64>,
+    has_expected: bool,
     not_simulated: u64,
 }
 
@@ -155,8 +158,9 @@ impl Tally {
         if self.not_simulated > 0 {
             return ExitCode::from(2);
         }
-        if args.expect_violation && wrong.is_empty() {
+        if args.expect_violation && !self.has_expected {
             println!("error: a violation was expected");
+            return ExitCode::FAILURE;
         }
         let unreached = self.counters.at_zero().join(", ");
         if !args.expect_violation && !unreached.is_empty() {

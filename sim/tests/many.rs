@@ -44,6 +44,15 @@ fn an_expected_violation_ends_the_run_and_a_run_without_one_is_a_failure() {
 }
 
 #[test]
+fn violation_of_another_kind_is_not_the_expected_one() {
+    let too_slow = ["--seeds", "2", "--jobs", "1", "--minutes", "60", "--wall-max", "0", "--expect-violation"];
+    for (text, code, worlds) in [("TOO SLOW", 0, 1), ("LIVELOCK", 1, 2)] {
+        let (output, said) = simulate(&[&too_slow[..], &["--shows-as", text]].concat());
+        assert_eq!((output.status.code(), said.matches("FAILED").count()), (Some(code), worlds), "{said}");
+    }
+}
+
+#[test]
 fn a_world_that_is_given_up_has_left_its_trace() {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("given-up.trace");
     let name = file.to_str().expect("a path of letters");

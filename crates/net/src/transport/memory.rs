@@ -64,6 +64,7 @@ struct Node {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 struct Fault {
     cut: bool,
+    resets_new_links: bool,
     delay: Duration,
     drop_probability: f64,
 }
@@ -178,6 +179,12 @@ impl Network {
         });
     }
 
+    /// Closes each link that `from` dials to `to` as soon as it is open, until the path is healed.
+    #[cfg(simulation)]
+    pub fn reset_new_links(&self, from: &str, to: &str) {
+        self.inner.fault(from, to, |fault| fault.resets_new_links = true);
+    }
+
     /// Ends every fault between two nodes.
     pub fn heal(&self, a: &str, b: &str) {
         self.inner.fault(a, b, |fault| *fault = Fault::default());
@@ -227,6 +234,9 @@ impl Inner {
     }
 
     fn opened(&self, from: &str, to: &str, closed: CancellationToken) {
+        if self.faults(from, to).resets_new_links {
+            closed.cancel();
+        }
         let mut state = self.state.lock();
         state.open.retain(|(_, _, closed)| !closed.is_cancelled());
         state.open.push((from.to_owned(), to.to_owned(), closed));
