@@ -60,15 +60,17 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
 impl Dispatcher {
     pub(super) async fn enqueue(self: &Arc<Self>, request: Enqueue) -> Result<Vec<Enqueued>, Refused> {
         let Enqueue { queue, tasks, idempotency } = request;
-        let (settings, purge_bound, _enqueuing) = {
+        let (purge_bound, _enqueuing) = {
             let mut index = self.index.lock();
             let open = index.queue(&self.shard, &queue)?;
-            (open.settings.clone(), open.purge_bound, open.gathering.enqueue(tasks.len()))
+            (open.purge_bound, open.gathering.enqueue(tasks.len()))
         };
         // The owner that began the purge may have had a clock that was ahead.
         self.sequence.fetch_max(purge_bound, Ordering::AcqRel);
         let cluster = self.cluster()?;
-        let is_configured = self.shard.look::<Queue, _>(&queue, |_| ())?.is_some();
+        // The index learns of new settings only after they are acknowledged, so they are read from the queue itself.
+        let settings = self.shard.look::<Queue, _>(&queue, Clone::clone)?;
+        let (is_configured, settings) = (settings.is_some(), settings.unwrap_or_default());
         let (first, is_batch) = (self.sequences(tasks.len() as u64), tasks.len() > 1);
         let created = (first..).zip(tasks).map(|(sequence, new)| {
             let policy = settings.policy(new.retry);
