@@ -25,6 +25,9 @@ pub enum RefillError {
     /// No other replica could take its place.
     #[error("no other replica of shard {0} can be its source: they are barred, down, or run an older release")]
     NoSource(ShardId),
+    /// The other replicas that are not barred lack writes that this one has only in its rows.
+    #[error("the other replicas of shard {0} are barred, or lack writes that this one's log no longer has")]
+    SourceIsBehind(ShardId),
     /// The node could not act.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
@@ -48,14 +51,20 @@ impl Cluster {
     /// # Errors
     /// [`RefillError`].
     pub async fn refill(&self, shard: ShardId) -> Result<(), RefillError> {
-        let host =
-            self.node().router(ASK_TIMEOUT).await?.host(GroupId(shard.0)).ok_or(RefillError::NoReplica(shard))?;
+        let router = self.node().router(ASK_TIMEOUT).await?;
+        let host = router.host(GroupId(shard.0)).ok_or(RefillError::NoReplica(shard))?;
         let (me, voters, machine) = (host.group().me(), host.group().voters(), host.machine());
         let is_source = |other: &ReplicaStatus| {
             other.shard == shard && other.node != me && voters.contains(&other.node) && other.bar.is_none()
         };
-        if !self.replicas().await.iter().any(is_source) {
-            return Err(RefillError::NoSource(shard));
+        let (purged, sources) = (host.group().purged_index(), self.replicas().await.into_iter().filter(is_source));
+        let hashes =
+            join_all(sources.map(|source| router.state_hash_at(source.node, GroupId(shard.0), ASK_TIMEOUT))).await;
+        let furthest =
+            hashes.into_iter().flatten().map(|hash| hash.now.index).max().ok_or(RefillError::NoSource(shard))?;
+        // A barred replica sends no snapshot, so such a source could never catch up, and the shard would have no owner.
+        if Some(furthest) < purged {
+            return Err(RefillError::SourceIsBehind(shard));
         }
         machine.bar(machine.generation(), "an operator has asked for its refill".into()).await.map_err(|error| {
             tracing::error!(%shard, %error, "a bar cannot be stored");

@@ -35,7 +35,12 @@ impl Group {
     ///
     /// The entries after a snapshot in transfer stay while the disk has room. Without them, its receiver would need the
     /// next snapshot at once, and a large shard would never be filled.
+    ///
+    /// A disputed replica sends no snapshot, so it keeps its whole log. The only right replica may be the one that is behind.
     pub(crate) async fn trim_log(&self, outdated: Option<u64>) -> Result<(), String> {
+        if !self.machine.may_send() && !self.replicas.is_low_here() {
+            return Ok(());
+        }
         let (checkpoint, purged) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -52,6 +57,11 @@ impl Group {
             Some(upto) => self.purge(upto).await,
             None => Ok(()),
         }
+    }
+
+    /// The index of the last entry that the log has dropped.
+    pub(crate) fn purged_index(&self) -> Option<u64> {
+        self.raft.metrics().borrow_watched().purged.index()
     }
 
     /// True while this leader sends a snapshot. Another leader would have to begin again.

@@ -8,6 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_entity::{Context, Decision, Entity, GroupId, ShardId};
+use quorate_net::transport::memory::Network;
 use quorate_storage::Write;
 use std::{sync::Arc, time::Duration};
 
@@ -36,7 +37,7 @@ impl Entity for Tally {
 
 /// Three nodes with one shard. The tally with the id `n` has the sum `n`, and every replica has stored it.
 async fn start() -> Cluster {
-    let cluster = start_with(Duration::from_millis(5)).await;
+    let cluster = start_with(Network::new(), Duration::from_millis(5)).await;
     for n in 1..=TALLIES {
         cluster.entity::<Tally>(n.to_string()).ask(n).await.expect("acknowledged");
     }
@@ -44,10 +45,10 @@ async fn start() -> Cluster {
     cluster
 }
 
-async fn start_with(audit_interval: Duration) -> Cluster {
+async fn start_with(network: Network, audit_interval: Duration) -> Cluster {
     let change =
         move |config: &mut crate::Config| (config.cluster.shards, config.shard.audit_interval) = (1, audit_interval);
-    Cluster::in_memory(3).entity::<Tally>().configure(change).start().await.expect("it starts")
+    Cluster::in_memory_over(network, 3).entity::<Tally>().configure(change).start().await.expect("it starts")
 }
 
 async fn until(reason: &str, holds: impl AsyncFn() -> bool) {
@@ -179,31 +180,38 @@ async fn wrong_replica_of_the_catalog_is_refilled() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn replicas_that_differ_without_a_majority_wait_for_an_operator() {
+async fn compare_all(cluster: &Cluster) -> Vec<ReplicaStatus> {
+    let mut statuses = Vec::new();
+    for node in 0..3 {
+        let member = cluster.on_node(node).node().membership_of_cluster().expect("a member");
+        let host = host(cluster, node, GroupId(SHARD.0)).await;
+        super::rounds::round(&member, &host).await;
+        super::compare(&member, &host).await;
+        statuses.push(host.replica_status());
+    }
+    statuses
+}
+
+/// Three nodes whose replicas all differ. That of node 0 is right.
+async fn start_disputed(network: Network) -> Cluster {
     // The test begins each comparison, so that none sees only one of the two changes.
-    let cluster = start_with(Duration::ZERO).await;
+    let cluster = start_with(network, Duration::ZERO).await;
     cluster.entity::<Tally>("1").ask(1_u64).await.expect("acknowledged");
-    let compare_all = async || {
-        let mut statuses = Vec::new();
-        for node in 0..3 {
-            let member = cluster.on_node(node).node().membership_of_cluster().expect("a member");
-            let host = host(&cluster, node, GroupId(SHARD.0)).await;
-            super::rounds::round(&member, &host).await;
-            super::compare(&member, &host).await;
-            statuses.push(host.replica_status());
-        }
-        statuses
-    };
     for (node, change) in [(1, add_one_to_the_last_byte as fn(&[u8]) -> _), (2, |_| None)] {
         let host = host(&cluster, node, GroupId(SHARD.0)).await;
         until("it has the event", async || host.machine().dirty_bytes() > 0).await;
         host.machine().checkpoint().await.expect("it is written");
         damage(&host, b'h', 1, change).await;
     }
-    let all_differ = async || compare_all().await.iter().all(|status| status.differs_from.len() == 2);
+    let all_differ = async || compare_all(&cluster).await.iter().all(|status| status.differs_from.len() == 2);
     until("each replica differs from the others", all_differ).await;
-    assert!(compare_all().await.iter().all(|status| status.is_disputed && status.bar.is_none()));
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_differ_without_a_majority_wait_for_an_operator() {
+    let cluster = start_disputed(Network::new()).await;
+    assert!(compare_all(&cluster).await.iter().all(|status| status.is_disputed && status.bar.is_none()));
     assert_eq!((cluster.status().violations, cluster.findings().len()), (2, 2));
     assert!(cluster.backup().await.is_err_and(|refusal| refusal.is_replicas_differ()));
     cluster.entity::<Tally>("other").ask(1_u64).await.expect("writes go on");
@@ -212,8 +220,8 @@ async fn replicas_that_differ_without_a_majority_wait_for_an_operator() {
     cluster.on_node(2).refill(SHARD).await.expect("and the other");
     assert_eq!(cluster.refill(ShardId(9)).await, Err(RefillError::NoReplica(ShardId(9))));
     let is_sound = |status: &ReplicaStatus| status.bar.is_none() && status.differs_from.is_empty();
-    until("both are refilled", async || compare_all().await.iter().all(is_sound)).await;
-    let refills: Vec<bool> = compare_all().await.iter().map(|status| status.last_refill.is_some()).collect();
+    until("both are refilled", async || compare_all(&cluster).await.iter().all(is_sound)).await;
+    let refills: Vec<bool> = compare_all(&cluster).await.iter().map(|status| status.last_refill.is_some()).collect();
     assert_eq!(refills, [false, true, true]);
     assert!(cluster.backup().await.is_ok());
     cluster.shutdown().await;
@@ -223,5 +231,32 @@ async fn replicas_that_differ_without_a_majority_wait_for_an_operator() {
 async fn only_replica_is_not_barred_by_an_operator() {
     let cluster = Cluster::in_memory(1).start().await.expect("it starts");
     assert_eq!(cluster.refill(SHARD).await, Err(RefillError::NoSource(SHARD)));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn last_replica_with_an_acknowledged_write_is_not_barred_by_an_operator() {
+    let network = Network::new();
+    let cluster = start_disputed(network.clone()).await;
+    network.isolate("node-1");
+    // The first write may still reach the cut-off replica later, but not all three.
+    for key in ["first", "second", "third"] {
+        let write = async || cluster.on_node(1).entity::<Tally>("other").ask_once(key, 1_u64).await.is_ok();
+        until("the other two acknowledge a write", write).await;
+    }
+    let hosts = [host(&cluster, 1, GroupId(SHARD.0)).await, host(&cluster, 2, GroupId(SHARD.0)).await];
+    let end = hosts[0].lag().applied_index.max(hosts[1].lag().applied_index);
+    for group in hosts.iter().map(|host| host.group()) {
+        let has_dropped = async || {
+            group.checkpoint().await.and(group.purge(end).await).expect("the replica runs");
+            group.purged_index() >= Some(end)
+        };
+        until("the log has dropped the writes", has_dropped).await;
+    }
+    cluster.on_node(1).refill(SHARD).await.expect("the third replica has the writes");
+    network.heal_all();
+    let refill = async || cluster.on_node(2).refill(SHARD).await;
+    until("the first replica answers", async || refill().await != Err(RefillError::NoSource(SHARD))).await;
+    assert_eq!(refill().await, Err(RefillError::SourceIsBehind(SHARD)));
     cluster.shutdown().await;
 }
