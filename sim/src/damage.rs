@@ -15,6 +15,7 @@ use crate::{
 use bytes::Bytes;
 use quorate::{
     Context, Decision, Entity,
+    cluster::RefillError,
     entity::{GroupId, ShardId},
 };
 use quorate_runtime::probe::Point;
@@ -136,7 +137,20 @@ async fn has_healed(world: &World, group: u16) -> bool {
     let Some(up) = world.nodes().pop().filter(|_| world.is_settled()) else { return false };
     let are_quiet = up.cluster.replicas().await.iter().all(|one| one.bar.is_none() && one.differs_from.is_empty());
     let marks: Vec<bool> = holders(world, group).await.into_iter().map(|slot| is_marked(world, slot, group)).collect();
-    are_quiet && world.is_settled() && marks.len() > 1 && marks.iter().all(|mark| *mark == marks[0])
+    let are_equal = are_quiet && world.is_settled() && marks.len() > 1 && marks.iter().all(|mark| *mark == marks[0]);
+    are_equal && (marks[0] || !has_open_mark(world, group).await)
+}
+
+/// Asks each marked machine itself whether its replica is open, because a response to another node may be lost.
+async fn has_open_mark(world: &World, group: u16) -> bool {
+    for slot in world.members().into_iter().filter(|slot| is_marked(world, *slot, group)) {
+        let Some(up) = world.node(slot) else { return true };
+        let replicas = up.cluster.replicas().await;
+        if replicas.iter().any(|replica| replica.shard.0 == group && world.slot_of(replica.node) == Some(slot)) {
+            return true;
+        }
+    }
+    false
 }
 
 async fn is_disputed(world: &World, group: u16) -> bool {
@@ -144,13 +158,19 @@ async fn is_disputed(world: &World, group: u16) -> bool {
     up.cluster.replicas().await.iter().any(|replica| replica.shard.0 == group && replica.is_disputed)
 }
 
-/// Follows the runbook: names each wrong replica.
+/// Follows the runbook: names each wrong replica. If the right ones are too far behind, it names those instead.
 async fn choose(world: &World, group: u16) {
     let (wrong, right): (Vec<_>, Vec<_>) =
         holders(world, group).await.into_iter().partition(|slot| is_marked(world, *slot, group));
     for up in wrong.into_iter().filter(|_| !right.is_empty()).filter_map(|slot| world.node(slot)) {
-        if up.gone.run_until_cancelled(up.cluster.refill(ShardId(group))).await == Some(Ok(())) {
-            counters::count(CHOOSES);
+        match up.gone.run_until_cancelled(up.cluster.refill(ShardId(group))).await {
+            Some(Ok(())) => counters::count(CHOOSES),
+            Some(Err(RefillError::SourceIsBehind(shard))) => {
+                for up in right.iter().filter_map(|slot| world.node(*slot)) {
+                    up.gone.run_until_cancelled(up.cluster.refill(shard)).await;
+                }
+            }
+            _ => {}
         }
     }
 }

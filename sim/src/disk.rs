@@ -189,6 +189,12 @@ impl Store {
 
 impl Storage for Store {
     fn submit(&self, mut write: Write, done: Done) {
+        // An entry that is written again is in the open segment.
+        if let Write::Append { group, entries } = &write
+            && let Some((first, end)) = entries.first().zip(self.purge.lock().ends.get_mut(group))
+        {
+            *end = first.index.min(*end);
+        }
         match &mut write {
             Write::State(changes) => {
                 self.may_lose_row(changes);
