@@ -68,10 +68,21 @@ def test_declared_metrics_are_kept(released):
     assert_kept(released, node_names.declared_metrics(ROOT))
 
 
+def put_back_moved(old, new):
+    """griffe does not compare an object that has become an alias, so this replaces each such alias by its target."""
+    for name, member in old.members.items():
+        if member.is_alias or not member.is_public or name not in new.members:
+            continue
+        if new.members[name].is_alias:
+            new.members[name] = new.members[name].final_target
+        put_back_moved(member, new.members[name])
+
+
 def python_breakages(released, today):
     old, new = (
         griffe.load("quorate_client", search_paths=[path], allow_inspection=False) for path in (released, today)
     )
+    put_back_moved(old, new)
     found = griffe.find_breaking_changes(old, new)
     return [f"{breakage.obj.path}: {breakage.kind.value}" for breakage in found if breakage.kind not in HARMLESS]
 
