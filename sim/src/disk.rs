@@ -18,7 +18,10 @@ use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
 /// Log numbers from here on belong to no group. See [`Logs`].
 const SPARE_LOGS: u16 = 2_000;
@@ -64,6 +67,8 @@ pub struct Store {
     purge: Mutex<Purge>,
     /// Number of chunks of snapshots that are stored whole before one loses a row.
     whole_chunks: Mutex<Option<u32>>,
+    /// The time of the first checkpoint that was requested since the last write of state, and the number of requests.
+    waiting_checkpoints: Mutex<Option<(Instant, u32)>>,
 }
 
 /// The number under which the journal has each group's log. A store in memory cannot forget a log, so a forgotten log is
@@ -132,8 +137,17 @@ impl Store {
             state_steps,
             logs: Arc::new(Mutex::new(crashed.map(|store| store.logs.lock().clone()).unwrap_or_default())),
             purge: Mutex::default(),
+            waiting_checkpoints: Mutex::default(),
             whole_chunks: Mutex::new(random.random_bool(LOSES_ROW.0).then(|| random.random_range(LOSES_ROW.1))),
         })
+    }
+
+    /// Notes the request for a checkpoint. Returns the age and the number of the requests that no write has followed.
+    pub fn expect_checkpoint(&self) -> (Duration, u32) {
+        let mut waiting = self.waiting_checkpoints.lock();
+        let (since, count) = waiting.get_or_insert((Instant::now(), 0));
+        *count += 1;
+        (since.elapsed(), *count)
     }
 
     /// A chunk is written together with the note `staged`.
@@ -197,6 +211,7 @@ impl Storage for Store {
         }
         match &mut write {
             Write::State(changes) => {
+                self.waiting_checkpoints.lock().take();
                 self.may_lose_row(changes);
                 return self.state.submit(write, done);
             }

@@ -42,13 +42,18 @@ impl Points {
 
     /// Waits until a node reaches the point, and returns that node if the point knows it.
     pub async fn next(&self, wanted: Point) -> Option<NodeId> {
+        self.next_of(&[wanted]).await.1
+    }
+
+    /// Like [`Points::next`], for the first of several points.
+    pub async fn next_of(&self, wanted: &[Point]) -> (Point, Option<NodeId>) {
         let mut reached = self.reached.subscribe();
         loop {
             // An error means that some points were missed.
             if let Ok((point, node)) = reached.recv().await
-                && point == wanted
+                && wanted.contains(&point)
             {
-                return node;
+                return (point, node);
             }
         }
     }

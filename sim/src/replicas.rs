@@ -17,6 +17,8 @@ const STORED_WITHIN: Duration = Duration::from_secs(30);
 const BACKLOG_ENDS_WITHIN: Duration = Duration::from_secs(10);
 /// A burst of changes may be ahead of the checkpoints for this long.
 const BURST: Duration = Duration::from_secs(1);
+/// A request for a checkpoint may have no effect, for example if its replica is barred just then.
+const WAITING_CHECKPOINTS_MAX: u32 = 4;
 /// The kinds of rows that each replica writes at its own time: progress, hash, receipts, and versions of lists.
 const OWN_KINDS: &[u8] = b"mcgv";
 /// The first byte of a row that is stored as a difference. Each replica chooses that form for itself.
@@ -29,15 +31,22 @@ pub async fn watch_backlogs(world: Arc<World>, points: &Points) {
     // The first and the last refusal of each machine's present backlog.
     let mut backlogs: BTreeMap<usize, (Instant, Instant)> = BTreeMap::new();
     loop {
-        let slot = points.next(Point::CheckpointsAreBehind).await.and_then(|node| world.slot_of(node));
+        let (point, node) = points.next_of(&[Point::CheckpointsAreBehind, Point::WritesCheckpoint]).await;
+        let slot = node.and_then(|node| world.slot_of(node));
         let Some(slot) = slot.filter(|slot| world.was_fast_for(*slot, BACKLOG_ENDS_WITHIN)) else { continue };
-        let now = Instant::now();
-        let began = backlogs.get(&slot).filter(|(_, last)| now - *last < BURST).map_or(now, |(began, _)| *began);
-        if now - began > BURST {
+        let has_stalled = if point == Point::WritesCheckpoint {
+            let (waited, requests) = world.store(slot).expect_checkpoint();
+            waited > BURST && requests > WAITING_CHECKPOINTS_MAX
+        } else {
+            let now = Instant::now();
+            let began = backlogs.get(&slot).filter(|(_, last)| now - *last < BURST).map_or(now, |(began, _)| *began);
+            backlogs.insert(slot, (began, now));
+            now - began > BURST
+        };
+        if has_stalled {
             let name = name(slot);
             return violation(format!("MINORITY-NEVER-STALLS: {name} has a fast disk, and its checkpoints wait"));
         }
-        backlogs.insert(slot, (began, now));
     }
 }
 
