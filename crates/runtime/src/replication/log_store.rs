@@ -287,16 +287,23 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        {
+        let moves_the_end = {
             let mut log = self.0.log.lock();
             let kept = log.cache.split_off(&(upto.index() + 1));
             let gone = std::mem::replace(&mut log.cache, kept);
             log.cache_bytes = log.cache_bytes.saturating_sub(gone.values().map(weight).sum());
             log.purged = Some(upto);
-            log.last = log.last.max(Some(upto));
+            let last = log.last;
+            log.last = last.max(Some(upto));
+            log.last != last
+        };
+        let write = Write::Purge { group: self.0.group, upto: position(&upto).index, mark: encode(&upto)?.into() };
+        if moves_the_end {
+            // openraft acknowledges a snapshot after this. A replica that loses its rows votes by its log alone, so the log
+            // must have the snapshot's position by then.
+            return self.0.storage.write(write).await.map_err(io::Error::other);
         }
-        let mark = encode(&upto)?.into();
-        self.submit(Write::Purge { group: self.0.group, upto: position(&upto).index, mark });
+        self.submit(write);
         Ok(())
     }
 }

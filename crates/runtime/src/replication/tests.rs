@@ -240,3 +240,20 @@ async fn leader_reads_no_entries_that_a_purge_has_cut_off_from_their_start() {
         assert_eq!(log.limited_get_log_entries(start, 100).await.unwrap().len(), read, "from {start}");
     }
 }
+
+#[tokio::test]
+async fn purge_waits_for_the_disk_only_if_it_moves_the_end_of_the_log() {
+    use futures::FutureExt;
+    use openraft::storage::RaftLogStorage;
+    let (group, faults) = (GroupId(3), quorate_storage::Faults::armed());
+    let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::with_faults(&Default::default(), faults.clone()));
+    let entries = (0..10).map(|index| EntryRecord { index, term: 1, payload: Bytes::from_static(&[0]) }).collect();
+    storage.write(Write::Append { group, entries }).await.unwrap();
+    let mut log = super::log_store::LogStore::open(group, storage, 0, usize::MAX, TaskTracker::new().token()).unwrap();
+    faults.hold();
+    assert!(matches!(log.purge(at(1, 9)).now_or_never(), Some(Ok(()))));
+    let mut after_snapshot = Box::pin(log.purge(at(2, 10)));
+    assert!(after_snapshot.as_mut().now_or_never().is_none());
+    faults.release();
+    after_snapshot.await.unwrap();
+}
