@@ -228,6 +228,31 @@ async fn replicas_that_differ_without_a_majority_wait_for_an_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn disputed_replica_keeps_its_log_until_an_operator_has_chosen() {
+    let cluster = start_disputed(Network::new()).await;
+    assert!(compare_all(&cluster).await.iter().all(|status| status.is_disputed));
+    let right = host(&cluster, 0, GroupId(SHARD.0)).await;
+    let (group, end) = (right.group(), right.lag().applied_index);
+    let is_checkpointed = async || group.checkpoint().await.is_ok() && group.is_checkpointed(end);
+    until("the entries are no longer needed", is_checkpointed).await;
+    group.trim_log(Some(end)).await.expect("the replica runs");
+    // Raft takes its commands in order, so a purge would come before this write.
+    cluster.entity::<Tally>("other").ask(1_u64).await.expect("acknowledged");
+    until("the write is applied", async || right.lag().applied_index > end).await;
+    assert!(group.purged_index() < Some(end));
+
+    for node in [1, 2] {
+        cluster.on_node(node).refill(SHARD).await.expect("the operator names it");
+    }
+    let has_dropped = async || {
+        compare_all(&cluster).await;
+        group.trim_log(Some(end)).await.is_ok() && group.purged_index() >= Some(end)
+    };
+    until("the log drops the entries", has_dropped).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_replica_is_not_barred_by_an_operator() {
     let cluster = Cluster::in_memory(1).start().await.expect("it starts");
     assert_eq!(cluster.refill(SHARD).await, Err(RefillError::NoSource(SHARD)));
