@@ -107,12 +107,17 @@ impl OpenQueue {
 
     /// Reads the settings and the purge, and lets a worker look again.
     pub fn configure(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
-        self.settings = shard.look::<Queue, _>(name, Settings::clone)?.unwrap_or_default();
+        self.read_settings(shard, name)?;
         let bound = shard.look::<Sweeps, _>(name, |bounds| bounds.get(&Kind::Purge).copied())?.flatten().unwrap_or(0);
         // A task that came back from its worker during a purge may have been skipped here, and missed by the purge.
         self.is_read &= bound >= self.purge_bound;
         self.purge_bound = bound;
         self.changed.notify_one();
+        Ok(())
+    }
+
+    fn read_settings(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
+        self.settings = shard.look::<Queue, _>(name, Settings::clone)?.unwrap_or_default();
         Ok(())
     }
 
@@ -172,6 +177,8 @@ impl OpenQueue {
 
     /// Takes up to `max` tasks in the order of the queue. Call [`OpenQueue::leased`] for each afterwards.
     pub fn take<E: Leasable>(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
+        // A pause or a limit may be acknowledged before the index is told of it.
+        self.read_settings(shard, name)?;
         let allowed = match self.allowed(max) {
             Ok(allowed) => allowed,
             Err(at) => return Ok(Taken::Nothing(at)),
