@@ -213,10 +213,14 @@ impl Attempts {
         !machine.hold().is_set()
     }
 
+    /// Always pauses: while only one follower knows of a later term, each check depends on who answers first.
     async fn until_may_begin(&self) {
-        self.session.machine.hold().until_off().await;
-        while Box::pin(self.session.group.read_barrier()).await.is_err() {
+        loop {
             tokio::time::sleep(RESULT_BACKOFF).await;
+            self.session.machine.hold().until_off().await;
+            if Box::pin(self.session.group.read_barrier()).await.is_ok() {
+                return;
+            }
         }
     }
 

@@ -358,7 +358,9 @@ impl Group {
             *takes_requests = false;
         }
         self.stop.cancel();
-        if let Err(error) = self.quiet.run(self.raft.shutdown()).await {
+        // openraft's shutdown is not cancel safe: after a dropped call, each other call panics.
+        let raft = self.raft.clone();
+        if let Ok(Err(error)) | Err(error) = tokio::spawn(self.quiet.run(async move { raft.shutdown().await })).await {
             tracing::warn!(group = self.id.0, %error, "a raft task ended badly");
         }
     }

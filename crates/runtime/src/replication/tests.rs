@@ -143,6 +143,15 @@ async fn follower_refuses_the_commit_of_a_later_term_than_its_leader() {
     assert_eq!(follower.raft.with_raft_state(|state| state.local_committed().copied()).await, Ok(Some(at(1, 1))));
 }
 
+#[tokio::test]
+async fn replica_reports_that_it_has_stopped_after_a_cancelled_shutdown() {
+    let replica = start(&Network::new(), NODES[1]).await;
+    assert_eq!(futures::FutureExt::now_or_never(replica.shutdown()), None);
+    replica.stopped().await;
+    let read = replica.confirm_leadership().await;
+    assert!(matches!(read, Err(super::ReadError::Stopped(_))), "{read:?}");
+}
+
 /// A transfer has no timeout in openraft before 0.10.2. But the leader sends no more heartbeats, so the others elect.
 #[tokio::test]
 async fn lost_transfer_of_leadership_ends_in_an_election() {
