@@ -4,7 +4,7 @@
 //!
 //! The tests need `unshare`, `ip` and `nft`, and root or unprivileged user namespaces. They fail without them.
 
-use crate::harness::{BINARY, PATIENCE, quorate, run, turn, wait_until};
+use crate::harness::{BINARY, PATIENCE, quorate, run, shared_turn, wait_until};
 use serde_json::Value;
 use std::{
     collections::BTreeSet,
@@ -83,7 +83,7 @@ async fn chaos(arguments: &[&str], dir: &Path) -> (Output, String) {
 
 #[tokio::test]
 async fn machines_are_suspended_and_run_out_of_files_and_disk_space() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let arguments = ["--duration", "12s", "--faults", "suspend,few-files,nearly-full-disk", "--seed", "5"];
     let (output, said) = chaos(&arguments, dir.path()).await;
@@ -95,7 +95,7 @@ async fn machines_are_suspended_and_run_out_of_files_and_disk_space() {
 
 /// Runs a plan with these faults, each given as its start in seconds and its keys. All must be done, and pass.
 async fn survives(faults: &[(u32, &str)]) {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let event = |(at, keys): &(u32, &str)| format!("[[fault]]\nat = \"{at}s\"\nlasts = \"2s\"\n{keys}\n");
     let events: String = faults.iter().map(event).collect();
@@ -123,7 +123,7 @@ async fn a_fault_inside_a_node_waits_until_the_node_is_back() {
 
 #[tokio::test]
 async fn partitions_in_a_namespace_violate_nothing_and_leave_nothing_behind() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let plan = dir.path().join("plan.toml");
     let event = |at: u32, rest: &str| format!("[[fault]]\nat = \"{at}s\"\nlasts = \"3s\"\n{rest}\n");
@@ -151,7 +151,7 @@ async fn partitions_in_a_namespace_violate_nothing_and_leave_nothing_behind() {
 
 #[tokio::test]
 async fn the_proxy_does_beside_the_kernel_what_the_kernel_cannot() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let arguments = ["--duration", "14s", "--faults", "loss,delay,reset,partition", "--seed", "5"];
     let (output, said) = chaos(&arguments, dir.path()).await;
@@ -165,7 +165,7 @@ async fn the_proxy_does_beside_the_kernel_what_the_kernel_cannot() {
 
 #[tokio::test]
 async fn a_run_that_is_killed_takes_its_namespace_along() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     for signal in ["INT", "KILL"] {
         let mut command = quorate(&["chaos", "--duration", "60s", "--faults", "partition", "--seed", "1"]);
@@ -203,7 +203,7 @@ fn without_namespaces() -> Vec<&'static str> {
 
 #[tokio::test]
 async fn where_no_namespace_can_be_made_the_reason_is_told_and_the_proxy_is_used() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let target = dir.path().join("report");
     let target_path = target.to_str().expect("a path");

@@ -5,7 +5,7 @@ use crate::{
     audit::{answered, audit},
     card_gateway::{assert_agrees, open_at},
     cards::{accounts, cluster_at, dice},
-    harness::{Cluster, Node, PATIENCE, run, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, run, shared_turn, wait_until},
     https::Https,
     shop::{self, Placed, payment_id},
 };
@@ -32,7 +32,7 @@ fn slow_day(request: &Request, seen: u32) -> Fault {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn move_to_more_shards_under_load_loses_no_order_and_charges_nobody_twice() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let https = Https::new();
     let gateway = open_at(https.listen().await, slow_day);
     let old = cluster_at(&gateway, &https).await;

@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit,
-    harness::{Cluster, Node, PATIENCE, shared_turn, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, shared_turn, wait_until},
     shop::{self, Load},
 };
 
@@ -28,7 +28,7 @@ async fn an_order_reaches_confirmed_through_each_node() {
 
 #[tokio::test]
 async fn no_acknowledged_order_is_lost_when_each_node_is_killed_in_turn() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "turns", CUSTOMERS);
@@ -60,7 +60,7 @@ async fn shards_owned(node: &Node) -> u64 {
 
 #[tokio::test]
 async fn no_acknowledged_order_is_lost_when_all_nodes_are_killed_at_once() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "at-once", CUSTOMERS);

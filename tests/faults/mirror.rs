@@ -1,7 +1,7 @@
 //! Kills nodes, the mirror and PostgreSQL in turn, while customers order as fast as they can.
 
 use crate::{
-    harness::{Cluster, PATIENCE, turn, wait_until},
+    harness::{Cluster, PATIENCE, shared_turn, wait_until},
     mirrored::{Mirror, TYPES, publish, wait_for_agreement},
     postgres::Postgres,
     shop,
@@ -15,7 +15,7 @@ const ORDERS_BETWEEN: usize = 64;
 
 #[tokio::test]
 async fn sql_and_the_api_agree_after_nodes_the_mirror_and_postgresql_were_killed_in_turn() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let (cluster, postgres) = (Cluster::start(3).await, Postgres::start().await);
     shop::stock_up(cluster.node(0)).await;
     publish(cluster.node(0), &TYPES).await;

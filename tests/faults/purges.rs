@@ -2,7 +2,7 @@
 
 use crate::{
     audit::audit_on,
-    harness::{Cluster, Node, PATIENCE, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, shared_turn, wait_until},
     members::wait_settled,
     shop::{self, Load},
 };
@@ -45,7 +45,7 @@ async fn kill_in_turn(nodes: &[Node], load: &Load) {
 
 #[tokio::test]
 async fn no_acknowledged_order_is_lost_when_purging_nodes_are_killed_and_emptied_replicas_return() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let cluster = Cluster::plan(4, &SETTINGS.map(|setting| ["--set", setting]).concat());
     let (founders, guest) = (&cluster.nodes()[..3], cluster.node(3));
     founders.iter().for_each(Node::restart);

@@ -7,7 +7,7 @@ use crate::{
     audit::{answered, read_until},
     card_gateway::{assert_agrees, open_at},
     cards::{accounts, cluster_at, dice},
-    harness::{Cluster, Node, PATIENCE, turn, wait_until},
+    harness::{Cluster, Node, PATIENCE, shared_turn, wait_until},
     https::Https,
     shop::{Customer, payment_id},
 };
@@ -110,7 +110,7 @@ async fn of_200_orders_over_two_skus_in_opposing_lines_exactly_50_are_confirmed_
 
 /// The last of `shelves` is the contested SKU.
 async fn rush(shelves: &[Shelf], lines: fn(usize) -> Vec<&'static str>) {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let turnstile = Arc::new(Turnstile::default());
     let gate = turnstile.clone();
     let temper = move |request: &Request, seen| {
