@@ -1,7 +1,7 @@
 //! End-to-end tests of `quorate chaos`: it passes on a correct cluster, reports violations, and leaves no process
 //! behind.
 
-use crate::harness::{PATIENCE, quorate, run, shared_turn, turn, wait_until};
+use crate::harness::{PATIENCE, quorate, run, shared_turn, wait_until};
 use serde_json::Value;
 use std::{fs, path::Path, process::Stdio};
 
@@ -23,7 +23,7 @@ fn nodes_of(runner: u32) -> usize {
 
 #[tokio::test]
 async fn a_run_that_nothing_is_wrong_with_ends_with_0_and_both_reports() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let target = dir.path().join("report");
     let arguments = ["chaos", "--duration", "15s", "--faults", "kill,pause,partition", "--seed", "7", "--clients", "6"];

@@ -57,7 +57,7 @@ pub fn verdict<'a>(report: &'a Value, invariant: &str) -> &'a Value {
 pub async fn run_plan(plan: &str, arguments: &[&str], dir: &Path) -> (Option<i32>, String) {
     let (file, dir) = (dir.join("plan.toml"), dir.to_str().expect("a path"));
     fs::write(&file, plan).expect("written");
-    let common = ["chaos", "--plan", file.to_str().expect("a path"), "--report", dir];
+    let common = ["chaos", "--clients", "6", "--plan", file.to_str().expect("a path"), "--report", dir];
     let mut command = tokio::process::Command::from(quorate(&[&common[..], arguments].concat()));
     command.env("TMPDIR", dir).stdin(Stdio::null()).kill_on_drop(true);
     // Only a hang exceeds this: the preparation of a fault, its recovery and the checks may each take that long.

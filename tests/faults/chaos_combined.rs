@@ -2,12 +2,12 @@
 
 use crate::{
     chaos::{node_script, report, run_plan, verdict},
-    harness::turn,
+    harness::shared_turn,
 };
 
 /// Runs one combination of all three faults, without a network namespace.
 async fn hits_and_passes(kind: &str) {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let plan = format!("duration = \"5s\"\nseed = 3\n[[combined]]\nkind = \"{kind}\"\nwith = [\"reset\", \"kill\"]\n");
     let (code, said) = run_plan(&plan, &["--network", "proxy"], dir.path()).await;
@@ -43,7 +43,7 @@ async fn cluster_survives_faults_while_a_member_joins() {
 
 #[tokio::test]
 async fn fault_that_never_hits_its_phase_fails_the_run() {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     // These nodes keep their whole log, so none needs a snapshot.
     let binary = node_script(dir.path(), "", "--set replication.entries_kept=1000000");

@@ -2,7 +2,7 @@
 
 use crate::{
     chaos::{node_script, report, run_plan, verdict},
-    harness::{PATIENCE, turn, wait_until},
+    harness::{PATIENCE, shared_turn, wait_until},
 };
 use quorate_storage::{Options, SledStorage, Storage, Write};
 use serde_json::Value;
@@ -41,7 +41,7 @@ async fn replica_that_the_cluster_repairs_fails_the_run() {
 
 /// Deletes an order on n2 while that node is down. Returns the report of the failed run.
 async fn run_with_lost_rows(audit_interval: &str) -> Value {
-    let _turn = turn().await;
+    let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
     let settings = format!("--set shard.audit_interval={audit_interval} --set shard.checkpoint_interval=100ms");
     let binary = node_script(dir.path(), WAITS_FOR_DAMAGE, &settings);
