@@ -173,7 +173,12 @@ async fn replica_whose_running_hash_differs_is_refilled_under_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_replica_of_the_catalog_is_refilled() {
     let (cluster, catalog) = (start().await, ShardId(GroupId::CATALOG.0));
-    damage(&*host(&cluster, 2, GroupId::CATALOG).await, b'h', 1, |_| None).await;
+    // A new cluster serves its shards before the catalog has its first event.
+    let wrong = host(&cluster, 2, GroupId::CATALOG).await;
+    let events = || wrong.machine().look(|state| state.overlay.scan(b"h", b"i", 1)).expect("it is read");
+    until("the catalog has an event", async || !events().is_empty()).await;
+    until_compared(&cluster).await;
+    damage(&wrong, b'h', 1, |_| None).await;
     until("it is refilled", async || status(&cluster, 2, catalog).await.is_some_and(|it| it.last_refill.is_some()))
         .await;
     until_compared(&cluster).await;
