@@ -14,6 +14,7 @@ mod backups;
 mod check;
 mod conditions;
 mod counters;
+mod counts;
 mod damage;
 mod disk;
 mod faults;
@@ -67,6 +68,8 @@ static VIOLATIONS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 /// Simulates whole clusters, each from a seed.
 #[derive(Parser)]
 struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// Simulate this many worlds, each in a process of its own
     #[arg(long, default_value_t = 20, conflicts_with = "seed")]
     seeds: u64,
@@ -105,8 +108,20 @@ struct Args {
     memory_max: ByteSize,
 }
 
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Count the work of operations in a cluster without faults, and print the totals as JSON
+    Count(counts::Count),
+}
+
 fn main() -> ExitCode {
-    let args = Args::parse();
+    let mut args = Args::parse();
+    if let Some(Command::Count(count)) = args.command.take() {
+        // The log's spans are a part of the work.
+        quorate_telemetry::init(&Default::default(), None).expect("the process has no subscriber yet");
+        let totals = simulate(0, async move || count.run().await);
+        return totals.inspect(|totals| println!("{totals}")).map_or(ExitCode::FAILURE, |_| ExitCode::SUCCESS);
+    }
     let Some(seed) = args.seed else { return many::run(&args) };
     let file = match args.trace.as_ref().map(File::create).transpose() {
         Ok(file) => file,
@@ -122,16 +137,10 @@ fn main() -> ExitCode {
     let trace = trace::Trace::new(file);
     // This cannot fail: the process has just started and has no subscriber yet.
     let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(trace.clone()));
-    // The recorder calibrates the CPU clock against the system clock, so create it before time is simulated.
-    quorate_telemetry::metrics();
     limits::watch(trace.clone(), Duration::from_secs(args.wall_max));
     note_panics();
-    let world = std::thread::spawn(move || {
-        world_clock::begin(seed);
-        simulate(&args, seed)
-    });
     // If the thread panicked, `VIOLATIONS` has the reason.
-    let (summary, wrong) = world.join().unwrap_or_default();
+    let (summary, wrong) = simulate(seed, async move || live(&args, seed).await).unwrap_or_default();
     let mut found = std::mem::take(&mut *VIOLATIONS.lock());
     found.extend(wrong);
     let (lines, hash) = trace.finish();
@@ -160,21 +169,27 @@ fn note_panics() {
     }));
 }
 
-fn simulate(args: &Args, seed: u64) -> (Summary, Vec<String>) {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()))
-        .on_thread_unpark(world_clock::follow)
-        .build();
-    match runtime {
-        Ok(runtime) => runtime.block_on(live(args, seed)),
-        Err(error) => (Summary::default(), vec![format!("no runtime: {error}")]),
-    }
+/// Runs `world` on a new thread, in virtual time. Returns `None` if it panics.
+fn simulate<T: Send + 'static>(seed: u64, world: impl AsyncFnOnce() -> T + Send + 'static) -> Option<T> {
+    // The recorder calibrates the CPU clock against the system clock, so create it before time is simulated.
+    quorate_telemetry::metrics();
+    let thread = std::thread::spawn(move || {
+        world_clock::begin(seed);
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()))
+            .on_thread_unpark(world_clock::follow)
+            .build();
+        runtime.expect("a runtime starts").block_on(async {
+            world_clock::follow();
+            world().await
+        })
+    });
+    thread.join().ok()
 }
 
 async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
-    world_clock::follow();
     let points = Points::observe(seed);
     let world = World::start(Settings::draw(seed, args.nodes), seed);
     tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");

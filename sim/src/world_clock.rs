@@ -18,8 +18,9 @@ use std::{
 
 /// 2026-01-01T00:00:00Z: when every simulated world begins.
 const BEGINNING_S: u64 = 1_767_225_600;
-/// The initial value of the monotonic clock.
-const UPTIME_S: u64 = 1_000;
+/// The initial value of the monotonic clock. It is far ahead of the kernel's, so that the timed waits of other threads
+/// do not end at once.
+const UPTIME_S: u64 = 1_000_000_000;
 
 static ON: AtomicBool = AtomicBool::new(false);
 static ELAPSED_NS: AtomicU64 = AtomicU64::new(0);

@@ -1,0 +1,80 @@
+//! The real store in virtual time. The world stands still during a write, and learns of its end a fixed time later.
+
+use bytes::Bytes;
+use quorate::entity::GroupId;
+use quorate_storage::{
+    DiskSpace, Done, EntryRecord, Error, GroupState, Options, SledStorage, StateRead, Storage, Write,
+};
+use std::{ops::Range, path::Path, sync::Arc, time::Duration};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep_until},
+};
+
+const SYNC_TAKES: Duration = Duration::from_millis(1);
+
+struct Store {
+    real: SledStorage,
+    written: mpsc::UnboundedSender<(Instant, Done)>,
+}
+
+pub fn open(dir: &Path) -> Arc<dyn Storage> {
+    let (written, mut waiting) = mpsc::unbounded_channel::<(Instant, Done)>();
+    tokio::spawn(async move {
+        while let Some((at, done)) = waiting.recv().await {
+            sleep_until(at + SYNC_TAKES).await;
+            done(Ok(()));
+        }
+    });
+    Arc::new(Store { real: SledStorage::open(dir, &Options::default()).expect("the store opens"), written })
+}
+
+impl Storage for Store {
+    fn submit(&self, write: Write, done: Done) {
+        self.real.write_blocking(write).expect("the disk takes a write");
+        // The receiver ends only with the runtime.
+        let _ = self.written.send((Instant::now(), done));
+    }
+
+    fn write_blocking(&self, write: Write) -> Result<(), Error> {
+        self.real.write_blocking(write)
+    }
+
+    fn group(&self, group: GroupId) -> GroupState {
+        self.real.group(group)
+    }
+
+    fn entries(&self, group: GroupId, range: Range<u64>) -> Result<Vec<EntryRecord>, Error> {
+        self.real.entries(group, range)
+    }
+
+    fn outdated(&self, group: GroupId) -> Option<u64> {
+        self.real.outdated(group)
+    }
+
+    fn space(&self) -> &DiskSpace {
+        self.real.space()
+    }
+
+    fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
+        self.real.pin(group)
+    }
+
+    fn format(&self) -> Option<u16> {
+        self.real.format()
+    }
+
+    fn raise_format(&self, format: u16) -> Result<(), Error> {
+        self.real.raise_format(format)
+    }
+}
+
+impl StateRead for Store {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.real.get(key)
+    }
+
+    fn scan(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
+        self.real.scan(start, end, limit)
+    }
+}
