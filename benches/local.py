@@ -42,7 +42,7 @@ class Nodes(Servers):
             name, self.binary, "node", "--name", name, "--listen", f"127.0.0.1:{cluster}", "--http", f"127.0.0.1:{web}",
             "--data-dir", self.folder / name, "--seeds", seeds, *self.settings,
             # The nodes share the cores, as those of `quorate dev` do.
-            env={"TOKIO_WORKER_THREADS": str(max(1, os.cpu_count() // self.count))})
+            env={"TOKIO_WORKER_THREADS": str(max(2, os.cpu_count() // self.count))})
 
     def end_node(self, i, sign=signal.SIGKILL):
         self.processes[i].send_signal(sign)

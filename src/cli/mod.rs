@@ -135,6 +135,8 @@ fn multi_threaded() -> Result<tokio::runtime::Runtime, Failure> {
     if is_single_core && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
         builder.worker_threads(2);
     }
+    // Idle threads take turns, so with tokio's 10 s, a few hand-offs per second would keep dozens of them alive.
+    builder.thread_keep_alive(std::time::Duration::from_millis(250));
     builder.enable_all().build().map_err(no_runtime)
 }
 

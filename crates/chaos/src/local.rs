@@ -259,12 +259,13 @@ pub fn describe(status: ExitStatus) -> String {
 }
 
 /// A command for one of `nodes` nodes on this machine. Each gets its share of the cores: more threads would only cost
-/// context switches. A number of threads that the user has set takes precedence.
+/// context switches. It gets two at least, because a single worker hands each decision to another thread. A number of
+/// threads that the user has set takes precedence.
 pub fn command(program: impl AsRef<OsStr>, nodes: usize) -> Command {
     let mut command = Command::new(program);
     if std::env::var_os(WORKER_THREADS).is_none() {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env(WORKER_THREADS, (cores / nodes.max(1)).max(1).to_string());
+        command.env(WORKER_THREADS, (cores / nodes.max(1)).max(2).to_string());
     }
     command
 }

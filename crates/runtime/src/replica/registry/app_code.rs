@@ -5,10 +5,11 @@
 //! | way | cost | used |
 //! |---|---|---|
 //! | in place: the thread stays a worker of the runtime | none | for code that was fast, on at most half of the workers |
-//! | handed off: another thread takes over the worker's tasks | one wake-up | for rebuilds, for code that is new or was slow, and when that half is busy |
+//! | handed off: another thread takes over the worker's tasks | one wake-up | for rebuilds, and for code that is new or was slow |
 //!
-//! So some workers are always free. If a call blocks in place, a watchdog thread wakes them, and they take the tasks of
-//! the blocked worker. The watchdog also reports slow calls.
+//! So some workers are always free. While the other half is busy, further fast calls wait. If a call blocks in place, a
+//! watchdog thread wakes the free workers. They take the tasks of the blocked one, and hand the waiting calls off. The
+//! watchdog also reports slow calls.
 //!
 //! A current-thread runtime has no other worker. Calls run in place there, and slow ones are reported when they end.
 //!
@@ -40,6 +41,10 @@ const SLOW_TICKS: u32 = 5;
 const TRIAL_CALLS: u32 = 100;
 /// Number of calls that are handed off after code has blocked.
 const CALLS_AFTER_BLOCKING: u32 = 10_000;
+/// Other calls should not wait for one that takes this long.
+const LONG_CALL: Duration = Duration::from_millis(1);
+/// Number of calls that are handed off for each long one. It is small, because a preempted call looks long, too.
+const CALLS_AFTER_LONG: u32 = 4;
 /// Maximum number of calls of the same code that are handed off at once. Each needs one of tokio's 512 blocking threads.
 const HANDED_OFF_MAX: usize = 128;
 /// Maximum number of log lines at once. One more is allowed each second.
@@ -75,15 +80,28 @@ struct Shared {
     runtime: Handle,
     state: Mutex<State>,
     blocked: Notify,
+    /// Wakes a call that waits for a worker. Each call passes it on.
+    next_call: Notify,
 }
 
 #[derive(Default)]
 struct State {
     /// Number of further calls that may run in place.
     free_workers: usize,
+    busy_workers: usize,
+    /// True if the watchdog saw a call block at its last tick.
+    is_blocked: bool,
     last_number: u64,
     running: foldhash::HashMap<u64, Running>,
     records: foldhash::HashMap<Code, Record>,
+}
+
+/// The way in which a call may begin now.
+enum Admission {
+    InPlace(u64),
+    /// With the limit of its threads.
+    HandedOff(Arc<Semaphore>),
+    Later,
 }
 
 struct Running {
@@ -119,13 +137,15 @@ impl AppCode {
         let Some(shared) = self.0.as_deref() else {
             return Call(Way::OnlyThread { code, entity, began: Instant::now() });
         };
-        let threads = {
-            let mut state = shared.state.lock();
-            match state.threads_for(code) {
-                Some(threads) => threads,
-                None => return Call(Way::InPlace(shared, state.add(code, entity))),
+        let threads = loop {
+            let admission = shared.state.lock().admit(code, entity);
+            match admission {
+                Admission::InPlace(number) => return Call(Way::InPlace(shared, number)),
+                Admission::HandedOff(threads) => break threads,
+                Admission::Later => shared.next_call.notified().await,
             }
         };
+        shared.next_call.notify_one();
         let thread = threads.acquire_owned().await.expect("the semaphore is never closed");
         let number = shared.state.lock().add(code, entity);
         Call(Way::HandedOff { shared, number, _thread: thread })
@@ -167,8 +187,9 @@ impl Call<'_> {
 
     pub fn run<R>(&self, code: impl FnOnce() -> R) -> R {
         match self.0 {
-            Way::HandedOff { .. } => tokio::task::block_in_place(code),
-            Way::InPlace(..) | Way::OnlyThread { .. } => code(),
+            Way::HandedOff { shared, number, .. } => tokio::task::block_in_place(|| shared.time(number, code)),
+            Way::InPlace(shared, number) => shared.time(number, code),
+            Way::OnlyThread { .. } => code(),
         }
     }
 }
@@ -180,6 +201,9 @@ impl Drop for Call<'_> {
                 let mut state = shared.state.lock();
                 state.running.remove(number);
                 state.free_workers += 1;
+                state.busy_workers -= 1;
+                drop(state);
+                shared.next_call.notify_one();
             }
             Way::HandedOff { shared, number, .. } => drop(shared.state.lock().running.remove(number)),
             Way::OnlyThread { code, entity, began } if began.elapsed() >= TICK * SLOW_TICKS => {
@@ -223,14 +247,26 @@ impl Code {
 }
 
 impl Shared {
+    fn new(free_workers: usize, runtime: Handle) -> Arc<Self> {
+        let state = Mutex::new(State { free_workers, ..State::default() });
+        Arc::new(Self { runtime, state, blocked: Notify::new(), next_call: Notify::new() })
+    }
+
     fn start(runtime: Handle) -> Arc<Self> {
-        let state = State { free_workers: runtime.metrics().num_workers() / 2, ..State::default() };
-        let shared = Arc::new(Self { runtime, state: Mutex::new(state), blocked: Notify::new() });
+        let shared = Self::new(runtime.metrics().num_workers() / 2, runtime);
         let watched = Arc::downgrade(&shared);
         if let Err(error) = std::thread::Builder::new().name("app-code-watch".into()).spawn(move || watch(&watched)) {
             tracing::error!(%error, "cannot start the thread that watches for slow entities");
         }
         shared
+    }
+
+    fn time<R>(&self, number: u64, code: impl FnOnce() -> R) -> R {
+        let (began, result) = (Instant::now(), code());
+        if began.elapsed() >= LONG_CALL {
+            self.state.lock().note_long(number);
+        }
+        result
     }
 
     /// Lets the free workers continue the work of a blocked one.
@@ -239,20 +275,31 @@ impl Shared {
         self.runtime.spawn(async {});
         quorate_net::yielding::wake_all();
         self.blocked.notify_waiters();
+        self.next_call.notify_one();
     }
 }
 
 impl State {
-    /// The limit of threads, if the next call of this code must be handed off. Otherwise the call gets a worker.
-    fn threads_for(&mut self, code: &Code) -> Option<Arc<Semaphore>> {
+    fn admit(&mut self, code: &Code, entity: &EntityKey) -> Admission {
         let new = || Record { calls_to_hand_off: TRIAL_CALLS, threads: Arc::new(Semaphore::new(HANDED_OFF_MAX)) };
         let record = self.records.entry(code.clone()).or_insert_with(new);
-        if record.calls_to_hand_off == 0 && self.free_workers > 0 && !matches!(code, Code::Rebuild(_)) {
+        let is_fast = record.calls_to_hand_off == 0 && !matches!(code, Code::Rebuild(_));
+        if is_fast && self.free_workers > 0 {
             self.free_workers -= 1;
-            return None;
+            self.busy_workers += 1;
+            return Admission::InPlace(self.add(code, entity));
+        }
+        if is_fast && self.busy_workers > 0 && !self.is_blocked {
+            return Admission::Later;
         }
         record.calls_to_hand_off = record.calls_to_hand_off.saturating_sub(1);
-        Some(record.threads.clone())
+        Admission::HandedOff(record.threads.clone())
+    }
+
+    fn note_long(&mut self, number: u64) {
+        if let Some(record) = self.running.get(&number).and_then(|call| self.records.get_mut(&call.code)) {
+            record.calls_to_hand_off = (record.calls_to_hand_off + CALLS_AFTER_LONG).min(CALLS_AFTER_BLOCKING);
+        }
     }
 
     fn add(&mut self, code: &Code, entity: &EntityKey) -> u64 {
@@ -275,6 +322,7 @@ impl State {
                 slow.push((call.code.clone(), call.entity.clone()));
             }
         }
+        self.is_blocked = is_blocked;
         (is_blocked, slow)
     }
 }

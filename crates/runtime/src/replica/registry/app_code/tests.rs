@@ -14,8 +14,7 @@ fn is_in_place(call: &Call<'_>) -> bool {
 
 /// A runner without a watchdog, whose code has passed its trial.
 async fn trusting(code: &Code) -> AppCode {
-    let state = Mutex::new(State { free_workers: 1, ..State::default() });
-    let app_code = AppCode(Some(Arc::new(Shared { runtime: Handle::current(), state, blocked: Notify::new() })));
+    let app_code = AppCode(Some(Shared::new(1, Handle::current())));
     for _ in 0..TRIAL_CALLS {
         assert!(!is_in_place(&app_code.begin(code, &entity()).await));
     }
@@ -32,8 +31,36 @@ async fn fast_code_runs_in_place_while_a_worker_stays_free() {
     let app_code = trusting(&code).await;
     let first = app_code.begin(&code, &entity).await;
     assert!(is_in_place(&first));
-    assert!(!is_in_place(&app_code.begin(&code, &entity).await));
+    let mut second = pin!(app_code.begin(&code, &entity));
+    assert!(futures::poll!(&mut second).is_pending());
     drop(first);
+    assert!(second.now_or_never().is_some_and(|call| is_in_place(&call)));
+}
+
+#[tokio::test]
+async fn calls_that_wait_behind_a_blocked_one_are_handed_off() {
+    let (code, other, entity) = (Code::Decide("probe".into()), Code::Handler("mail".into()), entity());
+    let app_code = trusting(&code).await;
+    let record = Record { calls_to_hand_off: 0, threads: Arc::new(Semaphore::new(3)) };
+    shared(&app_code).state.lock().records.insert(other.clone(), record);
+    let _blocks = app_code.begin(&code, &entity).await;
+    let mut waiting = futures::future::join_all((0..3).map(|_| app_code.begin(&other, &entity)));
+    assert!(futures::poll!(&mut waiting).is_pending());
+    for _ in 0..BLOCKING_TICKS {
+        shared(&app_code).state.lock().tick();
+    }
+    shared(&app_code).wake_others();
+    assert!(!tokio::time::timeout(PATIENCE, waiting).await.expect("all begin").iter().any(is_in_place));
+}
+
+#[tokio::test]
+async fn calls_after_a_long_one_are_handed_off_until_the_code_is_fast_again() {
+    let (code, entity) = (Code::Handler("mail".into()), entity());
+    let app_code = trusting(&code).await;
+    app_code.begin(&code, &entity).await.run(|| std::thread::sleep(LONG_CALL));
+    for _ in 0..CALLS_AFTER_LONG {
+        assert!(!is_in_place(&app_code.begin(&code, &entity).await));
+    }
     assert!(is_in_place(&app_code.begin(&code, &entity).await));
 }
 
