@@ -21,8 +21,7 @@ pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Ve
 
 /// Like `encode`, without the size limit.
 pub fn encode_any_size<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    let write = |buffer: &mut Vec<u8>| bincode::serde::encode_into_std_write(value, buffer, CONFIG).map(drop);
-    collect(write).map_err(|error| Error::Malformed { what, detail: explain_encode(error) })
+    Buffer::encode(what, value).map(|buffer| buffer.to_vec())
 }
 
 /// Decodes a value and refuses left-over bytes.
@@ -59,15 +58,41 @@ thread_local! {
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// Returns the bytes that `write` writes. The thread's buffer is reused, so only the result is allocated, in its final
-/// size.
-pub(super) fn collect<E>(write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Vec<u8>, E> {
-    // `take` leaves an empty buffer, so `write` can encode other values while it runs.
-    let mut buffer = BUFFER.take();
-    buffer.clear();
-    let bytes = write(&mut buffer).map(|()| buffer.as_slice().to_vec());
-    if buffer.capacity() <= BUFFER_BYTES_KEPT {
-        BUFFER.set(buffer);
+/// Encoded bytes in the thread's buffer, which is used again after the drop.
+#[doc(hidden)]
+pub struct Buffer(pub(super) Vec<u8>);
+
+impl Buffer {
+    /// Like [`encode_any_size`], without an allocation.
+    pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Self, Error> {
+        let mut buffer = Self::take();
+        match bincode::serde::encode_into_std_write(value, &mut buffer.0, CONFIG) {
+            Ok(_) => Ok(buffer),
+            Err(error) => Err(Error::Malformed { what, detail: explain_encode(error) }),
+        }
     }
-    bytes
+
+    /// Leaves an empty buffer to the thread, so other values can be encoded meanwhile.
+    pub(super) fn take() -> Self {
+        Self(BUFFER.take())
+    }
+
+    pub(super) fn to_vec(&self) -> Vec<u8> {
+        self.0.clone()
+    }
+}
+
+impl AsRef<[u8]> for Buffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        if self.0.capacity() <= BUFFER_BYTES_KEPT {
+            self.0.clear();
+            BUFFER.set(std::mem::take(&mut self.0));
+        }
+    }
 }

@@ -12,8 +12,8 @@ use utoipa::ToSchema;
 pub const AMOUNT_MAX: i64 = 999_999_999_999_999;
 
 /// An ISO 4217 currency in circulation; always one of the table.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[serde(try_from = "String")]
 pub struct Currency([u8; 3]);
 
 /// A whole number of minor units (cents for USD, yen for JPY) of an ISO 4217 currency.
@@ -130,6 +130,12 @@ impl TryFrom<String> for Currency {
 
     fn try_from(code: String) -> Result<Self, Error> {
         code.parse()
+    }
+}
+
+impl Serialize for Currency {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.code())
     }
 }
 

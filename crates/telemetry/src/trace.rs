@@ -8,9 +8,15 @@
 //! still show the trace id.
 
 use serde::{Deserialize, Serialize};
-use std::{fmt, future::Future, str::FromStr};
+use std::{
+    fmt::{self, Write as _},
+    future::Future,
+    str::FromStr,
+};
 use tokio::task::futures::TaskLocalFuture;
 use tracing::{Instrument, Span, instrument::Instrumented};
+
+const HEADER_BYTES: usize = 55;
 
 tokio::task_local! {
     static CURRENT: Option<Traceparent>;
@@ -109,7 +115,10 @@ impl fmt::Display for Traceparent {
 
 impl From<Traceparent> for String {
     fn from(context: Traceparent) -> Self {
-        context.to_string()
+        // `to_string` would grow the text three times.
+        let mut text = String::with_capacity(HEADER_BYTES);
+        let _ = write!(text, "{context}");
+        text
     }
 }
 

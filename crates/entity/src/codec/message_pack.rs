@@ -11,9 +11,9 @@ use serde::{Serialize, de::DeserializeOwned};
 const DEPTH_MAX: usize = 128;
 
 pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    let written =
-        wire::collect(|buffer| value.serialize(&mut Serializer::new(buffer).with_struct_map().with_human_readable()));
-    written.map_err(|error| Error::Malformed { what, detail: error.to_string() })
+    let mut buffer = wire::Buffer::take();
+    let written = value.serialize(&mut Serializer::new(&mut buffer.0).with_struct_map().with_human_readable());
+    written.map(|()| buffer.to_vec()).map_err(|error| Error::Malformed { what, detail: error.to_string() })
 }
 
 pub fn decode<T: DeserializeOwned>(what: &'static str, mut bytes: &[u8]) -> Result<T, Error> {

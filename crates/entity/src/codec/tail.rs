@@ -10,6 +10,7 @@ use serde::{
     de::{self, DeserializeOwned, SeqAccess, Visitor},
     ser,
 };
+use serde_bytes::ByteBuf;
 use std::{
     fmt,
     marker::PhantomData,
@@ -45,7 +46,7 @@ impl<T: Serialize + Default + PartialEq> Serialize for Tail<T> {
         } else if self.0 == T::default() {
             to.serialize_unit()
         } else {
-            (PRESENT, codec::encode("tail", &self.0).map_err(ser::Error::custom)?).serialize(to)
+            (PRESENT, ByteBuf::from(codec::encode("tail", &self.0).map_err(ser::Error::custom)?)).serialize(to)
         }
     }
 }
@@ -72,7 +73,7 @@ impl<'de, T: DeserializeOwned + Default> Visitor<'de> for TailVisitor<T> {
         // Reading one byte fails only at the end of the input.
         match fields.next_element::<u8>() {
             Ok(Some(PRESENT)) => {
-                let bytes: Vec<u8> = fields.next_element()?.unwrap_or_default();
+                let bytes: ByteBuf = fields.next_element()?.unwrap_or_default();
                 codec::decode("tail", &bytes).map(Tail).map_err(de::Error::custom)
             }
             Ok(Some(other)) => Err(de::Error::custom(format_args!("a tail begins with {other}"))),

@@ -261,7 +261,7 @@ impl Proposer {
     /// Takes waiting work, up to the limits of one entry.
     fn gather(&self, first: Work, queue: &mut mpsc::Receiver<Work>, held_over: &mut Option<Work>) -> (Pack, Vec<Work>) {
         let mut pack = Pack::new(Proposal::default());
-        let mut works = Vec::new();
+        let mut works = Vec::with_capacity(self.options.pack_count.min(1 + queue.len()));
         let mut next = Some(first);
         while let Some(work) = next.take() {
             let item = match &work {
@@ -292,12 +292,11 @@ impl Proposer {
     async fn finish(
         &self,
         proposed: Option<(Result<Proposed, ProposeError>, u32)>,
-        works: Vec<Work>,
+        mut works: Vec<Work>,
         mut before: Tail,
         done: watch::Sender<Option<bool>>,
     ) -> bool {
-        let is_barrier = |work: &Work| matches!(work, Work::Barrier { .. });
-        let (barriers, works): (Vec<_>, Vec<_>) = works.into_iter().partition(is_barrier);
+        let barriers: Vec<_> = works.extract_if(.., |work| matches!(work, Work::Barrier { .. })).collect();
         let has_entry = proposed.is_some();
         let applied = match proposed {
             Some((proposed, hash)) => self.answer_changes(proposed, hash, works).await,

@@ -31,7 +31,10 @@ use crate::{
 };
 use foldhash::HashMap;
 use outbox::ReceivedEffects;
-use quorate_entity::{Effect, EntityKey, GroupId, TimedTask, codec, wire};
+use quorate_entity::{
+    Effect, EntityKey, GroupId, TimedTask, codec,
+    wire::{self, Buffer},
+};
 use quorate_storage::{Error, Storage};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
@@ -368,8 +371,8 @@ impl AppliedState {
         self.settle()?;
         self.applied_entries.checkpoint(&mut self.overlay, receipts_kept)?;
         let running_hash = encode(self.overlay.running_hash.saved())?;
-        self.overlay.local().put(keys::RUNNING_HASH.to_vec(), running_hash);
-        self.overlay.local().put(keys::META.to_vec(), encode(&self.meta)?);
+        self.overlay.local().put(keys::RUNNING_HASH, running_hash);
+        self.overlay.local().put(keys::META, encode(&self.meta)?);
         Ok(())
     }
 
@@ -380,7 +383,7 @@ impl AppliedState {
         self.write_entities()?;
         if std::mem::take(&mut self.lists_changed) {
             let lists = encode(&self.complete_lists())?;
-            self.overlay.local().put(keys::LISTS.to_vec(), lists);
+            self.overlay.local().put(keys::LISTS, lists);
         }
         Ok(())
     }
@@ -388,6 +391,11 @@ impl AppliedState {
 
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Error> {
     wire::encode_any_size("applied state", value).map_err(corrupt)
+}
+
+/// Like [`encode`], for a value that the overlay copies at once.
+fn encode_in_buffer<T: Serialize>(value: &T) -> Result<Buffer, Error> {
+    Buffer::encode("applied state", value).map_err(corrupt)
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {

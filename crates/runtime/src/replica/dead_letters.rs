@@ -83,7 +83,7 @@ impl AppliedState {
         loop {
             let page = self.overlay.scan(&start, b"e", LOAD_STEP)?;
             let Some((last, _)) = page.last() else { return Ok(()) };
-            start = [last.as_slice(), &[0]].concat();
+            start = keys::join(&[last, &[0]]);
             self.letters.extend(page.iter().filter_map(|(key, _)| keys::parse_number(key)));
         }
     }

@@ -250,13 +250,18 @@ pub fn unpack(command: &[u8]) -> Result<(Proposal, Vec<Item>), codec::Error> {
     let (session, rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no session"))?;
     let (number, mut rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no number"))?;
     let proposal = Proposal { session: u64::from_le_bytes(*session), number: u64::from_le_bytes(*number) };
-    let mut items = Vec::new();
+    let mut encoded = Vec::new();
     while !rest.is_empty() {
         let (length, body) = rest.split_first_chunk::<4>().ok_or_else(|| malformed("half a length"))?;
         let length = u32::from_le_bytes(*length) as usize;
         let (item, after) = body.split_at_checked(length).ok_or_else(|| malformed("half an item"))?;
-        items.push(decode(item)?);
+        encoded.push(item);
         rest = after;
+    }
+    // Decoded items are large, so their vector must not grow.
+    let mut items = Vec::with_capacity(encoded.len());
+    for item in encoded {
+        items.push(decode(item)?);
     }
     Ok((proposal, items))
 }

@@ -102,7 +102,7 @@ impl AppliedState {
         };
         self.hold = ShardHold { stage, since_ms, interrupted };
         let row = encode(&self.hold)?;
-        self.overlay.replicated().put(keys::HOLD.to_vec(), row);
+        self.overlay.replicated().put(keys::HOLD, row);
         Ok(())
     }
 }

@@ -32,6 +32,10 @@
 
 use quorate_entity::{EntityKey, GroupId, Row};
 use quorate_storage::STATE_KEY_BYTES_MAX;
+use smallvec::SmallVec;
+
+/// The key of one row. A usual one needs no allocation.
+pub type Key = SmallVec<[u8; 96]>;
 
 pub const META: &[u8] = b"m";
 pub const LISTS: &[u8] = b"v";
@@ -72,67 +76,60 @@ pub fn generation(group: GroupId) -> Vec<u8> {
     key
 }
 
-fn with_entity(kind: u8, entity: &EntityKey, room: usize) -> Vec<u8> {
-    let mut key = Vec::with_capacity(3 + entity.entity_type.len() + entity.id.len() + room);
-    key.push(kind);
-    push_entity(&mut key, entity);
+pub fn join(parts: &[&[u8]]) -> Key {
+    let mut key = Key::from_elem(0, parts.iter().map(|part| part.len()).sum());
+    parts.iter().fold(key.as_mut_slice(), |rest, part| {
+        let (place, rest) = rest.split_at_mut(part.len());
+        place.copy_from_slice(part);
+        rest
+    });
     key
 }
 
-/// Adds the entity with length prefixes, so that the keys of one entity never lie between those of another.
-fn push_entity(key: &mut Vec<u8>, entity: &EntityKey) {
-    for part in [&entity.entity_type, &entity.id] {
-        push_short(key, part);
-    }
+/// The entity has length prefixes, so that the keys of one entity never lie between those of another.
+fn with_entity(kind: u8, EntityKey { entity_type, id }: &EntityKey, rest: &[u8]) -> Key {
+    join(&[&[kind, length(entity_type)], entity_type.as_bytes(), &[length(id)], id.as_bytes(), rest])
 }
 
-fn push_short(key: &mut Vec<u8>, part: &str) {
-    key.push(u8::try_from(part.len()).unwrap_or(u8::MAX));
-    key.extend_from_slice(part.as_bytes());
+fn length(part: &str) -> u8 {
+    u8::try_from(part.len()).unwrap_or(u8::MAX)
 }
 
-fn numbered(kind: u8, number: u64) -> Vec<u8> {
-    [&[kind][..], &number.to_be_bytes()].concat()
+fn numbered(kind: u8, number: u64) -> Key {
+    join(&[&[kind], &number.to_be_bytes()])
 }
 
-/// The key of an entity's record.
-pub fn entity(entity: &EntityKey) -> Vec<u8> {
-    with_entity(b'e', entity, 0)
+pub fn entity(entity: &EntityKey) -> Key {
+    with_entity(b'e', entity, &[])
 }
 
-/// The key of an entity's history row at `sequence`.
-pub fn history(entity: &EntityKey, sequence: u64) -> Vec<u8> {
-    let mut key = with_entity(b'h', entity, 8);
-    key.extend_from_slice(&sequence.to_be_bytes());
-    key
+pub fn history(entity: &EntityKey, sequence: u64) -> Key {
+    with_entity(b'h', entity, &sequence.to_be_bytes())
 }
 
-/// The key of an effect that waits for delivery.
-pub fn outbox(number: u64) -> Vec<u8> {
+pub fn outbox(number: u64) -> Key {
     numbered(b'o', number)
 }
 
-/// The key of a dead letter, by the number that its effect had.
-pub fn dead_letter(number: u64) -> Vec<u8> {
+pub fn dead_letter(number: u64) -> Key {
     numbered(b'd', number)
 }
 
 /// The key of the feed's row for a log entry.
-pub fn feed_row(index: u64) -> Vec<u8> {
+pub fn feed_row(index: u64) -> Key {
     numbered(b'f', index)
 }
 
-pub fn applied_entries(page: u64) -> Vec<u8> {
+pub fn applied_entries(page: u64) -> Key {
     numbered(b'g', page)
 }
 
-pub fn received(source: GroupId, number: u64) -> Vec<u8> {
-    [&b"r"[..], &source.0.to_be_bytes(), &number.to_be_bytes()].concat()
+pub fn received(source: GroupId, number: u64) -> Key {
+    join(&[b"r", &source.0.to_be_bytes(), &number.to_be_bytes()])
 }
 
-/// The key of a timer. These keys sort by due time.
-pub fn timer(at_ms: u64, number: u64) -> Vec<u8> {
-    [&b"t"[..], &at_ms.to_be_bytes(), &number.to_be_bytes()].concat()
+pub fn timer(at_ms: u64, number: u64) -> Key {
+    join(&[b"t", &at_ms.to_be_bytes(), &number.to_be_bytes()])
 }
 
 /// Due time and number of a timer key.
@@ -141,23 +138,16 @@ pub fn parse_timer(key: &[u8]) -> Option<(u64, u64)> {
     Some((u64::from_be_bytes(*due), u64::from_be_bytes(number.try_into().ok()?)))
 }
 
-/// The key of the row that gives the due time and the number of an entity's timer.
-pub fn timer_name(entity: &EntityKey, name: &str) -> Vec<u8> {
-    let mut key = with_entity(b'n', entity, name.len());
-    key.extend_from_slice(name.as_bytes());
-    key
+pub fn timer_name(entity: &EntityKey, name: &str) -> Key {
+    with_entity(b'n', entity, name.as_bytes())
 }
 
-/// The key of the answer that an entity keeps under an idempotency key.
-pub fn answer(entity: &EntityKey, idempotency_key: &str) -> Vec<u8> {
-    let mut key = with_entity(b'i', entity, idempotency_key.len());
-    key.extend_from_slice(idempotency_key.as_bytes());
-    key
+pub fn answer(entity: &EntityKey, idempotency_key: &str) -> Key {
+    with_entity(b'i', entity, idempotency_key.as_bytes())
 }
 
-/// The key that marks the expiry of an answer. These keys sort by expiry time.
-pub fn answer_expiry(expires_at_ms: u64, entity: &EntityKey, idempotency_key: &str) -> Vec<u8> {
-    [&b"x"[..], &expires_at_ms.to_be_bytes(), &answer(entity, idempotency_key)[1..]].concat()
+pub fn answer_expiry(expires_at_ms: u64, entity: &EntityKey, idempotency_key: &str) -> Key {
+    join(&[b"x", &expires_at_ms.to_be_bytes(), &answer(entity, idempotency_key)[1..]])
 }
 
 /// The expiry time in an expiry key, and the answer key that it refers to.
@@ -169,11 +159,8 @@ pub fn parse_answer_expiry(key: &[u8]) -> Option<(u64, Vec<u8>)> {
 }
 
 /// The common prefix of the keys of all entities of this type, or of all rows of its lists.
-fn of_type(kind: u8, entity_type: &str, room: usize) -> Vec<u8> {
-    let mut key = Vec::with_capacity(2 + entity_type.len() + room);
-    key.push(kind);
-    push_short(&mut key, entity_type);
-    key
+fn of_type(kind: u8, entity_type: &str) -> Vec<u8> {
+    [&[kind, length(entity_type)], entity_type.as_bytes()].concat()
 }
 
 /// The entity type in the key of an entity or of a list's row.
@@ -184,7 +171,7 @@ pub fn parse_type(key: &[u8]) -> Option<&str> {
 
 /// The key range of all entities of a type.
 pub fn entities_of(entity_type: &str) -> (Vec<u8>, Vec<u8>) {
-    all_below(of_type(b'e', entity_type, 0))
+    all_below(of_type(b'e', entity_type))
 }
 
 /// The entity's id in a key from the range [`entities_of`].
@@ -199,7 +186,7 @@ pub fn all_rows() -> (Vec<u8>, Vec<u8>) {
 
 /// The key range of all list rows of a type.
 pub fn rows_of(entity_type: &str) -> (Vec<u8>, Vec<u8>) {
-    all_below(of_type(b'l', entity_type, 0))
+    all_below(of_type(b'l', entity_type))
 }
 
 /// The range of all keys with this prefix. Names of types end with a byte below 0x7f, so the last byte can be
@@ -214,19 +201,14 @@ fn all_below(prefix: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
 
 /// The common prefix of all rows of one list.
 pub fn list(entity_type: &str, list: &str, of: &str) -> Vec<u8> {
-    let mut key = of_type(b'l', entity_type, 3 + list.len() + of.len().min(OF_BYTES_MAX));
-    push_short(&mut key, list);
-    match u16::try_from(of.len()) {
-        Ok(length) if usize::from(length) <= OF_BYTES_MAX => {
-            key.extend_from_slice(&length.to_be_bytes());
-            key.extend_from_slice(of.as_bytes());
-        }
-        _ => {
-            key.extend_from_slice(&u16::MAX.to_be_bytes());
-            key.extend_from_slice(blake3::hash(of.as_bytes()).as_bytes());
-        }
-    }
-    key
+    in_list(entity_type, list, of, [&[], &[]]).into_vec()
+}
+
+fn in_list(entity_type: &str, list: &str, of: &str, [order, id]: [&[u8]; 2]) -> Key {
+    let hash = (of.len() > OF_BYTES_MAX).then(|| blake3::hash(of.as_bytes()));
+    let (of_bytes, of) = hash.as_ref().map_or((of.len() as u16, of.as_bytes()), |hash| (u16::MAX, hash.as_bytes()));
+    let head = [b'l', length(entity_type)];
+    join(&[&head, entity_type.as_bytes(), &[length(list)], list.as_bytes(), &of_bytes.to_be_bytes(), of, order, id])
 }
 
 /// The key of a row in a list, whose prefix comes from [`list()`].
@@ -234,8 +216,8 @@ pub fn place(list: &[u8], order: u64, id: &str) -> Vec<u8> {
     [list, &order.to_be_bytes(), id.as_bytes()].concat()
 }
 
-pub fn row(entity: &EntityKey, row: &Row) -> Vec<u8> {
-    place(&list(&entity.entity_type, row.list, &row.of), row.order, &entity.id)
+pub fn row(entity: &EntityKey, row: &Row) -> Key {
+    in_list(&entity.entity_type, row.list, &row.of, [&row.order.to_be_bytes(), entity.id.as_bytes()])
 }
 
 /// Order and id of a row in a list.
@@ -249,8 +231,8 @@ pub fn parse_entity(key: &[u8]) -> Option<EntityKey> {
     split_entity(b'e', key).filter(|(_, rest)| rest.is_empty()).map(|(entity, _)| entity)
 }
 
-pub fn stopped(entity: &EntityKey) -> Vec<u8> {
-    with_entity(b's', entity, 0)
+pub fn stopped(entity: &EntityKey) -> Key {
+    with_entity(b's', entity, &[])
 }
 
 pub fn parse_stopped(key: &[u8]) -> Option<EntityKey> {
@@ -259,15 +241,15 @@ pub fn parse_stopped(key: &[u8]) -> Option<EntityKey> {
 
 /// The entity in a key of this kind, and the rest of the key after it.
 pub fn split_entity(kind: u8, key: &[u8]) -> Option<(EntityKey, &[u8])> {
-    let part = |bytes: &'_ [u8]| -> Option<(String, usize)> {
-        let length = usize::from(*bytes.first()?);
-        let text = std::str::from_utf8(bytes.get(1..=length)?).ok()?;
-        Some((text.to_owned(), length + 1))
-    };
-    let rest = key.strip_prefix(&[kind])?;
-    let (entity_type, read) = part(rest)?;
-    let (id, read_too) = part(&rest[read..])?;
-    Some((EntityKey { entity_type: entity_type.into(), id: id.into() }, &rest[read + read_too..]))
+    let (entity_type, rest) = split_text(key.strip_prefix(&[kind])?)?;
+    let (id, rest) = split_text(rest)?;
+    Some((EntityKey { entity_type: entity_type.into(), id: id.into() }, rest))
+}
+
+fn split_text(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let (length, rest) = bytes.split_first()?;
+    let (text, rest) = rest.split_at_checked(usize::from(*length))?;
+    Some((std::str::from_utf8(text).ok()?, rest))
 }
 
 /// The number at the end of an outbox, dead-letter, feed or applied-entries key.
@@ -294,12 +276,24 @@ mod tests {
     }
 
     #[test]
+    fn short_and_long_keys_have_their_stored_bytes() {
+        for id in ["a".to_owned(), "a".repeat(255)] {
+            let (key, number) = (EntityKey::new("order", id.as_str()).unwrap(), 7_u64.to_be_bytes());
+            let (id, id_bytes) = (id.as_bytes(), [id.len() as u8]);
+            assert_eq!(*history(&key, 7), [b"h\x05order", &id_bytes[..], id, &number].concat());
+            assert_eq!(*answer_expiry(7, &key, "k"), [b"x", &number[..], b"\x05order", &id_bytes, id, b"k"].concat());
+            let listed = Row { list: "status", of: "paid".into(), order: 7 };
+            assert_eq!(*row(&key, &listed), [b"l\x05order\x06status\0\x04paid", &number[..], id].concat());
+        }
+    }
+
+    #[test]
     fn timers_sort_by_due_time_and_parse_back() {
         assert!(timer(9, 5) < timer(10, 1));
         assert_eq!(parse_timer(&timer(77, 3)), Some((77, 3)));
         let entity = EntityKey::new("order", "a").unwrap();
         let expiry = answer_expiry(5, &entity, "k");
-        assert_eq!(parse_answer_expiry(&expiry), Some((5, answer(&entity, "k"))));
+        assert_eq!(parse_answer_expiry(&expiry), Some((5, answer(&entity, "k").to_vec())));
         assert_eq!(parse_entity(&super::entity(&entity)), Some(entity.clone()));
         assert_eq!(parse_entity(&history(&entity, 1)), None);
         assert_eq!(parse_received(&received(GroupId(3), 8)), Some((GroupId(3), 8)));
@@ -328,7 +322,7 @@ mod tests {
 
     #[test]
     fn an_entity_is_found_among_those_of_its_type() {
-        let found = entity(&EntityKey::new("order", "ord_1").unwrap());
+        let found = entity(&EntityKey::new("order", "ord_1").unwrap()).to_vec();
         let (start, end) = entities_of("order");
         assert!((start..end).contains(&found));
         assert_eq!(parse_entity_of("order", &found), Some("ord_1"));

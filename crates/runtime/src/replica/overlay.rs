@@ -31,21 +31,21 @@ pub struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    pub fn put(&mut self, key: Vec<u8>, value: impl AsRef<[u8]>) {
-        self.set(&key, value.as_ref(), false);
+    pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
+        self.set(key.as_ref(), value.as_ref(), false);
     }
 
     /// Like [`Writer::put`], for a key that is absent now. If the row is deleted before the next checkpoint, it never
     /// reaches the disk, unless the last checkpoint contains a row with this key.
-    pub fn put_new(&mut self, key: Vec<u8>, value: impl AsRef<[u8]>) {
-        self.set(&key, value.as_ref(), true);
+    pub fn put_new(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
+        self.set(key.as_ref(), value.as_ref(), true);
     }
 
-    pub fn delete(&mut self, key: Vec<u8>) {
+    pub fn delete(&mut self, key: impl AsRef<[u8]>) {
         if let Some(running_hash) = &mut self.running_hash {
-            running_hash.delete(&key);
+            running_hash.delete(key.as_ref());
         }
-        self.changes.delete(&key);
+        self.changes.delete(key.as_ref());
     }
 
     fn set(&mut self, key: &[u8], value: &[u8], is_new: bool) {
@@ -126,7 +126,9 @@ impl Overlay {
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         match self.dirty.get(key).or_else(|| self.flushing.as_ref()?.get(key)) {
             Some(change) => Ok(change.map(Bytes::copy_from_slice)),
-            None => self.reads.get(&self.full(key))?.map(|stored| self.whole_row(key, stored)).transpose(),
+            None => {
+                self.reads.get(&keys::join(&[&self.prefix, key]))?.map(|stored| self.whole_row(key, stored)).transpose()
+            }
         }
     }
 

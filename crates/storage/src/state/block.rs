@@ -18,7 +18,7 @@ use crate::{
     journal::record::{u16_at, u32_at},
 };
 use bytes::Bytes;
-use std::{cell::RefCell, io};
+use std::{cell::RefCell, io, ops::Range};
 use zstd::bulk::{Compressor, Decompressor};
 
 /// A block is closed when it has this many bytes; a single pair may make it larger.
@@ -169,8 +169,15 @@ impl Block {
     }
 
     pub fn key(&self, at: usize) -> &[u8] {
-        let (start, middle, _) = self.bounds(at).unwrap_or_default();
-        &self.0[start..middle]
+        self.bytes(self.key_range(at))
+    }
+
+    pub fn key_range(&self, at: usize) -> Range<usize> {
+        self.bounds(at).map_or(0..0, |(start, end, _)| start..end)
+    }
+
+    pub fn bytes(&self, range: Range<usize>) -> &[u8] {
+        &self.0[range]
     }
 
     /// The value at `at`; `None` for a deletion.

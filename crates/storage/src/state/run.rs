@@ -9,9 +9,12 @@ use super::{
 };
 use crate::Error;
 use bytes::Bytes;
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 /// A run that is named by a list, or still read. It holds no data.
@@ -100,19 +103,21 @@ pub(super) struct Cursor {
     source: Source,
     /// From the root to the data block, each with the present pair. Empty at the end.
     levels: Vec<(Block, usize)>,
+    /// The place of the current key in its data block. A merge compares each key several times.
+    key: Range<usize>,
 }
 
 impl Cursor {
     /// Starts at the first pair whose key is not below `from`.
     pub fn seek(run: Arc<Run>, from: &[u8], source: Source) -> Result<Self, Error> {
-        let mut cursor = Self { run, source, levels: Vec::with_capacity(LEVELS) };
+        let mut cursor = Self { run, source, levels: Vec::with_capacity(LEVELS), key: 0..0 };
         cursor.descend(from)?;
         Ok(cursor)
     }
 
     /// The current key; `None` at the end.
     pub fn key(&self) -> Option<&[u8]> {
-        self.levels.last().map(|(block, at)| block.key(*at))
+        self.levels.last().map(|(block, _)| block.bytes(self.key.clone()))
     }
 
     /// The current value; `None` for a deletion.
@@ -127,7 +132,10 @@ impl Cursor {
 
     pub fn advance(&mut self) -> Result<(), Error> {
         match self.levels.last_mut() {
-            Some((block, at)) if *at + 1 < block.len() => *at += 1,
+            Some((block, at)) if *at + 1 < block.len() => {
+                *at += 1;
+                self.key = block.key_range(*at);
+            }
             _ => self.next_block()?,
         }
         Ok(())
@@ -157,6 +165,7 @@ impl Cursor {
             };
             let is_data = self.levels.len() + 1 == LEVELS;
             let at = if is_data { block.lower_bound(from) } else { block.last_upto(from).unwrap_or(0) };
+            self.key = block.key_range(at);
             self.levels.push((block, at));
         }
         // Every key of the data block is below `from`.

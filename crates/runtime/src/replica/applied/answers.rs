@@ -1,6 +1,6 @@
 //! The answers that are stored under idempotency keys. Each has a row by its key, and one by its expiry time.
 
-use super::{AppliedState, decode, encode};
+use super::{AppliedState, decode, encode_in_buffer};
 use crate::replica::{
     applied_entries::LogPlace,
     entry::{Kept, KeyedAnswer},
@@ -17,8 +17,8 @@ impl AppliedState {
     pub(super) fn keep(&mut self, entity: &EntityKey, kept: Kept) -> Result<(), Error> {
         let KeyedAnswer { idempotency_key, expires_at_ms, .. } = &kept.answer;
         let expiry = keys::answer_expiry(*expires_at_ms, entity, idempotency_key);
-        self.overlay.replicated().put(keys::answer(entity, idempotency_key), encode(&kept)?);
-        self.overlay.replicated().put(expiry, encode(&self.current_entry)?);
+        self.overlay.replicated().put(keys::answer(entity, idempotency_key), encode_in_buffer(&kept)?);
+        self.overlay.replicated().put(expiry, encode_in_buffer(&self.current_entry)?);
         Ok(())
     }
 

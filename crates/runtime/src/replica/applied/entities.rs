@@ -4,7 +4,7 @@ mod rebuild;
 
 pub use rebuild::{PendingRebuilds, Rebuild};
 
-use super::{AppliedState, decode, encode};
+use super::{AppliedState, decode, encode, encode_in_buffer};
 use crate::replica::{
     entry::{self, Change},
     keys, lists,
@@ -206,7 +206,7 @@ impl AppliedState {
         for event in &change.events {
             version += 1;
             let record = EventRecord { at_ms: change.at_ms, event };
-            self.overlay.replicated().put_new(keys::history(&change.key, version), encode(&record)?);
+            self.overlay.replicated().put_new(keys::history(&change.key, version), encode_in_buffer(&record)?);
         }
         let Some(entity) = self.entities.get_mut(&change.key) else { return Ok(version) };
         if let (Some(entity_type), Some(state), None) = (&entity_type, &entity.state, &entity.outdated_rows)
@@ -272,7 +272,7 @@ impl AppliedState {
             entity.stored_bytes = state.as_ref().map_or(0, |state| state.bytes.len());
             let Entity { version, forgotten, at_ms, .. } = *entity;
             let record = EntityRecord { version, forgotten, at_ms, state };
-            self.overlay.local().put(keys::entity(key), encode(&record)?);
+            self.overlay.local().put(keys::entity(key), encode_in_buffer(&record)?);
             entity.dirty = false;
         }
         // One log line per checkpoint, not one per entity.

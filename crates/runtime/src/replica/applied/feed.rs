@@ -180,7 +180,7 @@ impl AppliedState {
             FeedStep::Trim { before_ms, limit } => self.trim_feed(before_ms, limit as usize)?,
         }
         let record = encode(&self.feed.record)?;
-        self.overlay.replicated().put(keys::FEED.to_vec(), record);
+        self.overlay.replicated().put(keys::FEED, record);
         Ok(())
     }
 

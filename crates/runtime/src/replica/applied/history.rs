@@ -73,7 +73,7 @@ impl AppliedState {
         loop {
             let rows = self.overlay.scan(&start, &end, DELETE_STEP as usize)?;
             let Some((last, _)) = rows.last() else { return Ok(()) };
-            start = [last.as_slice(), &[0]].concat();
+            start = keys::join(&[last, &[0]]);
             rows.into_iter().for_each(|(row, _)| self.overlay.replicated().delete(row));
         }
     }

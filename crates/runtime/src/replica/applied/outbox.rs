@@ -1,6 +1,6 @@
 //! The effects that wait for delivery, and the record of the effects that other shards have delivered here.
 
-use super::{AppliedState, decode, encode};
+use super::{AppliedState, decode, encode_in_buffer};
 use crate::{replica::keys, request::CausalChain};
 use bytes::Bytes;
 use quorate_entity::{EntityKey, GroupId, Task, Versioned};
@@ -105,7 +105,7 @@ impl AppliedState {
     /// Writes the outbox rows of new effects.
     pub(super) fn write_effects(&mut self) -> Result<(), Error> {
         for (number, outgoing) in self.outbox.range(self.written_effects + 1..) {
-            self.overlay.replicated().put_new(keys::outbox(*number), encode(outgoing)?);
+            self.overlay.replicated().put_new(keys::outbox(*number), encode_in_buffer(outgoing)?);
         }
         self.written_effects = self.written_effects.max(self.meta.next_effect);
         Ok(())
@@ -151,7 +151,7 @@ impl AppliedState {
                 (task.attempts, task.next_at_ms, task.last_error) = (failures, at_ms, Some(error));
             }
             if number <= self.written_effects {
-                self.overlay.replicated().put(keys::outbox(number), encode(outgoing)?);
+                self.overlay.replicated().put(keys::outbox(number), encode_in_buffer(outgoing)?);
             }
         }
         Ok(())
@@ -176,7 +176,7 @@ impl AppliedState {
             for old in std::mem::replace(&mut received.numbers, kept) {
                 self.overlay.replicated().delete(keys::received(source, old));
             }
-            self.overlay.replicated().put(keys::received(source, 0), encode(&done_below)?);
+            self.overlay.replicated().put(keys::received(source, 0), encode_in_buffer(&done_below)?);
         }
         Ok(())
     }

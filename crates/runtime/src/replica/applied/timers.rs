@@ -1,6 +1,6 @@
 //! The durable timers of a shard. Each has a row by its due time, and one by its entity and name.
 
-use super::{AppliedState, Delivery, decode, encode};
+use super::{AppliedState, Delivery, decode, encode_in_buffer};
 use crate::{replica::keys, request::CausalChain};
 use quorate_entity::{EntityKey, Versioned};
 use quorate_storage::Error;
@@ -48,8 +48,10 @@ impl AppliedState {
     pub(super) fn add_timer(&mut self, timer: Timer, at_ms: u64) -> Result<(), Error> {
         self.meta.next_timer += 1;
         let number = self.meta.next_timer;
-        self.overlay.replicated().put(keys::timer_name(&timer.entity, &timer.name), encode(&(at_ms, number))?);
-        self.overlay.replicated().put_new(keys::timer(at_ms, number), encode(&timer)?);
+        self.overlay
+            .replicated()
+            .put(keys::timer_name(&timer.entity, &timer.name), encode_in_buffer(&(at_ms, number))?);
+        self.overlay.replicated().put_new(keys::timer(at_ms, number), encode_in_buffer(&timer)?);
         let added = (at_ms, number);
         self.next_timer = Some(self.next_timer.map_or(added, |next| next.min(added)));
         Ok(())

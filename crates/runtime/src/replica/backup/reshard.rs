@@ -132,7 +132,7 @@ impl Reshard {
                 continue;
             }
             let shard = self.shard_of(&outgoing.from);
-            let key = keys::outbox(self.old[old].effects_before + number);
+            let key = keys::outbox(self.old[old].effects_before + number).into_vec();
             let value = encode(&self.renumbered(old, outgoing))?;
             full.extend(self.push(shard, key, value.into())?);
         }
@@ -164,11 +164,12 @@ impl Reshard {
             }
             Some(b't') => {
                 let (due, number) = keys::parse_timer(&key).ok_or_else(damaged)?;
-                (decode::<Timer>(&value)?.entity, keys::timer(due, number + timers_before), value)
+                (decode::<Timer>(&value)?.entity, keys::timer(due, number + timers_before).into_vec(), value)
             }
             Some(b'd') => {
                 let letter: DeadLetter = decode(&value)?;
-                let (entity, key) = (letter.outgoing.from.clone(), keys::dead_letter(number()? + effects_before));
+                let (entity, key) =
+                    (letter.outgoing.from.clone(), keys::dead_letter(number()? + effects_before).into_vec());
                 let letter = DeadLetter { outgoing: self.renumbered(old, letter.outgoing), ..letter };
                 (entity, key, encode(&letter)?.into())
             }

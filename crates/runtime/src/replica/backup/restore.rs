@@ -209,7 +209,7 @@ impl AppliedState {
             }
             (Restore::OpenAbove { version_floor }, Some(now)) if now.has_ended => {
                 let now = now.clone();
-                self.overlay.replicated().put(keys::VERSION_FLOOR.to_vec(), encode(&version_floor)?);
+                self.overlay.replicated().put(keys::VERSION_FLOOR, encode(&version_floor)?);
                 self.open_restored(now)
             }
             (Restore::Chunk { .. } | Restore::Open | Restore::OpenAbove { .. }, Some(_)) | (_, None) => {
@@ -231,7 +231,7 @@ impl AppliedState {
     }
 
     fn note(&mut self, now: Restoring) -> Result<Outcome, Error> {
-        self.overlay.replicated().put(keys::RESTORING.to_vec(), encode(&now)?);
+        self.overlay.replicated().put(keys::RESTORING, encode(&now)?);
         self.restores.now = Some(now);
         Ok(Outcome::Done)
     }
@@ -287,8 +287,8 @@ impl AppliedState {
             origins.push(Origin { effects: head.effects, cluster, shard: head.shard, offset: 0 });
         }
         let past = Restored { backup, origins };
-        self.overlay.replicated().put(keys::ORIGINS.to_vec(), encode(&past)?);
-        self.overlay.replicated().delete(keys::RESTORING.to_vec());
+        self.overlay.replicated().put(keys::ORIGINS, encode(&past)?);
+        self.overlay.replicated().delete(keys::RESTORING);
         self.load_restores()?;
         self.load()?;
         Ok(Outcome::Done)
@@ -317,7 +317,7 @@ impl AppliedState {
         if has_more {
             return Ok(Outcome::Changed { version: 0 });
         }
-        self.overlay.replicated().delete(keys::RESTORING.to_vec());
+        self.overlay.replicated().delete(keys::RESTORING);
         self.restores.now = None;
         self.load()?;
         Ok(Outcome::Done)

@@ -484,7 +484,7 @@ fn what_no_replica_could_read_does_not_get_into_one() {
     }
     // A number that the shard will assign itself.
     let outgoing = all.iter().find(|(key, _)| key[0] == b'o').expect("an effect").1.clone();
-    refused(keys::outbox(head.effects + 1), outgoing.clone());
+    refused(keys::outbox(head.effects + 1).into_vec(), outgoing.clone());
     // Keys that are too short or too long.
     let (purse, event) = all.iter().find(|(key, _)| key[0] == b'h').cloned().expect("an event");
     let entity = &purse[..purse.len() - 8];
@@ -493,11 +493,11 @@ fn what_no_replica_could_read_does_not_get_into_one() {
     }
     let named = |id: &str| EntityKey { entity_type: "purse".into(), id: id.into() };
     for id in ["", "a/b", "a b", "\u{e9}"] {
-        refused([keys::history(&named(id), 1)].concat(), event.clone());
+        refused(keys::history(&named(id), 1).into_vec(), event.clone());
     }
     let long =
         Outgoing { from: named(&"x".repeat(10_000)), ..crate::replica::applied::decode(&outgoing).expect("one") };
-    refused(keys::outbox(1), crate::replica::applied::encode(&long).expect("encodes").into());
+    refused(keys::outbox(1).into_vec(), crate::replica::applied::encode(&long).expect("encodes").into());
 }
 
 #[test]

@@ -147,10 +147,10 @@ impl AppliedState {
         let outcome = apply(self, change)?;
         let after = self.rows_in_indexes(&entity)?;
         for row in before.difference(&after) {
-            self.overlay.local().delete(row.clone());
+            self.overlay.local().delete(row);
         }
         for row in after.difference(&before) {
-            self.overlay.local().put_new(row.clone(), row_value(&entity));
+            self.overlay.local().put_new(row, row_value(&entity));
         }
         Ok(outcome)
     }

@@ -168,7 +168,7 @@ impl AppliedState {
         tracing::info!(group = self.overlay.group().0, entity_type = name, "rebuilding the rows of its lists");
         // Forget the version first, so that an interrupted rebuild does not look complete.
         self.lists.remove(name);
-        self.overlay.local().put(keys::LISTS.to_vec(), encode(&self.lists)?);
+        self.overlay.local().put(keys::LISTS, encode(&self.lists)?);
         hand_off(|| {
             self.write_now()?;
             self.drop_rows(rows)?;

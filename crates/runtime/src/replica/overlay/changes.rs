@@ -56,7 +56,9 @@ struct Order {
 impl Changes {
     /// Has room for as many rows as `other`: a table that grows moves all its rows each time.
     pub fn with_room_of(other: &Self) -> Self {
-        let (buffer, rows) = (Vec::with_capacity(other.buffer.len()), HashTable::with_capacity(other.rows.len()));
+        // Without a margin, every second buffer would double just before its checkpoint.
+        let (buffer, rows) =
+            (Vec::with_capacity(other.buffer.len() / 4 * 5), HashTable::with_capacity(other.rows.len()));
         Self { buffer, rows, ..Self::default() }
     }
 
@@ -117,12 +119,15 @@ impl Changes {
     }
 
     fn compact(&mut self) {
-        let old = std::mem::take(&mut self.buffer);
-        for row in &mut self.rows {
-            let bytes = &old[row.whole()];
-            row.start = self.buffer.len();
-            self.buffer.extend_from_slice(bytes);
+        let (mut rows, mut end) = (self.rows.iter_mut().collect::<Vec<_>>(), 0);
+        rows.sort_unstable_by_key(|row| row.start);
+        for row in rows {
+            self.buffer.copy_within(row.whole(), end);
+            row.start = end;
+            end = row.whole().end;
         }
+        self.buffer.truncate(end);
+        self.buffer.shrink_to(4 * (self.bytes + FORGOTTEN_BYTES_MAX));
     }
 }
 

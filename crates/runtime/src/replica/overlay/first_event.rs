@@ -61,7 +61,7 @@ impl Overlay {
             let answers = self.scan(&start, &end, SCAN_STEP)?;
             let is_last = answers.len() < SCAN_STEP;
             for (key, answer) in answers {
-                start = [key.as_slice(), &[0]].concat();
+                start = keys::join(&[&key, &[0]]);
                 if answer.len() >= BYTES_MIN {
                     self.local().put(key, answer);
                 }

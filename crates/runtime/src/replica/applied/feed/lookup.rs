@@ -53,7 +53,7 @@ impl AppliedState {
         limit: usize,
     ) -> Result<Vec<(EntityKey, Option<Current>)>, Error> {
         let (first, end) = keys::entities_of(entity_type);
-        let start = after.map_or(first, |after| [keys::entity(after), vec![0]].concat());
+        let start = after.map_or(first, |after| [keys::entity(after).as_slice(), &[0]].concat());
         let mut found = Vec::new();
         for (key, record) in self.overlay.scan(&start, &end, limit)? {
             let damaged = || Error::Corrupt { place: "applied state".into(), detail: "a key is cut".into() };
