@@ -12,9 +12,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+import tomllib
 
 ROOT = Path(__file__).resolve().parent.parent
 PROFILES = ROOT / "target/counts"
@@ -30,7 +31,8 @@ def count(binary: Path, row: str, arguments: str) -> dict[str, float]:
     callgrind = ["valgrind", "--quiet", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no"]
     with tempfile.TemporaryDirectory(dir=PROFILES) as folder:
         command = [*callgrind, f"--callgrind-out-file={profile}", str(binary), "count", *arguments.split(), folder]
-        done = subprocess.run(command, env={"PATH": os.environ["PATH"], "BUG": "none"}, capture_output=True, text=True)
+        variables = {"PATH": os.environ["PATH"], "BUG": "none"}
+        done = subprocess.run(command, env=variables, check=False, capture_output=True, text=True)
     if done.returncode:
         sys.exit(f"{done.stderr[-4000:]}\nerror: the row {row} failed")
     totals = json.loads(done.stdout) | {"instructions": int(profile.read_text().rpartition("totals:")[2])}
