@@ -358,7 +358,7 @@ impl Group {
             *takes_requests = false;
         }
         self.stop.cancel();
-        // openraft's shutdown is not cancel safe: after a dropped call, each other call panics.
+        // openraft's shutdown is not cancel safe: if its future is dropped, later calls panic.
         let raft = self.raft.clone();
         if let Ok(Err(error)) | Err(error) = tokio::spawn(self.quiet.run(async move { raft.shutdown().await })).await {
             tracing::warn!(group = self.id.0, %error, "a raft task ended badly");

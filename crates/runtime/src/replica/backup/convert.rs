@@ -26,6 +26,7 @@ pub mod rows {
         keys::{parse_number, parse_received, parse_timer, split_entity},
     };
 
+    // The functions below keep their released return type, `Vec<u8>`.
     use crate::replica::keys;
     use quorate_entity::EntityKey;
 
