@@ -10,6 +10,9 @@ use tokio::time::Instant;
 
 /// The longest pause while the peer does not know this node yet.
 const UNKNOWN_PAUSE_MAX: Duration = Duration::from_millis(250);
+/// The longest pause after a link that was open. It is well below an election timeout, so that an owner whose links are
+/// reset again and again still reaches its followers in time.
+const RESET_PAUSE_MAX: Duration = Duration::from_millis(150);
 /// Time after which an unchanged failure is logged again.
 const REPEAT_LOG_AFTER: Duration = Duration::from_secs(30);
 
@@ -35,7 +38,7 @@ pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
                 // A peer that closes each link right after it opens must not be dialled without a pause.
                 opened_at = None;
                 failures += 1;
-                Step::Wait(Some(backoff(min, max, failures - 1)))
+                Step::Wait(Some(backoff(min, max.min(RESET_PAUSE_MAX), failures - 1)))
             } else {
                 if opened_at.take().is_some() {
                     failures = 0;

@@ -16,6 +16,7 @@ use super::{
     frame::{Address, Envelope, Header, Leg},
     impaired::{self, Gate},
     link::{Arrived, Link},
+    refusal,
     relay::{Route, route},
     slot::Slot,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
@@ -475,6 +476,15 @@ impl Transport for Arc<Links> {
 
     fn is_linked(&self, peer: NodeId) -> bool {
         self.current(peer).is_some()
+    }
+
+    fn refuses_connections(&self, peer: NodeId) -> BoxFuture<'static, bool> {
+        match self.wire().zip(self.slot(peer)) {
+            Some((wire, slot)) => {
+                Box::pin(refusal::is_refused(wire, self.impairments.clone(), slot.peer.read().clone()))
+            }
+            None => Box::pin(std::future::ready(false)),
+        }
     }
 
     fn cut_links(&self) -> Vec<CutLink> {

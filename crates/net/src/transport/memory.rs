@@ -326,6 +326,16 @@ impl Wire for MemoryWire {
         })
     }
 
+    fn is_refused(&self, address: String) -> BoxFuture<'static, bool> {
+        let (network, gone, from) = (self.network.clone(), self.gone.clone(), self.address.clone());
+        Box::pin(async move {
+            network.passage(&from, &address, Instant::now()).await;
+            let is_absent = network.find(&address).is_none_or(|(_, there)| there.is_cancelled());
+            network.passage(&address, &from, Instant::now()).await;
+            is_absent && !gone.is_cancelled()
+        })
+    }
+
     fn close(&self) -> BoxFuture<'static, ()> {
         self.abandon();
         Box::pin(async {})

@@ -18,6 +18,7 @@ pub mod memory;
 mod options;
 mod outbox;
 mod ractor_wire;
+mod refusal;
 mod relay;
 mod slot;
 #[cfg(test)]
@@ -175,6 +176,12 @@ pub trait Transport: Send + Sync + 'static {
     /// Returns `true` if the link with a peer is up itself. A relay does not count.
     fn is_linked(&self, peer: NodeId) -> bool {
         is_up(&self.links().borrow(), peer)
+    }
+
+    /// Returns `true` if nothing listens at a peer's address, as after a crash of its process. A peer that does not
+    /// answer, for example behind a partition, has not refused. Takes a fraction of a second at most.
+    fn refuses_connections(&self, _peer: NodeId) -> BoxFuture<'static, bool> {
+        Box::pin(std::future::ready(false))
     }
 
     /// The cut links of this node and of the peers that it is linked with.

@@ -26,6 +26,9 @@ pub(super) trait Wire: Send + Sync + 'static {
     /// See [`super::Transport::introduce`].
     fn introduce(&self, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Introduced>;
 
+    /// Connects once, and hangs up. Returns `true` if the connection is refused.
+    fn is_refused(&self, address: String) -> BoxFuture<'static, bool>;
+
     /// Closes every connection and stops listening.
     fn close(&self) -> BoxFuture<'static, ()>;
 

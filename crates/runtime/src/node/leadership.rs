@@ -1,12 +1,7 @@
 //! Moves the leadership of shards to their preferred owners, and away from a node that stops or whose clock is wrong.
 
-use super::{
-    clocks::Comparison,
-    comparison::compare,
-    every_second::every_second,
-    parts::{InCluster, Spawner},
-};
-use crate::{catalog::Placement, owner::ShardHost, replication::Capacity, routing::Router};
+use super::{clocks::Comparison, comparison::compare, every_second::every_second, parts::InCluster};
+use crate::{catalog::Placement, replication::Capacity, routing::Router};
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, is_up};
@@ -104,42 +99,6 @@ fn note_links(linked_since: &mut HashMap<NodeId, Instant>, links: &LinkView) {
     linked_since.retain(|node, _| is_up(links, *node));
     for (node, _) in links.iter().filter(|(_, link)| link.up) {
         linked_since.entry(*node).or_insert_with(Instant::now);
-    }
-}
-
-/// Interval and number of the elections that a replica starts after the link to its leader broke. Nobody votes before
-/// the leader's lease has expired, so the first attempts fail.
-const ELECT_TICK: Duration = Duration::from_millis(50);
-const ELECT_TICKS: u32 = 40;
-
-/// Starts an election in every group whose leader's link just broke, as soon as the lease has expired, instead of
-/// after a random timeout. The pre-vote keeps this from disturbing a leader that other replicas still hear.
-pub(super) async fn react_to_broken_links(member: InCluster, mut links: watch::Receiver<LinkView>, spawner: Spawner) {
-    let mut before = links.borrow_and_update().clone();
-    while links.changed().await.is_ok() {
-        let now = links.borrow_and_update().clone();
-        let broke = |id: &NodeId| is_up(&before, *id) && !is_up(&now, *id);
-        for host in member.router.hosts() {
-            if let Some(lost) = host.leadership().leader.filter(broke) {
-                spawner.spawn(replace_leader(member.router.clone(), host, lost));
-            }
-        }
-        before = now;
-    }
-}
-
-async fn replace_leader(router: Router, host: Arc<ShardHost>, lost: NodeId) {
-    // The replicas start at different times, so that they do not split the vote.
-    let replicas = router.placement(host.group().id()).map(|placement| placement.replicas).unwrap_or_default();
-    let turn = replicas.iter().filter(|n| **n != lost).position(|n| *n == host.group().me());
-    let turn = u32::try_from(turn.unwrap_or(0)).unwrap_or(0);
-    tokio::time::sleep(ELECT_TICK * turn / 2).await;
-    for _ in 0..ELECT_TICKS {
-        if host.leadership().leader != Some(lost) {
-            return;
-        }
-        host.group().elect().await;
-        tokio::time::sleep(ELECT_TICK).await;
     }
 }
 

@@ -19,6 +19,7 @@ mod disk;
 mod down_members;
 pub mod events;
 mod every_second;
+mod failover;
 pub mod faults;
 mod health;
 mod leadership;
@@ -360,7 +361,7 @@ impl Node {
         self.spawn(health::watch(member.clone(), self.health.clone()));
         self.spawn(common_protocol::remember(members.clone(), self.storage.clone()));
         self.spawn(app_versions::learn(member.clone(), self.app_versions.clone()));
-        self.spawn(leadership::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
+        self.spawn(failover::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
         self.spawn(leadership::balance(member.clone(), self.clocks.clone(), !config.shard.audit_interval.is_zero()));
         self.spawn(leadership::learn_owners(member.clone()));
         self.spawn(replicas::follow_placements(member.clone()));

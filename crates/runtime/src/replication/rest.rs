@@ -5,6 +5,8 @@
 //!   election timer runs only when the leader has been silent for `election_min` more.
 //! - A leader does not vote while a quorum confirms its heartbeats. It renews openraft's lease before the next write.
 //!
+//! A follower ends its leases early if it finds that the leader's process is gone.
+//!
 //! These leases only prevent needless elections. No read and no commit relies on them. Reads rely on openraft's lease
 //! with [`Options::leader_leases`], so no group rests with that option.
 
@@ -13,7 +15,11 @@ use super::{
     types::{Types, position},
 };
 use futures::FutureExt;
-use openraft::{Instant as _, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver, raft::VoteResponse};
+use openraft::{
+    Instant as _, RaftMetrics, ServerState,
+    async_runtime::watch::WatchReceiver,
+    raft::{TransferLeaderRequest, VoteResponse},
+};
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use std::{
@@ -197,6 +203,37 @@ impl Group {
         self.send_own_heartbeat();
         // Without a lease, openraft refuses the write.
         let _ = tokio::time::timeout(lease, metrics.wait_until(|metrics| !is_asleep(metrics))).await;
+    }
+
+    /// True if this replica has begun to vote in a later term. [`Group::leadership`] shows that only after the disk has
+    /// the vote.
+    pub(crate) fn has_voted_after(&self, term: u64) -> bool {
+        self.voted_term.get() > term
+    }
+
+    /// True if a lease keeps this follower from elections, and [`Group::end_lease`] can end it.
+    pub(crate) fn may_end_lease(&self) -> bool {
+        self.rest.is_allowed && self.rest.follows(self.voted_term.get(), Duration::ZERO)
+    }
+
+    /// Ends this follower's leases for a leader that has crashed. An election succeeds once a majority has done so. The
+    /// next request of that leader renews them. With [`Options::leader_leases`] they stay, because a firewall can refuse
+    /// connections to a leader that still serves reads.
+    pub(crate) async fn end_lease(&self, leader: NodeId) {
+        let vote = self.raft.server_metrics().borrow_watched().vote;
+        if !self.rest.is_allowed || vote.leader_id.voted_for != leader.0 {
+            return;
+        }
+        if let Some(contact) = &mut self.rest.state.lock().leader
+            && let Some(expired) = Instant::now().checked_sub(self.rest.lease)
+            && contact.term == vote.leader_id.term
+        {
+            contact.at = contact.at.min(expired);
+        }
+        // openraft ends its lease for any transfer, and only the node that the transfer names starts an election.
+        let to_itself = TransferLeaderRequest::new(vote, leader.0, None);
+        // A replica that has stopped has no lease.
+        let _ = self.quiet.run(self.raft.handle_transfer_leader(to_itself)).await;
     }
 
     /// The answer to a candidate, if a lease forbids this replica to vote.

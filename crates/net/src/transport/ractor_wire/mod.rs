@@ -44,6 +44,7 @@ use quorate_telemetry::Limited;
 use ractor::{Actor, ActorRef};
 use ractor_cluster::{NodeServer, NodeServerMessage, node::NodeConnectionMode};
 use std::{
+    io::ErrorKind,
     net::Ipv4Addr,
     sync::{Arc, Weak, atomic::AtomicU64},
     time::Duration,
@@ -297,6 +298,13 @@ impl Wire for Arc<RactorWire> {
     fn introduce(&self, address: String, request: Bytes, _: Duration) -> BoxFuture<'static, Introduced> {
         let wire = self.clone();
         Box::pin(async move { wire.ask(&address, &request).await })
+    }
+
+    fn is_refused(&self, address: String) -> BoxFuture<'static, bool> {
+        let from = self.from;
+        Box::pin(async move {
+            dial::connect(&address, from).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        })
     }
 
     fn close(&self) -> BoxFuture<'static, ()> {

@@ -221,6 +221,19 @@ async fn closing_waits_for_the_answers_that_are_under_way() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_peer_that_is_gone_refuses_connections() {
+    for kind in ALL {
+        let pair = pair(kind).await;
+        let refuses = || pair.a.transport.refuses_connections(pair.b.peer.node);
+        assert!(!refuses().await, "{kind:?}");
+        pair.b.transport.close(Duration::ZERO).await;
+        // The listener closes a moment after the links.
+        timeout(PATIENCE, async { while !refuses().await {} }).await.expect("nothing listens there");
+        pair.a.transport.close(Duration::ZERO).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_peer_is_disconnected_and_comes_back_when_added() {
     for kind in ALL {
         let handler = Arc::new(Obedient::default());

@@ -118,6 +118,14 @@ async fn a_reset_link_comes_back() {
 }
 
 #[tokio::test]
+async fn a_crash_behind_a_partition_is_no_refusal() {
+    let (pair, network) = pair().await;
+    network.partition(&pair.a.peer.address, &pair.b.peer.address);
+    network.crash(&pair.b.peer.address);
+    assert!(!pair.a.transport.refuses_connections(pair.b.peer.node).await);
+}
+
+#[tokio::test]
 async fn lost_batches_cost_requests_but_neither_the_link_nor_its_credit() {
     let (pair, network) = pair().await;
     network.drop_probability(&pair.a.peer.address, &pair.b.peer.address, 0.3);

@@ -267,3 +267,27 @@ async fn group_does_not_rest_with_leader_leases_or_with_a_follower_of_protocol_2
         assert!(group.beat(|peer| peer != old.me).is_none());
     }
 }
+
+#[tokio::test]
+async fn one_follower_that_takes_its_leader_for_crashed_gets_no_vote() {
+    let [leader, doubter, other] = start_resting(&Network::new()).await;
+    let (before, last) =
+        (*leader.group().leadership().borrow(), leader.group().raft.metrics().borrow_watched().last_applied);
+    doubter.group().end_lease(leader.me).await;
+    doubter.group().elect().await;
+    let request = encode(&VoteRequest::<Types>::new(Vote::new(before.term + 1, doubter.me.0), last)).unwrap();
+    let response = other.group().handle(RpcKind::PreVote, request.into()).await.unwrap();
+    assert!(!decode::<VoteResponse<Types>>(&response).unwrap().vote_granted);
+    write(&leader.group()).await;
+    wait_until("the leader renews the lease", || doubter.group().may_end_lease()).await;
+    assert_eq!(*leader.group().leadership().borrow(), before);
+}
+
+#[tokio::test]
+async fn lease_that_reads_rely_on_is_never_ended_early() {
+    let [leader, follower, _] = start(&Network::new(), &Options { leader_leases: true, ..Options::default() }).await;
+    let group = follower.group();
+    wait_until("it has a lease", || group.refusal_to_vote().is_some()).await;
+    group.end_lease(leader.me).await;
+    assert!(!group.may_end_lease() && group.refusal_to_vote().is_some());
+}
