@@ -9,7 +9,7 @@ use bincode::{
     config::{Configuration, standard},
     error::{DecodeError, EncodeError},
 };
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 
 const CONFIG: Configuration = standard();
@@ -26,8 +26,13 @@ pub fn encode_any_size<T: Serialize + ?Sized>(what: &'static str, value: &T) -> 
 
 /// Decodes a value and refuses left-over bytes.
 pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, Error> {
+    decode_borrowed(what, bytes)
+}
+
+/// Like [`decode`], for a value that refers to `bytes`.
+pub fn decode_borrowed<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<T, Error> {
     let config = CONFIG.with_limit::<{ 16 * VALUE_BYTES_MAX }>();
-    let (value, read) = bincode::serde::decode_from_slice(bytes, config)
+    let (value, read) = bincode::serde::borrow_decode_from_slice(bytes, config)
         .map_err(|error| Error::Malformed { what, detail: explain_decode(&error) })?;
     check_end(what, bytes.len() - read)?;
     Ok(value)

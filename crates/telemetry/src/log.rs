@@ -1,7 +1,7 @@
 //! Log output: filter and format.
 
 use serde::{Deserialize, Serialize};
-use std::io::IsTerminal;
+use std::{cell::Cell, io::IsTerminal};
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
     field::RecordFields,
@@ -15,6 +15,9 @@ use tracing_subscriber::{
 
 /// The environment variable that overrides [`Options::filter`].
 const FILTER_VARIABLE: &str = "RUST_LOG";
+
+/// Size of the buffer that a thread keeps for the fields of its next span or event.
+const TEXT_BYTES_KEPT: usize = 512;
 
 /// The settings of logs and traces.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
@@ -90,9 +93,17 @@ struct BufferedFields;
 
 impl<'w> FormatFields<'w> for BufferedFields {
     fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, fields: R) -> std::fmt::Result {
-        let mut text = String::with_capacity(256);
+        thread_local! {
+            static TEXT: Cell<String> = const { Cell::new(String::new()) };
+        }
+        // A thread that is ending may still log.
+        let mut text = TEXT.try_with(Cell::take).unwrap_or_default();
         DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
-        writer.write_str(&text)
+        writer.write_str(&text)?;
+        text.clear();
+        text.shrink_to(TEXT_BYTES_KEPT);
+        _ = TEXT.try_with(|kept| kept.set(text));
+        Ok(())
     }
 }
 

@@ -49,8 +49,8 @@ impl Handler for PeerRequestHandler {
                     Box::pin(replica(group)?.handle(kind, body)).await
                 }
                 Service::Heartbeats => heartbeats::answer(from, &body, |group| node.group(group)),
-                Service::Command => member.router.handle_command(body).await,
-                Service::Query => member.router.handle_query(body).await,
+                Service::Command => Box::pin(member.router.handle_command(body)).await,
+                Service::Query => Box::pin(member.router.handle_query(body)).await,
                 Service::Shard => Box::pin(member.router.handle_ask(from, body)).await,
                 Service::List => Box::pin(member.router.handle_list(body)).await,
                 Service::Owners => member.router.handle_owners(),

@@ -318,7 +318,9 @@ impl EntityActor {
         let marks = self.mark(&request, sent(&effects));
         let is_erased = effects.contains(&Effect::Erase);
         let base_version = self.version;
-        let version = entry::start_version(base_version, self.version_floor, &events, &effects) + events.len() as u64;
+        let start =
+            entry::start_version(base_version, self.version_floor, events.len(), Effect::start_version(&effects));
+        let version = start + events.len() as u64;
         let answer = request.idempotency.map(|given| self.keyed(given, reply.clone(), version, at_ms));
         let (cause, chain) = (request.cause, request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };

@@ -1,7 +1,8 @@
 //! Packs the decisions of a shard's actors into log entries, and sends the answers when the entries are committed.
 //!
 //! While `entries_in_flight` entries are in progress, further items are collected for the next one. So entries are
-//! large under high load, and are proposed at once under low load.
+//! large under high load, and are proposed at once under low load. An idle proposer only waits for the decisions that are
+//! in progress, so that a tell within the shard shares the entry of its cause.
 
 use super::{
     actor::{Marks, Ticket},
@@ -9,6 +10,7 @@ use super::{
     host::OwnerLost,
     local_tells::LocalTell,
     outbox::BatchedTell,
+    scheduler::Activity,
 };
 use crate::{
     replica::{
@@ -21,7 +23,7 @@ use crate::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_entity::ShardId;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::task::TaskTracker;
 use tracing::Span;
@@ -32,6 +34,9 @@ pub const ITEM_BYTES_MAX: usize = 640 << 10;
 
 /// Maximum number of items that wait for the proposer. Actors wait if there are more.
 const QUEUE_MAX: usize = 4096;
+
+/// Maximum time for which an idle proposer waits for decisions in progress. A further entry would take about as long.
+const DECISIONS_WAIT_MAX: Duration = Duration::from_millis(1);
 
 /// The sender of a command, who waits for the answer.
 pub struct Answer {
@@ -169,6 +174,7 @@ pub struct Proposer {
     pub lost: OwnerLost,
     pub tasks: TaskTracker,
     pub session: SessionStart,
+    pub workers: Arc<Activity>,
 }
 
 /// The beginning of a session in the log.
@@ -216,6 +222,9 @@ impl Proposer {
                 proposer.pause(&slots, pause).await;
                 continue;
             }
+            if slots.available_permits() > 0 && proposer.workers.is_busy() {
+                _ = tokio::time::timeout(DECISIONS_WAIT_MAX, proposer.workers.until_idle()).await;
+            }
             let Ok(slot) = slots.clone().acquire_owned().await else { return };
             // Let other tasks that are ready submit their items first. Under load, that makes entries larger. Otherwise
             // it costs nothing.
@@ -260,30 +269,27 @@ impl Proposer {
 
     /// Takes waiting work, up to the limits of one entry.
     fn gather(&self, first: Work, queue: &mut mpsc::Receiver<Work>, held_over: &mut Option<Work>) -> (Pack, Vec<Work>) {
-        let mut pack = Pack::new(Proposal::default());
+        let (mut pack, mut count) = (Pack::new(Proposal::default()), 0);
+        let mut bytes = 0;
         let mut works = Vec::with_capacity(self.options.pack_count.min(1 + queue.len()));
         let mut next = Some(first);
         while let Some(work) = next.take() {
-            let item = match &work {
-                Work::Change { item, .. } | Work::Upkeep { item, .. } => Some(item),
-                Work::Barrier { .. } => None,
-                Work::Pause(_) => {
-                    *held_over = Some(work);
-                    break;
-                }
-            };
-            if let Some(item) = item {
-                if pack.count > 0 && pack.size_bytes() + item.len() > self.options.pack_bytes {
-                    *held_over = Some(work);
-                    break;
-                }
-                pack.push(item);
+            let added = work.item().map(Pack::size_of);
+            let is_full =
+                count > 0 && added.is_some_and(|added| pack.size_bytes() + bytes + added > self.options.pack_bytes);
+            if is_full || matches!(work, Work::Pause(_)) {
+                *held_over = Some(work);
+                break;
             }
+            (count, bytes) = (count + usize::from(added.is_some()), bytes + added.unwrap_or(0));
             works.push(work);
-            if pack.count < self.options.pack_count && works.len() < self.options.pack_count * 2 {
+            if count < self.options.pack_count && works.len() < self.options.pack_count * 2 {
                 next = queue.try_recv().ok();
             }
         }
+        // The entry stays in the log's cache, so it gets no spare room.
+        pack.reserve(bytes);
+        works.iter().filter_map(Work::item).for_each(|item| pack.push(item));
         (pack, works)
     }
 
@@ -372,6 +378,13 @@ impl Proposer {
 }
 
 impl Work {
+    fn item(&self) -> Option<&[u8]> {
+        match self {
+            Self::Change { item, .. } | Self::Upkeep { item, .. } => Some(item),
+            Self::Barrier { .. } | Self::Pause(_) => None,
+        }
+    }
+
     /// The span of the change's commit, if it is traced.
     fn commit(&self) -> Option<Span> {
         match self {

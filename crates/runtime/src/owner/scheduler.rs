@@ -11,6 +11,10 @@
 //! APP-CODE-NEVER-STALLS-RAFT: a shard gets more workers while entities block some of them. An entity whose state is
 //! being rebuilt waits without a worker.
 
+mod activity;
+
+pub use activity::Activity;
+
 use super::{
     actor::{Delivery, EntityActor, Ticket},
     host::OwnerLost,
@@ -49,6 +53,7 @@ pub struct Scheduler {
     supervisor: ActorRef<Never>,
     /// Further workers stop when they become idle.
     idle_workers_max: usize,
+    pub activity: Arc<Activity>,
 }
 
 #[derive(Default)]
@@ -84,7 +89,7 @@ impl Scheduler {
         for _ in 0..workers {
             state.idle_workers.push(Actor::spawn_linked(None, Worker, (), supervisor.get_cell()).await?.0);
         }
-        Ok(Self { state: Mutex::new(state), supervisor, idle_workers_max: workers })
+        Ok(Self { state: Mutex::new(state), supervisor, idle_workers_max: workers, activity: Arc::default() })
     }
 
     /// Adds workers while code blocks and entities wait. Each round at most doubles their number.
@@ -184,6 +189,7 @@ impl Scheduler {
                 state.workers = state.workers.saturating_sub(1);
                 worker.stop(None);
             }
+            self.activity.set_busy(state.idle_workers.len() < state.workers);
             return None;
         };
         let slot = state.slots.get_mut(&key).expect("a scheduled entity is not passivated");
@@ -231,6 +237,7 @@ impl State {
     /// Returns `false` if no worker is idle.
     fn wake_worker(&mut self, session: &Arc<Session>) -> bool {
         let Some(worker) = self.idle_workers.pop() else { return false };
+        session.scheduler.activity.set_busy(true);
         let run = Run { session: session.clone(), sent_on: thread::current().id(), _running: session.running.token() };
         // An idle worker stops only with its session.
         let _ = worker.cast(run);

@@ -97,6 +97,7 @@ impl Session {
             lost: lost.clone(),
             tasks: running.clone(),
             session: start,
+            workers: scheduler.activity.clone(),
         };
         let submitter = proposer.start(stop.clone());
         let (outbox, delivered) = Outbox::new(options.tells_in_flight);

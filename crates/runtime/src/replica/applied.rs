@@ -18,7 +18,7 @@ use super::{
     applied_entries::{AppliedEntryIndex, LogPlace},
     backup::Restores,
     dead_letters::shorten,
-    entry::{Change, Item, Kept, KeyedAnswer, Outcome, Proposal},
+    entry::{self, ChangeRef, EffectRef, Item, Kept, KeyedAnswer, Outcome, Proposal},
     hold::{ShardHold, Stage},
     keys, lists,
     overlay::Overlay,
@@ -32,7 +32,7 @@ use crate::{
 use foldhash::HashMap;
 use outbox::ReceivedEffects;
 use quorate_entity::{
-    Effect, EntityKey, GroupId, TimedTask, codec,
+    EntityKey, GroupId, TimedTask, Versioned, codec,
     wire::{self, Buffer},
 };
 use quorate_storage::{Error, Storage};
@@ -83,6 +83,10 @@ pub struct AppliedState {
     pub applied_entries: AppliedEntryIndex,
     /// The entry that is being applied.
     current_entry: LogPlace,
+    /// True from the beginning of an entry to its end. It stays true if the entry fails.
+    is_in_entry: bool,
+    /// The event that is being folded.
+    event: Versioned,
     /// Versions of the stored list rows. Written with a checkpoint if they changed.
     pub lists: lists::Versions,
     pub lists_changed: bool,
@@ -131,6 +135,8 @@ impl AppliedState {
             with_outdated_rows: Vec::new(),
             applied_entries,
             current_entry: LogPlace::default(),
+            is_in_entry: false,
+            event: Versioned { version: 0, bytes: Vec::new() },
             restores: Restores::default(),
             hold: ShardHold::default(),
             feed: feed::AppliedFeed::default(),
@@ -168,7 +174,12 @@ impl AppliedState {
 
     /// Begins a log entry. The following calls belong to it.
     pub fn begin(&mut self, place: LogPlace) {
-        self.current_entry = place;
+        (self.current_entry, self.is_in_entry) = (place, true);
+    }
+
+    /// True if an entry has failed halfway. Such a state must not reach the disk.
+    pub(super) fn is_torn(&self) -> bool {
+        self.is_in_entry
     }
 
     /// SESSION-IN-ORDER: returns `false` if the items of this entry must be ignored.
@@ -187,13 +198,35 @@ impl AppliedState {
         self.applied_entries.record(self.current_entry);
         self.overlay.running_hash.end(self.current_entry);
         self.meta.progress.position = Some(Position { term: self.current_entry.term, index: self.current_entry.index });
+        self.is_in_entry = false;
         Ok(())
     }
 
+    #[cfg(test)]
     pub fn apply(&mut self, item: Item) -> Result<Outcome, Error> {
-        let last_effect = self.meta.next_effect + item.effect_numbers();
-        let outcome = self.apply_item(item)?;
-        self.meta.next_effect = self.meta.next_effect.max(last_effect);
+        self.apply_encoded(&encode(&item)?, &mut Vec::new())
+    }
+
+    /// Applies an item of the present entry. Adds the entity that it changes to `changed`.
+    pub(super) fn apply_encoded(&mut self, item: &[u8], changed: &mut Vec<EntityKey>) -> Result<Outcome, Error> {
+        let (index, group, before) = (self.current_entry.index, self.overlay.group(), self.meta.next_effect);
+        let unreadable = |error| unreadable_entry(index, group, &error);
+        let (effect_numbers, outcome) = match ChangeRef::of(item).map_err(unreadable)? {
+            Some(change) if self.restores.under_way() || self.hold.stage == Stage::Complete => {
+                (change.effects.len() as u64, Outcome::Refused { actual: 0 })
+            }
+            Some(change) => {
+                let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
+                let outcome = self.apply_indexed(change, Self::apply_change)?;
+                changed.extend(matches!(outcome, Outcome::Changed { .. }).then_some(key));
+                (effect_numbers, outcome)
+            }
+            None => {
+                let item = entry::decode(item).map_err(unreadable)?;
+                (item.effect_numbers(), self.apply_item(item)?)
+            }
+        };
+        self.meta.next_effect = self.meta.next_effect.max(before + effect_numbers);
         Ok(outcome)
     }
 
@@ -202,14 +235,15 @@ impl AppliedState {
             // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
             Item::Restore { backup, step } => hand_off(|| self.restore(backup, step)),
             // The owner proposed these before the restore began.
-            Item::Change(_) | Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
+            Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),
             Item::Hold(step) => {
                 self.step_hold(step)?;
                 Ok(Outcome::Done)
             }
             _ if self.hold.stage == Stage::Complete => Ok(Outcome::Refused { actual: 0 }),
-            Item::Change(change) => self.apply_indexed(change, Self::apply_change),
+            // `ChangeRef` reads every change that has the shortest form of its tag, and no owner writes another form.
+            Item::Change(_) => Ok(Outcome::Refused { actual: 0 }),
             Item::Index(step) => hand_off(|| self.step_indexes(step)),
             Item::EffectsDone(numbers) => {
                 for number in numbers {
@@ -257,7 +291,7 @@ impl AppliedState {
         }
     }
 
-    fn apply_change(&mut self, change: Change) -> Result<Outcome, Error> {
+    fn apply_change(&mut self, change: ChangeRef<'_>) -> Result<Outcome, Error> {
         if self.has_happened(&change)? {
             return Ok(Outcome::Duplicate);
         }
@@ -275,9 +309,9 @@ impl AppliedState {
         for (at, effect) in (0..).zip(change.effects) {
             self.meta.next_effect = before + at;
             match effect {
-                Effect::Erase => self.erase(&change.key)?,
-                Effect::ForgetHistory if change.events.is_empty() => {}
-                Effect::ForgetHistory => self.forget_history(&change.key, version - change.events.len() as u64)?,
+                EffectRef::Erase => self.erase(&change.key)?,
+                EffectRef::ForgetHistory if change.events.is_empty() => {}
+                EffectRef::ForgetHistory => self.forget_history(&change.key, version - change.events.len() as u64)?,
                 effect => self.add_effect(&change.key, effect, change.at_ms, chain)?,
             }
         }
@@ -298,7 +332,7 @@ impl AppliedState {
         Ok(Outcome::Changed { version })
     }
 
-    fn has_happened(&self, change: &Change) -> Result<bool, Error> {
+    fn has_happened(&self, change: &ChangeRef<'_>) -> Result<bool, Error> {
         let is_settled = match &change.cause {
             // An effect that was never added: its own cause was refused.
             Cause::Effect { source, number, .. } if *source == self.overlay.group() => {
@@ -335,33 +369,39 @@ impl AppliedState {
         Ok(())
     }
 
-    fn add_effect(&mut self, from: &EntityKey, effect: Effect, now_ms: u64, chain: CausalChain) -> Result<(), Error> {
+    fn add_effect(
+        &mut self,
+        from: &EntityKey,
+        effect: EffectRef<'_>,
+        now_ms: u64,
+        chain: CausalChain,
+    ) -> Result<(), Error> {
         match effect {
-            Effect::Tell { entity_type, id, command } => match EntityKey::new(entity_type, id) {
+            EffectRef::Tell { entity_type, id, command } => match EntityKey::new(entity_type, id) {
                 Ok(to) => self.add_outgoing(from, Delivery::Tell { to, command }, chain)?,
                 // Owners refuse such decisions before they are proposed: see `Registry::check_effect`.
                 Err(error) => tracing::error!(entity = %from, %error, "an effect names no entity and is dropped"),
             },
-            Effect::Task(task) => {
+            EffectRef::Task(task) => {
                 self.add_outgoing(from, Delivery::Task(QueuedTask::new(task, now_ms)), chain)?;
             }
-            Effect::TimedTask(TimedTask { task, run_at_ms, deadline_ms }) => {
+            EffectRef::TimedTask(TimedTask { task, run_at_ms, deadline_ms }) => {
                 let queued = QueuedTask { next_at_ms: run_at_ms, deadline_ms, ..QueuedTask::new(task, now_ms) };
                 self.add_outgoing(from, Delivery::Task(queued), chain.until(run_at_ms, now_ms))?;
             }
-            Effect::Schedule { name, at_ms, command } => {
+            EffectRef::Schedule { name, at_ms, command } => {
                 self.cancel_timer(from, &name)?;
                 let chain = chain.until(at_ms, now_ms);
                 self.add_timer(Timer { entity: from.clone(), name, command, chain }, at_ms)?;
             }
-            Effect::CancelSchedule { name } => self.cancel_timer(from, &name)?,
-            Effect::DeadLetter { task, attempts, error } => {
+            EffectRef::CancelSchedule { name } => self.cancel_timer(from, name)?,
+            EffectRef::DeadLetter { task, attempts, error } => {
                 let queued = QueuedTask { attempts, ..QueuedTask::new(task, now_ms) };
                 self.add_outgoing(from, Delivery::Task(queued), chain)?;
                 self.bury(self.meta.next_effect, now_ms, shorten(error))?;
             }
             // They change the entity itself: see `apply_change`.
-            Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => {}
+            EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) => {}
         }
         Ok(())
     }
@@ -404,6 +444,10 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
 
 pub fn corrupt(error: codec::Error) -> Error {
     Error::Corrupt { place: "applied state".into(), detail: error.to_string() }
+}
+
+pub fn unreadable_entry(index: u64, group: GroupId, error: &codec::Error) -> Error {
+    Error::Corrupt { place: format!("log entry {index} of group {}", group.0), detail: error.to_string() }
 }
 
 /// True if the store has read a row as it was written, but the row makes no sense.

@@ -5,6 +5,10 @@
 //! SESSION-IN-ORDER: replicas apply the entries of an owner's session in order and without gaps, and ignore them once
 //! the next session has begun. So an item can rely on all items that its session proposed before it.
 
+mod borrowed;
+
+pub use borrowed::{ChangeRef, EffectRef};
+
 use super::{
     applied::feed::FeedStep,
     backup::{BackupId, Declined, Restore},
@@ -124,11 +128,11 @@ pub struct Change {
     pub answer: Option<KeyedAnswer>,
 }
 
-/// The version before the first of these events. [`Effect::StartVersion`] can raise it above `base_version` for a new
+/// The version before the first event of a change. [`Effect::StartVersion`] can raise it above `base_version` for a new
 /// entity, and for one that has not changed since a restore: its version is below the shard's `version_floor`.
-pub fn start_version(base_version: u64, version_floor: u64, events: &[Versioned], effects: &[Effect]) -> u64 {
-    match !events.is_empty() && (base_version == 0 || base_version < version_floor) {
-        true => Effect::start_version(effects).max(base_version),
+pub fn start_version(base_version: u64, version_floor: u64, events: usize, wanted_start: u64) -> u64 {
+    match events > 0 && (base_version == 0 || base_version < version_floor) {
+        true => wanted_start.max(base_version),
         false => base_version,
     }
 }
@@ -226,6 +230,15 @@ impl Pack {
         self.count += 1;
     }
 
+    /// Size of an item in a pack, in bytes.
+    pub fn size_of(item: &[u8]) -> usize {
+        size_of::<u32>() + item.len()
+    }
+
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve_exact(bytes);
+    }
+
     pub fn size_bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -245,6 +258,12 @@ pub fn decode(item: &[u8]) -> Result<Item, codec::Error> {
 
 /// The origin and the items of a packed command.
 pub fn unpack(command: &[u8]) -> Result<(Proposal, Vec<Item>), codec::Error> {
+    let (proposal, items) = split(command)?;
+    Ok((proposal, items.into_iter().map(decode).collect::<Result<_, _>>()?))
+}
+
+/// Like [`unpack`], but leaves the items encoded.
+pub fn split(command: &[u8]) -> Result<(Proposal, Vec<&[u8]>), codec::Error> {
     let malformed = |detail: &str| codec::Error::Malformed { what: "log entry", detail: detail.into() };
     let rest = command.strip_prefix(&[COMMAND_TAG]).ok_or_else(|| malformed("no tag"))?;
     let (session, rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no session"))?;
@@ -258,12 +277,7 @@ pub fn unpack(command: &[u8]) -> Result<(Proposal, Vec<Item>), codec::Error> {
         encoded.push(item);
         rest = after;
     }
-    // Decoded items are large, so their vector must not grow.
-    let mut items = Vec::with_capacity(encoded.len());
-    for item in encoded {
-        items.push(decode(item)?);
-    }
-    Ok((proposal, items))
+    Ok((proposal, encoded))
 }
 
 /// Encodes outcomes for the way from apply to the proposer. They never leave the node.

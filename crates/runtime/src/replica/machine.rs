@@ -6,7 +6,7 @@ mod snapshots;
 mod state_lock;
 
 use super::{
-    applied::{AppliedState, Outgoing, Timer, is_wrong_row},
+    applied::{AppliedState, Outgoing, Timer, is_wrong_row, unreadable_entry},
     applied_entries::LogPlace,
     audit::Auditor,
     backup::Pinned,
@@ -562,10 +562,8 @@ fn apply_entry(
             Bytes::new()
         }
         EntryKind::Command(command) => {
-            let (proposal, items) = entry::unpack(&command).map_err(|e| Error::Corrupt {
-                place: format!("log entry {} of group {}", position.index, state.overlay.group().0),
-                detail: e.to_string(),
-            })?;
+            let (proposal, items) =
+                entry::split(&command).map_err(|e| unreadable_entry(position.index, state.overlay.group(), &e))?;
             let commits = commits.lock().remove(&proposal).unwrap_or_default();
             let _spans: Vec<Span> = commits
                 .iter()
@@ -577,15 +575,7 @@ fn apply_entry(
             outcomes.reserve(items.len());
             changed.reserve(items.len());
             for item in items.into_iter().filter(|_| refused == 0) {
-                let key = match &item {
-                    entry::Item::Change(change) => Some(change.key.clone()),
-                    _ => None,
-                };
-                let outcome = state.apply(item)?;
-                if let (Some(key), Outcome::Changed { .. }) = (key, outcome) {
-                    changed.push(key);
-                }
-                outcomes.push(outcome);
+                outcomes.push(state.apply_encoded(item, changed)?);
             }
             entry::encode_outcomes(&outcomes)
         }
@@ -599,6 +589,20 @@ mod tests {
     use super::*;
     use futures::FutureExt as _;
     use quorate_storage::MemoryStorage;
+
+    #[tokio::test]
+    async fn entry_that_fails_halfway_is_in_no_checkpoint() {
+        let storage = Arc::new(MemoryStorage::new());
+        let machine = ShardMachine::open(GroupId(3), storage, Arc::new(Registry::default()), 100).expect("it opens");
+        let mut pack = entry::Pack::new(Proposal { session: 1, number: 0 });
+        pack.push(&entry::encode(&entry::Item::EffectsDone(vec![1])).expect("it encodes"));
+        pack.push(&[200]);
+        let entry =
+            CommittedEntry { position: Position { term: 1, index: 0 }, kind: EntryKind::Command(pack.finish()) };
+        let error = machine.apply(vec![entry]).expect_err("no build knows the second item").to_string();
+        assert!(error.starts_with("log entry 0 of group 3 is corrupt"), "{error}");
+        assert!(machine.checkpoint().await.is_err());
+    }
 
     #[test]
     fn a_watch_that_ends_leaves_nothing_behind_and_does_not_end_the_others() {

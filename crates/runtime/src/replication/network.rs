@@ -6,7 +6,7 @@ use super::{
     pacing::Pacing,
     rest::Rest,
     transfer::Outgoing,
-    types::{LogId, SnapshotData, Types, decode, encode, position},
+    types::{LogId, SnapshotData, Types, decode, position},
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
@@ -21,7 +21,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use quorate_entity::{ClusterId, GroupId, NodeId};
+use quorate_entity::{ClusterId, GroupId, NodeId, wire::Buffer};
 use quorate_net::transport::{Class, Error, Transport, is_up};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{io, sync::Arc, time::Duration};
@@ -248,12 +248,12 @@ impl Network {
         argument: &A,
         timeout: Duration,
     ) -> Result<R, Unreachable<Types>> {
-        let body = encode(argument).map_err(|e| unreachable(&e))?;
+        let body = Buffer::encode("request", argument).map_err(|e| unreachable(&e))?;
         let group = self.factory.group;
-        let reply = self.factory.peers.request(self.target, class, Service::Raft, timeout, |out| {
+        let reply = self.factory.peers.request(self.target, class, Service::Raft, timeout, move |out| {
             out.put_u16(group.0);
             out.put_u8(kind);
-            out.extend_from_slice(&body);
+            out.extend_from_slice(body.as_ref());
         });
         let reply = reply.await.map_err(|e| unreachable(&e))?;
         decode(&reply).map_err(|e| unreachable(&e))

@@ -4,7 +4,6 @@
 use super::{State, Status};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
 use quorate_entity::{Row, newest_first};
-use std::collections::BTreeSet;
 
 pub const ALL: &str = "all";
 pub const CUSTOMER: &str = "customer";
@@ -20,15 +19,18 @@ impl State {
     pub(super) fn rows(&self) -> Vec<Row> {
         let Some(details) = self.details.as_deref() else { return Vec::new() };
         let order = newest_first(details.created_at_ms);
-        let mut rows = vec![
+        let mut rows = Vec::with_capacity(5 + details.items.len() + details.metadata.len());
+        rows.extend([
             Row::new(ALL, "", order),
             Row::new(STATUS, self.status.name(), order),
             Row::new(NUMBER, details.number.clone(), order),
-        ];
+        ]);
         if self.later.redacted_at_ms.is_none() {
             rows.push(Row::new(CUSTOMER, details.customer_id.clone(), order));
         }
-        let skus: BTreeSet<&str> = details.items.iter().map(|item| item.sku.as_str()).collect();
+        let mut skus: Vec<&str> = details.items.iter().map(|item| item.sku.as_str()).collect();
+        skus.sort_unstable();
+        skus.dedup();
         rows.extend(skus.into_iter().map(|sku| Row::new(SKU, sku.to_owned(), order)));
         rows.extend(details.metadata.iter().map(|(key, value)| Row::new(METADATA, format!("{key}={value}"), order)));
         rows.extend(details.contact.email.iter().map(|email| Row::new(EMAIL, email.to_lowercase(), order)));

@@ -114,7 +114,7 @@ impl Entity for Order {
 
 /// The id of an order's payment: `pay_` and the suffix of the order's id.
 pub fn payment_id(order_id: &str) -> String {
-    format!("pay_{}", suffix(order_id))
+    ["pay_", suffix(order_id)].concat()
 }
 
 /// The number under which people know an order: the first characters of its id, in two groups.

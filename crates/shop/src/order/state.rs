@@ -337,14 +337,17 @@ impl State {
     fn place(&mut self, details: &Arc<Details>) {
         self.details = Some(Arc::clone(details));
         // Merge and sort the lines: all orders reserve SKUs in the same order.
-        let mut merged: BTreeMap<&str, u32> = BTreeMap::new();
-        for item in &details.items {
-            let quantity = merged.entry(&item.sku).or_default();
-            *quantity = quantity.saturating_add(item.quantity);
-        }
         let status = ReservationStatus::Requested;
-        let reservation = |(sku, quantity): (&str, u32)| Reservation { sku: sku.to_owned(), quantity, status };
-        self.reservations = merged.into_iter().map(reservation).collect();
+        let reservation = |item: &Item| Reservation { sku: item.sku.clone(), quantity: item.quantity, status };
+        self.reservations = details.items.iter().map(reservation).collect();
+        self.reservations.sort_unstable_by(|one, other| one.sku.cmp(&other.sku));
+        self.reservations.dedup_by(|line, kept| {
+            let is_same = line.sku == kept.sku;
+            if is_same {
+                kept.quantity = kept.quantity.saturating_add(line.quantity);
+            }
+            is_same
+        });
     }
 
     pub(super) fn mark_all(&mut self, status: ReservationStatus) {

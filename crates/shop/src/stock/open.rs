@@ -11,8 +11,8 @@ pub struct Open(BTreeMap<Owner, u32>);
 
 /// One reservation as it is stored and shown.
 #[derive(Serialize, Deserialize)]
-struct Held {
-    owner: Owner,
+struct Held<O = Owner> {
+    owner: O,
     quantity: u32,
 }
 
@@ -53,8 +53,7 @@ impl Open {
 
 impl Serialize for Open {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer
-            .collect_seq(self.0.iter().map(|(owner, quantity)| Held { owner: owner.clone(), quantity: *quantity }))
+        serializer.collect_seq(self.0.iter().map(|(owner, quantity)| Held { owner, quantity: *quantity }))
     }
 }
 

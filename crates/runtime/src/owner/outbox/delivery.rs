@@ -115,7 +115,7 @@ impl Front {
 
 /// Reads as many of these tells as may go together. Returns none if the first one has left the outbox.
 fn read(session: &Session, numbers: &[u64], permit: Permit) -> Vec<(Tell, Permit)> {
-    let (mut tells, mut bytes, mut first_permit) = (Vec::new(), 0, Some(permit));
+    let (mut tells, mut bytes, mut first_permit) = (Vec::with_capacity(numbers.len()), 0, Some(permit));
     session.machine.look(|state| {
         for &number in numbers {
             let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) = state.outbox.get(&number)

@@ -6,7 +6,7 @@ pub use rebuild::{PendingRebuilds, Rebuild};
 
 use super::{AppliedState, decode, encode, encode_in_buffer};
 use crate::replica::{
-    entry::{self, Change},
+    entry::{self, ChangeRef},
     keys, lists,
     options::ENTITY_BYTES,
     registry::{
@@ -198,10 +198,10 @@ impl AppliedState {
     }
 
     /// Appends the events to the history and folds them into the state.
-    pub(super) fn fold(&mut self, change: &Change) -> Result<u64, Error> {
+    pub(super) fn fold(&mut self, change: &ChangeRef<'_>) -> Result<u64, Error> {
         let entity_type = self.registry.entity_type(&change.key.entity_type).cloned();
         let floor = self.restores.version_floor();
-        let start = entry::start_version(change.base_version, floor, &change.events, &change.effects);
+        let start = entry::start_version(change.base_version, floor, change.events.len(), change.wanted_start());
         let mut version = start;
         for event in &change.events {
             version += 1;
@@ -216,12 +216,17 @@ impl AppliedState {
             self.with_outdated_rows.push(change.key.clone());
         }
         if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
-            let evolve = || change.events.iter().try_for_each(|event| entity_type.evolve(state, event));
+            let buffer = &mut self.event;
+            let evolve =
+                || change.events.iter().try_for_each(|event| entity_type.evolve(state, event.copy_into(buffer)));
             let folded = under_lock::run(Code::Evolve, &change.key, || catch_unwind(AssertUnwindSafe(evolve)));
             if !matches!(folded, Ok(Ok(()))) {
                 tracing::error!(entity = %change.key, version, "an event cannot be folded; the entity is closed");
                 (entity.state, entity.has_unknown_event) = (None, folded.is_ok());
             }
+        }
+        if self.event.bytes.capacity() > ENTITY_BYTES {
+            self.event.bytes = Vec::new();
         }
         entity.version = version;
         if change.base_version == 0 {

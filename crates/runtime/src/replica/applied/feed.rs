@@ -16,9 +16,12 @@ mod tests;
 pub use lookup::Current;
 
 use super::{AppliedState, decode, encode};
-use crate::replica::{entry::Change, keys};
+use crate::replica::{
+    entry::{ChangeRef, EffectRef},
+    keys,
+};
 use bytes::Bytes;
-use quorate_entity::{Effect, EntityKey};
+use quorate_entity::EntityKey;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -147,12 +150,12 @@ impl AppliedState {
     }
 
     /// Adds a change to the row of the present entry. `version` is the entity's version after its events.
-    pub(super) fn note_in_feed(&mut self, change: &Change, version: u64) {
+    pub(super) fn note_in_feed(&mut self, change: &ChangeRef<'_>, version: u64) {
         if !self.feed.record.types.contains_key(&*change.key.entity_type) || version == 0 {
             return;
         }
-        let forgets = || change.effects.iter().any(|effect| matches!(effect, Effect::ForgetHistory));
-        let deleted = match change.effects.iter().any(|effect| matches!(effect, Effect::Erase)) {
+        let forgets = || change.effects.iter().any(|effect| matches!(effect, EffectRef::ForgetHistory));
+        let deleted = match change.effects.iter().any(|effect| matches!(effect, EffectRef::Erase)) {
             true => Deleted::Entity,
             false if change.events.is_empty() => return,
             false if change.base_version > 0 && forgets() => Deleted::EarlierEvents,

@@ -1,6 +1,7 @@
 use super::*;
+use crate::replica::entry::Change;
 use proptest::{collection::vec, prelude::*};
-use quorate_entity::Versioned;
+use quorate_entity::Effect;
 use quorate_storage::{MemoryStorage, Write};
 
 fn state() -> AppliedState {
@@ -87,9 +88,9 @@ fn commands_of_clients_have_roots_of_their_own_in_all_shards() {
         for _ in 0..100 {
             let chain = state.next_link(CausalChain::default());
             assert!(roots.insert(chain.root), "{chain:?}");
-            let tell = Effect::Tell {
-                entity_type: "guest".into(),
-                id: "ada".into(),
+            let tell = EffectRef::Tell {
+                entity_type: "guest",
+                id: "ada",
                 command: Versioned { version: 1, bytes: Vec::new() },
             };
             state.add_effect(&entity(), tell, 0, chain).expect("applies");
@@ -286,21 +287,21 @@ fn timer_steps() -> impl Strategy<Value = Vec<TimerStep>> {
 fn timers_follow(steps: Vec<TimerStep>) {
     let mut state = state();
     let mut model: BTreeMap<(u64, u64), String> = BTreeMap::new();
-    let schedule = |state: &mut AppliedState, effect| {
+    let schedule = |state: &mut AppliedState, effect: EffectRef<'_>| {
         state.add_effect(&entity(), effect, 0, CausalChain::default()).expect("applies")
     };
     for step in steps {
         match step {
             TimerStep::Schedule(name, at_ms) => {
                 let (name, command) = (format!("t{name}"), Versioned { version: 1, bytes: Vec::new() });
-                schedule(&mut state, Effect::Schedule { name: name.clone(), at_ms, command });
+                schedule(&mut state, EffectRef::Schedule { name: name.clone(), at_ms, command });
                 model.retain(|_, known| *known != name);
                 model.insert((at_ms, state.meta.next_timer), name);
             }
             TimerStep::Cancel(name) => {
                 let name = format!("t{name}");
                 model.retain(|_, known| *known != name);
-                schedule(&mut state, Effect::CancelSchedule { name });
+                schedule(&mut state, EffectRef::CancelSchedule { name: &name });
             }
             TimerStep::Fire(nth) => {
                 if let Some((at_ms, number)) = model.keys().nth(nth).copied() {

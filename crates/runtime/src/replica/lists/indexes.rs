@@ -16,7 +16,7 @@ pub use steps::{IndexSet, IndexStep};
 
 use crate::replica::{
     applied::{AppliedState, decode},
-    entry::{Change, Outcome},
+    entry::{ChangeRef, Outcome},
     registry::{
         State,
         app_code::{Code, under_lock},
@@ -134,8 +134,8 @@ impl AppliedState {
     /// Applies a change with `apply`, and updates the entity's rows in the indexes of its scope.
     pub(in crate::replica) fn apply_indexed(
         &mut self,
-        change: Change,
-        apply: fn(&mut Self, Change) -> Result<Outcome, Error>,
+        change: ChangeRef<'_>,
+        apply: fn(&mut Self, ChangeRef<'_>) -> Result<Outcome, Error>,
     ) -> Result<Outcome, Error> {
         if self.indexes.scope_of(&change.key).is_none() {
             return apply(self, change);

@@ -56,8 +56,8 @@ impl ShardMachine {
             if self.is_barred() {
                 return Ok(self.0.checkpoint.lock().clone().unwrap_or_default());
             }
-            if state.overlay.is_flushing() {
-                return Err(Error::Poisoned { detail: "an earlier checkpoint has failed".into() });
+            if state.overlay.is_flushing() || state.is_torn() {
+                return Err(Error::Poisoned { detail: "an earlier checkpoint or log entry has failed".into() });
             }
             state.prepare_checkpoint(self.0.receipts_kept.load(Ordering::Relaxed))?;
             (state.overlay.begin_flush(), state.meta.progress.clone())

@@ -1,8 +1,8 @@
 //! Changed rows in a hash table, and an ordered set of keys for range scans.
 //!
 //! Nearly all rows are written, read and deleted by their whole key. Keys of one kind (the first byte of the key) begin
-//! alike, which makes comparisons expensive. So the ordered set contains only the kinds that were scanned since the last
-//! checkpoint.
+//! alike, which makes comparisons expensive. So the ordered set contains only the kinds that were scanned often since the
+//! last checkpoint. A rare scan looks through all rows instead.
 //!
 //! All keys and values are in one buffer. With an allocation for each, a checkpoint would miss the processor's cache several
 //! times per row.
@@ -12,7 +12,7 @@ use foldhash::fast::RandomState;
 use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     hash::BuildHasher,
     ops::{Bound, Range},
     sync::Arc,
@@ -20,6 +20,9 @@ use std::{
 
 /// Forgotten rows may take this much of the buffer, in addition to the size of the other rows.
 const FORGOTTEN_BYTES_MAX: usize = 64 << 10;
+
+/// Number of scans of a kind that look through all rows. Together, they cost about as much as its ordered keys would.
+const UNORDERED_SCANS_MAX: u8 = 8;
 
 /// The row's new value, or `None` if it was deleted.
 pub type Change<'a> = Option<&'a [u8]>;
@@ -51,6 +54,8 @@ struct Row {
 struct Order {
     kinds: BTreeSet<u8>,
     keys: BTreeSet<Box<[u8]>>,
+    /// Number of scans, by the kind at which they began.
+    scans: BTreeMap<u8, u8>,
 }
 
 impl Changes {
@@ -114,8 +119,16 @@ impl Changes {
     /// The rows with `start <= key < end`, in key order.
     pub fn walk<'a>(&'a self, start: &'a [u8], end: &'a [u8]) -> Walk<'a> {
         let mut order = self.order.lock();
-        order.cover(start, end, self.rows.iter().map(|row| &self.buffer[row.key()]));
-        Walk { changes: self, order, start, end }
+        let keys = self.rows.iter().map(|row| &self.buffer[row.key()]);
+        if order.is_rare(kind(start)) {
+            let kinds = kind(start)..=kind(end);
+            let mut keys: Vec<_> =
+                keys.filter(|key| kinds.contains(&kind(key)) && (start..end).contains(key)).collect();
+            keys.sort_unstable();
+            return Walk { changes: self, keys: Keys::Found(keys) };
+        }
+        order.cover(start, end, keys);
+        Walk { changes: self, keys: Keys::Ordered(order, start..end) }
     }
 
     fn compact(&mut self) {
@@ -173,6 +186,13 @@ impl Order {
         }
     }
 
+    /// Counts a scan. Returns `true` if the kind's keys are not worth keeping in order yet.
+    fn is_rare(&mut self, kind: u8) -> bool {
+        let scans = self.scans.entry(kind).or_default();
+        *scans = scans.saturating_add(1);
+        *scans <= UNORDERED_SCANS_MAX
+    }
+
     /// Adds all missing kinds between `start` and `end`.
     fn cover<'a>(&mut self, start: &[u8], end: &[u8], keys: impl Iterator<Item = &'a [u8]>) {
         let last = match end {
@@ -192,18 +212,27 @@ fn kind(key: &[u8]) -> u8 {
     key.first().copied().unwrap_or(0)
 }
 
-/// The rows of a range. Holds the lock of the ordered keys.
+/// The rows of a range. May hold the lock of the ordered keys.
 pub struct Walk<'a> {
     changes: &'a Changes,
-    order: MutexGuard<'a, Order>,
-    start: &'a [u8],
-    end: &'a [u8],
+    keys: Keys<'a>,
+}
+
+enum Keys<'a> {
+    Found(Vec<&'a [u8]>),
+    Ordered(MutexGuard<'a, Order>, Range<&'a [u8]>),
 }
 
 impl Walk<'_> {
     pub fn rows(&self) -> impl Iterator<Item = (&[u8], Change<'_>)> {
-        let range = (Bound::Included(self.start), Bound::Excluded(self.end));
-        self.order.keys.range::<[u8], _>(range).filter_map(|key| Some((&**key, self.changes.get(key)?)))
+        let keys: Box<dyn Iterator<Item = &[u8]>> = match &self.keys {
+            Keys::Found(keys) => Box::new(keys.iter().copied()),
+            Keys::Ordered(order, range) => {
+                let range = (Bound::Included(range.start), Bound::Excluded(range.end));
+                Box::new(order.keys.range::<[u8], _>(range).map(|key| &**key))
+            }
+        };
+        keys.filter_map(|key| Some((key, self.changes.get(key)?)))
     }
 }
 
@@ -212,7 +241,10 @@ mod tests {
     use super::*;
 
     fn keys(changes: &Changes, start: &[u8], end: &[u8]) -> Vec<Vec<u8>> {
-        changes.walk(start, end).rows().map(|(key, _)| key.to_vec()).collect()
+        let walk = || changes.walk(start, end).rows().map(|(key, _)| key.to_vec()).collect::<Vec<_>>();
+        let first = walk();
+        (0..UNORDERED_SCANS_MAX).for_each(|_| assert_eq!(walk(), first, "both ways to scan agree"));
+        first
     }
 
     #[test]
@@ -229,6 +261,14 @@ mod tests {
         assert_eq!(keys(&changes, b"", b"d"), all);
         assert_eq!(keys(&changes, b"c", b"c1"), all[6..7]);
         assert_eq!(keys(&changes, b"", b"a"), all[..1]);
+    }
+
+    #[test]
+    fn rare_scans_keep_no_ordered_keys() {
+        let mut changes = Changes::default();
+        changes.set(b"k1", Some(b""), false);
+        assert_eq!(changes.walk(b"k", b"l").rows().count(), 1);
+        assert!(changes.order.lock().keys.is_empty());
     }
 
     #[test]

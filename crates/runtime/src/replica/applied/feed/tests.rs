@@ -1,9 +1,13 @@
 use super::*;
 use crate::{
-    replica::{LogPlace, Registry, applied::tests::checkpoint, entry::Item},
+    replica::{
+        LogPlace, Registry,
+        applied::tests::checkpoint,
+        entry::{Change, Item},
+    },
     request::{CausalChain, Cause},
 };
-use quorate_entity::{GroupId, Versioned};
+use quorate_entity::{Effect, GroupId, Versioned};
 use quorate_storage::MemoryStorage;
 use std::sync::Arc;
 

@@ -1,6 +1,10 @@
 use super::*;
 use crate::{
-    replica::{Registry, applied::tests::checkpoint, entry::Item},
+    replica::{
+        Registry,
+        applied::tests::checkpoint,
+        entry::{Change, Item},
+    },
     request::{CausalChain, Cause},
 };
 use proptest::{collection::vec, prelude::*};

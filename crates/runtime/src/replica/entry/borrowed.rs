@@ -1,0 +1,133 @@
+//! A [`super::Change`] that refers to the bytes of its log entry.
+//!
+//! Every replica reads every change, and copies most of its parts straight into rows. These types have the same bytes as
+//! the ones that an owner encodes, but own only what the applied state keeps.
+
+use super::KeyedAnswer;
+use crate::request::{CausalChain, Cause};
+use quorate_entity::{EntityKey, Task, TimedTask, Versioned, codec, wire};
+use serde::{Deserialize, Deserializer, Serialize, de};
+use smallvec::{Array, SmallVec};
+use std::{fmt, marker::PhantomData};
+
+/// The first byte of an encoded [`super::Item::Change`].
+const CHANGE_TAG: u8 = 0;
+
+#[derive(Debug, Deserialize)]
+pub struct ChangeRef<'a> {
+    pub key: EntityKey,
+    pub base_version: u64,
+    pub at_ms: u64,
+    #[serde(borrow, deserialize_with = "read_list")]
+    pub events: SmallVec<[EventRef<'a>; 4]>,
+    #[serde(borrow, deserialize_with = "read_list")]
+    pub effects: SmallVec<[EffectRef<'a>; 2]>,
+    pub cause: Cause,
+    pub chain: CausalChain,
+    pub answer: Option<KeyedAnswer>,
+}
+
+/// A [`Versioned`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct EventRef<'a> {
+    pub version: u16,
+    #[serde(borrow, with = "serde_bytes")]
+    pub bytes: &'a [u8],
+}
+
+/// A [`quorate_entity::Effect`].
+#[derive(Debug, Deserialize)]
+pub enum EffectRef<'a> {
+    Tell { entity_type: &'a str, id: &'a str, command: Versioned },
+    Schedule { name: String, at_ms: u64, command: Versioned },
+    CancelSchedule { name: &'a str },
+    Task(Task),
+    TimedTask(TimedTask),
+    Erase,
+    ForgetHistory,
+    StartVersion(u64),
+    DeadLetter { task: Task, attempts: u32, error: String },
+}
+
+impl<'a> ChangeRef<'a> {
+    /// Decodes an item if it is an [`super::Item::Change`].
+    pub fn of(item: &'a [u8]) -> Result<Option<Self>, codec::Error> {
+        item.strip_prefix(&[CHANGE_TAG]).map(|change| wire::decode_borrowed("log item", change)).transpose()
+    }
+
+    /// See [`quorate_entity::Effect::start_version`].
+    pub fn wanted_start(&self) -> u64 {
+        let starts = self.effects.iter().map(|effect| if let EffectRef::StartVersion(at) = effect { *at } else { 0 });
+        starts.max().unwrap_or(0)
+    }
+}
+
+impl EventRef<'_> {
+    /// Copies the event into a buffer that is used again.
+    pub fn copy_into<'b>(&self, buffer: &'b mut Versioned) -> &'b Versioned {
+        buffer.version = self.version;
+        self.bytes.clone_into(&mut buffer.bytes);
+        buffer
+    }
+}
+
+fn read_list<'de, D: Deserializer<'de>, A: Array<Item: Deserialize<'de>>>(from: D) -> Result<SmallVec<A>, D::Error> {
+    from.deserialize_seq(List(PhantomData))
+}
+
+struct List<A>(PhantomData<A>);
+
+impl<'de, A: Array<Item: Deserialize<'de>>> de::Visitor<'de> for List<A> {
+    type Value = SmallVec<A>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list")
+    }
+
+    fn visit_seq<S: de::SeqAccess<'de>>(self, mut items: S) -> Result<Self::Value, S::Error> {
+        let mut list = SmallVec::new();
+        while let Some(item) = items.next_element()? {
+            list.push(item);
+        }
+        Ok(list)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::entry::{Change, Item, encode};
+    use quorate_entity::Effect;
+
+    #[test]
+    fn borrowed_change_has_every_field_and_every_kind_of_effect() {
+        let (task, command) = (Task::new("mail", "tag", 7), Versioned { version: 2, bytes: vec![1, 2] });
+        let change = Change {
+            key: EntityKey::new("order", "a").unwrap(),
+            base_version: 3,
+            at_ms: 1 << 40,
+            events: (0..6).map(|version| Versioned { version, bytes: vec![9; 300] }).collect(),
+            effects: vec![
+                Effect::Tell { entity_type: "stock".into(), id: "mug".into(), command: command.clone() },
+                Effect::Schedule { name: "due".into(), at_ms: 5, command },
+                Effect::cancel_schedule("due"),
+                Effect::Task(task.clone()),
+                Effect::TimedTask(TimedTask::new("mail", "tag", 7).deadline_ms(9)),
+                Effect::Erase,
+                Effect::ForgetHistory,
+                Effect::StartVersion(77),
+                Effect::dead_letter(task, 4, "no"),
+            ],
+            cause: Cause::Timer { at_ms: 5, number: 6 },
+            chain: CausalChain { root: 1, length: 2 },
+            answer: None,
+        };
+        let item = encode(&Item::Change(change.clone())).unwrap();
+        let borrowed = ChangeRef::of(&item).unwrap().unwrap();
+        let shown = format!("{borrowed:?}").replace("ChangeRef", "Change").replace("EventRef", "Versioned");
+        assert_eq!(shown, format!("{change:?}"));
+        assert_eq!(borrowed.wanted_start(), 77);
+        assert!(ChangeRef::of(&item[..item.len() - 1]).is_err());
+        assert!(ChangeRef::of(&encode(&Item::EffectsDone(vec![0])).unwrap()).unwrap().is_none());
+    }
+}
