@@ -21,6 +21,7 @@
 //! - An error is one line, `error: …`, that includes the fix.
 //! - The exit code is 0, 1, 2 or 3, as [`Failure`] defines them.
 
+mod allocator;
 mod args;
 mod backup;
 mod bench;

@@ -24,6 +24,10 @@ use std::{
 
 pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     let Loaded { config, sources } = config::load(&args.settings)?;
+    // A configuration from a pipe cannot be read again.
+    if config.node.memory_max.is_some() && args.settings.config.as_ref().is_none_or(|file| file.is_file()) {
+        super::allocator::restart_with_fixed_threshold();
+    }
     if config.node.seeds.is_empty() {
         return Err(Failure::usage(format!(
             "`node.seeds` ({}) is empty; name the cluster's seeds with --seeds A,B,C, or this node alone for a cluster of one: --seeds {}",

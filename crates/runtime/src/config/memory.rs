@@ -97,6 +97,13 @@ impl Config {
         MemoryShares::lower(&mut storage.journal_kept, default.journal_kept, journal);
     }
 
+    /// Size of a shard's changes since the last checkpoint from which large commands wait; `None` if they never do. It
+    /// is above the size that makes a checkpoint due.
+    pub(crate) fn backlog_bytes_max(&self, shards: u16, shard: &replica::Options) -> Option<usize> {
+        let share = self.memory_shares()?.shard_bytes(shards) / 4;
+        Some(count(share.max(shard.checkpoint_bytes.as_u64().saturating_mul(2))).min(u32::MAX as usize))
+    }
+
     /// The options of a replica in a cluster with this many shards.
     pub(crate) fn replica_options(&self, shards: u16) -> (replica::Options, replication::Options) {
         let (mut shard, mut log) = (self.shard.clone(), self.replication.clone());

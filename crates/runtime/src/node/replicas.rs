@@ -67,8 +67,19 @@ impl Node {
         let node = Arc::downgrade(self);
         let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
         let scans = Scans::new(self.scan_turn.clone());
-        let parts =
-            Parts { group: group.clone(), machine, options, clock, common_protocol, queues, services, scans, tasks };
+        let backlog_bytes_max = self.config().backlog_bytes_max(view.shards, &options);
+        let parts = Parts {
+            group: group.clone(),
+            machine,
+            options,
+            backlog_bytes_max,
+            clock,
+            common_protocol,
+            queues,
+            services,
+            scans,
+            tasks,
+        };
         let host = ShardHost::start(parts, Arc::new(member.router.clone()));
         member.router.add_host(host.clone());
         host.spawn(comparison::watch(member.clone(), host.clone(), self.config().shard.audit_interval));

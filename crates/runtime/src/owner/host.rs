@@ -62,6 +62,7 @@ pub struct ShardHost {
     machine: ShardMachine,
     session: Mutex<Option<Arc<Session>>>,
     options: Arc<Options>,
+    backlog_bytes_max: Option<usize>,
     clock: ClusterClock,
     common_protocol: CommonProtocol,
     queues: Queues,
@@ -79,6 +80,8 @@ pub struct Parts {
     pub group: Arc<Group>,
     pub machine: ShardMachine,
     pub options: Arc<Options>,
+    /// The limit for [large commands](super::large_commands), if there is one.
+    pub backlog_bytes_max: Option<usize>,
     pub clock: ClusterClock,
     pub common_protocol: CommonProtocol,
     /// The node's task queues, shared by its shards.
@@ -91,12 +94,24 @@ pub struct Parts {
 
 impl ShardHost {
     pub fn start(parts: Parts, others: Arc<dyn OtherShards>) -> Arc<Self> {
-        let Parts { group, machine, options, clock, common_protocol, queues, services, scans, tasks } = parts;
+        let Parts {
+            group,
+            machine,
+            options,
+            backlog_bytes_max,
+            clock,
+            common_protocol,
+            queues,
+            services,
+            scans,
+            tasks,
+        } = parts;
         let host = Arc::new(Self {
             group,
             machine,
             session: Mutex::default(),
             options,
+            backlog_bytes_max,
             clock,
             common_protocol,
             queues,
@@ -267,6 +282,7 @@ impl ShardHost {
             services: self.services.clone(),
             tasks: self.tasks.clone(),
             lost: lost.clone(),
+            backlog_bytes_max: self.backlog_bytes_max,
             number,
         };
         // A restarted node must not decide with a wrong system clock.

@@ -18,6 +18,7 @@ pub mod gauges;
 pub mod hold;
 pub mod host;
 pub mod inspection;
+mod large_commands;
 mod lists;
 mod local_tells;
 mod other_shards;

@@ -5,6 +5,7 @@ use super::{
     feed::{self, OwnedFeed},
     gauges,
     host::OwnerLost,
+    large_commands::LargeCommands,
     local_tells::LocalTell,
     outbox::{self, Outbox},
     proposer::{self, Proposer, Sender, SessionStart, Submitter},
@@ -56,6 +57,8 @@ pub struct Session {
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
     dirty_bytes_max: usize,
+    /// `None` without `node.memory_max`.
+    large_commands: Option<LargeCommands>,
 }
 
 pub(super) type OpenServices = BTreeMap<&'static str, Arc<dyn services::Open>>;
@@ -72,14 +75,27 @@ pub struct Opening {
     pub services: Services,
     pub tasks: TaskTracker,
     pub lost: OwnerLost,
+    pub backlog_bytes_max: Option<usize>,
     /// The number of the session.
     pub number: u64,
 }
 
 impl Session {
     pub async fn open(opening: Opening) -> Result<Arc<Self>, ractor::SpawnErr> {
-        let Opening { shard, group, machine, others, options, clock, queues, services, tasks: running, lost, number } =
-            opening;
+        let Opening {
+            shard,
+            group,
+            machine,
+            others,
+            options,
+            clock,
+            queues,
+            services,
+            tasks: running,
+            lost,
+            backlog_bytes_max,
+            number,
+        } = opening;
         let scheduler = Scheduler::start(lost.clone()).await?;
         let stop = CancellationToken::new();
         let group_id = group.id();
@@ -111,6 +127,7 @@ impl Session {
             others,
             admission: Arc::new(Semaphore::new(options.commands_in_flight)),
             dirty_bytes_max: options.dirty_bytes_max(),
+            large_commands: backlog_bytes_max.map(LargeCommands::new),
             options,
             clock,
             queues,
@@ -166,13 +183,18 @@ impl Session {
 
     /// Passes a command to its entity's actor and waits for the answer.
     pub async fn command(self: &Arc<Self>, request: CommandRequest) -> CommandReply {
-        let permit = match self.admit(&request) {
-            Ok(permit) => permit,
-            Err(limit) => {
-                let overloaded = CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
-                return self.check_hold(&request).err().unwrap_or(overloaded);
-            }
+        let room = match self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) {
+            Some(large) => Box::pin(large.room(self, request.command.bytes.len())).await.map(Some),
+            None => Ok(None),
         };
+        let (_room, permit) =
+            match room.map_err(|_| "node.memory_max").and_then(|room| Ok((room, self.admit(&request)?))) {
+                Ok(admitted) => admitted,
+                Err(limit) => {
+                    let overloaded = CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
+                    return self.check_hold(&request).err().unwrap_or(overloaded);
+                }
+            };
         if self.machine.registry().entity_type(&request.key.entity_type).is_none() {
             let entity_type = request.key.entity_type.to_string();
             let unknown = CommandReply::Unavailable(Unavailable::UnknownType { entity_type });

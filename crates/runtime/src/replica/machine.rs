@@ -14,7 +14,7 @@ use super::{
     entry::{self, Kept, KeyedAnswer, Outcome, Proposal},
     generations,
     hold::HoldWatch,
-    options::Options,
+    options::{LARGE_BYTES, Options},
     registry::{Registry, State, app_code::AppCode},
     running_hash::StateHash,
     standing::{Standing, Stored},
@@ -213,6 +213,9 @@ impl ShardMachine {
         let (version, encoded) = state.encoded_state(key)?;
         let applied_index = state.meta.progress.position.map_or(0, |p| p.index);
         let stopped = state.stopped.contains(key);
+        if encoded.as_ref().is_some_and(|state| state.bytes.len() >= LARGE_BYTES) {
+            state.shrink_cache(self.0.entities_cached);
+        }
         Ok(StoredState { state: encoded, version, applied_index, stopped })
     }
 

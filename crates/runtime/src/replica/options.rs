@@ -65,6 +65,9 @@ pub struct Options {
 /// The memory that one of `entities_cached` stands for.
 pub(crate) const ENTITY_BYTES: usize = 4 << 10;
 
+/// From this size on, commands and states are counted by their bytes, and not only by their number.
+pub(crate) const LARGE_BYTES: usize = 16 << 10;
+
 /// Maximum size of the changes that wait for a checkpoint, as a multiple of `checkpoint_bytes`.
 const DIRTY_FACTOR: u64 = 64;
 

@@ -55,6 +55,47 @@ async fn reads_of_few_large_entities_do_not_stay_in_memory() {
     cluster.shutdown().await;
 }
 
+/// Each command replaces its text.
+struct Note;
+
+impl Entity for Note {
+    const TYPE: &'static str = "note";
+    type State = String;
+    type Command = String;
+    type Event = String;
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(_: &String, text: String, _: &Context<'_>) -> Decision<Self> {
+        Decision::accept(vec![text], ())
+    }
+
+    fn evolve(text: &mut String, new: &String) {
+        text.clone_from(new);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_commands_wait_for_checkpoints() {
+    const SHARDS: u16 = 24;
+    let small = |config: &mut Config| {
+        (config.cluster.shards, config.node.memory_max) = (SHARDS, Some(ByteSize::mib(256)));
+        config.shard.command_timeout = PATIENCE * 2;
+    };
+    let cluster = Cluster::in_memory(1).entity::<Note>().configure(small).start().await.unwrap();
+    let (config, router) = (cluster.node().config(), cluster.node().router(PATIENCE).await.unwrap());
+    let limit = config.backlog_bytes_max(SHARDS, &config.replica_options(SHARDS).0).unwrap();
+    let keys = (0..).map(|number| EntityKey::new("note", number.to_string()).unwrap());
+    let (cluster, host) = (&cluster, &router.host(SHARD).unwrap());
+    let writes = keys.filter(|key| router.group_of(key) == SHARD).take(32).map(|key| async move {
+        cluster.entity::<Note>(&*key.id).ask("x".repeat(limit / 8)).await.unwrap();
+        host.machine().dirty_bytes()
+    });
+    let most = futures::future::join_all(writes).await.into_iter().max().unwrap();
+    assert!(most < limit * 3 / 2, "{most} bytes have waited for a checkpoint");
+    cluster.shutdown().await;
+}
+
 #[tokio::test]
 async fn node_with_too_little_memory_does_not_start() {
     let tiny = |config: &mut Config| config.node.memory_max = Some(ByteSize::mib(100));
