@@ -4,6 +4,8 @@
 //! `cargo bench -p quorate-benches`. Three journals share one process here and one disk, so a
 //! node of its own is faster than this.
 
+#![allow(clippy::disallowed_methods, reason = "a benchmark joins its tasks, or ends them with its runtime")]
+
 /// As the command has it.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

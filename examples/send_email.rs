@@ -107,6 +107,7 @@ async fn send_email(server: SocketAddr, context: TaskContext, mail: Mail) -> Res
 async fn main() -> anyhow::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let server = listener.local_addr()?;
+    #[allow(clippy::disallowed_methods, reason = "it is joined below")]
     let outbox = tokio::spawn(serve_mail(listener));
 
     let queue = TaskQueue {

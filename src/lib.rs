@@ -73,6 +73,7 @@
 //! | `cli` | the command |
 
 #![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 #[cfg(feature = "cli")]
 pub mod cli;

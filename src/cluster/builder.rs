@@ -116,7 +116,8 @@ impl Builder {
         })
     }
 
-    /// Runs a future in the background on each node, from its start. It is dropped when the node stops.
+    /// Runs a future in the background on each node, from its start. It is dropped when the node stops. After a panic,
+    /// `run` is called again.
     pub fn service<Fut>(self, run: impl Fn(Cluster) -> Fut + Send + Sync + 'static) -> Self
     where
         Fut: Future<Output = ()> + Send + 'static,
@@ -124,7 +125,7 @@ impl Builder {
         let run = Arc::new(run);
         self.extend(move |extension| {
             let run = run.clone();
-            extension.service(move |runtime| run(Cluster(runtime)));
+            extension.restarting_service(move |runtime| run(Cluster(runtime)));
         })
     }
 
@@ -155,6 +156,12 @@ impl Builder {
         self.map(|runtime| runtime.app_version(version))
     }
 
+    /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
+    /// entities are no longer needed.
+    pub fn accept_misread(self, entity_type: &str) -> Self {
+        self.map(|runtime| runtime.accept_misread(entity_type))
+    }
+
     /// Sets the clock of the owners, for tests of long time spans: see [`Clock::movable`].
     pub fn clock(self, clock: Clock) -> Self {
         self.map(|runtime| runtime.clock(clock))
@@ -180,7 +187,8 @@ impl Builder {
     /// [`Cluster::ready`]. An in-process cluster returns when it is ready.
     ///
     /// # Errors
-    /// The configuration is invalid, or a port, a directory or another node's data prevents the start.
+    /// The configuration is invalid, this build would misread the stored entities, or a port, a directory or another
+    /// node's data prevents the start.
     pub async fn start(self) -> Result<Cluster, StartError> {
         let runtime = self.finish()?.into_checked()?;
         Box::pin(runtime.start()).await.map(Cluster)
@@ -260,6 +268,6 @@ fn with_scheduled_backups(runtime: AppBuilder, options: &quorate_backup::Options
     let options = options.clone();
     Ok(runtime.extend(move |node| {
         let (store, options) = (store.clone(), options.clone());
-        node.service(move |cluster| quorate_backup::run(cluster, store, options));
+        node.restarting_service(move |cluster| quorate_backup::run(cluster, store.clone(), options.clone()));
     }))
 }

@@ -17,6 +17,9 @@ use tokio::sync::watch;
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
 /// clone.
+///
+/// The nodes stop in the background when the handle from [`Builder::start`], its clones and their [`EntityRef`]s are all
+/// dropped. The handles that services and job handlers get do not keep a node running.
 #[derive(Clone)]
 pub struct Cluster(pub(super) AppCluster);
 

@@ -87,7 +87,7 @@ pub(crate) async fn until_stopped(
 ) -> Result<(), ServeError> {
     let (node, options) = (cluster.name(), cluster.mounted().config.http.clone());
     let (drain_delay, (stop, stopped)) = (options.drain_delay, oneshot::channel::<()>());
-    let mut server = AbortOnDropHandle::new(tokio::spawn(async move {
+    let mut server = AbortOnDropHandle::new(quorate_net::supervision::spawn(async move {
         quorate_http::serve(listener, router, &options, async { _ = stopped.await }).await
     }));
     tokio::select! {
@@ -140,6 +140,6 @@ async fn hand_over(cluster: &Cluster) -> Result<(), ServeError> {
     tokio::time::timeout(HAND_OVER_MAX, cluster.shutdown()).await.map_err(|_| ServeError::HandOverTimeout)
 }
 
-fn outcome(served: Result<io::Result<()>, JoinError>) -> Result<(), ServeError> {
-    Ok(served.map_err(io::Error::other)??)
+fn outcome(served: Result<Option<io::Result<()>>, JoinError>) -> Result<(), ServeError> {
+    Ok(served.map_err(io::Error::other)?.ok_or_else(|| io::Error::other("the server has panicked"))??)
 }

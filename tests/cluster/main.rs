@@ -1,5 +1,7 @@
 //! Tests with real processes of the real binary, on loopback.
 
+#![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
+
 mod audit;
 mod backup;
 mod certified;

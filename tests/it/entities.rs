@@ -1,10 +1,13 @@
 //! The programming model on three in-process nodes.
 
+mod careless;
 mod crowds;
 mod dead_ends;
+mod deploys;
 mod large_events;
 mod latch;
 mod nodes;
+mod panics;
 mod slow_code;
 mod upgrades;
 

@@ -1,5 +1,7 @@
 //! In-process integration tests. Tests with real processes are in tests/cluster.
 
+#![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
+
 mod audit;
 mod backup;
 mod causes;

@@ -3,6 +3,8 @@
 //! `cargo test` leaves these tests out; `cargo test --test tools` runs them, and so does CI. A test fails if its program
 //! is missing.
 
+#![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
+
 mod browser;
 #[path = "../cluster/certified.rs"]
 mod certified;

@@ -48,6 +48,7 @@ impl Follower {
         for number in 0..parts {
             let (nodes, cursor, part) = (connect()?, "oldest".to_owned(), Part::default());
             let reader = Reader { nodes, number, cursor, with_state: true, requests: number, part };
+            #[expect(clippy::disallowed_methods, reason = "`stop` joins it, and reports its panic")]
             readers.push(AbortOnDropHandle::new(tokio::spawn(reader.follow(stop.clone()))));
         }
         Ok(Self { stop, readers })

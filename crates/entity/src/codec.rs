@@ -2,7 +2,7 @@
 //!
 //! Each entity type chooses its [`Codec`]. [`encode`] and [`decode`] use the default one, MessagePack.
 
-mod every_field;
+mod checked;
 #[doc(hidden)]
 pub mod format_1;
 mod message_pack;
@@ -11,7 +11,7 @@ mod tail;
 pub use tail::Tail;
 
 use super::{Entity, wire};
-use every_field::EveryField;
+use checked::{Checked, TOO_DEEP};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The largest encoded value that is accepted anywhere: command, event, state or reply.
@@ -24,6 +24,13 @@ pub const STATE_STORED_BYTES_MAX: usize = VALUE_BYTES_MAX - (4 << 10);
 /// The largest state that still takes commands. A state can grow before it is measured again; the margin normally keeps
 /// it below [`STATE_STORED_BYTES_MAX`].
 pub const STATE_BYTES_MAX: usize = 768 << 10;
+
+/// Maximum nesting of a value in any codec. Each struct, collection, variant and option is a level. MessagePack also
+/// reads fewer than 128 structs and collections inside each other.
+pub const LEVELS_MAX: u16 = 512;
+
+/// Every codec decodes a value with at most this number of levels.
+const LEVELS_DECODED: u16 = 120;
 
 /// The encoding of an entity type's values.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -71,6 +78,13 @@ pub enum Error {
     },
 }
 
+impl Error {
+    /// True if the value is nested too deeply to be encoded, or to be decoded again.
+    pub fn is_too_deep(&self) -> bool {
+        matches!(self, Self::Malformed { detail, .. } if detail.ends_with(TOO_DEEP))
+    }
+}
+
 /// Bytes and the version of the encoding they are written in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versioned {
@@ -83,7 +97,7 @@ pub struct Versioned {
 
 /// Encodes a value in the default codec, MessagePack.
 pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    check_size(VALUE_BYTES_MAX, what, message_pack::encode(what, value)?)
+    check_size(VALUE_BYTES_MAX, what, message_pack::encode(what, value, LEVELS_MAX)?)
 }
 
 /// Decodes a value that is written in the default codec, MessagePack.
@@ -96,7 +110,7 @@ impl Codec {
     pub fn encode<T: Serialize + ?Sized>(self, what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
         match self {
             Self::MessagePack => encode(what, value),
-            Self::Bincode => check_size(VALUE_BYTES_MAX, what, bincode(what, value)?),
+            Self::Bincode => check_size(VALUE_BYTES_MAX, what, bincode(what, value, LEVELS_MAX)?),
         }
     }
 
@@ -113,28 +127,54 @@ impl Codec {
     }
 }
 
-fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    wire::encode_any_size(what, &EveryField(value))
+fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) -> Result<Vec<u8>, Error> {
+    wire::encode_any_size(what, &Checked::<T, false>(value, levels))
 }
 
 /// Encodes a value of an entity type, like [`Codec::encode`]. The codec is known at compile time, so the compiler
 /// generates no code for the other one. This halves the code of the shop.
 pub fn encode_as<E: Entity, T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    encode_up_to::<E, T>(VALUE_BYTES_MAX, what, value)
+    check_size(VALUE_BYTES_MAX, what, encode_levels::<E, T>(what, value, LEVELS_MAX)?)
 }
 
-/// Encodes a state of at most [`STATE_STORED_BYTES_MAX`].
+/// Encodes a state of at most [`STATE_STORED_BYTES_MAX`]. Refuses one that is nested too deeply to be decoded again.
 pub fn encode_state<E: Entity>(state: &E::State) -> Result<Vec<u8>, Error> {
-    encode_up_to::<E, E::State>(STATE_STORED_BYTES_MAX, "state", state)
+    let bytes = match encode_levels::<E, _>("state", state, LEVELS_DECODED) {
+        Err(too_deep) if too_deep.is_too_deep() => {
+            let bytes = encode_levels::<E, _>("state", state, LEVELS_MAX)?;
+            decode_as::<E, E::State>("state", &bytes).map_err(|_| too_deep)?;
+            bytes
+        }
+        bytes => bytes?,
+    };
+    check_size(STATE_STORED_BYTES_MAX, "state", bytes)
 }
 
-fn encode_up_to<E: Entity, T: Serialize + ?Sized>(
-    limit: usize,
+/// True if a state has more than this number of levels.
+#[doc(hidden)]
+pub fn is_deeper<E: Entity>(state: &E::State, levels: u16) -> bool {
+    encode_levels::<E, _>("state", state, levels).is_err_and(|error| error.is_too_deep())
+}
+
+/// The reason why a decision is refused that leads to a state with too many levels.
+#[doc(hidden)]
+pub fn too_deep(key: impl std::fmt::Display) -> String {
+    format!(
+        "the state of {key} would be nested too deeply; the limit is 128 levels of structs and collections in \
+         MessagePack, and {LEVELS_MAX} levels with options and variants in any codec"
+    )
+}
+
+fn encode_levels<E: Entity, T: Serialize + ?Sized>(
     what: &'static str,
     value: &T,
+    levels: u16,
 ) -> Result<Vec<u8>, Error> {
-    let bytes = if const { E::CODEC.has_names() } { message_pack::encode(what, value) } else { bincode(what, value) };
-    check_size(limit, what, bytes?)
+    if const { E::CODEC.has_names() } {
+        message_pack::encode(what, value, levels)
+    } else {
+        bincode(what, value, levels)
+    }
 }
 
 /// Decodes a value of an entity type, like [`Codec::decode`].
@@ -212,6 +252,21 @@ mod tests {
             let mut bytes = codec.encode("event", &Reading { celsius: 21, at: 7 }).expect("encodes");
             bytes.push(0);
             assert!(codec.decode::<Reading>("event", &bytes).is_err(), "{codec:?}");
+        }
+    }
+
+    #[test]
+    fn deepest_value_that_is_encoded_is_decoded_on_a_small_stack() {
+        #[derive(Serialize, Deserialize)]
+        enum Chain {
+            End,
+            Link(Box<Chain>),
+        }
+        let chain = |links| (0..links).fold(Chain::End, |rest, _| Chain::Link(Box::new(rest)));
+        for codec in [Codec::MessagePack, Codec::Bincode] {
+            let bytes = codec.encode("event", &chain(LEVELS_MAX)).expect("encodes");
+            assert!(codec.decode::<Chain>("event", &bytes).is_ok());
+            assert!(codec.encode("event", &chain(LEVELS_MAX + 1)).is_err_and(|error| error.is_too_deep()));
         }
     }
 

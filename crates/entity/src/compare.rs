@@ -2,8 +2,12 @@
 //!
 //! Equal bytes mean equal values. The reverse is false, because each hash map has an order of its own.
 
+mod fingerprint;
+mod leaves;
 mod text;
 
+pub use fingerprint::fingerprint;
+pub use leaves::contains;
 pub use text::text;
 
 use crate::{Entity, codec};

@@ -82,7 +82,7 @@ pub trait Entity: Sized + Send + Sync + 'static {
 
     /// The part of an id that selects the shard: by default all of it. Entities with the same placement share a shard,
     /// whatever their types, and the effects that they send each other take fewer steps. Never change it: existing
-    /// entities would not be found any more.
+    /// entities would not be found any more, and a node that notices this refuses to start. It must take every id.
     fn placement(id: &str) -> &str {
         id
     }

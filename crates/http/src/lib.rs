@@ -21,6 +21,7 @@
 //! This crate keeps no state except counters and limits: any node answers any request.
 
 #![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 mod admin;
 mod api;

@@ -65,6 +65,7 @@ impl Destination {
         let connected = tokio::time::timeout(LOGIN_TIMEOUT, connecting).await;
         let (client, connection) = connected.map_err(|_| Setback::Down("PostgreSQL does not answer".into()))??;
         // The task ends with the client. After an error, the client's requests fail.
+        #[expect(clippy::disallowed_methods, reason = "the mirror connects again when its requests fail")]
         tokio::spawn(connection);
         Ok(client)
     }

@@ -11,7 +11,7 @@ use crate::{
 use std::sync::Arc;
 use tokio::{
     sync::{Semaphore, mpsc},
-    task::JoinSet,
+    task::{JoinError, JoinSet},
 };
 
 /// Maximum number of pages in one transaction.
@@ -38,7 +38,10 @@ pub(crate) async fn follow(
     }
     drop(to);
     loop {
-        let deliveries = receive(&mut inbox, progress).await?;
+        let deliveries = tokio::select! {
+            deliveries = receive(&mut inbox, progress) => deliveries?,
+            error = first_panic(&mut readers) => return Err(Setback::Down(format!("a reader of the feed has ended: {error}"))),
+        };
         let was_behind = !progress.has_caught_up();
         database.write(&deliveries).await?;
         progress.written(&deliveries);
@@ -53,6 +56,16 @@ pub(crate) async fn follow(
             }
         }
     }
+}
+
+/// Waits until a reader panics. The others would go on without its part.
+async fn first_panic(readers: &mut JoinSet<()>) -> JoinError {
+    while let Some(ended) = readers.join_next().await {
+        if let Err(error) = ended {
+            return error;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Waits for a page, and also takes those that are ready behind it.

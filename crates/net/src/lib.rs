@@ -3,11 +3,14 @@
 //! Both have an in-memory version for tests and simulations. [`impairment`] disturbs them on purpose.
 
 #![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 pub mod files;
 pub mod impairment;
 mod invalid;
 pub mod membership;
+#[doc(hidden)]
+pub mod supervision;
 pub mod transport;
 pub mod yielding;
 

@@ -13,6 +13,9 @@ use std::{
 };
 use tokio::sync::watch;
 
+/// A longer wait is cut to this one, so that no sum of times overflows.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
 /// A machine's system clock and monotonic clock. Tests and faults can move them.
 #[derive(Debug, Clone)]
 pub struct Clock {
@@ -169,6 +172,11 @@ async fn changed(moved: &mut Option<watch::Receiver<Moved>>) {
 
 pub(crate) fn difference_ms(a_ms: u64, b_ms: u64) -> i64 {
     i64::try_from(i128::from(a_ms) - i128::from(b_ms)).unwrap_or(i64::MAX)
+}
+
+/// The end of a wait that begins now. A caller can pass any duration.
+pub(crate) fn deadline_after(timeout: Duration) -> tokio::time::Instant {
+    tokio::time::Instant::now() + timeout.min(WAIT_MAX)
 }
 
 pub(crate) fn millis(duration: Duration) -> u64 {

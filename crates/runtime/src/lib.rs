@@ -19,6 +19,7 @@
 //! Imports go up this list, never down.
 
 #![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 mod catalog;
 mod clock;
@@ -37,3 +38,5 @@ mod routing;
 
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;
+#[doc(hidden)]
+pub use quorate_net::supervision;

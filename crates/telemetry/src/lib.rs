@@ -10,6 +10,7 @@
 //! listens on a port and makes no decisions.
 
 #![warn(missing_docs)]
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 #[cfg(feature = "prometheus")]
 mod exporter;

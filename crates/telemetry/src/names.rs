@@ -17,6 +17,8 @@ pub const COMMAND_SECONDS: &str = "quorate_command_seconds";
 pub const COMMANDS_HELD_BACK: &str = "quorate_commands_held_back_total";
 /// Counter {kind, type}: `decide`, `job`, `rebuild`, and the type of the entity.
 pub const SLOW_CALLS: &str = "quorate_slow_calls_total";
+/// Counter {kind, name}: the function or the kind of task, and the entity type, handler, service or task.
+pub const PANICS: &str = "quorate_panics_total";
 /// Counter.
 pub const PROPOSALS: &str = "quorate_proposals_total";
 /// Histogram.
@@ -147,6 +149,7 @@ pub(super) fn describe() {
     describe_histogram!(COMMAND_SECONDS, Unit::Seconds, "Time from command to reply, replication included");
     describe_counter!(COMMANDS_HELD_BACK, "Commands delayed because their cause has led to too many effects");
     describe_counter!(SLOW_CALLS, "Calls of an app's code that ran for more than 250 ms, by kind and entity type");
+    describe_counter!(PANICS, "Panics of an app's code and of background tasks, by kind and name");
     describe_counter!(PROPOSALS, "Raft entries proposed by this node");
     describe_histogram!(
         COMMIT_SECONDS,

@@ -1,5 +1,7 @@
 //! The gateway over HTTP, with failures.
 
+#![expect(clippy::disallowed_methods, reason = "a test fails if its gateway stops answering")]
+
 use crate::{Ledger, Request};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};

@@ -151,6 +151,12 @@ impl<E: Entity> Stored<E> {
         Self { state, reloaded, state_bytes: 0, base, history: Vec::new(), version: 0, at_ms: 0 }
     }
 
+    /// The state that the history alone leads to. A given state is not part of it.
+    pub fn folded(&self) -> Result<E::State, codec::Error> {
+        fold::<E>(E::State::default(), &self.history)
+            .map_err(|detail| codec::Error::Malformed { what: "event", detail })
+    }
+
     /// Decides on both states, and compares the decisions.
     fn decide(&self, input: &Input<'_>, context: &Context<'_>) -> Result<Decision<E>, Problem> {
         let key = input.key;
@@ -229,6 +235,9 @@ impl<E: Entity> Stored<E> {
         let (reloaded, bytes) = match saved {
             Ok(bytes) => (codec::decode_as::<E, _>("state", &bytes).map_err(defect)?, bytes.len()),
             Err(codec::Error::TooLarge { bytes, .. }) => (next, bytes),
+            Err(error) if error.is_too_deep() => {
+                return Err(Problem::Refused(Unavailable::Invalid { detail: codec::too_deep(key) }));
+            }
             Err(error) => return Err(defect(error)),
         };
         if bytes > codec::STATE_BYTES_MAX.max(self.state_bytes) {

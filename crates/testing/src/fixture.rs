@@ -65,11 +65,11 @@ fn written<E: Entity>(event: &E::Event) -> Result<Vec<u8>, String> {
     encode_event::<E>(event).map(|event| event.bytes).map_err(|error| format!("cannot be encoded: {error}"))
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn unhex(digits: &str) -> Option<Vec<u8>> {
+pub fn unhex(digits: &str) -> Option<Vec<u8>> {
     let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
     (0..digits.len()).step_by(2).map(byte).collect()
 }

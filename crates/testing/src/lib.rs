@@ -1,7 +1,8 @@
 //! Tests of entities without a cluster.
 //!
 //! A [`World`] runs entities with their tells, timers and tasks in one thread and in virtual time. A seed chooses the
-//! order, and [`explore`] repeats a test with many seeds. [`assert_events_readable`] keeps stored events readable.
+//! order, and [`explore`] repeats a test with many seeds. [`assert_events_readable`] and
+//! [`assert_stored_readable`] keep stored entities readable.
 //!
 //! ```text
 //! World::ask ─▶ decide, twice ─▶ events ─▶ state, and a copy that is read from storage
@@ -20,6 +21,7 @@ mod explore;
 mod fixture;
 mod message;
 mod steps;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod world;
@@ -27,4 +29,5 @@ mod world;
 pub use explore::explore;
 pub use fixture::assert_events_readable;
 pub use message::{DeadLetter, Message};
+pub use stored::assert_stored_readable;
 pub use world::{TaskFaults, World};

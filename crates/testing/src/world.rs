@@ -188,6 +188,14 @@ impl World {
         history.map(|event| self.require(decode_event::<E>(event))).collect()
     }
 
+    /// All entities of a type that have events, as a node would store them. Save the text with a release, and give it to
+    /// [`assert_stored_readable`](crate::assert_stored_readable) in later ones.
+    pub fn fixture<E: Entity>(&self) -> String {
+        let with_events = self.of_type::<E>().all.iter().filter(|(_, stored)| !stored.history.is_empty());
+        let lines = with_events.map(|(id, stored)| crate::stored::lines::<E>(id, &stored.history, &stored.folded()?));
+        lines.map(|lines| self.require(lines)).collect()
+    }
+
     /// The version of an entity: 0 if it has no events.
     pub fn version<E: Entity>(&self, id: &str) -> u64 {
         self.stored::<E>(id).map_or(0, |stored| stored.version)

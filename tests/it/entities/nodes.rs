@@ -43,6 +43,10 @@ impl Nodes {
     }
 
     pub async fn start_node(&mut self, node: usize, app: impl FnOnce(Builder) -> Builder) {
+        self.try_start_node(node, app).await.expect("it starts");
+    }
+
+    pub async fn try_start_node(&mut self, node: usize, app: impl FnOnce(Builder) -> Builder) -> Result<(), String> {
         let address = |node: usize| format!("node-{}", node + 1);
         let mut config = Config::for_node(address(node), "");
         (config.node.listen, config.node.http) = (address(node), String::new());
@@ -52,7 +56,9 @@ impl Nodes {
         (config.replication.election_min, config.replication.election_max) = (ELECTION_MAX * 3 / 4, ELECTION_MAX);
         let environment =
             Environment { storage: self.disks[node].clone(), network: self.network.clone(), gossip: None };
-        self.running[node] = Some(app(Cluster::simulated(config, environment)).start().await.expect("it starts"));
+        let started = app(Cluster::simulated(config, environment)).start().await;
+        self.running[node] = Some(started.map_err(|error| error.to_string())?);
+        Ok(())
     }
 
     pub async fn stop_node(&mut self, node: usize) {

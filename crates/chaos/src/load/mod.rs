@@ -120,7 +120,7 @@ impl Load {
     /// limited time. The outcome of an operation that is still open then is unknown.
     pub async fn stop(mut self) -> History {
         self.clients.recorder.stop.cancel();
-        let finished = async { while self.running.join_next().await.is_some() {} };
+        let finished = join_all(&mut self.running);
         if tokio::time::timeout(LAST_ANSWERS_MAX, finished).await.is_err() {
             self.running.shutdown().await;
         }
@@ -156,5 +156,14 @@ async fn prepare_and_run(options: Options, shared: Arc<Clients>) {
         let reader = client(clients + 1 + options.urls.len(), *workload);
         running.spawn(stock_reader::run(reader, stocked.iter().flat_map(|one| skus(*one)).copied().collect()));
     }
-    while running.join_next().await.is_some() {}
+    join_all(&mut running).await;
+}
+
+/// Waits for all tasks. The panic of one is passed on, because a load that has ended early proves nothing.
+async fn join_all(tasks: &mut JoinSet<()>) {
+    while let Some(ended) = tasks.join_next().await {
+        if let Some(panic) = ended.err().and_then(|error| error.try_into_panic().ok()) {
+            std::panic::resume_unwind(panic);
+        }
+    }
 }

@@ -17,7 +17,7 @@ pub(super) async fn run(clients: Arc<Clients>) {
     for url in &clients.urls {
         nodes.spawn(watch(url.clone(), clients.clone()));
     }
-    while nodes.join_next().await.is_some() {}
+    super::join_all(&mut nodes).await;
 }
 
 async fn watch(url: String, clients: Arc<Clients>) {

@@ -311,6 +311,7 @@ impl Client {
         let (sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.unreachable(&error))?;
         // The task ends with the sender. Its errors reach the caller that waits for the response.
+        #[expect(clippy::disallowed_methods, reason = "the end of the task fails the request")]
         tokio::spawn(connection);
         Ok(sender)
     }

@@ -135,6 +135,7 @@ impl Client {
         let (sender, connection) =
             http1::handshake(TokioIo::new(Hearing(stream))).await.map_err(|error| self.unreachable(&error))?;
         // Errors of the connection reach the caller that waits for the response.
+        #[expect(clippy::disallowed_methods, reason = "the end of the task fails the request")]
         let connection = tokio::spawn(async move { drop(connection.await) });
         Ok((sender, AbortOnDropHandle::new(connection)))
     }

@@ -86,6 +86,7 @@ impl Trust {
             return Ok(config.clone());
         }
         let inner = self.0.clone();
+        #[expect(clippy::disallowed_methods, reason = "the caller joins it, and the next caller starts it again")]
         let loading = tokio::spawn(async move {
             let load = || async {
                 let more = inner.more.clone();

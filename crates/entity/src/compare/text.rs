@@ -10,21 +10,50 @@ use serde::{
         SerializeTupleVariant,
     },
 };
-use std::any::type_name;
+use std::{any::type_name, cell::Cell};
 
 /// The value, in a form like that of `Debug`.
 pub fn text<T: Serialize + ?Sized>(value: &T) -> String {
-    value.serialize(Text).unwrap_or_else(|error| format!("<{error}>"))
+    text_and_order(value).0
 }
 
-struct Text;
+/// Like [`text`], and tells which parts of the value serde shows in an arbitrary order.
+pub fn text_and_order<T: Serialize + ?Sized>(value: &T) -> (String, Unordered) {
+    let unordered = Cell::default();
+    let text = value.serialize(Text(&unordered)).unwrap_or_else(|error| format!("<{error}>"));
+    (text, unordered.get())
+}
+
+/// The kinds of collections in a value that have several entries in an arbitrary order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Unordered {
+    /// Hash sets and heaps.
+    pub sets: bool,
+    /// Maps other than `BTreeMap`.
+    pub maps: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Text<'a>(&'a Cell<Unordered>);
+
+/// The order in which a collection shows its entries.
+#[derive(PartialEq)]
+enum Order {
+    Fixed,
+    /// Sorted by keys, which is not the order of their texts.
+    Keys,
+    AnySet,
+    AnyMap,
+}
 
 /// The parts of a list, map, tuple or struct.
-struct Parts {
+struct Parts<'a> {
+    text: Text<'a>,
     open: String,
     parts: Vec<String>,
     close: &'static str,
-    is_sorted: bool,
+    order: Order,
 }
 
 macro_rules! with_debug {
@@ -35,16 +64,16 @@ macro_rules! with_debug {
     };
 }
 
-impl Serializer for Text {
+impl<'a> Serializer for Text<'a> {
     type Ok = String;
     type Error = Error;
-    type SerializeSeq = Parts;
-    type SerializeTuple = Parts;
-    type SerializeTupleStruct = Parts;
-    type SerializeTupleVariant = Parts;
-    type SerializeMap = Parts;
-    type SerializeStruct = Parts;
-    type SerializeStructVariant = Parts;
+    type SerializeSeq = Parts<'a>;
+    type SerializeTuple = Parts<'a>;
+    type SerializeTupleStruct = Parts<'a>;
+    type SerializeTupleVariant = Parts<'a>;
+    type SerializeMap = Parts<'a>;
+    type SerializeStruct = Parts<'a>;
+    type SerializeStructVariant = Parts<'a>;
 
     with_debug!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
     with_debug!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
@@ -72,7 +101,7 @@ impl Serializer for Text {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<String, Error> {
-        Ok(format!("{name}({})", value.serialize(Text)?))
+        Ok(format!("{name}({})", value.serialize(self)?))
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -85,8 +114,8 @@ impl Serializer for Text {
         self.serialize_newtype_struct(variant, value)
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts, Error> {
-        Ok(Parts::between("[".into(), "]"))
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a>, Error> {
+        Ok(Parts::between(self, "[".into(), "]"))
     }
 
     /// Serde has no sets. Only the type of the collection shows that its order is arbitrary.
@@ -95,53 +124,79 @@ impl Serializer for Text {
         I: IntoIterator,
         I::Item: Serialize,
     {
-        let collection = type_name::<I>().split('<').next().unwrap_or_default();
-        let is_sorted = collection.ends_with("HashSet") || collection.ends_with("BinaryHeap");
-        let mut parts = Parts { is_sorted, ..self.serialize_seq(None)? };
+        let order = if is::<I>("HashSet") || is::<I>("BinaryHeap") { Order::AnySet } else { Order::Fixed };
+        let mut parts = Parts { order, ..self.serialize_seq(None)? };
         items.into_iter().try_for_each(|item| parts.add("", &item))?;
         Ok(parts.join())
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<Parts, Error> {
-        Ok(Parts::between("(".into(), ")"))
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(Parts::between(self, "(".into(), ")"))
     }
 
-    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts, Error> {
-        Ok(Parts::between(format!("{name}("), ")"))
+    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(Parts::between(self, format!("{name}("), ")"))
     }
 
-    fn serialize_tuple_variant(self, _: &'static str, _: u32, variant: &'static str, _: usize) -> Result<Parts, Error> {
+    fn serialize_tuple_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Result<Parts<'a>, Error> {
         self.serialize_tuple_struct(variant, 0)
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Parts, Error> {
-        Ok(Parts { is_sorted: true, ..Parts::between("{".into(), "}") })
+    fn serialize_map(self, _: Option<usize>) -> Result<Parts<'a>, Error> {
+        Ok(Parts { order: Order::AnyMap, ..Parts::between(self, "{".into(), "}") })
     }
 
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts, Error> {
-        Ok(Parts::between(format!("{name} {{ "), " }"))
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, all: I) -> Result<String, Error> {
+        let order = if is::<I>("BTreeMap") { Order::Keys } else { Order::AnyMap };
+        let mut parts = Parts { order, ..self.serialize_map(None)? };
+        all.into_iter().try_for_each(|(key, value)| parts.serialize_entry(&key, &value))?;
+        Ok(parts.join())
     }
 
-    fn serialize_struct_variant(self, _: &'static str, _: u32, name: &'static str, _: usize) -> Result<Parts, Error> {
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(Parts::between(self, format!("{name} {{ "), " }"))
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts<'a>, Error> {
         self.serialize_struct(name, 0)
     }
 }
 
-impl Parts {
-    fn between(open: String, close: &'static str) -> Self {
-        Self { open, parts: Vec::new(), close, is_sorted: false }
+/// True if the name of a type ends with `name`, without its parameters.
+fn is<T>(name: &str) -> bool {
+    type_name::<T>().split('<').next().is_some_and(|path| path.ends_with(name))
+}
+
+impl<'a> Parts<'a> {
+    fn between(text: Text<'a>, open: String, close: &'static str) -> Self {
+        Self { text, open, parts: Vec::new(), close, order: Order::Fixed }
     }
 
     /// Adds a value, after the name of its field if it has one.
     fn add<T: Serialize + ?Sized>(&mut self, field: &str, value: &T) -> Result<(), Error> {
-        let value = value.serialize(Text)?;
+        let value = value.serialize(self.text)?;
         self.parts.push(if field.is_empty() { value } else { format!("{field}: {value}") });
         Ok(())
     }
 
     fn join(mut self) -> String {
-        if self.is_sorted {
+        if self.order != Order::Fixed && self.parts.len() > 1 {
             self.parts.sort();
+            let Unordered { sets, maps } = self.text.0.get();
+            let (sets, maps) = (sets || self.order == Order::AnySet, maps || self.order == Order::AnyMap);
+            self.text.0.set(Unordered { sets, maps });
         }
         self.open + &self.parts.join(", ") + self.close
     }
@@ -149,7 +204,7 @@ impl Parts {
 
 macro_rules! parts_of {
     ($($kind:ident::$method:ident($($field:ident)?)),*) => {
-        $(impl $kind for Parts {
+        $(impl $kind for Parts<'_> {
             type Ok = String;
             type Error = Error;
 
@@ -168,7 +223,7 @@ parts_of!(SerializeSeq::serialize_element(), SerializeTuple::serialize_element()
 parts_of!(SerializeTupleStruct::serialize_field(), SerializeTupleVariant::serialize_field());
 parts_of!(SerializeStruct::serialize_field(field), SerializeStructVariant::serialize_field(field));
 
-impl SerializeMap for Parts {
+impl SerializeMap for Parts<'_> {
     type Ok = String;
     type Error = Error;
 

@@ -195,7 +195,7 @@ fn full() -> Problem {
 
 /// Reads and discards the rest of a body for a short time, so that the client gets the response.
 pub fn discard(mut body: impl HttpBody<Data: Send, Error: Send> + Send + Unpin + 'static) {
-    tokio::spawn(async move {
+    quorate_net::supervision::spawn(async move {
         let rest = async { while let Some(Ok(_)) = body.frame().await {} };
         // A client that still sends after this time has had time to read the response.
         _ = tokio::time::timeout(DISCARD_MAX, rest).await;

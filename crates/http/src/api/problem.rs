@@ -310,7 +310,7 @@ impl Problem {
         match unavailable {
             why if why.is_owner_too_old() => Self::new(
                 Code::Upgrading,
-                "the node that owns the resource runs a build that is too old; nothing happened",
+                "a node that the request needs runs a build that is too old; nothing happened",
             )
             .retry_after(5),
             U::NoQuorum { shard } => Self::new(

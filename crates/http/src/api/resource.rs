@@ -105,7 +105,7 @@ pub async fn write<E: Shown>(
     let wait = prefer_wait(&headers, api.options.prefer_wait_max);
     let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
         Some((followers, wait)) => {
-            let settling = entity.ask_and_settle(command, options, followers, wait).await;
+            let settling = entity.ask_and_settle_at_owner(command, options, followers, wait).await;
             settling.map(|settling| (settling.answer, settling.events, settling.waited))
         }
         None => entity.ask_if(command, options, &condition).await.map(|answer| (answer, None, Duration::ZERO)),

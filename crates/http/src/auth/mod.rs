@@ -33,6 +33,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use quorate_net::files::Reloaded;
+use quorate_net::supervision::spawn_restarting;
 use quorate_telemetry::names;
 use serde_json::json;
 use std::{path::PathBuf, sync::Arc};
@@ -61,7 +62,8 @@ impl Guard {
         });
         // Outside of a runtime there is nobody to check the files, and no request either.
         let runtime = Handle::try_current().ok().filter(|_| has_files);
-        let watch = runtime.map(|runtime| runtime.spawn(tokens.clone().watch(|_| {})));
+        let watched = tokens.clone();
+        let watch = runtime.map(|runtime| spawn_restarting(&runtime, move || watched.clone().watch(|_| {})));
         Some(Self { tokens, _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))) })
     }
 

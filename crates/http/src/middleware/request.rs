@@ -22,7 +22,7 @@ use axum::{
 };
 use futures::FutureExt;
 use quorate_runtime::cluster::Phase;
-use quorate_telemetry::{Traceparent, names, panic_message};
+use quorate_telemetry::{Traceparent, names};
 use std::{panic::AssertUnwindSafe, time::Instant};
 use tokio::sync::watch;
 use tracing::{Span, field};
@@ -42,7 +42,7 @@ pub async fn wrap(State(phase): State<watch::Receiver<Phase>>, mut request: Requ
         Traceparent::run(Some(context), span.clone(), AssertUnwindSafe(next.run(request)).catch_unwind()).await;
     let _in_request = span.enter();
     let mut response = outcome.unwrap_or_else(|panic| {
-        tracing::error!(panic = panic_message(&*panic), "a request handler panicked");
+        quorate_net::supervision::report("route", route.as_ref().map_or("", MatchedPath::as_str), &*panic);
         Problem::new(Code::Internal, "the request handler failed").into_response()
     });
     render_problem(&mut response, &trace, has_key);

@@ -12,10 +12,12 @@ use super::{connection::Rules, connection_limit::ConnectionLimit, refuse::REFUSA
 use crate::{api::Draining, options::Options};
 use axum::{Router, body::Body, extract::ConnectInfo};
 use hyper_util::service::TowerToHyperService;
+use quorate_net::supervision;
 use quorate_telemetry::Limited;
 use std::{future::Future, io, pin::pin, sync::Arc, time::Duration};
 use tokio::{
     net::{TcpListener, TcpStream},
+    runtime::Handle,
     sync::Semaphore,
     task::{self, JoinError, JoinSet},
 };
@@ -59,13 +61,14 @@ pub async fn serve(
     let tls = Tls::open(&options.tls).map_err(io::Error::other)?;
     let protocol = if tls.is_some() { "HTTPS" } else { "HTTP" };
     tracing::info!(address = %listener.local_addr()?, connections_max = options.connections_max, "serving {protocol}");
-    let _watch = tls.clone().map(|tls| AbortOnDropHandle::new(tokio::spawn(tls.watch())));
+    let watch = |tls: Tls| supervision::spawn_restarting(&Handle::current(), move || tls.clone().watch());
+    let _watch = tls.clone().map(watch).map(AbortOnDropHandle::new);
     let mut server = Server::new(router, options, tls);
     let mut shutdown = pin!(shutdown);
     loop {
         tokio::select! {
             () = &mut shutdown => break,
-            Some(ended) = server.connections.join_next_with_id() => server.limit.free(task_of(&ended)),
+            Some(ended) = server.connections.join_next_with_id() => server.limit.free(task_of(ended)),
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => server.take(stream),
                 Err(error) if is_of_one_connection(&error) => {}
@@ -121,7 +124,7 @@ impl Server {
         let mut stream = TimeoutStream::new(stream);
         stream.set_write_timeout(Some(self.send_timeout));
         while let Some(ended) = self.connections.try_join_next_with_id() {
-            self.limit.free(task_of(&ended));
+            self.limit.free(task_of(ended));
         }
         if let Some(slot) = self.limit.find(self.stopping.child_token()) {
             let draining = Draining(self.stopping.clone());
@@ -147,10 +150,17 @@ impl Server {
     }
 }
 
-fn task_of(ended: &Result<(task::Id, ()), JoinError>) -> task::Id {
+/// The task of a connection that has ended. Reports its panic.
+fn task_of(ended: Result<(task::Id, ()), JoinError>) -> task::Id {
     match ended {
-        Ok((task, ())) => *task,
-        Err(error) => error.id(),
+        Ok((task, ())) => task,
+        Err(error) => {
+            let task = error.id();
+            if let Ok(panic) = error.try_into_panic() {
+                supervision::report(supervision::TASK, "HTTP connection", &*panic);
+            }
+            task
+        }
     }
 }
 

@@ -88,13 +88,14 @@ fn run(
     seeds: Vec<String>,
     impairments: Impairments,
 ) -> Result<Membership, Error> {
-    let runtime = runtime()?;
+    runtime()?;
     let seal = Seal::new(secret, cluster)?;
     let engine = Engine::new(options, me, seeds, unix_ms(), rand::random())?;
     let shared = Arc::new(Shared::default());
     let (sender, view) = watch::channel(View::new());
     let driver = Driver::new(engine, seal, datagrams, shared.clone(), sender, impairments);
-    runtime.spawn(driver.run());
+    // The view closes when the driver ends, also after a panic.
+    crate::supervision::spawn(driver.run());
     Ok(Membership { shared, view })
 }
 

@@ -12,11 +12,11 @@ use super::{
     slot::Slot,
     wire::{Line, LinkId, Process},
 };
+use crate::supervision;
 use bytes::Bytes;
-use futures::FutureExt;
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
-use std::{collections::HashMap, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, oneshot},
     time::{Instant, timeout_at},
@@ -244,8 +244,9 @@ impl Link {
     pub fn handle(self: &Arc<Self>, incoming: Incoming, from: NodeId, body: Bytes) {
         let handler = self.handler.clone();
         self.serve(incoming, async move {
-            let handled = AssertUnwindSafe(async { handler.handle(from, incoming.class, body).await });
-            Some(outcome_of(handled.catch_unwind().await.unwrap_or_else(|_| Err("the handler panicked".into()))))
+            let handled = async { handler.handle(from, incoming.class, body).await };
+            let handled = supervision::watch(supervision::TASK, "request of a peer", handled).await;
+            Some(outcome_of(handled.unwrap_or_else(|_| Err("the handler panicked".into()))))
         });
     }
 
@@ -260,7 +261,7 @@ impl Link {
             return;
         };
         let (link, deadline) = (self.clone(), Instant::now() + timeout);
-        tokio::spawn(async move {
+        supervision::spawn(async move {
             // The handler counts as running until its reply is queued. So a peer that does not read replies uses up its
             // own handlers, not this node's memory.
             if let Some(outcome) = work.await {

@@ -21,7 +21,10 @@ use super::{
     slot::Slot,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
-use crate::impairment::{Direction, Impairments};
+use crate::{
+    impairment::{Direction, Impairments},
+    supervision::spawn_restarting,
+};
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
@@ -105,7 +108,15 @@ impl Links {
     pub fn attach(self: &Arc<Self>, wire: Arc<dyn Wire>) {
         let attached = self.wire.set(wire).is_ok();
         assert!(attached, "links have one wire");
-        self.runtime.spawn(beat(Arc::downgrade(self), self.options.heartbeat_interval));
+        let (links, interval) = (Arc::downgrade(self), self.options.heartbeat_interval);
+        spawn_restarting(&self.runtime, move || beat(links.clone(), interval));
+    }
+
+    /// Reports that a part of the wire has ended, unless the links are being closed.
+    pub fn wire_failed(&self, why: &str) {
+        if !self.is_closing() {
+            self.handler.links_failed(why);
+        }
     }
 
     /// Checks that a caller is the peer that it claims to be, and that it wants this node.
@@ -177,7 +188,8 @@ impl Links {
             former.hang_up();
         }
         tracing::info!(node = %peer, boot_id = format_args!("{boot_id:016x}"), version, "link is up");
-        self.runtime.spawn(link.clone().send_loop());
+        let sending = link.clone();
+        spawn_restarting(&self.runtime, move || sending.clone().send_loop());
         let wanted = self.slot(peer).is_some_and(|slot| Arc::ptr_eq(&slot, &link.slot));
         if !wanted {
             self.link_down(id, "the peer was removed");
@@ -390,12 +402,14 @@ impl Links {
         self.view.send_modify(|view| {
             view.insert(node, LinkState::default());
         });
+        let (links, of_peer) = (Arc::downgrade(self), Arc::downgrade(&slot));
         if me < node {
-            let task = dialer::run(Arc::downgrade(self), me, Arc::downgrade(&slot));
-            slot.tasks.lock().push(self.runtime.spawn(task).abort_handle());
+            let (links, of_peer) = (links.clone(), of_peer.clone());
+            let dial = move || dialer::run(links.clone(), me, of_peer.clone());
+            slot.tasks.lock().push(spawn_restarting(&self.runtime, dial).abort_handle());
         }
-        let task = route::run(Arc::downgrade(self), me, Arc::downgrade(&slot));
-        slot.tasks.lock().push(self.runtime.spawn(task).abort_handle());
+        let route = move || route::run(links.clone(), me, of_peer.clone());
+        slot.tasks.lock().push(spawn_restarting(&self.runtime, route).abort_handle());
         peers.slots.insert(node, slot);
     }
 

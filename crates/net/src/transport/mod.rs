@@ -143,6 +143,11 @@ pub trait Handler: Send + Sync + 'static {
     /// Answers an introduction: a single request by address, from a node that may not belong to this cluster (yet).
     /// Request and reply have at most 64 KiB. If the request claims a name, check it with [`Counterpart::check`].
     fn introduce(&self, caller: Counterpart, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
+
+    /// Reports that the links have stopped permanently, although nobody has closed them.
+    fn links_failed(&self, why: &str) {
+        tracing::error!(why, "the links have failed");
+    }
 }
 
 /// The links of one node, shared through an `Arc`.

@@ -3,7 +3,7 @@
 use super::{
     extension::{Extend, Extended, Extension},
     feed,
-    handle::Cluster,
+    handle::{Cluster, Nodes},
 };
 use crate::{
     catalog::Catalog,
@@ -14,6 +14,7 @@ use crate::{
         Registry, TaskContext, TaskError, TaskQueue,
         registry::{publisher::Publisher, typed_handler},
     },
+    request::Unavailable,
 };
 use quorate_entity::{Entity, NodeId, Published};
 use quorate_net::{
@@ -38,6 +39,11 @@ const SHARDS_IN_MEMORY: u16 = 4;
 const ENTRIES_IN_MEMORY: u64 = 128;
 /// Maximum time that [`Builder::start`] waits for an in-process cluster to be ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of nodes in an in-memory cluster. Each has a link to every other one.
+const NODES_IN_MEMORY_MAX: usize = 1024;
+const ABORT_WARNING: &str = "this program was built with `panic = \"abort\"`: a panic in one entity, job or service \
+    ends the whole process. A stored timer, tell or event that causes one then ends every node in turn, also after a \
+    restart. Build it with `panic = \"unwind\"`";
 
 /// Collects entity types and task handlers before a node starts.
 #[must_use = "a builder does nothing until it is started"]
@@ -209,6 +215,13 @@ impl Builder {
         self
     }
 
+    /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
+    /// entities are no longer needed.
+    pub fn accept_misread(mut self, entity_type: &str) -> Self {
+        self.registry.misread_accepted.insert(entity_type.to_owned());
+        self
+    }
+
     /// Sets the clock of the owners, for tests of long time spans: see [`Clock::movable`].
     pub fn clock(mut self, clock: Clock) -> Self {
         self.clock = clock;
@@ -240,15 +253,19 @@ impl Builder {
     pub async fn start(mut self) -> Result<Cluster, StartError> {
         let attachment: Option<Arc<dyn Any + Send + Sync>> = self.attachment.take().map(Arc::from);
         let is_in_process = matches!(self.kind, Kind::SingleNode(_) | Kind::InMemory { .. });
-        let mut nodes = Vec::new();
+        if cfg!(panic = "abort") {
+            tracing::warn!("{ABORT_WARNING}");
+        }
+        // If this future is dropped, the nodes that have started stop again.
+        let mut nodes = Nodes { all: Vec::new(), are_owned: true };
         for (config, engines, extended) in self.prepare()? {
             let app = (extended.registry.clone(), extended.owner_services.clone());
             let node = Node::start(config, app, engines).await.map_err(StartError::Failed)?;
             node.attachment.get_or_init(|| attachment.clone());
             extended.begin(&node);
-            nodes.push(node);
+            nodes.all.push(node);
         }
-        if is_in_process { ready(Cluster::of(nodes)).await } else { Ok(Cluster::of(nodes)) }
+        if is_in_process { ready(Cluster::with(nodes)).await } else { Ok(Cluster::with(nodes)) }
     }
 
     /// Opens the parts of each node. The caller's closures need not be `Sync`, so they all run before the first wait.
@@ -263,7 +280,8 @@ impl Builder {
         };
         let changed = |mut config: Config| {
             changes.iter().for_each(|change| change(&mut config));
-            if let Some(problem) = config.memory_problem(config.cluster.shards) {
+            config.cut_to_limits();
+            if let Some(problem) = config.zero_problem().or_else(|| config.memory_problem(config.cluster.shards)) {
                 return Err(StartError::Config(problem.to_string()));
             }
             config.fit_storage_to_memory();
@@ -296,6 +314,9 @@ impl Builder {
                 let gossip = gossip.map(|network| in_memory_gossip(network, &config, boot_id)).transpose()?;
                 Ok(vec![extend(config, Engines { storage, empty: None, links, gossip, clock, faults: None, boot_id })?])
             }
+            Kind::InMemory { nodes, .. } if nodes > NODES_IN_MEMORY_MAX => Err(StartError::Config(format!(
+                "a cluster in memory has at most {NODES_IN_MEMORY_MAX} nodes, not {nodes}"
+            ))),
             Kind::InMemory { nodes, network } => {
                 let prepare = |config: Config| {
                     let FaultPoints { disk, network: impairments, clock, switch: faults } = faults();
@@ -313,8 +334,13 @@ impl Builder {
 async fn ready(cluster: Cluster) -> Result<Cluster, StartError> {
     let nodes = cluster.members_in_process();
     for node in 0..nodes {
-        let waited = cluster.on_node(node).ready(READY_TIMEOUT).await;
-        waited.map_err(|_| StartError::Failed(format!("not ready within {READY_TIMEOUT:?}")))?;
+        let why = match cluster.on_node(node).ready(READY_TIMEOUT).await {
+            Ok(()) => continue,
+            Err(Unavailable::Invalid { detail }) => detail,
+            Err(_) => format!("not ready within {READY_TIMEOUT:?}"),
+        };
+        cluster.shutdown().await;
+        return Err(StartError::Failed(why));
     }
     Ok(cluster)
 }

@@ -1,13 +1,18 @@
 //! [`EntityRef`]: the address of one entity.
 
+mod history;
 mod once;
 mod settle;
 
+pub(super) use history::History;
 pub use settle::Settling;
 
-use super::types::{Answer, AskError, AskOptions, Recorded, Snapshot};
+use super::{
+    handle::Cluster,
+    types::{Answer, AskError, AskOptions, Recorded, Snapshot},
+};
 use crate::{
-    node::Node,
+    clock::deadline_after,
     request::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX,
         Idempotency, Query, QueryReply, QueryRequest, StoredEvent, StoredState, Unavailable,
@@ -16,25 +21,27 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use quorate_entity::{Condition, Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
+use quorate_net::supervision::guard;
 use quorate_telemetry::Traceparent;
-use std::{marker::PhantomData, sync::Arc, time::Duration};
+use serde::de::DeserializeOwned;
+use std::{marker::PhantomData, time::Duration};
 
-/// The address of one entity. Cheap to create and to clone; it holds no resources.
+/// The address of one entity. Cheap to create and to clone. Like the [`Cluster`] that it comes from, it keeps the node running.
 pub struct EntityRef<E> {
-    node: Arc<Node>,
+    cluster: Cluster,
     id: String,
     _entity: PhantomData<fn() -> E>,
 }
 
 impl<E> Clone for EntityRef<E> {
     fn clone(&self) -> Self {
-        Self { node: self.node.clone(), id: self.id.clone(), _entity: PhantomData }
+        Self { cluster: self.cluster.clone(), id: self.id.clone(), _entity: PhantomData }
     }
 }
 
 impl<E: Entity> EntityRef<E> {
-    pub(super) fn new(node: Arc<Node>, id: String) -> Self {
-        Self { node, id, _entity: PhantomData }
+    pub(super) fn new(cluster: Cluster, id: String) -> Self {
+        Self { cluster, id, _entity: PhantomData }
     }
 
     /// The entity's id, without its type.
@@ -53,7 +60,7 @@ impl<E: Entity> EntityRef<E> {
         command: impl Into<E::Command>,
         options: AskOptions,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-        self.send(encode::<E>(command)?, options, None).await
+        self.send(encode::<E>(command)?, options, None, &mut false).await
     }
 
     /// Like [`EntityRef::ask_with`], with `condition` in place of `options.if_version`. The entity decides the command
@@ -65,23 +72,26 @@ impl<E: Entity> EntityRef<E> {
         condition: &Condition,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
         let options = AskOptions { if_version: condition.if_version(), ..options };
-        self.send(encode::<E>(command)?, options, Some(condition)).await
+        self.send(encode::<E>(command)?, options, Some(condition), &mut false).await
     }
 
+    /// Sets `is_done` if the command has taken effect, even if its reply cannot be read.
     async fn send(
         &self,
         command: Versioned,
         options: AskOptions,
         condition: Option<&Condition>,
+        is_done: &mut bool,
     ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
         let (request, timeout) = self.request(command, options)?;
         let started = tokio::time::Instant::now();
-        let router = self.node.router(timeout).await?;
+        let router = self.cluster.node().router(timeout).await?;
         let key = request.key.clone();
         let span = tracing::debug_span!("ask", entity = %request.key);
         let asked = command_if(&router, request, condition, timeout.saturating_sub(started.elapsed()));
         let reply = Traceparent::run(None, span, asked).await;
-        counted::<E>(understand::<E>(reply, || ShardId(router.group_of(&key).0)), started.elapsed())
+        *is_done = matches!(reply, CommandReply::Done { .. });
+        counted::<E>(understand::<E>(reply, &router, &key), started.elapsed())
     }
 
     /// The request for a command, and its time limit.
@@ -92,7 +102,7 @@ impl<E: Entity> EntityRef<E> {
             if_version: options.if_version,
             ..CommandRequest::new(self.key()?, command, Cause::Client, CausalChain::default())
         };
-        Ok((request, options.timeout.unwrap_or(self.node.config().shard.command_timeout)))
+        Ok((request, options.timeout.unwrap_or(self.cluster.node().config().shard.command_timeout)))
     }
 
     /// The entity's state; the default state at version 0 if it has no events.
@@ -143,7 +153,7 @@ impl<E: Entity> EntityRef<E> {
         let mut events: Vec<Recorded<E::Event>> = Vec::new();
         loop {
             let may_be_cut = page.iter().map(StoredEvent::bytes).sum::<usize>() >= HISTORY_CUT_BYTES_MIN;
-            events.extend(recorded::<E>(page)?);
+            events.extend(self.recorded(page)?);
             let last = events.last().map(|last| last.sequence).filter(|_| may_be_cut && events.len() < limit);
             let Some(after) = last else { return Ok(events) };
             page = self.history_page(after, limit - events.len(), consistency).await?;
@@ -189,7 +199,7 @@ impl<E: Entity> EntityRef<E> {
         timeout: Duration,
         query: impl Fn(u64) -> Query,
     ) -> Result<(Router, QueryReply), Unavailable> {
-        let deadline = tokio::time::Instant::now() + timeout;
+        let deadline = deadline_after(timeout);
         loop {
             let (router, margin) = self.open().await?;
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
@@ -209,8 +219,8 @@ impl<E: Entity> EntityRef<E> {
     }
 
     async fn open(&self) -> Result<(Router, Duration), Unavailable> {
-        let timeout = self.node.config().shard.command_timeout;
-        Ok((self.node.router(timeout).await?, timeout))
+        let timeout = self.cluster.node().config().shard.command_timeout;
+        Ok((self.cluster.node().router(timeout).await?, timeout))
     }
 
     fn key(&self) -> Result<EntityKey, Unavailable> {
@@ -224,35 +234,41 @@ impl<E: Entity> EntityRef<E> {
         stored: StoredState,
         consistency: Consistency,
     ) -> Result<Snapshot<E::State>, Unavailable> {
-        let (version, applied_index) = (stored.version, stored.applied_index);
-        let state = match stored.state {
-            _ if version == 0 => E::State::default(),
-            Some(Versioned { version, bytes }) if version == E::STATE_VERSION => {
-                codec::decode_as::<E, _>("state", &bytes).map_err(invalid)?
-            }
-            // The owner runs another build, or does not know the type: compute the state from the history here.
-            Some(_) | None => self.refold(router, version, consistency).await?,
+        let StoredState { state, version, applied_index, .. } = stored;
+        let decode = |state: Versioned| guard("decode", E::TYPE, || codec::decode_as::<E, _>("state", &state.bytes));
+        let state = match state.filter(|state| state.version == E::STATE_VERSION).map(decode) {
+            Some(Ok(Ok(state))) => state,
+            // The entity has no events, or the owner runs another build, or cannot encode the state.
+            _ => self.refold(router, version, consistency).await?,
         };
         Ok(Snapshot { state, version, applied_index })
     }
 
+    /// Computes the state from the history here.
     async fn refold(&self, router: &Router, version: u64, consistency: Consistency) -> Result<E::State, Unavailable> {
-        const PAGE: u32 = 500;
-        let timeout = self.node.config().shard.command_timeout;
-        let (mut state, mut after) = (E::State::default(), 0);
-        while after < version {
-            let query = Query::History { after, limit: PAGE };
-            let request = QueryRequest { key: self.key()?, query, consistency };
-            let QueryReply::History(events) = router.query(request, timeout).await? else {
-                return Err(Unavailable::unexpected_reply());
-            };
-            let Some(last) = events.last().map(|e| e.sequence) else { return Err(Unavailable::unexpected_reply()) };
-            for stored in events.iter().take_while(|e| e.sequence <= version) {
-                E::evolve(&mut state, &decode_event::<E>(&stored.event).map_err(invalid)?);
-            }
-            after = last;
+        let mut state = guard("default", E::TYPE, E::State::default).map_err(|_| self.failed())?;
+        if version > 0 {
+            let timeout = self.cluster.node().config().shard.command_timeout;
+            let history = History { router, key: &self.key()?, consistency, timeout };
+            let mut evolve = |event: &Versioned| decode_event::<E>(event).map(|event| E::evolve(&mut state, &event));
+            history.fold(version, &mut evolve).await?;
         }
         Ok(state)
+    }
+
+    fn recorded(&self, stored: Vec<StoredEvent>) -> Result<Vec<Recorded<E::Event>>, Unavailable> {
+        let recorded = stored.into_iter().map(|stored| {
+            let event = decode_event::<E>(&stored.event)?;
+            Ok(Recorded { sequence: stored.sequence, at_ms: stored.at_ms, event })
+        });
+        let decoded = guard("decode", E::TYPE, || recorded.collect::<Result<_, codec::Error>>());
+        let too_old = |error| Unavailable::caller_too_old(format_args!("{}/{}", E::TYPE, self.id), error);
+        decoded.map_err(|_| self.failed())?.map_err(too_old)
+    }
+
+    /// The error after a panic of the entity's code on this node.
+    pub(super) fn failed(&self) -> Unavailable {
+        Unavailable::EntityFailed { key: format!("{}/{}", E::TYPE, self.id) }
     }
 }
 
@@ -289,14 +305,6 @@ fn encode<E: Entity>(command: impl Into<E::Command>) -> Result<Versioned, Unavai
     encode_command::<E>(&command.into()).map_err(invalid)
 }
 
-fn recorded<E: Entity>(stored: Vec<StoredEvent>) -> Result<Vec<Recorded<E::Event>>, Unavailable> {
-    let recorded = stored.into_iter().map(|stored| {
-        let event = decode_event::<E>(&stored.event)?;
-        Ok(Recorded { sequence: stored.sequence, at_ms: stored.at_ms, event })
-    });
-    recorded.collect::<Result<_, codec::Error>>().map_err(invalid)
-}
-
 pub(super) fn check_idempotency(idempotency: Option<&Idempotency>) -> Result<(), Unavailable> {
     let fits = |key: &str| (1..=255).contains(&key.len()) && key.bytes().all(|b| b.is_ascii_graphic());
     match idempotency {
@@ -314,21 +322,23 @@ const TICK: Duration = Duration::from_millis(1);
 
 fn understand<E: Entity>(
     reply: CommandReply,
-    shard: impl Fn() -> ShardId,
+    router: &Router,
+    key: &EntityKey,
 ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
+    let shard = || ShardId(router.group_of(key).map_or(0, |group| group.0));
+    let rejection =
+        |bytes: &[u8]| decode::<E, _>("rejection", bytes).map_err(|why| Unavailable::caller_too_old(key, why));
     match reply {
-        CommandReply::Done { reply, version, replayed, receipt } => Ok(Answer {
-            reply: codec::decode_as::<E, _>("reply", &reply).map_err(invalid)?,
-            version,
-            replayed,
-            receipt,
-        }),
-        CommandReply::Rejected(bytes) => {
-            Err(AskError::Rejected(codec::decode_as::<E, _>("rejection", &bytes).map_err(invalid)?))
-        }
-        CommandReply::RejectedBefore(bytes) => {
-            Err(AskError::RejectedBefore(codec::decode_as::<E, _>("rejection", &bytes).map_err(invalid)?))
-        }
+        CommandReply::Done { reply, version, replayed, receipt } => match decode::<E, _>("reply", &reply) {
+            Ok(reply) => Ok(Answer { reply, version, replayed, receipt }),
+            // Every other error would say that nothing has happened.
+            Err(error) => {
+                tracing::error!(entity = %key, error, "a command has taken effect, but this build cannot read its reply");
+                Err(Unavailable::OutcomeUnknown { shard: shard() }.into())
+            }
+        },
+        CommandReply::Rejected(bytes) => Err(AskError::Rejected(rejection(&bytes)?)),
+        CommandReply::RejectedBefore(bytes) => Err(AskError::RejectedBefore(rejection(&bytes)?)),
         CommandReply::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
         CommandReply::VersionMismatch { actual } => Err(AskError::VersionMismatch { actual }),
         CommandReply::Unavailable(why) => Err(why.into()),
@@ -337,6 +347,11 @@ fn understand<E: Entity>(
             Err(Unavailable::NoQuorum { shard: shard() }.into())
         }
     }
+}
+
+fn decode<E: Entity, T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, String> {
+    let decoded = guard("decode", E::TYPE, || codec::decode_as::<E, T>(what, bytes));
+    decoded.map_err(|_| format!("the decoding of its {what} has panicked"))?.map_err(|error| error.to_string())
 }
 
 /// Records the outcome and the duration of a command in the metrics.

@@ -15,8 +15,12 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use quorate_entity::{Entity, Published, TimedTask};
+use quorate_net::supervision;
 use serde::{Serialize, de::DeserializeOwned};
-use std::sync::{Arc, OnceLock, Weak};
+use std::{
+    any::type_name,
+    sync::{Arc, OnceLock, Weak},
+};
 
 /// Adds parts to one node that need a handle of it. See [`super::Builder::extend`].
 pub struct Extension<'a> {
@@ -26,8 +30,11 @@ pub struct Extension<'a> {
     pub(super) owner_services: &'a mut Services,
 }
 
-/// Background work that runs as long as its node.
-pub(super) type Service = Box<dyn FnOnce(Cluster) -> BoxFuture<'static, ()> + Send>;
+/// The label `kind` of the panics of services.
+const SERVICE: &str = "service";
+
+/// Background work that runs as long as its node, with its name.
+pub(super) type Service = (&'static str, Box<dyn FnOnce(Cluster) -> BoxFuture<'static, ()> + Send>);
 
 /// A handle to a node that is about to start, runs, or has stopped.
 #[derive(Clone, Default)]
@@ -92,21 +99,31 @@ impl Extension<'_> {
         self.registry.set_fallback(Arc::new(move |context, task| Box::pin(fallback(context, task))));
     }
 
-    /// Runs a future in the background from the start of the node. It is dropped when the node stops.
+    /// Runs a future in the background from the start of the node. It is dropped when the node stops. It cannot be
+    /// started again, so its panic [ends the node](Cluster::failed): prefer [`Extension::restarting_service`].
     pub fn service<Fut>(&mut self, run: impl FnOnce(Cluster) -> Fut + Send + 'static)
     where
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.services.push(Box::new(|cluster| Box::pin(run(cluster))));
+        self.services.push((type_name::<Fut>(), Box::new(|cluster| Box::pin(async { run(cluster).await }))));
     }
 
-    /// Runs a service at the owner of each shard. `open` is called for each shard that this node begins to own.
+    /// Like [`Extension::service`]. After a panic, `run` is called again with a pause that doubles from 100 ms to 10 s.
+    pub fn restarting_service<Fut>(&mut self, mut run: impl FnMut(Cluster) -> Fut + Send + 'static)
+    where
+        Fut: Future<Output = ()> + Send + 'static,
+    {
+        self.service(|cluster| supervision::restart(SERVICE, type_name::<Fut>(), move || run(cluster.clone())));
+    }
+
+    /// Runs a service at the owner of each shard. `open` is called for each shard that this node begins to own. It
+    /// is called again after a pause if it panics, or if a task from [`OwnedShard::spawn`] does.
     pub fn owner_service<S: OwnerService>(&mut self, open: impl Fn(OwnedShard) -> Arc<S> + Send + Sync + 'static) {
         self.owner_services.add(open);
     }
 
     /// Runs a future in the background at the owner of each shard. It is dropped when this node no longer owns the shard.
-    /// `run` itself is called before the shard's first command, timer or task.
+    /// `run` itself is called before the shard's first command, timer or task, and again after a panic.
     pub fn owner_task<Fut>(&mut self, run: impl Fn(OwnedShard) -> Fut + Send + Sync + 'static)
     where
         Fut: Future<Output = ()> + Send + 'static,
@@ -143,8 +160,8 @@ impl Extended {
     /// Starts the background work of a node that has just started.
     pub fn begin(self, node: &Arc<Node>) {
         self.node.attach(node);
-        for service in self.services {
-            node.spawn(service(Cluster::of(vec![node.clone()])));
+        for (name, service) in self.services {
+            node.spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     builder::{Builder, Environment},
-    entity_ref::EntityRef,
+    entity_ref::{EntityRef, History},
     types::EntityStatus,
 };
 use crate::{
@@ -18,15 +18,39 @@ use crate::{
 };
 use quorate_entity::{Entity, EntityKey, NodeId, ShardId};
 use quorate_net::transport;
-use std::{any::Any, collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    any::{Any, TypeId},
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 use tokio::sync::watch;
 
 /// A handle to a running node and its entities. [`Cluster::in_memory`] returns a handle to several nodes. Cheap to
 /// clone.
+///
+/// The nodes stop in the background when the handle from [`Builder::start`], its clones and their [`EntityRef`]s are all
+/// dropped. The handles that services and job handlers get do not keep a node running.
 #[derive(Clone)]
 pub struct Cluster {
-    nodes: Arc<Vec<Arc<Node>>>,
+    nodes: Arc<Nodes>,
     index: usize,
+}
+
+/// The nodes behind a handle.
+pub(super) struct Nodes {
+    pub all: Vec<Arc<Node>>,
+    /// True if they stop when this value is dropped.
+    pub are_owned: bool,
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        if self.are_owned {
+            self.all.iter().for_each(|node| node.abandon());
+        }
+    }
 }
 
 impl Cluster {
@@ -57,7 +81,12 @@ impl Cluster {
         Builder::simulated(config, environment)
     }
 
-    pub(crate) fn of(nodes: Vec<Arc<Node>>) -> Self {
+    /// A handle that does not keep its nodes running.
+    pub(crate) fn of(all: Vec<Arc<Node>>) -> Self {
+        Self::with(Nodes { all, are_owned: false })
+    }
+
+    pub(super) fn with(nodes: Nodes) -> Self {
         Self { nodes: Arc::new(nodes), index: 0 }
     }
 
@@ -65,21 +94,21 @@ impl Cluster {
     /// of nodes). [`Builder::start`] returns a handle on node 0.
     #[must_use]
     pub fn on_node(&self, index: usize) -> Cluster {
-        Self { nodes: self.nodes.clone(), index: index % self.nodes.len() }
+        Self { nodes: self.nodes.clone(), index: index % self.nodes.all.len() }
     }
 
     /// The number of the cluster's nodes in this process.
     pub(super) fn members_in_process(&self) -> usize {
-        self.nodes.len()
+        self.nodes.all.len()
     }
 
     pub(crate) fn node(&self) -> &Arc<Node> {
-        &self.nodes[self.index]
+        &self.nodes.all[self.index]
     }
 
     /// The entity `id` of type `E`. It need not exist yet.
     pub fn entity<E: Entity>(&self, id: impl Into<String>) -> EntityRef<E> {
-        EntityRef::new(self.node().clone(), id.into())
+        EntityRef::new(self.clone(), id.into())
     }
 
     /// True if this node has registered `E` itself, and not another type with its name.
@@ -91,6 +120,14 @@ impl Cluster {
     #[doc(hidden)]
     pub fn attachment<T: Any>(&self) -> Option<&T> {
         self.node().attachment.get()?.as_deref()?.downcast_ref()
+    }
+
+    /// This node's own value of the type `T`, for data that would otherwise be global to the process.
+    #[doc(hidden)]
+    pub fn local<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
+        let mut locals = self.node().locals.lock();
+        let local = locals.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
+        local.clone().downcast().expect("a value is kept under its own type")
     }
 
     /// The name of this node.
@@ -174,7 +211,8 @@ impl Cluster {
         self.node().state_hashes()
     }
 
-    /// Reads any entity by type and id, with its state as JSON. The state is `null` for an entity without events.
+    /// Reads any entity by type and id, with its state as JSON. The state is `null` for an entity without events,
+    /// and for one whose state cannot be encoded.
     pub async fn inspect(
         &self,
         entity_type: &str,
@@ -193,23 +231,35 @@ impl Cluster {
         let QueryReply::State(stored) = router.query(request, timeout).await? else {
             return Err(Unavailable::unexpected_reply());
         };
-        let state = match &stored.state {
-            Some(state) => registered.state_json(state).map_err(|e| invalid(e.to_string()))?,
-            None => serde_json::Value::Null,
+        let state = match stored.state.as_ref().filter(|state| state.version == registered.state_version()) {
+            _ if stored.version == 0 => None,
+            Some(state) => Some(state.clone()),
+            None => {
+                let history = History { router: &router, key: &key, consistency, timeout };
+                let mut state = history.guard("default", || registered.empty())?;
+                history.fold(stored.version, &mut |event| registered.evolve(&mut state, event)).await?;
+                registered.save(&state).ok()
+            }
         };
-        let group = router.group_of(&key);
+        let state = state.map(|state| registered.state_json(&state)).transpose();
+        let state = state.map_err(|error| Unavailable::caller_too_old(&key, error))?.unwrap_or_default();
+        let group = router.group_of(&key)?;
         let (owner, StoredState { version, applied_index, stopped, .. }) = (router.owner(group), stored);
         let status = EntityStatus { key, shard: ShardId(group.0), owner, version, applied_index, stopped };
         Ok((status, state))
     }
 
-    /// Waits until this node is [`Phase::Ready`].
+    /// Waits until this node is [`Phase::Ready`]. If it [fails](Cluster::failed) before, the error is
+    /// [`Unavailable::Invalid`] with the reason.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Unavailable> {
         let mut phase = self.node().phase();
-        let ready = tokio::time::timeout(timeout, phase.wait_for(|p| *p == Phase::Ready)).await;
-        match ready {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(Unavailable::NoQuorum { shard: ShardId(0) }),
+        let ready = async { phase.wait_for(|p| *p == Phase::Ready).await.is_ok() };
+        tokio::select! {
+            biased;
+            detail = self.failed() => Err(Unavailable::Invalid { detail }),
+            ready = tokio::time::timeout(timeout, ready) => {
+                (ready == Ok(true)).then_some(()).ok_or(Unavailable::NoQuorum { shard: ShardId(0) })
+            }
         }
     }
 
@@ -239,7 +289,7 @@ impl Cluster {
     /// directory can be opened again at once, even while handles exist. Stops every node of an in-process cluster.
     pub async fn shutdown(&self) {
         // Stop the nodes one by one, so that the remaining ones keep a quorum as long as possible.
-        for node in self.nodes.iter() {
+        for node in &self.nodes.all {
             node.shutdown().await;
         }
     }

@@ -162,7 +162,7 @@ impl Cluster {
         super::entity_ref::check_idempotency(idempotency.as_ref())?;
         let (router, timeout) = self.way().await?;
         let key = EntityKey::new(entity_type, id).map_err(|e| Unavailable::Invalid { detail: e.to_string() })?;
-        let group = router.group_of(&key);
+        let group = router.group_of(&key)?;
         // The catalog cannot be stopped: without it the cluster could not even be repaired.
         if group == GroupId::CATALOG || self.node().registry().entity_type(entity_type).is_none() {
             return Err(Unavailable::UnknownType { entity_type: entity_type.to_owned() }.into());

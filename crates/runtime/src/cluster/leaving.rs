@@ -48,7 +48,7 @@ impl Cluster {
     /// [`RemoveError`].
     pub async fn remove(&self, name: &str, idempotency: Option<Idempotency>) -> Result<Removal, RemoveError> {
         self.founded().await?;
-        let catalog = EntityRef::<Catalog>::new(self.node().clone(), CATALOG_ID.into());
+        let catalog = EntityRef::<Catalog>::new(self.clone(), CATALOG_ID.into());
         let options = AskOptions { idempotency, ..AskOptions::default() };
         match catalog.ask_with(Command::Leave { name: name.to_owned() }, options).await {
             Ok(answer) => {

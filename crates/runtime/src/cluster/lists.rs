@@ -10,7 +10,6 @@
 //! must answer: a partial list is never returned as the whole list.
 
 use super::{
-    entity_ref::EntityRef,
     handle::Cluster,
     inspection::{OWNERS_ASKED, Page},
 };
@@ -21,6 +20,7 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use quorate_entity::{Entity, GroupId, Place};
+use quorate_net::supervision::guard;
 use std::{collections::VecDeque, ops::RangeInclusive};
 use tokio::time::Instant;
 
@@ -116,7 +116,7 @@ impl Cluster {
     /// Entities that count as absent ([`Entity::exists`]) are left out.
     ///
     /// # Errors
-    /// One shard did not answer.
+    /// One shard did not answer, or cannot list all its entities of this type.
     pub async fn list<E: Entity>(&self, listing: &Listing) -> Result<Page<Listed<E::State>>, Unavailable> {
         self.list_where::<E>(listing, |_| true).await
     }
@@ -125,7 +125,7 @@ impl Cluster {
     /// where those are few.
     ///
     /// # Errors
-    /// One shard did not answer.
+    /// One shard did not answer, or cannot list all its entities of this type.
     pub async fn list_where<E: Entity>(
         &self,
         listing: &Listing,
@@ -134,6 +134,7 @@ impl Cluster {
         let (router, timeout) = self.way().await?;
         let mut fan = PageRequest {
             query: listing.query(E::TYPE, router.shards()),
+            lists_version: E::LISTS_VERSION,
             consistency: listing.consistency,
             deadline: Instant::now() + timeout,
             router,
@@ -141,9 +142,10 @@ impl Cluster {
         let mut merge = Merge::of(fan.router.shards(), listing.after.as_ref());
         let (mut data, mut bytes, now_ms) = (Vec::new(), 0, self.now_ms());
         while let Some(ListEntry { place, state }) = fan.next(&mut merge).await? {
-            let (entity, size) = (EntityRef::<E>::new(self.node().clone(), place.id.clone()), state.bytes());
+            let (entity, size) = (self.entity::<E>(place.id.clone()), state.bytes());
             let found = entity.snapshot(&fan.router, state, listing.consistency).await?;
-            if !(E::exists(&found.state, now_ms) && keep(&found.state)) {
+            let exists = guard("exists", E::TYPE, || E::exists(&found.state, now_ms));
+            if !(exists.map_err(|_| entity.failed())? && keep(&found.state)) {
                 // Many more may follow, for example all that expired while the cluster was down.
                 fan.query.limit = (fan.query.limit + 1).min(ENTRIES_MAX);
                 continue;
@@ -161,6 +163,7 @@ impl Cluster {
 /// Asks the shards for their parts of one page.
 struct PageRequest {
     query: ListQuery,
+    lists_version: u16,
     consistency: Consistency,
     deadline: Instant,
     router: Router,
@@ -181,7 +184,7 @@ impl PageRequest {
             let asked = merge.empty().map(|(shard, after)| {
                 let asked = ListQuery { after, ..self.query.clone() };
                 let request = ListRequest { group: GroupId(shard), asked, consistency: self.consistency };
-                async move { Ok((shard, self.router.list(&request, self.deadline).await?)) }
+                async move { Ok((shard, self.router.list(&request, self.lists_version, self.deadline).await?)) }
             });
             let asked: Vec<_> = asked.collect();
             let parts = stream::iter(asked).buffer_unordered(OWNERS_ASKED).try_collect::<Vec<_>>().await;
@@ -192,9 +195,13 @@ impl PageRequest {
         })
     }
 
-    /// A shard that has answered before has a quorum, so the cause is the length of the list.
+    /// Names the cause of a shard's error.
     fn explain(&self, error: Unavailable, merge: &Merge) -> Unavailable {
         match error {
+            Unavailable::UnknownType { entity_type } if self.router.registry().entity_type(&entity_type).is_some() => {
+                Unavailable::owner_too_old(format_args!("{entity_type}/*"), "it does not know the type")
+            }
+            // A shard that has answered before has a quorum, so the cause is the length of the list.
             Unavailable::NoQuorum { shard } if Instant::now() >= self.deadline && merge.has_answered(shard.0) => {
                 Unavailable::Overloaded { limit: "the time for a list (shard.command_timeout)".into() }
             }

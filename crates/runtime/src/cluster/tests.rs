@@ -219,7 +219,7 @@ async fn a_command_that_comes_as_its_owner_goes_is_tried_again() {
     let router = cluster.node().router(PATIENCE).await.expect("a member");
     for number in 0..20 {
         let key = EntityKey::new(Tally::TYPE, format!("late-{number}")).expect("a good id");
-        let host = router.host(router.group_of(&key)).expect("the only node");
+        let host = router.host(router.group_of(&key).expect("a shard")).expect("the only node");
         let command = encode_command::<Tally>(&1).expect("encodes");
         let request = CommandRequest::new(key, command, Cause::Client, CausalChain::default());
         let reply = tokio::time::timeout(PATIENCE, host.command_too_late(request)).await.expect("an answer");
@@ -235,7 +235,7 @@ async fn a_wait_for_a_change_ends_at_an_owner_that_hands_its_shard_over() {
     let cluster = start(&Network::new(), &storages, &Clock::default()).await;
     let router = cluster.node().router(PATIENCE).await.expect("a member");
     let key = EntityKey::new(Tally::TYPE, "awaited").expect("a good id");
-    let group = router.group_of(&key);
+    let group = router.group_of(&key).expect("a shard");
     let hosts: Vec<_> = (0..3)
         .filter_map(|node| cluster.on_node(node).node().hosts().into_iter().find(|h| h.group().id() == group))
         .collect();

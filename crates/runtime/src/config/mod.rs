@@ -1,5 +1,6 @@
 //! The options of a node, without those of the crates above the runtime.
 
+mod extremes;
 mod memory;
 mod rules;
 mod secret;

@@ -40,6 +40,9 @@ impl Config {
         checker.secret(self);
         checker.storage(self);
         checker.replication(self);
+        if checker.problems.is_empty() {
+            checker.problems.extend(self.zero_problem());
+        }
         checker.problems.extend(self.memory_problem(self.cluster.shards));
         [checker.problems, self.transport.problems(), self.transport.tls.problems(), self.membership.problems()]
             .concat()

@@ -7,8 +7,8 @@
 //!
 //! The pre-vote keeps both from disturbing a leader that a majority still hears.
 
-use super::parts::{InCluster, Spawner};
-use crate::owner::ShardHost;
+use super::parts::InCluster;
+use crate::owner::{ShardHost, Spawner};
 use futures::FutureExt as _;
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, is_up};

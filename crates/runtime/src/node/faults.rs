@@ -8,6 +8,7 @@ use super::{Node, events};
 use crate::{clock::ClockHand, request::Idempotency};
 use parking_lot::Mutex;
 use quorate_net::impairment::{Condition, Direction, Impairment, Impairments};
+use quorate_net::supervision;
 use quorate_storage as storage;
 use serde::Serialize;
 use std::{
@@ -259,7 +260,7 @@ impl FaultSwitch {
         }
         tracing::warn!(fault = ?status.kind, id = status.id, duration_ms = status.duration_ms, "an injected fault begins");
         let (switch, id) = (self.clone(), status.id);
-        tokio::spawn(async move {
+        supervision::spawn(async move {
             tokio::time::sleep(duration).await;
             // The fault may have been ended earlier.
             let _ = switch.end(id);

@@ -15,6 +15,7 @@ mod clocks;
 mod closable_storage;
 pub mod common_protocol;
 mod comparison;
+mod deploy;
 mod disk;
 mod down_members;
 pub mod events;
@@ -23,6 +24,7 @@ mod failover;
 pub mod faults;
 mod health;
 mod leadership;
+mod lifetime;
 mod parts;
 mod peer_requests;
 mod purge;
@@ -40,7 +42,7 @@ use self::{
     events::{Fault, Feed},
     faults::FaultSwitch,
     health::Health,
-    parts::{InCluster, KnownView, Spawner},
+    parts::{InCluster, KnownView},
     peer_requests::PeerRequestHandler,
     purge::Purger,
     restart::UsedDirectory,
@@ -69,7 +71,7 @@ use quorate_net::{
 };
 use quorate_storage::Storage;
 use std::{
-    any::Any,
+    any::{Any, TypeId},
     collections::{BTreeSet, HashMap},
     sync::{
         Arc, OnceLock,
@@ -129,6 +131,8 @@ pub struct Node {
     started: Instant,
     /// The builder's attachment.
     pub(super) attachment: OnceLock<Option<Arc<dyn Any + Send + Sync>>>,
+    /// The values that apps keep for each node, by their types.
+    pub(super) locals: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     /// This start, as it is sent to the catalog to be counted.
     start: Mutex<Start>,
     /// True once the catalog has counted this start.
@@ -138,6 +142,8 @@ pub struct Node {
     left: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
     stopped: OnceCell<()>,
+    /// Cancelled when the node has no handle any more, or has stopped.
+    abandoned: CancellationToken,
     member: Arc<OnceLock<InCluster>>,
     view: KnownView,
     /// The newest view from another node, until it is processed.
@@ -165,6 +171,9 @@ impl Node {
             let Engines { storage, empty, links, gossip, clock, faults, boot_id } = engines;
             let identity = Identity::load(&*storage).map_err(|e| e.to_string())?;
             check_name(&config, identity.as_ref())?;
+            if let Some(Identity { node, view, .. }) = &identity {
+                deploy::Stored { storage: &storage, registry: &registry, node: *node, view }.check_restart().await?;
+            }
             let handler = Arc::new(PeerRequestHandler::default());
             let transport = links(handler.clone()).await?;
             let (storage, used) = match identity {
@@ -182,6 +191,9 @@ impl Node {
             let directory = storage.space().is_on_disk().then(|| Arc::new(ClosableStorage::new(storage.clone())));
             let storage = directory.clone().map_or(storage, |closable| closable as Arc<dyn Storage>);
             let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
+            if used.is_none() {
+                deploy::note_first(&storage, &registry).await;
+            }
             let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
             let node = Arc::new(Self {
                 config,
@@ -202,6 +214,7 @@ impl Node {
                 addresses: Mutex::default(),
                 started: Instant::now(),
                 attachment: OnceLock::new(),
+                locals: Mutex::default(),
                 start: Mutex::new(used.as_ref().map_or(Start::FIRST, |used| used.start)),
                 is_counted: AtomicBool::new(used.is_none()),
                 phase: watch::Sender::new(Phase::Joining),
@@ -209,6 +222,7 @@ impl Node {
                 left: watch::Sender::new(false),
                 stopping: watch::Sender::new(false),
                 stopped: OnceCell::new(),
+                abandoned: CancellationToken::new(),
                 member: Arc::default(),
                 view: KnownView::default(),
                 view_from_peer: Mutex::default(),
@@ -221,6 +235,7 @@ impl Node {
                 stop: CancellationToken::new(),
                 tasks: TaskTracker::new(),
             });
+            node.stop_when_abandoned();
             handler.attach(&node);
             if let Some(faults) = &node.faults {
                 faults.attach(&node);
@@ -231,13 +246,9 @@ impl Node {
         })
     }
 
-    /// Runs a task until the node stops.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Runs a task until the node stops. Its panic ends the node.
+    fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         self.spawner().spawn(task);
-    }
-
-    fn spawner(&self) -> Spawner {
-        Spawner { stop: self.stop.clone(), tasks: self.tasks.clone() }
     }
 
     /// Joins the cluster, then serves.
@@ -343,7 +354,9 @@ impl Node {
         // Link after the replicas are open, so that linked nodes find them.
         self.link_with(me, &identity.view.members);
         if let Some(open) = gossip {
-            *self.gossip.lock() = Some(Arc::new(open(me, cluster)?));
+            let gossip = Arc::new(open(me, cluster)?);
+            self.spawn(self.clone().follow_gossip(gossip.view()));
+            *self.gossip.lock() = Some(gossip);
         }
         self.start_loops(&in_cluster, &identity);
         tracing::info!(node = %me, %cluster, name = self.config.node.name, "member of the cluster");
@@ -396,6 +409,12 @@ impl Node {
     async fn become_ready(self: Arc<Self>) {
         while !self.is_counted() || !self.is_caught_up() {
             tokio::time::sleep(READY_TICK).await;
+        }
+        if let Some(member) = self.member.get().filter(|_| self.stored_cluster.is_none()) {
+            let (storage, registry, view) = (&self.storage, &*self.registry, &self.view());
+            if let Err(why) = (deploy::Stored { storage, registry, node: member.node, view }).check_join().await {
+                return self.fail(why);
+            }
         }
         self.phase.send_if_modified(|phase| {
             let recovered = *phase == Phase::Recovering;
@@ -525,13 +544,13 @@ impl Node {
     /// Stops the node. A second call waits for the first one.
     pub async fn shutdown(&self) {
         self.stopped.get_or_init(|| self.stop_parts()).await;
+        self.abandon();
     }
 
     fn stop_parts(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stopping.send_replace(true);
             self.begin_draining();
-            let hosts = self.hosts();
             if let Some(member) = self.member.get() {
                 leadership::drain(&member.router, &self.transport.links()).await;
             }
@@ -540,13 +559,17 @@ impl Node {
             if let Some(gossip) = gossip {
                 gossip.leave().await;
             }
-            join_all(hosts.iter().map(|host| host.stop())).await;
+            // A node that is still starting may open one more replica.
+            _ = tokio::time::timeout(CLOSE_TIMEOUT, self.fitting.lock()).await;
+            join_all(self.hosts().iter().map(|host| host.stop())).await;
             self.transport.close(CLOSE_TIMEOUT).await;
             // The tasks use the storage, so they end before it is closed.
             self.tasks.close();
             if tokio::time::timeout(CLOSE_TIMEOUT, self.tasks.wait()).await.is_err() {
                 tracing::warn!(tasks = self.tasks.len(), "some tasks of the stopped node do not end");
             }
+            // The same node may have started its gossip meanwhile.
+            drop(self.gossip.lock().take());
             if let Some(directory) = self.directory.clone()
                 && let Err(error) = tokio::task::spawn_blocking(move || directory.close()).await
             {

@@ -7,13 +7,11 @@ use crate::{
     request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
     routing::Router,
 };
-use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use quorate_entity::{Entity, EntityKey, NodeId, encode_command};
 use quorate_net::transport::LinkView;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// A node's access to the cluster that it belongs to: links, routes and the catalog.
 #[derive(Clone)]
@@ -29,13 +27,6 @@ pub struct InCluster {
 /// The latest state of the catalog that this node knows.
 #[derive(Clone, Default)]
 pub struct KnownView(Arc<RwLock<Option<View>>>);
-
-/// Spawns tasks that run until the node stops.
-#[derive(Clone)]
-pub struct Spawner {
-    pub stop: CancellationToken,
-    pub tasks: TaskTracker,
-}
 
 impl InCluster {
     pub fn links(&self) -> LinkView {
@@ -74,22 +65,6 @@ impl KnownView {
 
     pub fn set(&self, view: View) {
         *self.0.write() = Some(view);
-    }
-}
-
-impl Spawner {
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn_boxed(Box::pin(task));
-    }
-
-    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
-        let stop = self.stop.clone();
-        self.tasks.spawn(async move {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = task => {}
-            }
-        });
     }
 }
 

@@ -61,6 +61,12 @@ impl Handler for PeerRequestHandler {
         })
     }
 
+    fn links_failed(&self, why: &str) {
+        if let Ok(node) = self.node() {
+            node.lose_task(format!("its links have failed: {why}"));
+        }
+    }
+
     fn introduce(&self, caller: Counterpart, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let node = self.node();
         Box::pin(async move {

@@ -62,7 +62,7 @@ impl Node {
         let group = Arc::new(group);
         self.groups.write().insert(id, group.clone());
         let options = Arc::new(options);
-        let (clock, queues, tasks) = (self.clock.clone(), self.queues.clone(), self.tasks.clone());
+        let (clock, queues, spawner) = (self.clock.clone(), self.queues.clone(), self.spawner());
         let services = self.services.clone();
         let node = Arc::downgrade(self);
         let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
@@ -78,7 +78,7 @@ impl Node {
             queues,
             services,
             scans,
-            tasks,
+            spawner,
         };
         let host = ShardHost::start(parts, Arc::new(member.router.clone()));
         member.router.add_host(host.clone());

@@ -24,10 +24,10 @@ use crate::{
 use next_state::StateSize;
 use parking_lot::Mutex;
 use quorate_entity::{Condition, Context, Effect, EntityKey, ShardId, codec};
-use quorate_telemetry::{Traceparent, panic_message};
+use quorate_net::supervision::guard;
+use quorate_telemetry::Traceparent;
 use std::{
     collections::HashSet,
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -137,16 +137,16 @@ impl EntityActor {
             call.release_woken_task();
         }
         let decided = call.run(|| {
-            catch_unwind(AssertUnwindSafe(|| {
+            guard("decide", &key.entity_type, || {
                 let _entered = span.enter();
                 let mut actor = actor.map_or_else(|| Self::start(session, &key), Ok)?;
                 let step = if sender.is_gone() { Step::Now(CommandReply::TryAgain) } else { actor.decide(request) };
                 Ok((actor, step))
-            }))
+            })
         });
         drop(call);
         let mut answer = Answer { sender, commit: Span::none(), _ticket: ticket };
-        let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic_message(&*panic)))) {
+        let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic.message))) {
             Ok(decided) => decided,
             Err(error) => {
                 answer.send(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));

@@ -2,7 +2,7 @@
 //! node does, writes checkpoints, and answers queries.
 
 use super::{
-    OtherShards,
+    OtherShards, Spawner,
     comparison::Scans,
     cut::Cuts,
     services::Services,
@@ -22,7 +22,6 @@ use crate::{
         Unavailable,
     },
 };
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, NodeId, ShardId};
 use std::{
@@ -30,7 +29,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::Notify;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 const CHECKPOINT_TICK: Duration = Duration::from_millis(250);
 /// Replaces [`CHECKPOINT_TICK`] while a replica applies nothing.
@@ -71,8 +70,8 @@ pub struct ShardHost {
     scans: Scans,
     /// The shard does not return to its preferred owner before this time.
     kept_until: Mutex<Instant>,
-    stop: CancellationToken,
-    tasks: TaskTracker,
+    /// Its token is cancelled when this host stops.
+    spawner: Spawner,
 }
 
 /// The arguments for a host.
@@ -88,8 +87,8 @@ pub struct Parts {
     pub queues: Queues,
     pub services: Services,
     pub scans: Scans,
-    /// Tracks all tasks of the shard, because they use its storage.
-    pub tasks: TaskTracker,
+    /// The node's spawner.
+    pub spawner: Spawner,
 }
 
 impl ShardHost {
@@ -104,7 +103,7 @@ impl ShardHost {
             queues,
             services,
             scans,
-            tasks,
+            spawner,
         } = parts;
         let host = Arc::new(Self {
             group,
@@ -119,8 +118,7 @@ impl ShardHost {
             cuts: Cuts::default(),
             scans,
             kept_until: Mutex::new(Instant::now()),
-            stop: CancellationToken::new(),
-            tasks,
+            spawner: Spawner { stop: CancellationToken::new(), ..spawner },
         });
         host.spawn(host.clone().follow_leadership(others));
         host.spawn(host.clone().take_checkpoints());
@@ -129,16 +127,9 @@ impl ShardHost {
         host
     }
 
-    async fn until_stopped(self: Arc<Self>, task: BoxFuture<'static, ()>) {
-        tokio::select! {
-            () = self.stop.cancelled() => {}
-            () = task => {}
-        }
-    }
-
-    /// Runs a task until the host stops.
-    pub fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(self.clone().until_stopped(Box::pin(task)));
+    /// Runs a task until the host stops. Its panic ends the node.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawner.spawn(task);
     }
 
     pub fn group(&self) -> &Arc<Group> {
@@ -166,7 +157,7 @@ impl ShardHost {
     }
 
     pub fn is_stopped(&self) -> bool {
-        self.stop.is_cancelled()
+        self.spawner.stop.is_cancelled()
     }
 
     /// Size of the changes after which a checkpoint is due.
@@ -280,7 +271,7 @@ impl ShardHost {
             clock: self.clock.clone(),
             queues: self.queues.clone(),
             services: self.services.clone(),
-            tasks: self.tasks.clone(),
+            tasks: self.spawner.tasks.clone(),
             lost: lost.clone(),
             backlog_bytes_max: self.backlog_bytes_max,
             number,
@@ -293,7 +284,7 @@ impl ShardHost {
                 metrics::counter!("quorate_owner_changes_total").increment(1);
                 *self.session.lock() = Some(session);
                 // `stop` may have looked for a session just before.
-                if self.stop.is_cancelled() {
+                if self.spawner.stop.is_cancelled() {
                     self.close_session();
                 }
                 tokio::select! {
@@ -535,9 +526,14 @@ impl ShardHost {
 
     /// Stops serving and replicating. Does not wait for proposals in progress.
     pub async fn stop(&self) {
-        self.stop.cancel();
-        self.close_session();
+        self.stop_serving();
         self.group.shutdown().await;
+    }
+
+    /// Ends the tasks of the host, and its session.
+    pub fn stop_serving(&self) {
+        self.spawner.stop.cancel();
+        self.close_session();
     }
 
     /// Returns `false` if no session was open.

@@ -23,12 +23,10 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId, Versioned};
+use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
-use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 /// Maximum number of entries on a page. An answer contains one more, to show that there is another page.
 pub const PAGE_MAX: usize = 100;
@@ -385,7 +383,7 @@ fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, E
     let Delivery::Task(QueuedTask { task, .. }) = delivery else { return Ok(None) };
     let Some(entity_type) = session.machine.registry().entity_type(&from.entity_type) else { return Ok(None) };
     // An operator must be able to discard it, even if the entity's code panics.
-    let asked = catch_unwind(AssertUnwindSafe(|| entity_type.task_discarded(&task.handler, &task.tag)));
+    let asked = guard("task_discarded", &from.entity_type, || entity_type.task_discarded(&task.handler, &task.tag));
     Ok(asked.unwrap_or(Ok(None)).unwrap_or_else(|error| {
         tracing::error!(entity = %from, %error, "the entity cannot be told that its task is discarded");
         None
@@ -403,11 +401,15 @@ impl ShardHost {
                 false => Answer::NoSuchService(format!("the owner has no service `{name}`")),
             };
         };
+        // The caller asks again while a service restarts.
+        let Some((service, run)) = service else { return Answer::NotOwner { hint: self.not_owner() } };
         tokio::select! {
-            () = session.stop.cancelled() => Answer::NotOwner { hint: self.not_owner() },
+            biased;
+            () = run.cancelled() => Answer::NotOwner { hint: self.not_owner() },
             answer = service.answer(request) => match answer {
-                Ok(reply) => Answer::Service(reply.into()),
-                Err(error) => Answer::NoSuchService(error.to_string()),
+                Some(Ok(reply)) => Answer::Service(reply.into()),
+                Some(Err(error)) => Answer::NoSuchService(error.to_string()),
+                None => Answer::Unavailable(Unavailable::EntityFailed { key: format!("service/{name}") }),
             },
         }
     }

@@ -84,7 +84,7 @@ pub fn deliver(
     for (number, effect) in (last_effect + 1..).zip(effects) {
         let Effect::Tell { entity_type, id, command } = effect else { continue };
         let Ok(to) = EntityKey::new(entity_type, id) else { continue };
-        if session.others.group_of(&to) != session.group_id {
+        if session.others.group_of(&to) != Some(session.group_id) {
             continue;
         }
         // A tell without a permit joins its lane, too, so that later ones wait for it.

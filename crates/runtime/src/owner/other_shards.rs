@@ -12,8 +12,8 @@ pub trait OtherShards: Send + Sync {
     /// The number of shards that this node owns, and the number of all shards.
     fn share(&self) -> (usize, usize);
 
-    /// The group that the entity belongs to.
-    fn group_of(&self, key: &EntityKey) -> GroupId;
+    /// The group that the entity belongs to; `None` if its `placement` panics.
+    fn group_of(&self, key: &EntityKey) -> Option<GroupId>;
 
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;

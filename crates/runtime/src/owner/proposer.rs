@@ -23,6 +23,7 @@ use crate::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_entity::ShardId;
+use quorate_net::supervision::{self, TASK};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::task::TaskTracker;
@@ -195,12 +196,13 @@ impl Proposer {
     pub fn start(self, stop: tokio_util::sync::CancellationToken) -> Submitter {
         let (queue, rx) = mpsc::channel(QUEUE_MAX);
         let last_effect = Arc::new(Mutex::new(self.session.last_effect));
-        self.tasks.clone().spawn(async move {
+        let lost = self.lost.clone();
+        supervision::spawn(self.tasks.clone().track_future(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = self.run(rx) => {}
+                _ = supervision::watch(TASK, "proposer", self.run(rx)) => lost.tell(),
             }
-        });
+        }));
         Submitter { queue, last_effect }
     }
 
@@ -250,12 +252,14 @@ impl Proposer {
                 }
             };
             let proposer = proposer.clone();
-            proposer.tasks.clone().spawn(async move {
-                if !proposer.finish(proposed, works, before, done).await {
+            supervision::spawn(proposer.tasks.clone().track_future(async move {
+                if supervision::watch(TASK, "proposal", proposer.finish(proposed, works, before, done)).await
+                    != Ok(true)
+                {
                     proposer.lost.tell();
                 }
                 drop(slot);
-            });
+            }));
         }
     }
 

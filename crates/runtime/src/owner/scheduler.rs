@@ -24,6 +24,7 @@ use super::{
 use crate::request::{Cause, CommandReply, CommandRequest, Unavailable};
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
+use quorate_net::supervision;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::{
     collections::{HashMap, VecDeque},
@@ -347,6 +348,7 @@ impl Actor for Supervisor {
     ) -> Result<(), ActorProcessingErr> {
         if let SupervisionEvent::ActorFailed(_, error) = event {
             tracing::error!(%error, "a worker of entities failed; its shard restarts all actors");
+            supervision::report(supervision::TASK, "worker of entities", &error.to_string());
             self.0.tell();
         }
         Ok(())

@@ -5,9 +5,12 @@
 //! ```
 //!
 //! A service keeps its data in memory and builds it from the shard's entities when it is opened. It ends with the
-//! session; callers then continue with the next owner.
+//! session; callers then continue with the next owner. After a panic it is opened again: see [`supervisor`].
 
 mod indexes;
+mod supervisor;
+
+pub use supervisor::{OpenServices, Services};
 
 use super::{
     gauges::ShardGauge,
@@ -16,6 +19,7 @@ use super::{
 };
 use crate::{
     replica::{
+        applied::AppliedState,
         changed_entities::{Changed, ChangedEntities},
         dead_letters::{EffectId, LETTERS_MAX},
         hold::Stage,
@@ -23,11 +27,10 @@ use crate::{
     },
     request::{Idempotency, Unavailable},
 };
-use bytes::Bytes;
-use futures::future::BoxFuture;
-use quorate_entity::{Entity, EntityKey, Place, ShardId, codec, wire};
+use quorate_entity::{Entity, EntityKey, Place, ShardId, codec};
 use serde::{Serialize, de::DeserializeOwned};
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
+use supervisor::Run;
 
 /// A service that runs at the owner of each shard. Register it with
 /// [`Extension::owner_service`](crate::cluster::Extension::owner_service), and send requests with
@@ -49,13 +52,9 @@ pub trait OwnerService: Send + Sync + 'static {
 
 /// A shard that this node owns, for one session.
 #[derive(Clone)]
-pub struct OwnedShard(Arc<Session>);
+pub struct OwnedShard(Arc<Session>, Run);
 
 impl OwnedShard {
-    pub(super) fn new(session: Arc<Session>) -> Self {
-        Self(session)
-    }
-
     /// The shard's number.
     pub fn id(&self) -> ShardId {
         self.0.shard
@@ -95,9 +94,9 @@ impl OwnedShard {
         self.0.clock.sleep_until(at_ms).await;
     }
 
-    /// Runs a task until the session ends.
+    /// Runs a task until the session ends. If it panics, all tasks of its service end, and the service is opened again.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.spawn(task);
+        self.1.spawn(&self.0, Box::pin(task));
     }
 
     /// The metric `name` of this shard.
@@ -128,10 +127,17 @@ impl OwnedShard {
         id: &str,
         look: impl FnOnce(&E::State) -> R,
     ) -> Result<Option<(u64, R)>, Unavailable> {
+        let key = key_of::<E>(id)?;
         let found = self.0.machine.look(|state| {
-            state.with_state(&key_of::<E>(id)?, |state| state.downcast_ref::<E::State>().map(look)).map_err(unreadable)
-        })?;
-        Ok(found.and_then(|(version, seen)| Some((version, seen?))))
+            state.with_entity(&key, |entity| {
+                Ok(match &entity.state {
+                    _ if entity.version == 0 => Ok(None),
+                    Some(state) => Ok(state.downcast_ref::<E::State>().map(|state| (entity.version, look(state)))),
+                    None => Err(Unavailable::closed(&key, entity.has_unknown_event)),
+                })
+            })
+        });
+        found.map_err(unreadable)?
     }
 
     /// Up to `limit` positions in one list of the entities of type `E` in this shard, beginning after `after`.
@@ -167,7 +173,7 @@ impl OwnedShard {
         if start >= end {
             return Ok(Vec::new());
         }
-        let rows = self.0.machine.look_mut(|state| state.scan_rows(&start, &end, limit)).map_err(unreadable)?;
+        let rows = self.read_lists(E::TYPE, |state| state.scan_rows(&start, &end, limit))?;
         let places = rows.iter().filter_map(|(key, _)| keys::parse_place(&list, key));
         Ok(places.map(|(order, id)| Place { order, id: id.to_owned() }).collect())
     }
@@ -183,7 +189,19 @@ impl OwnedShard {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, u64)>, Unavailable> {
-        self.0.machine.look_mut(|state| state.counts((E::TYPE, list), prefix, after, limit)).map_err(unreadable)
+        self.read_lists(E::TYPE, |state| state.counts((E::TYPE, list), prefix, after, limit))
+    }
+
+    /// Fails if the lists of the type lack an entity.
+    fn read_lists<T>(
+        &self,
+        entity_type: &str,
+        read: impl FnOnce(&mut AppliedState) -> Result<T, quorate_storage::Error>,
+    ) -> Result<T, Unavailable> {
+        self.0.machine.look_mut(|state| {
+            let found = read(state).map_err(unreadable)?;
+            state.unlisted.check(entity_type).map(|()| found)
+        })
     }
 
     /// Up to `limit` dead letters of this shard after `after`: each with its entity, and the time at which it was given up.
@@ -265,47 +283,4 @@ fn invalid(error: codec::Error) -> Unavailable {
 fn unreadable(error: quorate_storage::Error) -> Unavailable {
     tracing::error!(%error, "a shard cannot be read for a service");
     Unavailable::Invalid { detail: "the shard cannot be read".into() }
-}
-
-/// An open service behind a uniform interface.
-pub trait Open: Send + Sync {
-    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, codec::Error>>;
-}
-
-impl<S: OwnerService> Open for S {
-    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, codec::Error>> {
-        Box::pin(async move {
-            let request = wire::decode("request", &request)?;
-            wire::encode("reply", &OwnerService::answer(self, request).await)
-        })
-    }
-}
-
-type Opener = Arc<dyn Fn(OwnedShard) -> Arc<dyn Open> + Send + Sync>;
-
-type Task = Arc<dyn Fn(OwnedShard) -> BoxFuture<'static, ()> + Send + Sync>;
-
-/// The services and tasks that apps run at the owner of each shard.
-#[derive(Clone, Default)]
-pub struct Services {
-    by_name: BTreeMap<&'static str, Opener>,
-    tasks: Vec<Task>,
-}
-
-impl Services {
-    pub fn add<S: OwnerService>(&mut self, open: impl Fn(OwnedShard) -> Arc<S> + Send + Sync + 'static) {
-        self.by_name.insert(S::NAME, Arc::new(move |shard| open(shard)));
-    }
-
-    pub fn add_task<Fut: Future<Output = ()> + Send + 'static>(
-        &mut self,
-        run: impl Fn(OwnedShard) -> Fut + Send + Sync + 'static,
-    ) {
-        self.tasks.push(Arc::new(move |shard| Box::pin(run(shard))));
-    }
-
-    pub fn open(&self, shard: &OwnedShard) -> BTreeMap<&'static str, Arc<dyn Open>> {
-        self.tasks.iter().for_each(|run| shard.spawn(run(shard.clone())));
-        self.by_name.iter().map(|(name, open)| (*name, open(shard.clone()))).collect()
-    }
 }

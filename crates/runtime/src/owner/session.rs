@@ -11,7 +11,7 @@ use super::{
     proposer::{self, Proposer, Sender, SessionStart, Submitter},
     retry_limit,
     scheduler::Scheduler,
-    services::{self, OwnedShard, Services},
+    services::{OpenServices, Services},
     task_queues::Queues,
     tasks, timers,
 };
@@ -25,12 +25,15 @@ use crate::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{GroupId, ShardId};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use quorate_net::supervision;
+use std::{any::type_name, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, oneshot};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// Interval between searches for idle actors.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between the panic of a task and the end of its session.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 pub struct Session {
     pub shard: ShardId,
@@ -54,14 +57,13 @@ pub struct Session {
     pub(super) scheduler: Scheduler,
     /// Empty before they are opened and after the session has ended.
     pub(super) services: Mutex<OpenServices>,
+    lost: OwnerLost,
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
     dirty_bytes_max: usize,
     /// `None` without `node.memory_max`.
     large_commands: Option<LargeCommands>,
 }
-
-pub(super) type OpenServices = BTreeMap<&'static str, Arc<dyn services::Open>>;
 
 /// The arguments for a session.
 pub struct Opening {
@@ -140,10 +142,10 @@ impl Session {
             running,
             scheduler,
             services: Mutex::default(),
+            lost: lost.clone(),
         });
         if group_id != GroupId::CATALOG {
-            let open = services.open(&OwnedShard::new(session.clone()));
-            *session.services.lock() = open;
+            services.open(&session);
         }
         session.spawn(session.clone().sweep_forever());
         session.spawn(Scheduler::replace_blocked_workers(session.clone()));
@@ -158,27 +160,35 @@ impl Session {
         Ok(session)
     }
 
-    /// Runs a task until the session ends.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn_boxed(Box::pin(task));
+    /// Runs a task until the session ends. If it panics, a new session begins after a pause.
+    pub fn spawn<F: Future<Output = ()> + Send + 'static>(&self, task: F) {
+        self.spawn_boxed(type_name::<F>(), Box::pin(task));
     }
 
     /// The task is boxed, because the futures that wrap it would otherwise copy it.
-    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
-        let stop = self.stop.clone();
-        self.running.spawn(async move {
+    fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) {
+        let (stop, lost) = (self.stop.clone(), self.lost.clone());
+        supervision::spawn(self.running.track_future(async move {
             tokio::select! {
-                () = stop.cancelled() => {}
-                () = task => {}
+                () = stop.cancelled() => return,
+                ended = supervision::watch(supervision::TASK, name, task) => if ended.is_ok() { return },
             }
-        });
+            // The rest of the session serves meanwhile.
+            if tokio::time::timeout(RESTART_PAUSE, stop.cancelled()).await.is_err() {
+                lost.tell();
+            }
+        }));
     }
 
     /// Ends the session: stops its actors, and tells waiting callers to try again.
     pub fn close(&self) {
         self.stop.cancel();
         self.scheduler.close();
-        self.services.lock().clear();
+        // Dropped without the lock, and under a guard: it runs the code of apps.
+        let services = std::mem::take(&mut *self.services.lock());
+        for (name, service) in services {
+            _ = supervision::guard("drop", name, || drop(service));
+        }
     }
 
     /// Passes a command to its entity's actor and waits for the answer.

@@ -25,14 +25,12 @@ use crate::{
     },
     request::{CausalChain, Cause, CommandReply, CommandRequest},
 };
-use futures::FutureExt;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned};
+use quorate_net::supervision::{self, Panicked};
 use quorate_telemetry::Traceparent;
 use std::{
-    any::Any,
     collections::{BTreeSet, VecDeque},
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
     time::Duration,
 };
@@ -237,16 +235,14 @@ impl Attempts {
             let mut pause = RESULT_BACKOFF;
             loop {
                 self.session.machine.hold().until_off().await;
-                let run = AssertUnwindSafe(fallback(self.context(), task.clone())).catch_unwind();
-                match run.await {
+                let run = async { fallback(self.context(), task.clone()).await };
+                match supervision::watch("job", &task.task.handler, run).await {
                     Ok(Ok(output)) => return Ok(output),
                     Ok(Err(TaskError::Fatal(error))) => return Err(shorten(error)),
                     Ok(Err(TaskError::Retry(error))) => {
                         tracing::debug!(entity = %self.from, error, "a task is asked for again")
                     }
-                    Err(panic) => {
-                        tracing::error!(entity = %self.from, "{}", panicked("the task fallback", Some(panic)))
-                    }
+                    Err(_) => tracing::error!(entity = %self.from, "the task fallback has panicked"),
                 }
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(FALLBACK_BACKOFF_MAX);
@@ -301,6 +297,7 @@ impl Attempts {
         let span = tracing::debug_span!("attempt", number = context.attempt);
         let app_code = self.session.machine.app_code().clone();
         let (code, entity) = (Code::Handler(task.handler.as_str().into()), self.from.clone());
+        #[expect(clippy::disallowed_methods, reason = "the attempt joins it, and reports its panic")]
         let running = tokio::spawn(Traceparent::run(None, span, async move {
             let _turn = turn;
             app_code.drive(&code, &entity, async move { handler(context, payload).await }).await
@@ -309,7 +306,10 @@ impl Attempts {
         let running = AbortOnDropHandle::new(running);
         let outcome = match tokio::time::timeout(limit, running).await {
             Ok(Ok(result)) => result,
-            Ok(Err(ended)) => Err(TaskError::Retry(panicked("the handler", ended.try_into_panic().ok()))),
+            Ok(Err(ended)) => Err(TaskError::Retry(match ended.try_into_panic() {
+                Ok(panic) => panicked("the handler", &supervision::report("job", &task.handler, &*panic)),
+                Err(_) => "the handler was cancelled".into(),
+            })),
             Err(_) => Err(TaskError::Retry(format!("no result within {limit:?}"))),
         };
         let label = if outcome.is_ok() { "succeeded" } else { "failed" };
@@ -339,7 +339,7 @@ impl Attempts {
         tracing::debug!(entity = %self.from, handler, attempts, error, "a task attempt failed");
         let backoff = if is_fatal { 0 } else { self.policy.backoff(attempts + 1).as_millis() };
         let jitter = 0.5 + rand::random::<f64>();
-        let retry_at_ms = self.session.clock.now_ms() + (backoff as f64 * jitter) as u64;
+        let retry_at_ms = self.session.clock.now_ms().saturating_add((backoff as f64 * jitter) as u64);
         (self.queued.next_at_ms, self.queued.last_error) = (retry_at_ms, Some(error.clone()));
         if attempts < self.policy.attempts_max {
             metrics::counter!("quorate_task_retries_total", "handler" => handler).increment(1);
@@ -389,9 +389,9 @@ impl Attempts {
         // The successful attempt follows the failed ones.
         let attempts = self.queued.attempts + u32::from(result.is_ok());
         let outcome = TaskOutcome { handler: task.handler.clone(), tag: task.tag.clone(), attempts, result };
-        match catch_unwind(AssertUnwindSafe(|| entity_type.task_finished(outcome))) {
+        match supervision::guard("task_finished", &self.from.entity_type, || entity_type.task_finished(outcome)) {
             Ok(command) => command.map_err(|error| Some(error.to_string())),
-            Err(panic) => Err(Some(panicked("`task_finished`", Some(panic)))),
+            Err(panic) => Err(Some(panicked("`task_finished`", &panic))),
         }
     }
 
@@ -414,11 +414,8 @@ pub fn count_given_up(kind: &'static str, handler: &str) {
     metrics::counter!("quorate_dead_letters_total", "kind" => kind, "handler" => handler).increment(1);
 }
 
-fn panicked(who: &str, panic: Option<Box<dyn Any + Send>>) -> String {
-    match panic {
-        Some(panic) => format!("{who} panicked: {}", quorate_telemetry::panic_message(&*panic)),
-        None => format!("{who} panicked"),
-    }
+fn panicked(who: &str, panic: &Panicked) -> String {
+    format!("{who} panicked: {}", panic.message)
 }
 
 /// Raises a handler's gauge by one as long as it lives.

@@ -90,6 +90,7 @@ pub struct AppliedState {
     /// Versions of the stored list rows. Written with a checkpoint if they changed.
     pub lists: lists::Versions,
     pub lists_changed: bool,
+    pub(crate) unlisted: lists::Unlisted,
     pub(super) indexes: lists::Indexes,
     /// The entities that wait for [`AppliedState::update_rows`].
     pub(super) with_outdated_rows: Vec<EntityKey>,
@@ -131,6 +132,7 @@ impl AppliedState {
             next_timer: None,
             lists: lists::Versions::new(),
             lists_changed: false,
+            unlisted: lists::Unlisted::default(),
             indexes: lists::Indexes::default(),
             with_outdated_rows: Vec::new(),
             applied_entries,
@@ -421,7 +423,7 @@ impl AppliedState {
         self.write_effects()?;
         self.update_rows();
         self.write_entities()?;
-        if std::mem::take(&mut self.lists_changed) {
+        if std::mem::take(&mut self.lists_changed) | self.unlisted.take_changed() {
             let lists = encode(&self.complete_lists())?;
             self.overlay.local().put(keys::LISTS, lists);
         }

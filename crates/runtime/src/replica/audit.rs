@@ -18,10 +18,10 @@ use super::{
 };
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
+use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use std::{
     collections::{BTreeMap, HashSet},
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::atomic::{AtomicUsize, Ordering},
 };
 
@@ -107,7 +107,7 @@ impl Auditor {
 
 /// Checks a state's invariants. A panic in the check counts as a violation.
 fn check(entity_type: &dyn EntityType, state: &State) -> Result<(), String> {
-    let checked = catch_unwind(AssertUnwindSafe(|| entity_type.check(state)));
+    let checked = guard("check", entity_type.name(), || entity_type.check(state));
     checked.unwrap_or_else(|_| Err("its check panicked".into()))
 }
 

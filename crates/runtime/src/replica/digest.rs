@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use std::{
     hash::{BuildHasher, RandomState},
     io::Read as _,
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, LazyLock},
 };
 
@@ -25,7 +24,8 @@ use std::{
 const HEADER_BYTES: u64 = 4096;
 
 /// Tells executables apart. If this one cannot be read, it is like no other.
-static EXECUTABLE: LazyLock<u64> = LazyLock::new(|| executable().unwrap_or_else(|_| RandomState::new().hash_one(0)));
+pub static EXECUTABLE: LazyLock<u64> =
+    LazyLock::new(|| executable().unwrap_or_else(|_| RandomState::new().hash_one(0)));
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest {
@@ -110,9 +110,9 @@ impl DigestScan {
         let (Some(entity_type), Some(derived)) = (entity_type, &mut self.derived) else { return };
         // An earlier build may have written the state, on each replica at another time.
         let encode_again = || entity_type.save(&entity_type.load(&state?).ok()??).ok();
-        match catch_unwind(AssertUnwindSafe(encode_again)) {
-            Ok(Some(state)) => derived.add(key, &sum_in_any_order(&state.bytes).to_le_bytes()),
-            _ => self.derived = None,
+        match encode_again() {
+            Some(state) => derived.add(key, &sum_in_any_order(&state.bytes).to_le_bytes()),
+            None => self.derived = None,
         }
     }
 

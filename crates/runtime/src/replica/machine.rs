@@ -499,8 +499,8 @@ impl Machine for ShardMachine {
         let machine = self.clone();
         // A checkpoint that is dropped halfway would lose the changes that it has taken.
         Box::pin(async move {
-            let written = tokio::spawn(machine.write_checkpoint()).await;
-            written.unwrap_or_else(|error| Err(Error::Poisoned { detail: format!("a checkpoint has ended: {error}") }))
+            let written = quorate_net::supervision::spawn(machine.write_checkpoint()).await.ok().flatten();
+            written.unwrap_or_else(|| Err(Error::Poisoned { detail: "a checkpoint has ended early".into() }))
         })
     }
 

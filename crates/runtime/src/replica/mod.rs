@@ -29,6 +29,7 @@ pub(crate) mod registry;
 #[cfg(test)]
 mod replication_tests;
 pub(crate) mod running_hash;
+pub(crate) mod samples;
 mod scan;
 pub(crate) mod snapshot;
 pub(crate) mod standing;
@@ -43,6 +44,8 @@ pub use dead_letters::{EffectId, InvalidEffectId};
 pub use lists::{ENTRIES_MAX, ListEntry, ListPart, ListQuery, ListRequest};
 pub use machine::{Found, ShardMachine};
 pub use options::Options;
+#[doc(hidden)]
+pub use registry::reading::StateReading;
 pub use registry::{Registry, TaskContext, TaskError, typed_handler};
 pub use running_hash::{Compared, Mark, StateHash};
 pub use tap::{Tap, Tapped};

@@ -5,6 +5,7 @@
 
 pub mod app_code;
 pub mod publisher;
+pub mod reading;
 
 use super::{
     backup::{Convert, TypeVersions},
@@ -14,13 +15,14 @@ use super::{
 use crate::request::Unavailable;
 use futures::future::BoxFuture;
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Row, TaskOutcome, TimedTask, Versioned, codec, compare,
+    Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask, Versioned, codec, compare,
     decode_command, decode_event, decode_payload, encode_command, encode_payload,
 };
+use quorate_net::supervision::guard;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{Any, TypeId, type_name},
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     marker::PhantomData,
     sync::Arc,
 };
@@ -46,6 +48,9 @@ pub struct Accepted {
 }
 
 /// One registered [`Entity`] implementation. All states passed to it must be its own.
+///
+/// NO-SILENT-DEATH: the functions that encode or decode a single value return a panic as an error. Call all others that
+/// reach the app's code in a [`guard`].
 pub trait EntityType: Send + Sync + 'static {
     fn name(&self) -> &'static str;
     /// Id and name of the Rust type that implements it.
@@ -53,6 +58,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn placement<'a>(&self, id: &'a str) -> &'a str;
     /// The versions in which its events and commands are encoded.
     fn versions(&self) -> TypeVersions;
+    fn state_version(&self) -> u16;
+    fn codec(&self) -> codec::Codec;
     fn skips_undone_versions(&self) -> bool;
     fn exists(&self, state: &State, now_ms: u64) -> bool;
     /// See [`Entity::is_in_progress`].
@@ -63,6 +70,12 @@ pub trait EntityType: Send + Sync + 'static {
     fn copy(&self, state: &State) -> State;
     /// Encodes a state. Fails if that is impossible or the result is too large; the history is then folded instead.
     fn save(&self, state: &State) -> Result<Versioned, codec::Error>;
+    /// True if the state has more than this number of levels.
+    fn is_deeper(&self, state: &State, levels: u16) -> bool;
+    /// True if two states are equal, as far as serde shows.
+    fn is_same(&self, a: &State, b: &State) -> bool;
+    /// Checks that this build can read an event.
+    fn check_event(&self, event: &Versioned) -> Result<(), codec::Error>;
     /// Decodes a state. `None` if it has another version; fold the history instead.
     fn load(&self, stored: &Versioned) -> Result<Option<State>, codec::Error>;
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error>;
@@ -131,6 +144,14 @@ impl<E: Entity> EntityType for Typed<E> {
         TypeVersions { event: E::EVENT_VERSION, command: E::COMMAND_VERSION }
     }
 
+    fn state_version(&self) -> u16 {
+        E::STATE_VERSION
+    }
+
+    fn codec(&self) -> codec::Codec {
+        E::CODEC
+    }
+
     fn skips_undone_versions(&self) -> bool {
         E::SKIPS_UNDONE_VERSIONS
     }
@@ -155,14 +176,27 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn save(&self, state: &State) -> Result<Versioned, codec::Error> {
-        Ok(Versioned { version: E::STATE_VERSION, bytes: codec::encode_state::<E>(self.state(state)?)? })
+        let bytes = coded::<E, _>("encode", || codec::encode_state::<E>(self.state(state)?))?;
+        Ok(Versioned { version: E::STATE_VERSION, bytes })
+    }
+
+    fn is_deeper(&self, state: &State, levels: u16) -> bool {
+        self.state(state).is_ok_and(|state| codec::is_deeper::<E>(state, levels))
+    }
+
+    fn is_same(&self, a: &State, b: &State) -> bool {
+        matches!((self.state(a), self.state(b)), (Ok(a), Ok(b)) if compare::same::<E, _>(a, b))
+    }
+
+    fn check_event(&self, event: &Versioned) -> Result<(), codec::Error> {
+        decode_event::<E>(event).map(drop)
     }
 
     fn load(&self, stored: &Versioned) -> Result<Option<State>, codec::Error> {
         if stored.version != E::STATE_VERSION {
             return Ok(None);
         }
-        Ok(Some(Box::new(codec::decode_as::<E, E::State>("state", &stored.bytes)?)))
+        Ok(Some(Box::new(coded::<E, _>("decode", || codec::decode_as::<E, E::State>("state", &stored.bytes))?)))
     }
 
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error> {
@@ -204,14 +238,11 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn follows_from(&self, state: &State, events: &Events) -> bool {
         let mut rebuilt = self.empty();
-        match (self.evolve_decided(&mut rebuilt, events), self.state(&rebuilt), self.state(state)) {
-            (Ok(()), Ok(rebuilt), Ok(state)) => compare::same::<E, _>(rebuilt, state),
-            _ => false,
-        }
+        self.evolve_decided(&mut rebuilt, events).is_ok() && self.is_same(&rebuilt, state)
     }
 
     fn check_command(&self, command: &Versioned) -> Result<(), codec::Error> {
-        decode_command::<E>(command).map(drop)
+        coded::<E, _>("decode", || decode_command::<E>(command).map(drop))
     }
 
     fn task_finished(&self, outcome: TaskOutcome) -> Result<Option<Versioned>, codec::Error> {
@@ -226,9 +257,10 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn state_json(&self, stored: &Versioned) -> Result<serde_json::Value, codec::Error> {
-        let state: E::State = codec::decode_as::<E, _>("state", &stored.bytes)?;
-        let json = serde_json::to_value(&state);
-        json.map_err(|e| codec::Error::Malformed { what: "state", detail: e.to_string() })
+        coded::<E, _>("decode", || {
+            let json = serde_json::to_value(codec::decode_as::<E, E::State>("state", &stored.bytes)?);
+            json.map_err(|e| codec::Error::Malformed { what: "state", detail: e.to_string() })
+        })
     }
 
     fn lists_version(&self) -> u16 {
@@ -244,8 +276,8 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn save_listed(&self, state: &State) -> Result<Versioned, codec::Error> {
-        let listed = E::listed(self.state(state)?);
-        Ok(Versioned { version: E::STATE_VERSION, bytes: codec::encode_state::<E>(&*listed)? })
+        let bytes = coded::<E, _>("listed", || codec::encode_state::<E>(&E::listed(self.state(state)?)))?;
+        Ok(Versioned { version: E::STATE_VERSION, bytes })
     }
 
     fn check(&self, state: &State) -> Result<(), String> {
@@ -253,8 +285,13 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn recode(&self, value: codec::format_1::Value, bytes: &[u8]) -> Result<Versioned, codec::Error> {
-        codec::format_1::recode::<E>(value, bytes)
+        coded::<E, _>("decode", || codec::format_1::recode::<E>(value, bytes))
     }
+}
+
+/// Encodes or decodes a value of `E`, and returns a panic as an error.
+fn coded<E: Entity, R>(kind: &'static str, code: impl FnOnce() -> Result<R, codec::Error>) -> Result<R, codec::Error> {
+    guard(kind, E::TYPE, code).map_err(|panic| codec::Error::Malformed { what: "value", detail: panic.to_string() })?
 }
 
 /// Encodes a value that the entity `id` decided, and decodes it again.
@@ -331,6 +368,8 @@ pub struct Registry {
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
+    /// The types whose stored entities never prevent a start.
+    pub(crate) misread_accepted: BTreeSet<String>,
 }
 
 /// Two Rust types have the same entity type name.
@@ -393,6 +432,9 @@ impl Registry {
             }
             Effect::CancelSchedule { name } => check_schedule_name(name),
             Effect::Task(_) | Effect::TimedTask(_) | Effect::DeadLetter { .. } => Ok(()),
+            Effect::StartVersion(version @ VERSIONS_END..) => {
+                Err(format!("versions cannot begin at {version}; give `Effect::versions_from` the present time"))
+            }
             Effect::Erase | Effect::ForgetHistory | Effect::StartVersion(_) => Ok(()),
         }
     }
@@ -456,6 +498,14 @@ impl Registry {
         self.entity_type(&key.entity_type).map_or(&*key.id, |known| known.placement(&key.id))
     }
 
+    /// The entity's shard, out of `shards`. Fails if its `placement` panics.
+    pub(crate) fn shard_of(&self, key: &EntityKey, shards: u16) -> Result<ShardId, Unavailable> {
+        match guard("placement", &key.entity_type, || self.placement(key)) {
+            Ok(placement) => Ok(ShardId::of(placement, shards)),
+            Err(_) => Err(Unavailable::Invalid { detail: format!("`Entity::placement` panics for {key}") }),
+        }
+    }
+
     /// All registered entity types.
     pub fn entity_types(&self) -> impl Iterator<Item = &Arc<dyn EntityType>> {
         self.types.values()
@@ -489,6 +539,9 @@ fn is_too_new(command: &Versioned, error: &str) -> bool {
     let known = error.strip_prefix(&unknown_version).and_then(|known| known.parse::<u16>().ok());
     error.starts_with("malformed command: ") || known.is_some_and(|known| known < command.version)
 }
+
+/// A backup has only lower versions.
+const VERSIONS_END: u64 = 1 << 62;
 
 /// Maximum length of a schedule's name, in bytes.
 const SCHEDULE_NAME_MAX: usize = 255;

@@ -56,7 +56,7 @@ impl Group {
         if self.is_refilled() {
             return raft.runtime_config().elect(true);
         }
-        tokio::spawn(async move {
+        quorate_net::supervision::spawn(async move {
             let is_refilled = move |metrics: &RaftMetrics<Types>| metrics.last_applied.as_ref().map(position) >= end;
             let mut metrics = raft.metrics();
             // An error means that the replica has stopped.

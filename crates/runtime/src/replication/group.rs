@@ -28,6 +28,7 @@ use openraft::{
     raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
 };
 use quorate_entity::{GroupId, NodeId};
+use quorate_net::supervision;
 use quorate_storage::Storage;
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
@@ -360,7 +361,8 @@ impl Group {
         self.stop.cancel();
         // openraft's shutdown is not cancel safe: if its future is dropped, later calls panic.
         let raft = self.raft.clone();
-        if let Ok(Err(error)) | Err(error) = tokio::spawn(self.quiet.run(async move { raft.shutdown().await })).await {
+        let stopping = supervision::spawn(self.quiet.run(async move { raft.shutdown().await }));
+        if let Ok(Some(Err(error))) | Err(error) = stopping.await {
             tracing::warn!(group = self.id.0, %error, "a raft task ended badly");
         }
     }
@@ -472,7 +474,8 @@ fn follow_leadership(raft: &RaftOf, me: NodeId) -> watch::Receiver<Leadership> {
         is_me: m.state == ServerState::Leader && m.current_leader == Some(me.0),
     };
     let (tx, rx) = watch::channel(current(&metrics.borrow_watched()));
-    tokio::spawn(async move {
+    // A panic closes the channel, which ends the node.
+    supervision::spawn(async move {
         while metrics.changed().await.is_ok() {
             let now = current(&metrics.borrow_watched());
             tx.send_if_modified(|old| std::mem::replace(old, now) != now);

@@ -315,6 +315,14 @@ pub fn log_end(storage: &dyn Storage, group: GroupId) -> io::Result<LogEnd> {
     Ok(LogEnd { group, term: vote.map_or(0, |vote| vote.leader_id.term), last: found.entries.end.saturating_sub(1) })
 }
 
+/// The command of a log entry; `None` if the entry is absent or has none. The replica need not be open.
+pub(crate) fn stored_command(storage: &dyn Storage, group: GroupId, index: u64) -> Option<bytes::Bytes> {
+    match from_record(storage.entries(group, index..index + 1).ok()?.pop()?).ok()?.payload {
+        openraft::EntryPayload::Normal(command) => Some(command.0),
+        _ => None,
+    }
+}
+
 /// The last entry that a replica's log has dropped. The replica need not be open.
 pub(crate) fn purged_position(storage: &dyn Storage, group: GroupId) -> Result<Option<Position>, storage::Error> {
     let mark = storage.group(group).purged.map(|(_, mark)| decode::<LogId>(&mark)).transpose();

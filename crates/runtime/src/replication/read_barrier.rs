@@ -21,7 +21,7 @@ use super::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{RaftState, ReadPolicy, ServerState, errors::RaftError};
 use quorate_entity::NodeId;
-use quorate_net::transport::Class;
+use quorate_net::{supervision, transport::Class};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::{mpsc, oneshot};
 
@@ -37,10 +37,11 @@ impl ReadBarrier {
     /// Runs until the barrier is dropped.
     pub fn start(check: Arc<LeaderCheck>) -> Self {
         let (barrier, mut waiting) = mpsc::channel(READS_MAX);
-        tokio::spawn(async move {
+        supervision::spawn(async move {
             let mut reads: Vec<Answer> = Vec::new();
             while waiting.recv_many(&mut reads, READS_MAX).await > 0 {
-                let result = check.run().await;
+                let result = supervision::watch(supervision::TASK, "read barrier", check.run()).await;
+                let result = result.unwrap_or(Err(ReadError::NotLeader));
                 for read in reads.drain(..) {
                     // The reader may have given up waiting.
                     let _ = read.send(result.clone());

@@ -53,7 +53,8 @@ pub enum Unavailable {
         /// The configuration key of the limit, or a description of it.
         limit: String,
     },
-    /// `decide` or `evolve` panicked; nothing happened, and the entity was restarted.
+    /// The entity's code panicked; nothing happened, and the entity was restarted. A read or a list that needs such an
+    /// entity gets this error, too, and so does a request on which an owner's service panics.
     #[error("entity {key} failed while deciding; it was restarted")]
     EntityFailed {
         /// The entity's type and id.

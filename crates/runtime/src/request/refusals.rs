@@ -8,6 +8,7 @@ use std::fmt::Display;
 
 // Nodes send these texts to each other: never change them.
 const OWNER_TOO_OLD: &str = "the owner runs a build that is too old";
+const CALLER_TOO_OLD: &str = "the node that was asked runs a build that is too old";
 const HELD: &str = "an operator has held the cluster";
 const REPLICAS_DIFFER: &str = "replicas differ, and no majority agrees";
 
@@ -22,10 +23,24 @@ impl Unavailable {
         Self::Overloaded { limit: format!("{OWNER_TOO_OLD} for entity {key}: {detail}") }
     }
 
-    /// True if the owner runs a build that does not know the entity's type, the command, or one of the entity's events.
-    /// Nothing happened. Try again: it succeeds when the owner is upgraded.
+    /// The error of a node that cannot read what an owner has sent about the entity `key`.
+    pub(crate) fn caller_too_old(key: impl Display, detail: impl Display) -> Self {
+        Self::Overloaded { limit: format!("{CALLER_TOO_OLD} for entity {key}: {detail}") }
+    }
+
+    /// The error for an entity that has no state on a replica: one of its events is unknown, or its code has panicked.
+    pub(crate) fn closed(key: impl Display, has_unknown_event: bool) -> Self {
+        match has_unknown_event {
+            true => Self::owner_too_old(key, "it cannot read one of the entity's events"),
+            false => Self::EntityFailed { key: key.to_string() },
+        }
+    }
+
+    /// True if the owner, or the node that was asked, runs a build that does not know the entity's type, the command,
+    /// one of the entity's events, or the version of a list. Nothing happened. Try again: it succeeds when that node is
+    /// upgraded.
     pub fn is_owner_too_old(&self) -> bool {
-        matches!(self, Self::Overloaded { limit } if limit.starts_with(OWNER_TOO_OLD))
+        matches!(self, Self::Overloaded { limit } if limit.starts_with(OWNER_TOO_OLD) || limit.starts_with(CALLER_TOO_OLD))
     }
 
     /// The error for a write to a cluster that an operator has held.
@@ -51,7 +66,9 @@ impl Unavailable {
 
 /// The text of [`Unavailable::Overloaded`].
 pub(super) fn describe_overload(limit: &str) -> String {
-    match limit == HELD || [OWNER_TOO_OLD, REPLICAS_DIFFER].iter().any(|reason| limit.starts_with(reason)) {
+    match limit == HELD
+        || [OWNER_TOO_OLD, CALLER_TOO_OLD, REPLICAS_DIFFER].iter().any(|reason| limit.starts_with(reason))
+    {
         true => limit.to_owned(),
         false => format!("overloaded: {limit} is at its limit"),
     }

@@ -2,6 +2,7 @@
 
 use super::router::{Router, SendFailure, Target, pause};
 use crate::{
+    clock::deadline_after,
     owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus},
     replica::StateHash,
     replication::Service,
@@ -17,7 +18,7 @@ impl Router {
     /// Sends a request to a shard's owner. Tries for at most `timeout`.
     pub fn ask_shard(&self, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
         Box::pin(async move {
-            let (group, deadline) = (request.group, Instant::now() + timeout);
+            let (group, deadline) = (request.group, deadline_after(timeout));
             let changes = matches!(
                 request.ask,
                 Ask::Resolve { .. }

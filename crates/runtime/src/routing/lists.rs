@@ -7,15 +7,18 @@ use crate::{
     request::Unavailable,
 };
 use bytes::Bytes;
-use quorate_entity::{ShardId, wire};
+use quorate_entity::{NodeId, ShardId, wire};
 use tokio::time::Instant;
 
+/// The first protocol version in which the caller's `LISTS_VERSION` follows the request.
+const LISTS_VERSION_SINCE: u16 = 4;
+
 impl Router {
-    /// Reads a part of a list from one shard, until `deadline`.
-    pub async fn list(&self, request: &ListRequest, deadline: Instant) -> Result<ListPart, Unavailable> {
+    /// Reads a part of a list from one shard, until `deadline`. `version` is the caller's `LISTS_VERSION`.
+    pub async fn list(&self, request: &ListRequest, version: u16, deadline: Instant) -> Result<ListPart, Unavailable> {
         let (group, mut attempt) = (request.group, 0);
         loop {
-            match self.try_list(request, attempt, deadline).await {
+            match self.try_list(request, version, attempt, deadline).await {
                 ListReply::Part(part) => return Ok(part),
                 ListReply::NotOwner { hint } => self.learn(group, hint),
                 ListReply::Unavailable(unavailable) => return Err(unavailable),
@@ -27,15 +30,15 @@ impl Router {
         }
     }
 
-    async fn try_list(&self, request: &ListRequest, attempt: u32, deadline: Instant) -> ListReply {
+    async fn try_list(&self, request: &ListRequest, version: u16, attempt: u32, deadline: Instant) -> ListReply {
         let nobody = ListReply::NotOwner { hint: None };
         match self.reader(request.group, request.consistency, attempt) {
             Target::Nobody => nobody,
             Target::Here(host) => {
-                let answer = host.list(&request.asked, request.consistency);
+                let answer = host.list(&request.asked, request.consistency, Some(version));
                 tokio::time::timeout_at(deadline, answer).await.unwrap_or(nobody)
             }
-            Target::Node(node) => match self.send(node, Service::List, request, deadline).await {
+            Target::Node(node) => match self.send_list(node, request, version, deadline).await {
                 Ok(reply) => reply,
                 Err(SendFailure::Overloaded) => nobody,
                 Err(SendFailure::NotSent | SendFailure::Lost) => {
@@ -46,11 +49,27 @@ impl Router {
         }
     }
 
+    async fn send_list(
+        &self,
+        node: NodeId,
+        request: &ListRequest,
+        version: u16,
+        deadline: Instant,
+    ) -> Result<ListReply, SendFailure> {
+        match self.peers().version(node) >= LISTS_VERSION_SINCE {
+            true => self.send(node, Service::List, &(request, version), deadline).await,
+            false => self.send(node, Service::List, request, deadline).await,
+        }
+    }
+
     /// Handles a peer's request. Never forwards it.
     pub async fn handle_list(&self, body: Bytes) -> Result<Bytes, String> {
-        let request: ListRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
+        let (request, version) = match wire::decode::<(ListRequest, u16)>("request", &body) {
+            Ok((request, version)) => (request, Some(version)),
+            Err(_) => (wire::decode("request", &body).map_err(|e| e.to_string())?, None),
+        };
         let reply = match self.host(request.group) {
-            Some(host) => host.list(&request.asked, request.consistency).await,
+            Some(host) => host.list(&request.asked, request.consistency, version).await,
             None => ListReply::NotOwner { hint: None },
         };
         wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())

@@ -6,6 +6,7 @@
 
 use crate::{
     catalog::{Placement, View},
+    clock::deadline_after,
     owner::{OtherShards, ShardHost},
     replica::Registry,
     replication::{PeerClient, Service},
@@ -76,6 +77,10 @@ impl Router {
         self.0.me
     }
 
+    pub fn registry(&self) -> &Registry {
+        &self.0.registry
+    }
+
     pub(super) fn peers(&self) -> &PeerClient {
         &self.0.peers
     }
@@ -113,11 +118,17 @@ impl Router {
         self.0.hosts.read().values().cloned().collect()
     }
 
-    pub fn group_of(&self, key: &EntityKey) -> GroupId {
+    /// The group that the entity belongs to. Fails if its `placement` panics.
+    pub fn group_of(&self, key: &EntityKey) -> Result<GroupId, Unavailable> {
         if &*key.entity_type == self.0.catalog_type {
-            return GroupId::CATALOG;
+            return Ok(GroupId::CATALOG);
         }
-        GroupId(ShardId::of(self.0.registry.placement(key), self.0.routes.read().shards).0)
+        Ok(GroupId(self.0.registry.shard_of(key, self.shards())?.0))
+    }
+
+    /// This node's replica of the entity's group, for the command of a peer. The error is the reply.
+    pub(super) fn host_for_command(&self, key: &EntityKey) -> Result<Arc<ShardHost>, CommandReply> {
+        self.host(self.group_of(key).map_err(CommandReply::Unavailable)?).ok_or(CommandReply::NotOwner { hint: None })
     }
 
     /// The group's owner, as far as this node knows it.
@@ -153,9 +164,12 @@ impl Router {
     ) -> BoxFuture<'_, CommandReply> {
         Box::pin(async move {
             request.traceparent = Traceparent::current();
-            let group = self.group_of(&request.key);
+            let group = match self.group_of(&request.key) {
+                Ok(group) => group,
+                Err(why) => return CommandReply::Unavailable(why),
+            };
             let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
-            let deadline = Instant::now() + timeout;
+            let deadline = deadline_after(timeout);
             let (mut attempt, mut unknown) = (0, false);
             let mut overloaded = None;
             loop {
@@ -232,8 +246,8 @@ impl Router {
     /// Answers a query. Tries for at most `timeout`.
     pub fn query(&self, request: QueryRequest, timeout: Duration) -> BoxFuture<'_, Result<QueryReply, Unavailable>> {
         Box::pin(async move {
-            let group = self.group_of(&request.key);
-            let deadline = Instant::now() + timeout;
+            let group = self.group_of(&request.key)?;
+            let deadline = deadline_after(timeout);
             let mut attempt = 0;
             loop {
                 let reply = match request.consistency {
@@ -363,9 +377,9 @@ impl Router {
     /// Handles a peer's command. Never forwards it, so requests cannot go in circles.
     pub async fn handle_command(&self, body: Bytes) -> Result<Bytes, String> {
         let request: CommandRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
-        let reply = match self.host(self.group_of(&request.key)) {
-            Some(host) => host.command(request).await,
-            None => CommandReply::NotOwner { hint: None },
+        let reply = match self.host_for_command(&request.key) {
+            Ok(host) => host.command(request).await,
+            Err(reply) => reply,
         };
         wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())
     }
@@ -373,9 +387,10 @@ impl Router {
     /// Handles a peer's query. Never forwards it.
     pub async fn handle_query(&self, body: Bytes) -> Result<Bytes, String> {
         let request: QueryRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
-        let reply = match self.host(self.group_of(&request.key)) {
-            Some(host) => host.query(request).await,
-            None => QueryReply::NotOwner { hint: None },
+        let reply = match self.group_of(&request.key).map(|group| self.host(group)) {
+            Ok(Some(host)) => host.query(request).await,
+            Ok(None) => QueryReply::NotOwner { hint: None },
+            Err(why) => QueryReply::Unavailable(why),
         };
         wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())
     }
@@ -414,8 +429,8 @@ impl OtherShards for Router {
         self.share()
     }
 
-    fn group_of(&self, key: &EntityKey) -> GroupId {
-        self.group_of(key)
+    fn group_of(&self, key: &EntityKey) -> Option<GroupId> {
+        self.group_of(key).ok()
     }
 
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {

@@ -3,6 +3,7 @@
 
 use super::router::{Router, Target};
 use crate::{
+    clock::deadline_after,
     replication::Service,
     request::{
         CommandReply, TellBatch,
@@ -42,8 +43,11 @@ impl Router {
     pub fn settle(&self, mut request: SettleRequest, timeout: Duration) -> BoxFuture<'_, SettleReply> {
         Box::pin(async move {
             request.command.traceparent = Traceparent::current();
-            let (group, started) = (self.group_of(&request.command.key), Instant::now());
-            let deadline = started + timeout;
+            let group = match self.group_of(&request.command.key) {
+                Ok(group) => group,
+                Err(why) => return CommandReply::Unavailable(why).into(),
+            };
+            let (started, deadline) = (Instant::now(), deadline_after(timeout));
             let first = match self.target(group, 0) {
                 Target::Here(host) => {
                     let reply = timeout_at(deadline, host.settle(request.clone())).await;
@@ -69,8 +73,9 @@ impl Router {
     /// Returns `true` when the tells have taken effect, and `false` if that is not known within the request's wait.
     pub fn told(&self, request: ToldRequest) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-            match self.target(self.group_of(&request.from), 0) {
+            let deadline = deadline_after(Duration::from_millis(request.wait_ms));
+            let Ok(group) = self.group_of(&request.from) else { return false };
+            match self.target(group, 0) {
                 Target::Here(host) => host.told(request).await,
                 Target::Node(node) if self.knows_tells(node) => {
                     self.send(node, Service::Tells, &(TOLD, request), deadline).await.unwrap_or(false)
@@ -102,18 +107,18 @@ impl Router {
 
     async fn handle_settle(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
         let request: SettleRequest = wire::decode("request", request)?;
-        let reply = match self.host(self.group_of(&request.command.key)) {
-            Some(host) => host.settle(request).await,
-            None => CommandReply::NotOwner { hint: None }.into(),
+        let reply = match self.host_for_command(&request.command.key) {
+            Ok(host) => host.settle(request).await,
+            Err(reply) => reply.into(),
         };
         wire::encode("reply", &reply)
     }
 
     async fn handle_told(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
         let request: ToldRequest = wire::decode("request", request)?;
-        let is_told = match self.host(self.group_of(&request.from)) {
-            Some(host) => host.told(request).await,
-            None => false,
+        let is_told = match self.host_for_command(&request.from) {
+            Ok(host) => host.told(request).await,
+            Err(_) => false,
         };
         wire::encode("reply", &is_told)
     }

@@ -7,8 +7,8 @@ use crate::{
 };
 use futures::{StreamExt, stream};
 use quorate_runtime::cluster::{AskError, Cluster, Consistency, Listing, Unavailable};
-use std::time::Duration;
-use tokio::sync::Semaphore;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::Mutex;
 
 /// The statuses of orders that can have unshipped units.
 const OPEN: [Status; 3] = [Status::Confirmed, Status::PartiallyFulfilled, Status::NeedsAttention];
@@ -17,8 +17,10 @@ const PAGE: usize = 100;
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of surveys that one read makes at the same time.
 const SURVEYS_IN_PROGRESS: usize = 8;
-/// A process makes one long survey at a time.
-static LONG_SURVEY: Semaphore = Semaphore::const_new(1);
+
+/// A node makes one long survey at a time.
+#[derive(Default)]
+struct LongSurvey(Arc<Mutex<()>>);
 
 /// Fills in `unshipped` where it is absent. It stays absent if the orders cannot be read in time.
 pub async fn complete(cluster: &Cluster, views: &mut [StockView]) {
@@ -35,9 +37,9 @@ async fn complete_one(cluster: &Cluster, view: &mut StockView) {
     match of(cluster, &view.sku, 1).await {
         Ok(Some(survey)) => view.unshipped = Some(survey.unshipped),
         Ok(None) if format::is_reached(cluster) => {
-            let Ok(permit) = LONG_SURVEY.try_acquire() else { return };
+            let Ok(permit) = cluster.local::<LongSurvey>().0.clone().try_lock_owned() else { return };
             let (cluster, sku) = (cluster.clone(), view.sku.clone());
-            tokio::spawn(async move {
+            quorate_runtime::supervision::spawn(async move {
                 if let Err(error) = start_tracking(&cluster, &sku).await {
                     tracing::warn!(%sku, %error, "the unshipped units cannot be added up");
                 }

@@ -100,7 +100,7 @@ fn on_node(node: &mut Extension<'_>, trust: &Trust) {
         }
         async {}
     });
-    node.service(move |cluster| copy::watch(cluster, copy));
+    node.restarting_service(move |cluster| copy::watch(cluster, copy.clone()));
 }
 
 /// Time for which a node can use its copy of the endpoints without a new confirmation. After it, events

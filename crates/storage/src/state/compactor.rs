@@ -56,7 +56,9 @@ impl Compactor {
         let closing = Arc::new(AtomicBool::new(false));
         let theirs = closing.clone();
         let thread = std::thread::Builder::new().name("storage-merge".into()).spawn(move || {
-            if let Err(error) = work.run(&woken, &theirs) {
+            let ran = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work.run(&woken, &theirs)));
+            let panicked = |_| Err(Error::Poisoned { detail: "the thread that merges state has panicked".into() });
+            if let Err(error) = ran.unwrap_or_else(panicked) {
                 tracing::error!(%error, "merging or checking state failed; nothing is written any more");
                 work.poison.lock().get_or_insert(error);
             }

@@ -7,7 +7,7 @@ use quorate_http::{
     problem::{Code, Problem},
     sse::stopping,
 };
-use quorate_runtime::cluster::Idempotency;
+use quorate_runtime::{cluster::Idempotency, supervision};
 use std::time::Duration;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -56,7 +56,7 @@ pub async fn lease<L: Leases>(
     };
     let wait = asked.wait.map_or(Duration::ZERO, |wait| wait.duration().min(WAIT_MAX));
     let (client, leased) = oneshot::channel();
-    tokio::spawn(lease_for::<L>(api.clone(), request.clone(), wait, client));
+    supervision::spawn(lease_for::<L>(api.clone(), request.clone(), wait, client));
     tokio::select! {
         biased;
         leased = leased => leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))?,

@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     impairment::Impairments,
+    supervision::{self, spawn_restarting},
     transport::ractor_wire::{
         batch_receiver::BatchReceiver,
         handshake::{Answer, Keys, Purpose},
@@ -49,7 +50,13 @@ use std::{
     sync::{Arc, Weak, atomic::AtomicU64},
     time::Duration,
 };
-use tokio::{net::TcpListener, sync::Semaphore, task::AbortHandle, time::timeout};
+use tokio::{
+    net::TcpListener,
+    runtime::Handle,
+    sync::Semaphore,
+    task::{AbortHandle, JoinHandle},
+    time::timeout,
+};
 
 /// Timeout from the end of our handshake until both batch receivers know each other.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -117,10 +124,11 @@ pub(super) async fn start(
     let keys = Keys::derive(&identity.secret);
     let links = Links::new(identity.name.clone(), identity.boot_id, options.clone(), handler, impairments);
     let sessions = Sessions::new(Arc::downgrade(&links));
-    let server = start_server(&identity, &keys, &sessions).await?;
+    let server = start_server(&identity, &keys, &sessions, &links).await?;
     let receiver =
         BatchReceiver { name: identity.name.clone(), links: Arc::downgrade(&links), sessions: sessions.clone() };
-    let (receiver, _) = Actor::spawn(None, receiver, ()).await?;
+    let (receiver, running) = Actor::spawn(None, receiver, ()).await?;
+    report_end(running, &links, "the receiver of batches has ended");
     let wire = Arc::new(RactorWire {
         links: Arc::downgrade(&links),
         options: options.clone(),
@@ -139,16 +147,33 @@ pub(super) async fn start(
         rejected: AtomicU64::new(0),
     });
     links.attach(Arc::new(wire.clone()));
-    let mut background = vec![tokio::spawn(accept::run(wire.clone(), listener)).abort_handle()];
-    background.extend(wire.tls.clone().map(|tls| tokio::spawn(tls.watch()).abort_handle()));
+    let (runtime, accepting, listener) = (Handle::current(), wire.clone(), Arc::new(listener));
+    let accept = move || accept::run(accepting.clone(), listener.clone());
+    let mut background = vec![spawn_restarting(&runtime, accept).abort_handle()];
+    let watch = |tls: Tls| spawn_restarting(&runtime, move || tls.clone().watch()).abort_handle();
+    background.extend(wire.tls.clone().map(watch));
     *wire.background.lock() = background;
     Ok((links, wire))
+}
+
+/// No link works without this actor, and its sessions cannot be given to another one.
+fn report_end(actor: JoinHandle<()>, links: &Arc<Links>, why: &'static str) {
+    let links = Arc::downgrade(links);
+    supervision::spawn(async move {
+        // A task is cancelled only with its runtime.
+        if !actor.await.is_err_and(|error| error.is_cancelled())
+            && let Some(links) = links.upgrade()
+        {
+            links.wire_failed(why);
+        }
+    });
 }
 
 async fn start_server(
     identity: &Identity,
     keys: &Keys,
     sessions: &Arc<Sessions>,
+    links: &Arc<Links>,
 ) -> Result<ActorRef<NodeServerMessage>, StartError> {
     // The name is unique per process, because after a crash the peer may still hold a session with the former process.
     // Host and port must differ too, or two nodes would take each other for themselves.
@@ -156,7 +181,8 @@ async fn start_server(
     let server = NodeServer::new(0, keys.cookie(), unique.clone(), unique, None, Some(NodeConnectionMode::Isolated))
         .with_listen_addr(std::net::Ipv4Addr::LOCALHOST.into())
         .with_max_inbound_frame_size(SESSION_FRAME_BYTES_MAX);
-    let (server, _) = Actor::spawn(None, server, ()).await?;
+    let (server, running) = Actor::spawn(None, server, ()).await?;
+    report_end(running, links, "the node server has ended");
     let subscription = Box::new(Subscription(sessions.clone()));
     let subscribed = server.cast(NodeServerMessage::SubscribeToEvents { id: "quorate".to_owned(), subscription });
     subscribed.map_err(|_| StartError::Stopped)?;

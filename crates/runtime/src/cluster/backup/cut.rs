@@ -263,8 +263,8 @@ impl Drop for Pins {
             // An owner that does not get this request releases its shard after a timeout.
             join_all(all).await;
         };
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(end);
+        if tokio::runtime::Handle::try_current().is_ok() {
+            quorate_net::supervision::spawn(end);
         }
     }
 }

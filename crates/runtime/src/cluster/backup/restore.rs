@@ -148,9 +148,12 @@ fn refused(reader: &BackupReader, error: DamagedBackup) -> RestoreError {
     reader.newer_format().map_or(error.into(), |why| RestoreError::Incompatible(why.to_owned()))
 }
 
-/// A pair that this version cannot read, although its checksum is right.
+/// A pair that this version cannot read or place, although its checksum is right.
 fn unreadable(error: quorate_storage::Error) -> RestoreError {
-    DamagedBackup { at: 0, detail: error.to_string() }.into()
+    match error {
+        quorate_storage::Error::Refused { detail } => Unavailable::Invalid { detail }.into(),
+        error => DamagedBackup { at: 0, detail: error.to_string() }.into(),
+    }
 }
 
 fn not_converted(why: impl Display) -> RestoreError {

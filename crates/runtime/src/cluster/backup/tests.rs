@@ -32,7 +32,7 @@ impl Part {
     async fn start() -> Self {
         let cluster = Cluster::in_memory(3).entity::<Tally>().start().await.expect("starts");
         let (router, _) = cluster.way().await.expect("it has joined");
-        let group = router.group_of(&EntityKey::new(Tally::TYPE, "t").expect("a name"));
+        let group = router.group_of(&EntityKey::new(Tally::TYPE, "t").expect("a name")).expect("a shard");
         Self { cluster, router, group, backup: BackupId::random() }
     }
 

@@ -1,11 +1,11 @@
 //! Commands that take effect once, however often they are sent.
 
-use super::{EntityRef, encode};
+use super::{EntityRef, invalid};
 use crate::{
     cluster::types::{Answer, AskError, AskOptions},
     request::{Idempotency, Unavailable},
 };
-use quorate_entity::{Entity, Versioned};
+use quorate_entity::{Entity, Versioned, compare, encode_command};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -13,14 +13,12 @@ use tokio::time::Instant;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Never change it: fingerprints are stored.
-const FINGERPRINT_DOMAIN: &str = "quorate 2026 command fingerprint";
 
 impl<E: Entity> EntityRef<E> {
     /// Sends a command that takes effect once for `key`, and repeats it for up to 30 s while its outcome is unknown.
     ///
     /// The entity keeps its first answer for `shard.idempotency_retention`, and gives it to every repetition. Commands
-    /// are compared by their JSON form. So a command must not contain the present time, a random value or a `HashSet`.
+    /// are compared by value, as serde shows them. So a command must not contain the present time or a random value.
     ///
     /// # Errors
     /// [`AskError::IdempotencyKeyReused`] if this entity has seen `key` with another command.
@@ -46,10 +44,12 @@ impl<E: Entity> EntityRef<E> {
         let (started, timeout) = (Instant::now(), options.timeout.unwrap_or(TIMEOUT));
         let mut unknown = None;
         loop {
-            let attempt = timeout.saturating_sub(started.elapsed()).min(self.node.config().shard.command_timeout);
+            let attempt =
+                timeout.saturating_sub(started.elapsed()).min(self.cluster.node().config().shard.command_timeout);
             let options = AskOptions { idempotency: idempotency.clone(), timeout: Some(attempt), ..options };
-            let why = match self.send(command.clone(), options, None).await {
-                Err(AskError::Unavailable(why)) => why,
+            let mut is_done = false;
+            let why = match self.send(command.clone(), options, None, &mut is_done).await {
+                Err(AskError::Unavailable(why)) if !is_done => why,
                 answer => return answer,
             };
             if matches!(why, Unavailable::OutcomeUnknown { .. }) {
@@ -65,20 +65,8 @@ impl<E: Entity> EntityRef<E> {
     }
 }
 
-/// The encoded command and its fingerprint. The hash is that of sorted JSON, because the order of a `HashMap` differs
-/// between processes. A command without a JSON form is hashed as it is encoded.
 fn fingerprinted<E: Entity>(command: E::Command) -> Result<(Versioned, [u8; 16]), Unavailable> {
-    let json = serde_json::to_value(&command);
-    let command = encode::<E>(command)?;
-    let mut hasher = blake3::Hasher::new_derive_key(FINGERPRINT_DOMAIN);
-    match json {
-        Ok(mut json) => {
-            json.sort_all_objects();
-            hasher.update(b"j").update(json.to_string().as_bytes())
-        }
-        Err(_) => hasher.update(b"b").update(&command.bytes),
-    };
-    let mut fingerprint = [0; 16];
-    hasher.finalize_xof().fill(&mut fingerprint);
-    Ok((command, fingerprint))
+    let encoded = encode_command::<E>(&command).map_err(invalid)?;
+    let fingerprint = compare::fingerprint::<E>(&command, &encoded.bytes);
+    Ok((encoded, fingerprint))
 }

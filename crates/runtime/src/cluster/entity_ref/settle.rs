@@ -1,12 +1,13 @@
 //! Commands whose answer waits at the owner until their entity has settled.
 
-use super::{EntityRef, counted, encode, recorded, understand};
+use super::{EntityRef, counted, encode, understand};
 use crate::{
     clock::millis,
-    cluster::types::{Answer, AskError, AskOptions, Recorded},
+    cluster::types::{Answer, AskError, AskOptions, Consistency, Recorded},
     request::settle::{SettleReply, SettleRequest, ToldRequest},
 };
-use quorate_entity::{Entity, ShardId};
+use quorate_entity::Entity;
+use quorate_net::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,19 +19,39 @@ pub struct Settling<E: Entity> {
     pub answer: Answer<E::Reply>,
     /// The entity's events since then. `None` unless the entity and its tells are known to have settled.
     pub events: Option<Vec<Recorded<E::Event>>>,
-    /// The time that the owner has waited after the command.
+    /// The time of the wait after the command.
     pub waited: Duration,
 }
 
 impl<E: Entity> EntityRef<E> {
-    /// Like [`EntityRef::ask_with`]. In the same request, the owner then waits until the entity is no longer
-    /// [in progress](Entity::is_in_progress), and until its tells to entities of the type `receivers` have taken effect
-    /// or are dead letters.
+    /// Like [`EntityRef::ask_with`]. It then waits until the entity is no longer [in progress](Entity::is_in_progress),
+    /// and until its tells to entities of the type `receivers` have taken effect or are dead letters. With an
+    /// idempotency key, that usually needs no further request.
     ///
-    /// [`Settling::events`] are `None` if that takes longer than `wait` or than half of the command's timeout. They are also `None`
-    /// without an idempotency key, for a repeated key, and if the owner changes or runs an older release. Go on with
+    /// [`Settling::events`] are `None` if that takes longer than `wait`, or more than 1,000 events. They are also `None`
+    /// for a repeated key, which is answered at once, and if the owner runs an older release. Go on with
     /// [`EntityRef::new_events`] and [`EntityRef::until_told`] then.
     pub async fn ask_and_settle(
+        &self,
+        command: impl Into<E::Command>,
+        options: AskOptions,
+        receivers: &str,
+        wait: Duration,
+    ) -> Result<Settling<E>, AskError<E::Rejection>> {
+        let mut settling = self.ask_and_settle_at_owner(command, options, receivers, wait).await?;
+        if settling.events.is_none() && !settling.answer.replayed {
+            let (answered, left) = (Instant::now(), wait.saturating_sub(settling.waited));
+            let settled = Box::pin(self.until_settled(settling.answer.version, receivers, left));
+            settling.events = tokio::time::timeout(left, settled).await.ok().flatten();
+            settling.waited += answered.elapsed();
+        }
+        Ok(settling)
+    }
+
+    /// Like [`EntityRef::ask_and_settle`], in one request. It waits only with an idempotency key, and for at most half of
+    /// the command's timeout.
+    #[doc(hidden)]
+    pub async fn ask_and_settle_at_owner(
         &self,
         command: impl Into<E::Command>,
         options: AskOptions,
@@ -40,20 +61,31 @@ impl<E: Entity> EntityRef<E> {
         let command = encode::<E>(command)?;
         // The longer a reply waits, the more often it is lost. Only a key can fetch it again.
         if options.idempotency.is_none() {
-            let answer = Box::pin(self.send(command, options, None)).await?;
+            let answer = Box::pin(self.send(command, options, None, &mut false)).await?;
             return Ok(Settling { answer, events: None, waited: Duration::ZERO });
         }
         let (command, timeout) = self.request(command, options)?;
         let started = Instant::now();
-        let router = self.node.router(timeout).await?;
+        let router = self.cluster.node().router(timeout).await?;
         let (key, timeout) = (command.key.clone(), timeout.saturating_sub(started.elapsed()));
         let request =
             SettleRequest { command, receivers: receivers.to_owned(), wait_ms: millis(wait.min(timeout / 2)) };
         let span = tracing::debug_span!("ask", entity = %key);
         let SettleReply { reply, events, waited } = Traceparent::run(None, span, router.settle(request, timeout)).await;
-        let answer = understand::<E>(reply, || ShardId(router.group_of(&key).0));
+        let answer = understand::<E>(reply, &router, &key);
         let answer = counted::<E>(answer, started.elapsed().saturating_sub(waited))?;
-        Ok(Settling { answer, events: events.and_then(|events| recorded::<E>(events).ok()), waited })
+        Ok(Settling { answer, events: events.and_then(|events| self.recorded(events).ok()), waited })
+    }
+
+    /// Waits with requests of its own, and returns the events after `after`. The caller limits the time.
+    async fn until_settled(&self, after: u64, receivers: &str, wait: Duration) -> Option<Vec<Recorded<E::Event>>> {
+        let mut now = self.state(Consistency::Linearizable).await.ok()?;
+        while guard("is_in_progress", E::TYPE, || E::is_in_progress(&now.state)).ok()? {
+            now = self.changed(now.version, wait).await.ok()?;
+        }
+        self.until_told(now.version, receivers, wait).await.then_some(())?;
+        let count = usize::try_from(now.version.checked_sub(after)?).ok()?;
+        self.history(after, count, Consistency::Linearizable).await.ok().filter(|events| events.len() == count)
     }
 
     /// Waits until the tells that the entity has sent up to `version`, to entities of the type `receivers`, have taken
@@ -61,7 +93,7 @@ impl<E: Entity> EntityRef<E> {
     /// or runs an older release.
     pub async fn until_told(&self, version: u64, receivers: &str, wait: Duration) -> bool {
         let started = Instant::now();
-        let (Ok(from), Ok(router)) = (self.key(), self.node.router(wait).await) else { return false };
+        let (Ok(from), Ok(router)) = (self.key(), self.cluster.node().router(wait).await) else { return false };
         let wait_ms = millis(wait.saturating_sub(started.elapsed()));
         router.told(ToldRequest { from, version, receivers: receivers.to_owned(), wait_ms }).await
     }

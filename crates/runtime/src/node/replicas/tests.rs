@@ -87,7 +87,7 @@ async fn large_commands_wait_for_checkpoints() {
     let limit = config.backlog_bytes_max(SHARDS, &config.replica_options(SHARDS).0).unwrap();
     let keys = (0..).map(|number| EntityKey::new("note", number.to_string()).unwrap());
     let (cluster, host) = (&cluster, &router.host(SHARD).unwrap());
-    let writes = keys.filter(|key| router.group_of(key) == SHARD).take(32).map(|key| async move {
+    let writes = keys.filter(|key| router.group_of(key) == Ok(SHARD)).take(32).map(|key| async move {
         cluster.entity::<Note>(&*key.id).ask("x".repeat(limit / 8)).await.unwrap();
         host.machine().dirty_bytes()
     });

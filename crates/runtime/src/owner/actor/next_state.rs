@@ -1,5 +1,5 @@
 //! Applies a decision's events to the actor's state, unless that would leave the entity in a dead end: with a state that
-//! is too large, or with a history from which its state cannot be rebuilt.
+//! is too large or nested too deeply, or with a history from which its state cannot be rebuilt.
 
 use super::EntityActor;
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
 };
 use quorate_entity::{
     Effect,
-    codec::{self, STATE_BYTES_MAX},
+    codec::{self, LEVELS_MAX, STATE_BYTES_MAX},
 };
 
 /// A state up to this size is measured with every change, in bytes.
@@ -20,6 +20,10 @@ const SMALL_BYTES: usize = 4 << 10;
 const MEASURE_DIVISOR: usize = 4;
 /// The estimate assumes at least this growth of the state per byte of its changes.
 const GROWTH_MIN: usize = 2;
+/// Every state is measured after this number of changes, because small ones can add a level each.
+const UNMEASURED_MAX: usize = 256;
+/// A state with more levels is measured with every change.
+const SHALLOW_LEVELS: u16 = 32;
 
 /// Estimates the encoded size of a state between two measurements.
 #[derive(Default)]
@@ -29,12 +33,17 @@ pub struct StateSize {
     changed_bytes: usize,
     /// Recent growth of the state per byte of its changes.
     growth: usize,
+    /// Number of changes since the measurement.
+    changes: usize,
+    is_deep: bool,
 }
 
 impl StateSize {
     fn is_due(&self, added_bytes: usize) -> bool {
         let changed_bytes = self.changed_bytes + added_bytes;
         self.measured_bytes <= SMALL_BYTES
+            || self.is_deep
+            || self.changes >= UNMEASURED_MAX
             || changed_bytes >= self.measured_bytes / MEASURE_DIVISOR
             || self.measured_bytes.saturating_add(changed_bytes.saturating_mul(self.growth)) > STATE_BYTES_MAX
     }
@@ -43,9 +52,14 @@ impl StateSize {
         let growth = measured_bytes.saturating_sub(self.measured_bytes) / (self.changed_bytes + added_bytes).max(1);
         *self = Self {
             measured_bytes,
-            changed_bytes: 0,
             growth: (growth * GROWTH_MIN).max(self.growth / 2).max(GROWTH_MIN),
+            ..Self::default()
         };
+    }
+
+    fn skip(&mut self, added_bytes: usize) {
+        self.changed_bytes += added_bytes;
+        self.changes += 1;
     }
 }
 
@@ -64,7 +78,7 @@ impl EntityActor {
         let forgets = change.base_version > 0 && change.effects.contains(&Effect::ForgetHistory);
         if !forgets && !self.size.is_due(bytes) {
             self.entity_type.evolve_decided(&mut self.state, events).expect(SAME_TYPE);
-            self.size.changed_bytes += bytes;
+            self.size.skip(bytes);
             return Ok(());
         }
         let mut next = self.entity_type.copy(&self.state);
@@ -74,24 +88,38 @@ impl EntityActor {
                           history does; add an event that contains the whole state";
             return Err(Unavailable::InvalidDecision { key: self.key.to_string(), detail: detail.into() });
         }
-        let next_bytes = self.measure(&next);
+        let Some(next_bytes) = self.measure(&next) else { return self.take_if_no_deeper(next) };
         // An earlier build may have left a state above the limit. That one must be able to shrink.
-        if next_bytes > STATE_BYTES_MAX && next_bytes > self.measure(&self.state) {
+        if next_bytes > STATE_BYTES_MAX && self.measure(&self.state).is_none_or(|before| next_bytes > before) {
             let key = &self.key;
             let detail = format!("the state of {key} would take {next_bytes} bytes; the limit is {STATE_BYTES_MAX}");
             return Err(Unavailable::Invalid { detail });
         }
         self.size.record(next_bytes, bytes);
+        self.size.is_deep = next_bytes > SMALL_BYTES && self.entity_type.is_deeper(&next, SHALLOW_LEVELS);
         self.state = next;
         Ok(())
     }
 
-    fn measure(&self, state: &State) -> usize {
+    /// Refuses a state that is nested too deeply. If the present one is as deep, the entity may go on and shrink.
+    fn take_if_no_deeper(&mut self, next: State) -> Result<(), Unavailable> {
+        let all: Vec<u16> = (0..=LEVELS_MAX).collect();
+        let levels = |state| all.partition_point(|levels| self.entity_type.is_deeper(state, *levels));
+        if self.measure(&self.state).is_some() || levels(&next) > levels(&self.state).min(LEVELS_MAX.into()) {
+            return Err(Unavailable::Invalid { detail: codec::too_deep(&self.key) });
+        }
+        (self.state, self.size) = (next, StateSize::default());
+        Ok(())
+    }
+
+    /// `None` if the state is nested too deeply.
+    fn measure(&self, state: &State) -> Option<usize> {
         match self.entity_type.save(state) {
-            Ok(saved) => saved.bytes.len(),
-            Err(codec::Error::TooLarge { bytes, .. }) => bytes,
+            Ok(saved) => Some(saved.bytes.len()),
+            Err(codec::Error::TooLarge { bytes, .. }) => Some(bytes),
+            Err(error) if error.is_too_deep() => None,
             // A state that cannot be encoded is never stored, so it has no limit. This size makes attempts rare.
-            Err(_) => STATE_BYTES_MAX / 2,
+            Err(_) => Some(STATE_BYTES_MAX / 2),
         }
     }
 }
@@ -110,7 +138,7 @@ mod tests {
                     size.record(change * growth_bytes, change_bytes);
                     measurements += 1;
                 }
-                false => size.changed_bytes += change_bytes,
+                false => size.skip(change_bytes),
             }
         }
         assert!(size.is_due(change_bytes), "the change that crosses the limit is measured");

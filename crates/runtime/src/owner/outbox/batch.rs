@@ -67,7 +67,7 @@ impl ShardHost {
             ranges.push(first..first + tells.len());
             // A sender that does not know the type cannot know its placement either.
             let mut is_open = session.machine.registry().entity_type(&to.entity_type).is_some()
-                && session.others.group_of(&to) == session.group_id;
+                && session.others.group_of(&to) == Some(session.group_id);
             let pipeline = Pipeline::default();
             for (index, tell) in (first..).zip(tells) {
                 let (pipeline, outcomes, in_progress) = (pipeline.clone(), outcomes.clone(), in_progress.clone());

@@ -47,7 +47,8 @@ impl Deliveries {
     /// Begins the delivery of a lane. Call [`Deliveries::send`] before you wait for anything.
     pub fn add(&mut self, session: &Arc<Session>, pair: Pair, permit: Permit) {
         let numbers = session.outbox.lanes.front(&pair, TELLS_MAX);
-        let target = session.others.group_of(&pair.to);
+        // A tell without a known shard goes alone, and is refused.
+        let target = session.others.group_of(&pair.to).unwrap_or(session.group_id);
         let front = Front { tells: read(session, &numbers, permit), pair, numbers };
         if target == session.group_id || !front.suits_batch(session) {
             return session.spawn(front.deliver(session.clone()));
@@ -144,7 +145,7 @@ async fn deliver(session: &Arc<Session>, pair: &Pair, mut tells: Vec<(Tell, Perm
         let why = format!("it follows {chain_max} effects in a row that one command has led to (`shard.chain_max`)");
         return give_up(session, number, why).await.then_some(1);
     }
-    if session.others.group_of(&pair.to) == session.group_id
+    if session.others.group_of(&pair.to) == Some(session.group_id)
         && let Some(pipeline) = session.outbox.lanes.enter_pipeline(pair, tells.len())
     {
         for (tell, permit) in tells {
@@ -199,8 +200,10 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
                 // Other effects of its root may have to go first, to make room.
                 drop((window.take(), turn.take()));
                 outbox.lanes.block(pair, tell.chain);
-                if retry_permit.is_none() {
-                    retry_permit = outbox.room.retry_permit(tell.chain, session.others.group_of(&pair.to)).await;
+                if retry_permit.is_none()
+                    && let Some(target) = session.others.group_of(&pair.to)
+                {
+                    retry_permit = outbox.room.retry_permit(tell.chain, target).await;
                 }
             }
             tokio::time::sleep(backoff).await;

@@ -11,6 +11,7 @@ use crate::{
     },
 };
 use quorate_entity::{EntityKey, codec::VALUE_BYTES_MAX};
+use quorate_net::supervision::guard;
 use std::time::Duration;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -73,7 +74,11 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64) -> Option
         let watch = session.machine.watch(key);
         let (version, is_in_progress) = session.machine.look_mut(|state| {
             let entity = state.entity_without_rebuild(key).ok()?;
-            Some((entity.version, entity_type.is_in_progress(entity.state.as_ref()?)))
+            let state = entity.state.as_ref()?;
+            Some((
+                entity.version,
+                guard("is_in_progress", &key.entity_type, || entity_type.is_in_progress(state)).ok()?,
+            ))
         })?;
         if !is_in_progress {
             break version;

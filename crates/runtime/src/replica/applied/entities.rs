@@ -7,7 +7,7 @@ pub use rebuild::{PendingRebuilds, Rebuild};
 use super::{AppliedState, decode, encode, encode_in_buffer};
 use crate::replica::{
     entry::{self, ChangeRef},
-    keys, lists,
+    keys,
     options::ENTITY_BYTES,
     registry::{
         State,
@@ -16,10 +16,10 @@ use crate::replica::{
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, Row, Versioned};
+use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
 use serde::{Deserialize, Serialize};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// An entity's applied state. `state` is `None` if its type is not registered, if this build cannot read its history,
 /// or while its rebuild is pending.
@@ -155,7 +155,7 @@ impl AppliedState {
         };
         let stored_bytes = stored.as_ref().map_or(0, |state| state.bytes.len());
         let state = match stored {
-            _ if version == 0 => Some(entity_type.empty()),
+            _ if version == 0 => guard("default", entity_type.name(), || entity_type.empty()).ok(),
             Some(stored) => entity_type.load(&stored).unwrap_or_else(|error| {
                 tracing::error!(entity = %key, %error, "a stored state cannot be read; folding its history");
                 None
@@ -212,14 +212,14 @@ impl AppliedState {
         if let (Some(entity_type), Some(state), None) = (&entity_type, &entity.state, &entity.outdated_rows)
             && !change.events.is_empty()
         {
-            entity.outdated_rows = Some(lists::of(entity_type, &change.key, entity.version, state));
+            entity.outdated_rows = Some(self.unlisted.rows_before(entity_type, &change.key, entity.version, state));
             self.with_outdated_rows.push(change.key.clone());
         }
         if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
             let buffer = &mut self.event;
             let evolve =
                 || change.events.iter().try_for_each(|event| entity_type.evolve(state, event.copy_into(buffer)));
-            let folded = under_lock::run(Code::Evolve, &change.key, || catch_unwind(AssertUnwindSafe(evolve)));
+            let folded = under_lock::run(Code::Evolve, &change.key, || guard("evolve", entity_type.name(), evolve));
             if !matches!(folded, Ok(Ok(()))) {
                 tracing::error!(entity = %change.key, version, "an event cannot be folded; the entity is closed");
                 (entity.state, entity.has_unknown_event) = (None, folded.is_ok());
@@ -240,7 +240,7 @@ impl AppliedState {
         if entity.state.is_none() && !change.events.is_empty() {
             match entity.needs_rebuild() {
                 true => self.rows_wait_for_rebuild(&change.key),
-                false => self.rows_are_lost(&change.key.entity_type),
+                false => self.entity_is_lost(&change.key),
             }
         }
         Ok(version)
@@ -253,10 +253,12 @@ impl AppliedState {
         let entity = self.entities.remove(key);
         match (entity_type, entity) {
             (Some(entity_type), Some(Entity { version, state: Some(state), outdated_rows, .. })) => {
-                let rows = outdated_rows.unwrap_or_else(|| lists::of(&entity_type, key, version, &state));
+                let rows =
+                    outdated_rows.unwrap_or_else(|| self.unlisted.rows_before(&entity_type, key, version, &state));
                 self.move_rows(key, &rows, &[]);
+                self.unlisted.remove(key);
             }
-            _ => self.rows_are_lost(&key.entity_type),
+            (_, entity) => self.rows_are_wrong(key, entity.is_some_and(|entity| entity.has_unknown_event)),
         }
         self.overlay.local().delete(keys::entity(key));
         Ok(())

@@ -131,7 +131,7 @@ impl Reshard {
             {
                 continue;
             }
-            let shard = self.shard_of(&outgoing.from);
+            let shard = self.shard_of(&outgoing.from)?;
             let key = keys::outbox(self.old[old].effects_before + number).into_vec();
             let value = encode(&self.renumbered(old, outgoing))?;
             full.extend(self.push(shard, key, value.into())?);
@@ -190,15 +190,17 @@ impl Reshard {
         };
         // Dead letters get new ids, so the answers to requests about them are of no use.
         let is_kept = &*entity.entity_type != dead_letters::KEY_TYPE;
-        Ok(is_kept.then(|| (self.shard_of(&entity), key, value)))
+        is_kept.then(|| Ok((self.shard_of(&entity)?, key, value))).transpose()
     }
 
-    fn shard_of(&self, entity: &EntityKey) -> usize {
-        usize::from(ShardId::of(self.registry.placement(entity), self.new.len() as u16).0)
+    fn shard_of(&self, entity: &EntityKey) -> Result<usize, Error> {
+        let shard = self.registry.shard_of(entity, self.new.len() as u16);
+        shard.map(|shard| usize::from(shard.0)).map_err(|why| Error::Refused { detail: why.to_string() })
     }
 
     fn has_received(&self, receiver: &EntityKey, source: usize, number: u64) -> bool {
-        let shard = ShardId::of(self.registry.placement(receiver), self.old.len() as u16);
+        // No tell has reached a receiver without a shard.
+        let Ok(shard) = self.registry.shard_of(receiver, self.old.len() as u16) else { return false };
         let received = self.old[usize::from(shard.0)].received.get(&GroupId(source as u16));
         received.is_some_and(|received| number < received.below || received.numbers.contains(&number))
     }

@@ -264,13 +264,14 @@ impl AppliedState {
         if is_kept {
             entity.touch();
         }
+        let has_unknown_event = entity.has_unknown_event;
         let rows = match (&entity_type, &entity.state) {
             (Some(entity_type), Some(state)) => Some(lists::of(entity_type, key, entity.version, state)),
             _ => None,
         };
         match rows {
-            Some(rows) => self.move_rows(key, &[], &rows),
-            None => self.rows_are_lost(&key.entity_type),
+            Some(rows) => self.set_rows(key, &[], rows),
+            None => self.rows_are_wrong(key, has_unknown_event),
         }
         if !is_kept {
             // Its record contains no state, so it is folded again at the next request.
@@ -297,6 +298,7 @@ impl AppliedState {
     /// Returns `Done` when nothing is left, and `Changed` while there is more.
     fn clear(&mut self, limit: usize) -> Result<Outcome, Error> {
         self.entities.clear();
+        self.unlisted = lists::Unlisted::default();
         let mut left = limit;
         for (start, end) in RANGES {
             let rows = self.overlay.scan(start, end, left)?;

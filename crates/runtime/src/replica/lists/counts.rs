@@ -2,8 +2,11 @@
 //!
 //! A count is stored among the rows of its entity type. So it is written, sent, dropped and rebuilt together with them.
 
-use crate::replica::{applied::AppliedState, keys};
-use quorate_entity::Row;
+use crate::{
+    replica::{applied::AppliedState, keys},
+    request::Unavailable,
+};
+use quorate_entity::{Row, ShardId};
 use quorate_storage::Error;
 
 /// Stands where a row has the length of its list's name, which is never so long.
@@ -40,6 +43,8 @@ impl AppliedState {
             Err(error) => {
                 tracing::error!(%error, entity_type, list = row.list, "cannot read the count of a list");
                 self.rows_are_lost(entity_type);
+                let shard = ShardId(self.overlay.group().0);
+                self.unlisted.spoil(&entity_type.into(), Unavailable::NoQuorum { shard });
             }
         }
     }

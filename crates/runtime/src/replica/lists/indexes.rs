@@ -24,12 +24,12 @@ use crate::replica::{
 };
 use bytes::Bytes;
 use quorate_entity::EntityKey;
+use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{ControlFlow, Range},
-    panic::{AssertUnwindSafe, catch_unwind},
 };
 
 /// The first bytes of the keys of scopes, and of the keys of their rows.
@@ -209,7 +209,7 @@ impl AppliedState {
 
     fn rows_in_index(&self, scope: &Scope, index: &Index, entity: &EntityKey, state: &State) -> Vec<Vec<u8>> {
         let Some(entity_type) = self.registry.entity_type(&entity.entity_type) else { return Vec::new() };
-        let keys = || catch_unwind(AssertUnwindSafe(|| entity_type.index_keys(&index.definition, state)));
+        let keys = || guard("index_keys", entity_type.name(), || entity_type.index_keys(&index.definition, state));
         let keys = under_lock::run(Code::Rows, entity, keys).unwrap_or_else(|_| {
             tracing::error!(%entity, index = %index.definition, "cannot compute the keys of an entity; it is not indexed");
             Vec::new()

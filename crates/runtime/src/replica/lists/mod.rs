@@ -12,6 +12,7 @@
 mod counts;
 mod indexes;
 mod rows;
+mod unlisted;
 
 use crate::request::{Consistency, StoredState, Unavailable};
 use quorate_entity::{GroupId, NodeId, Place};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub use indexes::{IndexSet, IndexStep, IndexWalk, Indexes};
 pub use rows::{Versions, of};
+pub use unlisted::Unlisted;
 
 /// Maximum number of entries in one answer.
 pub const ENTRIES_MAX: u32 = 101;

@@ -11,16 +11,13 @@ use crate::{
             app_code::{Code, hand_off, under_lock},
         },
     },
-    request::StoredState,
+    request::{StoredState, Unavailable},
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, Place, Row, Versioned};
+use quorate_net::supervision::guard;
 use quorate_storage::{Error, Write};
-use std::{
-    collections::BTreeMap,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Number of entities or rows read at once during a rebuild.
 const STEP: usize = 256;
@@ -29,18 +26,17 @@ const STEP: usize = 256;
 /// none.
 pub type Versions = BTreeMap<String, u16>;
 
-/// The list rows of an entity in this state.
-pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, state: &State) -> Vec<Row> {
+/// The list rows of an entity in this state; `None` if they cannot be computed.
+pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, state: &State) -> Option<Vec<Row>> {
     if version == 0 || entity_type.lists_version() == 0 {
-        return Vec::new();
+        return Some(Vec::new());
     }
-    match under_lock::run(Code::Rows, key, || catch_unwind(AssertUnwindSafe(|| entity_type.rows(state)))) {
-        Ok(Ok(rows)) => rows,
-        _ => {
-            tracing::error!(entity = %key, version, "cannot compute the list rows of an entity; it is not listed");
-            Vec::new()
-        }
+    let rows = under_lock::run(Code::Rows, key, || guard("rows", entity_type.name(), || entity_type.rows(state)));
+    let rows = rows.ok().and_then(Result::ok);
+    if rows.is_none() {
+        tracing::error!(entity = %key, version, "cannot compute the list rows of an entity; lists of its type fail");
     }
+    rows
 }
 
 impl AppliedState {
@@ -54,7 +50,7 @@ impl AppliedState {
                 && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
             {
                 let after = of(entity_type, &key, entity.version, state);
-                self.move_rows(&key, &before, &after);
+                self.set_rows(&key, &before, after);
             }
         }
     }
@@ -64,6 +60,15 @@ impl AppliedState {
         self.rebuild_for_rows(start)?;
         self.update_rows();
         self.overlay.scan(start, end, limit)
+    }
+
+    /// Replaces an entity's rows by the result of [`of`].
+    pub(in crate::replica) fn set_rows(&mut self, key: &EntityKey, before: &[Row], after: Option<Vec<Row>>) {
+        match after {
+            Some(_) => self.unlisted.remove(key),
+            None => self.unlisted.add(key),
+        }
+        self.move_rows(key, before, &after.unwrap_or_default());
     }
 
     /// Replaces an entity's rows. Most changes of an entity change none of them.
@@ -82,6 +87,19 @@ impl AppliedState {
     /// rebuilt when that is possible.
     pub fn rows_are_lost(&mut self, entity_type: &str) {
         self.lists_changed |= self.lists.remove(entity_type).is_some();
+    }
+
+    /// Records that a cached entity has changed, and has no state from which its rows could be computed.
+    pub(in crate::replica) fn entity_is_lost(&mut self, key: &EntityKey) {
+        self.rows_are_wrong(key, self.entities.get(key).is_some_and(|entity| entity.has_unknown_event));
+    }
+
+    /// Records that the stored rows of an entity without a state may be wrong.
+    pub(in crate::replica) fn rows_are_wrong(&mut self, key: &EntityKey, has_unknown_event: bool) {
+        if self.has_lists(key) {
+            self.unlisted.spoil(&key.entity_type, Unavailable::closed(key, has_unknown_event));
+        }
+        self.rows_are_lost(&key.entity_type);
     }
 
     /// Reads the next rows of a list, with the states of their entities.
@@ -200,11 +218,14 @@ impl AppliedState {
                 let id = keys::parse_entity_of(entity_type.name(), key);
                 let key = id.and_then(|id| EntityKey::new(entity_type.name(), id).ok());
                 let Some(key) = key else { continue };
-                let rows = self.with_entity(&key, |entity| match &entity.state {
-                    Some(state) => Ok(of(entity_type, &key, entity.version, state)),
-                    None => Ok(Vec::new()),
+                let rows = self.with_entity(&key, |entity| {
+                    let state = entity.state.as_ref().ok_or(entity.has_unknown_event);
+                    Ok(state.map(|state| of(entity_type, &key, entity.version, state)))
                 })?;
-                self.move_rows(&key, &[], &rows);
+                match rows {
+                    Ok(rows) => self.set_rows(&key, &[], rows),
+                    Err(has_unknown_event) => self.rows_are_wrong(&key, has_unknown_event),
+                }
             }
             self.write_now()?;
         }

@@ -19,6 +19,7 @@ pub mod under_lock;
 
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
+use quorate_net::supervision::wake_worker;
 use quorate_telemetry::names;
 use std::{
     pin::pin,
@@ -181,7 +182,7 @@ impl Call<'_> {
         // Tokio keeps the task that was woken last in a slot from which no other worker can take it. An empty task
         // displaces it.
         if let Way::InPlace(shared, _) = &self.0 {
-            shared.runtime.spawn(async {});
+            wake_worker(&shared.runtime);
         }
     }
 
@@ -272,7 +273,7 @@ impl Shared {
     /// Lets the free workers continue the work of a blocked one.
     fn wake_others(&self) {
         // They may all sleep without waiting for sockets and timers, if the blocked one did that last.
-        self.runtime.spawn(async {});
+        wake_worker(&self.runtime);
         quorate_net::yielding::wake_all();
         self.blocked.notify_waiters();
         self.next_call.notify_one();

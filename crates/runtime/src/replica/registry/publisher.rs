@@ -2,8 +2,8 @@
 
 use super::State;
 use quorate_entity::{EntityKey, Published, Versioned, codec, decode_event};
+use quorate_net::supervision::guard;
 use serde_json::value::RawValue;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The type and the data of an event; `None` for an internal one.
 pub type ShownEvent = Option<(String, Box<RawValue>)>;
@@ -60,7 +60,7 @@ fn event_of<E: Published>(event: &Versioned) -> Result<ShownEvent, codec::Error>
 }
 
 fn guarded<R>(key: &EntityKey, code: impl FnOnce() -> R) -> Result<R, Panicked> {
-    catch_unwind(AssertUnwindSafe(code)).map_err(|_| {
+    guard("publish", &key.entity_type, code).map_err(|_| {
         tracing::error!(entity = %key, "the implementation of `Published` has panicked");
         Panicked
     })

@@ -134,12 +134,12 @@ impl Incoming {
     {
         let mut receiver = timeout(BUSY_AFTER, self.receiver.clone().lock_owned()).await.ok()?;
         let (done, result) = oneshot::channel();
-        self.tasks.spawn(async move {
+        quorate_net::supervision::spawn(self.tasks.track_future(async move {
             if !receiver.stop.is_cancelled() && !matches!(receiver.stage, Stage::Refilled) {
                 // The caller may no longer wait.
                 let _ = done.send(work(&mut receiver).await);
             }
-        });
+        }));
         Some(result.map(|result| result.unwrap_or_else(|_| Err(stopped()))))
     }
 }

@@ -16,12 +16,9 @@ use crate::{
     request::StoredEvent,
 };
 use quorate_entity::{EntityKey, Row};
+use quorate_net::supervision::guard;
 use quorate_storage::Error;
-use std::{
-    collections::BTreeSet,
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::watch;
 
 /// Number of events that are read at once.
@@ -62,8 +59,8 @@ pub struct Rebuild {
     /// The last event that was folded.
     after: u64,
     rows_version: u64,
-    /// The list rows at `rows_version`.
-    rows: Vec<Row>,
+    /// The list rows at `rows_version`; `None` if they cannot be computed.
+    rows: Option<Vec<Row>>,
 }
 
 impl Rebuild {
@@ -71,7 +68,7 @@ impl Rebuild {
     pub fn fold(&mut self, events: &[StoredEvent]) {
         for StoredEvent { sequence, event, .. } in events {
             let Some(state) = &mut self.state else { return };
-            let folded = catch_unwind(AssertUnwindSafe(|| self.entity_type.evolve(state, event)));
+            let folded = guard("evolve", self.entity_type.name(), || self.entity_type.evolve(state, event));
             if !matches!(folded, Ok(Ok(()))) {
                 tracing::error!(entity = %self.key, sequence, "an event cannot be folded");
                 (self.state, self.has_unknown_event) = (None, folded.is_ok());
@@ -135,13 +132,14 @@ impl AppliedState {
         outdated.iter().try_for_each(|key| self.rebuild_now(key))
     }
 
-    /// The versions of the list rows for a checkpoint. A type is missing while some of its rows wait for a rebuild, so
-    /// that a restart writes them again.
+    /// The versions of the list rows for a checkpoint. A type is missing while some of its rows wait for a rebuild or
+    /// are wrong, so that a restart writes them again.
     pub fn complete_lists(&self) -> lists::Versions {
         let mut complete = self.lists.clone();
         for key in &self.rebuilds.with_outdated_rows {
             complete.remove(&*key.entity_type);
         }
+        complete.retain(|entity_type, _| self.unlisted.check(entity_type).is_ok());
         complete
     }
 
@@ -181,11 +179,12 @@ impl AppliedState {
 
     /// A copy of an entity with a pending rebuild, with its state.
     pub(super) fn rebuilt_copy(&self, key: &EntityKey, entity: &Entity) -> Result<Entity, Error> {
-        let state = self.fold_history(key, entity)?.and_then(|rebuild| rebuild.state);
-        Ok(Entity::new(entity.version, entity.forgotten, entity.at_ms, state))
+        let rebuilt = self.fold_history(key, entity)?;
+        let (state, has_unknown_event) = rebuilt.map_or((None, false), |done| (done.state, done.has_unknown_event));
+        Ok(Entity { has_unknown_event, ..Entity::new(entity.version, entity.forgotten, entity.at_ms, state) })
     }
 
-    fn has_lists(&self, key: &EntityKey) -> bool {
+    pub(in crate::replica) fn has_lists(&self, key: &EntityKey) -> bool {
         self.registry.entity_type(&key.entity_type).is_some_and(|known| known.lists_version() > 0)
     }
 
@@ -195,11 +194,11 @@ impl AppliedState {
             key: key.clone(),
             entity_type: entity_type.clone(),
             needed: pending.alive.subscribe(),
-            state: Some(entity_type.empty()),
+            state: guard("default", entity_type.name(), || entity_type.empty()).ok(),
             has_unknown_event: false,
             after: 0,
             rows_version: pending.rows_version,
-            rows: Vec::new(),
+            rows: Some(Vec::new()),
         })
     }
 
@@ -237,10 +236,11 @@ impl AppliedState {
         }
         self.lists_changed = true;
         if entity.state.is_some() {
-            (entity.outdated_rows, entity.dirty) = (Some(std::mem::take(&mut rebuild.rows)), true);
+            let rows = self.unlisted.or_none(key, rebuild.rows.take());
+            (entity.outdated_rows, entity.dirty) = (Some(rows), true);
             self.with_outdated_rows.push(key.clone());
         } else {
-            self.rows_are_lost(&key.entity_type);
+            self.entity_is_lost(key);
         }
     }
 

@@ -7,6 +7,7 @@ use crate::replica::{
     registry::State,
 };
 use quorate_entity::{EntityKey, Versioned};
+use quorate_net::supervision::guard;
 use quorate_storage::Error;
 
 /// A missing state is folded at once from up to this many events. The shard applies nothing meanwhile.
@@ -88,7 +89,10 @@ impl AppliedState {
             Some(entity_type) if !entity.has_unknown_event => Current::Found {
                 version: entity.version,
                 at_ms: entity.at_ms,
-                state: entity.state.as_ref().map(|state| entity_type.copy(state)),
+                state: entity
+                    .state
+                    .as_ref()
+                    .and_then(|state| guard("clone", entity_type.name(), || entity_type.copy(state)).ok()),
             },
             _ => Current::TooNew,
         }

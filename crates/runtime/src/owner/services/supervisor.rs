@@ -1,0 +1,125 @@
+//! Opens the services and tasks of apps for a session, and opens each of them again after a panic.
+//!
+//! ```text
+//! open ─▶ run ─▶ `open` or one of its tasks panics ─▶ its other tasks and its requests end ─▶ pause ─▶ open
+//! ```
+//!
+//! A panic in [`OwnerService::answer`] fails only that request. So no caller can make a service restart.
+
+use super::{OwnedShard, OwnerService};
+use crate::owner::session::Session;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use quorate_entity::{codec, wire};
+use quorate_net::supervision::{self, Backoff};
+use std::{any::type_name, collections::BTreeMap, sync::Arc};
+use tokio_util::sync::CancellationToken;
+
+/// The label `kind` of the panics of services.
+const KIND: &str = "owner_service";
+
+/// The services and tasks that apps run at the owner of each shard.
+#[derive(Clone, Default)]
+pub struct Services {
+    by_name: BTreeMap<&'static str, Opener>,
+    tasks: Vec<(&'static str, Opener)>,
+}
+
+/// Starts a service or a task. Only a service has a result.
+type Opener = Arc<dyn Fn(OwnedShard) -> Option<Arc<dyn Open>> + Send + Sync>;
+
+/// The services of a session, each with the token of its run. `None` between a panic and the next run.
+pub type OpenServices = BTreeMap<&'static str, Option<(Arc<dyn Open>, CancellationToken)>>;
+
+/// An open service behind a uniform interface.
+pub trait Open: Send + Sync {
+    /// `None` if the service has panicked.
+    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Option<Result<Vec<u8>, codec::Error>>>;
+}
+
+/// The time from the opening of a service until it panics, or until the session ends.
+#[derive(Clone)]
+pub(super) struct Run {
+    name: &'static str,
+    ended: CancellationToken,
+}
+
+impl<S: OwnerService> Open for S {
+    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Option<Result<Vec<u8>, codec::Error>>> {
+        let answer = async move {
+            let request = wire::decode("request", &request)?;
+            wire::encode("reply", &OwnerService::answer(self, request).await)
+        };
+        Box::pin(futures::FutureExt::map(supervision::watch(KIND, S::NAME, answer), Result::ok))
+    }
+}
+
+impl Services {
+    pub fn add<S: OwnerService>(&mut self, open: impl Fn(OwnedShard) -> Arc<S> + Send + Sync + 'static) {
+        self.by_name.insert(S::NAME, Arc::new(move |shard| Some(open(shard))));
+    }
+
+    pub fn add_task<Fut: Future<Output = ()> + Send + 'static>(
+        &mut self,
+        run: impl Fn(OwnedShard) -> Fut + Send + Sync + 'static,
+    ) {
+        let start = move |shard: OwnedShard| {
+            shard.spawn(run(shard.clone()));
+            None
+        };
+        self.tasks.push((type_name::<Fut>(), Arc::new(start)));
+    }
+
+    /// Opens all of them before it returns.
+    pub fn open(&self, session: &Arc<Session>) {
+        session.services.lock().extend(self.by_name.keys().map(|name| (*name, None)));
+        for (name, opener) in self.tasks.iter().cloned().chain(self.by_name.clone()) {
+            let run = Run::begin(session, name, &opener);
+            session.spawn(run.supervise(session.clone(), opener));
+        }
+    }
+}
+
+impl Run {
+    /// Runs a task until this run ends. Its panic ends the run.
+    pub fn spawn(&self, session: &Session, task: BoxFuture<'static, ()>) {
+        let Self { name, ended } = self.clone();
+        supervision::spawn(session.running.track_future(async move {
+            tokio::select! {
+                () = ended.cancelled() => {}
+                result = supervision::watch(KIND, name, task) => result.unwrap_or_else(|_| ended.cancel()),
+            }
+        }));
+    }
+
+    fn begin(session: &Arc<Session>, name: &'static str, opener: &Opener) -> Self {
+        let run = Self { name, ended: session.stop.child_token() };
+        match supervision::guard(KIND, name, || opener(OwnedShard(session.clone(), run.clone()))) {
+            Ok(Some(service)) => {
+                let mut open = session.services.lock();
+                // A session that has closed must not be kept alive by a service.
+                if !session.stop.is_cancelled() {
+                    open.insert(name, Some((service, run.ended.clone())));
+                }
+            }
+            Ok(None) => {}
+            Err(_) => run.ended.cancel(),
+        }
+        run
+    }
+
+    async fn supervise(mut self, session: Arc<Session>, opener: Opener) {
+        let mut backoff = Backoff::default();
+        loop {
+            self.ended.cancelled().await;
+            // The former service is dropped first, because its gauges reset themselves.
+            let former = session.services.lock().get_mut(self.name).and_then(Option::take);
+            _ = supervision::guard("drop", self.name, || drop(former));
+            backoff.wait().await;
+            if session.stop.is_cancelled() {
+                return;
+            }
+            self = Self::begin(&session, self.name, &opener);
+        }
+    }
+}
