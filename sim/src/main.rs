@@ -16,6 +16,7 @@ mod conditions;
 mod counters;
 mod counts;
 mod damage;
+mod deploys;
 mod disk;
 mod faults;
 mod gateway;
@@ -216,7 +217,9 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         let shards: Vec<_> = world.nodes().iter().map(|up| (up.cluster.status(), up.cluster.shards())).collect();
         return (summary, vec![format!("NOT SETTLED: {shards:?}")]);
     }
+    let after_deploys = deploys::finish(&world).await;
     let ((history, seen, mut found), ()) = tokio::join!(check::check(&world, history), loads.check());
+    found.extend(after_deploys);
     found.extend(tell_order::check(&world).await);
     found.extend(replicas::compare_rows(&world).await);
     for machine in world.members() {

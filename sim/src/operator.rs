@@ -1,9 +1,11 @@
-//! An operator who works while the faults go on: adds, removes and replaces members, and holds the cluster. A
-//! damaged replica takes the turn of a change of members, because a shard survives only one of them at a time.
+//! An operator who works while the faults go on: adds, removes and replaces members, holds the cluster, and
+//! deploys builds. A damaged replica takes the turn of a change of members, because a shard survives only one of them
+//! at a time.
 
 use crate::{
     counters,
     damage::damage_and_wait,
+    deploys,
     faults::pause,
     settings::one_of,
     violation,
@@ -14,6 +16,7 @@ use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// The share of the worlds in which members change, of those with damaged replicas, and of those with holds.
+/// It is also the share of the worlds without damage in which builds change.
 const WORLDS_SHARE: f64 = 0.5;
 const PAUSE_MS: RangeInclusive<u64> = 1_000..=20_000;
 const HOLD_PAUSE_MS: RangeInclusive<u64> = 5_000..=90_000;
@@ -46,7 +49,14 @@ pub async fn operate(world: &Arc<World>, end: Instant, seed: u64) {
             hold_now_and_then(world, end, of_holds).await;
         }
     };
-    if timeout_at(end + SETTLED_WITHIN, async { tokio::join!(members, holds) }).await.is_err() {
+    deploys::declare_counters();
+    // Only replicas with the same build compare their states, so damage could stay unnoticed.
+    let deploys = async {
+        if !damages && random.random_bool(WORLDS_SHARE) {
+            deploys::deploy_now_and_then(world, end, seed).await;
+        }
+    };
+    if timeout_at(end + SETTLED_WITHIN, async { tokio::join!(members, holds, deploys) }).await.is_err() {
         violation("NOT SETTLED: a change of members, a refill or the end of a hold is not complete".into());
     }
 }

@@ -21,6 +21,8 @@ const BURST: Duration = Duration::from_secs(1);
 const WAITING_CHECKPOINTS_MAX: u32 = 4;
 /// The kinds of rows that each replica writes at its own time: progress, hash, receipts, and versions of lists.
 const OWN_KINDS: &[u8] = b"mcgv";
+/// The records of gauges. Each has the state that the build of its replica had at its last change.
+const GAUGES: &[u8] = b"e\x05gauge";
 /// The first byte of a row that is stored as a difference. Each replica chooses that form for itself.
 const DIFFERENCE: u8 = 0xff;
 
@@ -76,7 +78,8 @@ fn difference(world: &World, shard: u16, machines: &[usize]) -> Option<String> {
     let ours = rows(world, *first, shard);
     others.iter().find_map(|other| {
         let theirs = rows(world, *other, shard);
-        let mut keys = ours.keys().chain(theirs.keys()).filter(|key| !OWN_KINDS.contains(&key[0]));
+        let is_shared = |key: &&Vec<u8>| !OWN_KINDS.contains(&key[0]) && !key.starts_with(GAUGES);
+        let mut keys = ours.keys().chain(theirs.keys()).filter(is_shared);
         let key = keys.find(|key| !ours.get(*key).zip(theirs.get(*key)).is_some_and(|(a, b)| are_alike(a, b)))?;
         let (key, first, other) = (key.escape_ascii(), name(*first), name(*other));
         let (ours, theirs) = (ours.len(), theirs.len());

@@ -3,6 +3,7 @@
 
 use crate::{
     conditions::Condition,
+    deploys::{CORRECTED, Deploys},
     disk::{Disk, Speeds, Store},
     gateway::Gateway,
     requests::Requests,
@@ -31,6 +32,7 @@ pub struct World {
     pub requests: Arc<Requests>,
     pub gateway: Gateway,
     pub conditions: Mutex<Vec<Condition>>,
+    pub deploys: Arc<Deploys>,
     slots: Vec<Mutex<Slot>>,
     this: std::sync::Weak<Self>,
 }
@@ -51,6 +53,8 @@ pub enum Role {
 
 struct Slot {
     role: Role,
+    /// The build of the app that it starts.
+    build: u16,
     disk: Disk,
     /// The last time at which its state store was not at its usual speed.
     slow_at: Option<Instant>,
@@ -68,6 +72,7 @@ struct Slot {
 pub struct Up {
     pub cluster: Cluster,
     pub router: Router,
+    pub build: u16,
     /// Cancelled when the node crashes, so that pending requests stop waiting.
     pub gone: CancellationToken,
 }
@@ -89,6 +94,7 @@ impl World {
             let (slow_at, process, up) = (None, None, None);
             Mutex::new(Slot {
                 role: Role::Spare,
+                build: CORRECTED,
                 disk,
                 slow_at,
                 is_slow: false,
@@ -110,6 +116,7 @@ impl World {
             requests,
             gateway,
             conditions: Mutex::default(),
+            deploys: Arc::default(),
             this: this.clone(),
         });
         (0..world.settings.founders).for_each(|i| world.set_role(i, Role::Founder));
@@ -183,6 +190,19 @@ impl World {
         self.start_if_wanted(i, &mut slot);
     }
 
+    pub fn build(&self, i: usize) -> u16 {
+        self.slot(i).build
+    }
+
+    /// Kills the node on a machine, and starts it with this build of the app.
+    pub fn deploy(&self, i: usize, build: u16) {
+        tracing::info!(node = i, build, "a deploy");
+        let mut slot = self.slot(i);
+        slot.build = build;
+        self.crash(i, &mut slot);
+        self.start_if_wanted(i, &mut slot);
+    }
+
     /// Sets the conditions of a machine.
     pub fn set_machine(&self, i: usize, speeds: Speeds, clock_off_ms: i64, is_down: bool) {
         let mut slot = self.slot(i);
@@ -229,22 +249,22 @@ impl World {
 
     /// Runs a node on what its disk holds, until it fails. Returns the reason.
     async fn run(&self, i: usize, gone: CancellationToken) -> String {
-        let (storage, clock, config) = {
+        let (storage, clock, config, build) = {
             let slot = self.slot(i);
-            (slot.disk.store(), slot.clock.clone(), self.config(i, slot.role))
+            (slot.disk.store(), slot.clock.clone(), self.config(i, slot.role), slot.build)
         };
         let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
         let builder = Cluster::simulated(config, Environment { storage, network, gossip });
         let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
         let builder =
             quorate::work::register(builder).entity::<crate::tell_order::Notebook>().entity::<crate::damage::Canary>();
-        let cluster = match builder.start().await {
+        let cluster = match self.deploys.register(builder, i, build).start().await {
             Ok(cluster) => cluster,
             Err(error) => return error.to_string(),
         };
         let router = cluster.node_router(&quorate::http::Options::default());
         tracing::info!(node = i, "up");
-        self.slot(i).up = Some(Up { cluster: cluster.clone(), router, gone });
+        self.slot(i).up = Some(Up { cluster: cluster.clone(), router, build, gone });
         cluster.failed().await
     }
 
