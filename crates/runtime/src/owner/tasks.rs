@@ -186,10 +186,12 @@ impl Attempts {
                 Ok(output) => return Ok(output),
                 // The attempt does not count: the hold may have refused the handler's own commands.
                 Err(TaskError::Retry(_)) if self.session.machine.hold().is_set() => {}
-                Err(TaskError::Retry(error)) => self.note_failure(shorten(error), false).await,
+                Err(error @ TaskError::Retry(_)) => {
+                    self.note_failure(shorten(error.to_string()), Some(error.pause_min_ms())).await;
+                }
                 Err(TaskError::Fatal(error)) => {
                     let error = shorten(error);
-                    self.note_failure(error.clone(), true).await;
+                    self.note_failure(error.clone(), None).await;
                     return Err(error);
                 }
             }
@@ -252,7 +254,7 @@ impl Attempts {
         match ended {
             Ok(Ok(output)) => Ok(output),
             Ok(Err(error)) => {
-                self.note_failure(error.clone(), true).await;
+                self.note_failure(error.clone(), None).await;
                 Err(error)
             }
             Err(_) => {
@@ -332,14 +334,15 @@ impl Attempts {
         }
     }
 
-    /// Records the failed attempt and the time of the next one. A fatal error has no backoff.
-    async fn note_failure(&mut self, error: String, is_fatal: bool) {
+    /// Records the failed attempt and the time of the next one. A fatal error has no pause, and no backoff.
+    async fn note_failure(&mut self, error: String, pause_min_ms: Option<u64>) {
         self.queued.attempts += 1;
         let (number, attempts, handler) = (self.number, self.queued.attempts, self.queued.task.handler.clone());
         tracing::debug!(entity = %self.from, handler, attempts, error, "a task attempt failed");
-        let backoff = if is_fatal { 0 } else { self.policy.backoff(attempts + 1).as_millis() };
         let jitter = 0.5 + rand::random::<f64>();
-        let retry_at_ms = self.session.clock.now_ms().saturating_add((backoff as f64 * jitter) as u64);
+        let backoff_ms = (self.policy.backoff(attempts + 1).as_millis() as f64 * jitter) as u64;
+        let pause_ms = pause_min_ms.map_or(0, |min_ms| backoff_ms.max(min_ms));
+        let retry_at_ms = self.session.clock.now_ms().saturating_add(pause_ms);
         (self.queued.next_at_ms, self.queued.last_error) = (retry_at_ms, Some(error.clone()));
         if attempts < self.policy.attempts_max {
             metrics::counter!("quorate_task_retries_total", "handler" => handler).increment(1);

@@ -341,6 +341,23 @@ pub enum TaskError {
     Fatal(String),
 }
 
+impl TaskError {
+    /// Separates the reason from the pause. Programs match all variants, so the pause cannot have one of its own.
+    const PAUSE: &'static str = "; the next attempt waits at least ";
+
+    /// A [`TaskError::Retry`] whose next attempt waits at least `seconds`, or longer if the retry policy says so.
+    pub fn retry_after(why: impl std::fmt::Display, seconds: u32) -> Self {
+        Self::Retry(format!("{why}{}{seconds} s", Self::PAUSE))
+    }
+
+    /// The pause of an error from [`TaskError::retry_after`], in milliseconds. It is 0 for other errors.
+    pub fn pause_min_ms(&self) -> u64 {
+        let Self::Retry(text) = self else { return 0 };
+        let seconds = text.rsplit_once(Self::PAUSE).and_then(|(_, end)| end.strip_suffix(" s")?.parse::<u32>().ok());
+        u64::from(seconds.unwrap_or(0)) * 1000
+    }
+}
+
 pub type TaskHandler =
     Arc<dyn Fn(TaskContext, Vec<u8>) -> BoxFuture<'static, Result<Vec<u8>, TaskError>> + Send + Sync>;
 
