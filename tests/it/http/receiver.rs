@@ -3,13 +3,20 @@
 
 use super::https::Door;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::{Request, Response, StatusCode, body::Incoming, server::conn::http1, service::service_fn};
+use http_body_util::{BodyExt, Full, StreamBody, combinators::BoxBody};
+use hyper::{
+    Request, Response, StatusCode,
+    body::{Frame, Incoming},
+    header::HeaderValue,
+    server::conn::http1,
+    service::service_fn,
+};
 use hyper_util::rt::TokioIo;
 use ring::hmac;
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
+    convert::Infallible,
     io,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
@@ -28,6 +35,10 @@ pub enum Fault {
     LostAfter,
     /// Accepts the event and responds after this delay.
     Late(Duration),
+    /// Responds with 429 and this `Retry-After`.
+    Busy(&'static str),
+    /// Accepts the event and responds with 200, but never ends the body.
+    EndlessBody,
 }
 
 /// Picks a fault from the event and its attempt number, starting at 1.
@@ -141,7 +152,7 @@ impl Taken {
 
 impl Desk {
     /// An error closes the connection without an answer.
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
+    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<BoxBody<Bytes, Infallible>>> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let header = |name: &str| head.headers[name].to_str().expect("ASCII").to_owned();
@@ -164,6 +175,16 @@ impl Desk {
         match fault {
             Fault::None => take(taken),
             Fault::Refused(status) => return Ok(answered(status)),
+            Fault::Busy(retry_after) => {
+                let mut response = answered(429);
+                response.headers_mut().insert("retry-after", HeaderValue::from_static(retry_after));
+                return Ok(response);
+            }
+            Fault::EndlessBody => {
+                take(taken);
+                let never = futures::stream::pending::<Result<Frame<Bytes>, Infallible>>();
+                return Ok(Response::new(BoxBody::new(StreamBody::new(never))));
+            }
             Fault::LostBefore => return Err(io::Error::other("lost on purpose")),
             Fault::LostAfter => {
                 take(taken);
@@ -178,8 +199,8 @@ impl Desk {
     }
 }
 
-fn answered(status: u16) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::default());
+fn answered(status: u16) -> Response<BoxBody<Bytes, Infallible>> {
+    let mut response = Response::new(BoxBody::new(Full::default()));
     *response.status_mut() = StatusCode::from_u16(status).expect("a status");
     response
 }

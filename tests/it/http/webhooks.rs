@@ -360,6 +360,61 @@ async fn a_disabled_endpoint_hears_nothing_and_not_later_either() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn status_200_counts_although_the_body_never_ends() {
+    let shop = shop(1, 100).await;
+    let receiver = Receiver::open(|_, _| Fault::EndlessBody).await;
+    register(&shop, &receiver, &["order.*"]).await;
+    let id = place(&shop, 0, "o-1").await;
+    receiver.wait_until("all events arrive", |it| it.types_of(&id) == ORDER).await;
+    assert!(receiver.seen().values().all(|seen| *seen == 1), "{:?}", receiver.seen());
+    shop.stop().await;
+}
+
+/// Waits until the endpoint's only delivery pauses after a 429. Returns the error that its list shows.
+async fn paused_delivery(shop: &Shop, endpoint: &Value) -> String {
+    let is_paused = |body: &Value| body["data"][0]["error"].as_str().is_some_and(|error| error.contains("429"));
+    let listed = shop.wait_until(&(path(endpoint) + "/deliveries"), "the delivery pauses", is_paused).await;
+    assert_eq!(listed["data"][0]["status"], "sending");
+    listed["data"][0]["error"].as_str().expect("an error").to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_after_is_obeyed_within_its_limit_also_in_the_middle_of_a_round() {
+    let shop = shop(1, 10_000).await;
+    let receiver = Receiver::open(|_, _| Fault::Refused(500)).await;
+    let endpoint = register(&shop, &receiver, &["order.*"]).await;
+    let id = place(&shop, 0, "o-1").await;
+    shop.wait_until(&format!("/v1/orders/{id}"), "all events wait", |body| body["status"] == "confirmed").await;
+    receiver.change_temper(|event, _| if event["type"] == ORDER[0] { Fault::None } else { Fault::Busy("999999") });
+    let error = paused_delivery(&shop, &endpoint).await;
+    assert!(error.ends_with("waits at least 14400 s"), "{error}");
+    let jobs = shop.cluster.tasks(None, 100).await.expect("the jobs").data;
+    let job = jobs.iter().find(|job| job.handler == "webhook-0").expect("the job of the delivery");
+    let pause_s = (job.next_attempt_at_ms.expect("a pause") - shop.cluster.now_ms()) / 1000;
+    assert!((14_000..=14_400).contains(&pause_s), "{pause_s}");
+    assert_eq!(receiver.seen().values().last(), Some(&1), "the second event was sent once");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_that_wait_in_a_pause_are_dropped_although_the_endpoint_is_enabled_again() {
+    let shop = shop(1, 10_000).await;
+    let receiver = Receiver::open(|_, _| Fault::Busy("3")).await;
+    let endpoint = register(&shop, &receiver, &["order.*"]).await;
+    let id = place(&shop, 0, "o-1").await;
+    shop.wait_until(&format!("/v1/orders/{id}"), "all events wait", |body| body["status"] == "confirmed").await;
+    paused_delivery(&shop, &endpoint).await;
+    change(&shop, &endpoint, json!({"disabled": true})).await.is(200);
+    receiver.change_temper(|_, _| Fault::None);
+    change(&shop, &endpoint, json!({"disabled": false})).await.is(200);
+    shop.send("POST", &format!("/v1/orders/{id}/fulfillments")).text("{}").await_answer().await.is(200);
+    receiver.wait_until("a later event arrives", |it| !it.types_of(&id).is_empty()).await;
+    shop.wait_until("/admin/v1/tasks", "the old job has ended", |body| body["data"] == json!([])).await;
+    assert_eq!(receiver.types_of(&id), ["order.fulfilled"]);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_owner_that_did_not_know_the_endpoints_has_it_told_later() {
     let shop = shop(1, 100).await;
     let id = place(&shop, 0, "o-1").await;

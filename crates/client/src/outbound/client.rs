@@ -6,7 +6,7 @@ use super::{
 };
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
-use hyper::{Request, StatusCode, http::uri::Scheme};
+use hyper::{HeaderMap, Request, StatusCode, http::uri::Scheme};
 use reqwest::{Body, redirect, retry};
 use std::time::Duration;
 use tokio::sync::OnceCell;
@@ -16,6 +16,8 @@ use tokio_rustls::rustls::RootCertStore;
 const IDLE_MAX: usize = 32;
 /// Maximum idle time of a connection that is used again. A device on the path may have dropped an older one silently.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
+/// Time for which [`Client::send_for_head`] reads a body, so that its connection can be used again.
+const DISCARD_TIME: Duration = Duration::from_millis(200);
 /// The longest response that is read, in bytes.
 pub const ANSWER_BYTES_MAX: usize = 64 << 10;
 
@@ -46,18 +48,33 @@ impl Client {
 
     /// Sends a request once. Returns the status even if the body is too long or does not arrive.
     pub async fn send(&self, request: Request<Bytes>) -> Result<(StatusCode, Result<Bytes, Error>), Error> {
+        let response = self.begin(request).await?;
+        Ok((response.status(), read_body(response).await))
+    }
+
+    /// Sends a request once. Returns the status and the headers if they arrive within `timeout`, whatever the body does.
+    pub async fn send_for_head(
+        &self,
+        request: Request<Bytes>,
+        timeout: Duration,
+    ) -> Result<(StatusCode, HeaderMap), Error> {
+        let begun = tokio::time::timeout(timeout, self.begin(request)).await;
+        let mut response = begun.map_err(|_| Error(format!("no answer within {timeout:?}")))??;
+        let head = (response.status(), std::mem::take(response.headers_mut()));
+        _ = tokio::time::timeout(DISCARD_TIME, read_body(response)).await;
+        Ok(head)
+    }
+
+    async fn begin(&self, request: Request<Bytes>) -> Result<reqwest::Response, Error> {
         // Waits for the authorities before connecting, so that loading them does not use up the timeout.
         let client = self.client(request.uri().scheme() == Some(&Scheme::HTTPS)).await.map_err(unreachable)?;
         let request = reqwest::Request::try_from(request);
         let request = request.map_err(|error| Error(format!("cannot be sent: {}", root_cause(&error))))?;
-        let response = client.execute(request).await.map_err(|error| match error.is_connect() {
+        client.execute(request).await.map_err(|error| match error.is_connect() {
             true if error.is_timeout() => unreachable(format!("not within {:?}", self.connect_timeout)),
             true => unreachable(root_cause(&error)),
             false => broken(&error),
-        })?;
-        let status = response.status();
-        let body = Limited::new(Body::from(response), ANSWER_BYTES_MAX).collect().await;
-        Ok((status, body.map(|body| body.to_bytes()).map_err(|error| broken(&*error))))
+        })
     }
 
     async fn client(&self, is_https: bool) -> Result<&reqwest::Client, String> {
@@ -81,6 +98,11 @@ impl Client {
         let client = if is_https { &self.https } else { &self.http };
         client.get_or_try_init(create).await
     }
+}
+
+async fn read_body(response: reqwest::Response) -> Result<Bytes, Error> {
+    let body = Limited::new(Body::from(response), ANSWER_BYTES_MAX).collect().await;
+    body.map(|body| body.to_bytes()).map_err(|error| broken(&*error))
 }
 
 fn unreachable(why: String) -> Error {

@@ -26,12 +26,14 @@ pub(crate) mod copy;
 pub mod delivery;
 pub mod endpoints;
 pub(crate) mod events;
+mod refusal;
 pub(crate) mod request;
 pub(crate) mod routes;
 pub mod secret;
 pub(crate) mod sender;
 pub(crate) mod tap;
 pub mod view;
+mod waiting;
 
 pub use endpoints::{ALL, ENDPOINTS_MAX, Endpoint, Endpoints};
 pub use request::{CreateEndpoint, RotateSecret, SendEvents, UpdateEndpoint};

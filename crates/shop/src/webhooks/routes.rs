@@ -13,6 +13,8 @@ use crate::{
         delivery::{self, Delivery},
         endpoints::{Command, Rejection, Reply, What},
         secret::Secret,
+        view::DeliveryStatus,
+        waiting,
     },
 };
 use axum::{
@@ -98,8 +100,14 @@ pub async fn update(
     conditions: Conditions,
     body: Json<UpdateEndpoint>,
 ) -> Result<Response, Problem> {
-    let what = What::Update(body.value.validate().map_err(invalid)?);
-    let changed = change(&api, entity_id(NAMED, id)?, &uri, what, &conditions, &body.bytes).await?;
+    let (changes, id) = (body.value.validate().map_err(invalid)?, entity_id(NAMED, id)?);
+    if changes.enabled == Some(true) {
+        let endpoints = api.cluster.entity::<Endpoints>(ALL).state(Consistency::Linearizable).await?.state;
+        if endpoints.find(&id).is_some_and(|endpoint| !endpoint.enabled) {
+            waiting::drop_all(&api.cluster, &id).await?;
+        }
+    }
+    let changed = change(&api, id, &uri, What::Update(changes), &conditions, &body.bytes).await?;
     Ok(changed.written(StatusCode::OK, EndpointView::of))
 }
 
@@ -205,10 +213,16 @@ pub async fn deliveries(
     let endpoints = api.cluster.entity::<Endpoints>(ALL).state(consistency).await?.state;
     endpoints.find(&id).ok_or_else(|| Problem::not_found(NAMED, &id))?;
     let newest = before.map_or(0, |at_ms| newest_first(at_ms).saturating_add(1));
-    let listing = Listing::of(delivery::LIST, id).orders(newest..=u64::MAX);
+    let listing = Listing::of(delivery::LIST, id.clone()).orders(newest..=u64::MAX);
     let listing = listing.limit(usize::try_from(limit).unwrap_or(usize::MAX)).consistency(consistency);
     let found = api.cluster.list::<Delivery>(&listing).await.map_err(|error| unavailable(error, consistency))?;
-    let data = found.data.into_iter().map(|item| DeliveryView::of(item.place.id, &item.state)).collect();
+    let mut data: Vec<_> = found.data.into_iter().map(|item| DeliveryView::of(item.place.id, &item.state)).collect();
+    let mut sending: Vec<_> = data.iter_mut().filter(|view| view.status == DeliveryStatus::Sending).collect();
+    // Only the owners know the errors of jobs.
+    if !sending.is_empty() && consistency == Consistency::Linearizable {
+        let mut errors = waiting::errors(&api.cluster, &id).await?;
+        sending.iter_mut().for_each(|view| view.error = errors.remove(&view.id));
+    }
     Ok(axum::Json(List { data, has_more: found.has_more }))
 }
 

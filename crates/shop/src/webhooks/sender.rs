@@ -2,9 +2,10 @@
 
 use super::{
     copy::{self, Copy},
-    delivery::{Progress, Round},
+    delivery::{self, Delivery, Progress, Round},
     endpoints::Endpoint,
     events::{self, Announced, TEST, type_of},
+    refusal::{Carried, Refusal},
     secret::signatures,
 };
 use crate::{
@@ -22,19 +23,19 @@ use quorate_runtime::{
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
-/// Timeout of one whole request, including the connection.
+/// Time until the status of an answer, including the connection.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time, a round starts no further request, so that it ends before its task times out.
 const ROUND_TIME: Duration = Duration::from_secs(15);
 /// Events read at a time.
 const PAGE: usize = 500;
 
-/// Sends the requests of one node. It holds idle connections and nothing else.
+/// Sends the requests of one node.
 pub struct Sender {
     node: NodeHandle,
     copy: Arc<Copy>,
     client: Client,
+    carried: Carried,
 }
 
 /// An event that is being sent.
@@ -45,15 +46,18 @@ struct Message {
 
 impl Sender {
     pub fn new(node: NodeHandle, copy: Arc<Copy>, trust: Trust) -> Self {
-        Self { node, copy, client: Client::new(trust, CONNECT_TIMEOUT) }
+        Self { node, copy, client: Client::new(trust, REQUEST_TIMEOUT), carried: Carried::default() }
     }
 
     /// # Errors
     /// If the endpoint did not accept the first event that is to be sent. A later event that fails only
-    /// ends the round: the progress before it is recorded first, and the event still has all its
-    /// attempts.
+    /// ends the round: the progress before it is recorded first, and the failure counts as the first
+    /// attempt of the next round.
     pub async fn send(&self, round: Round) -> Result<Progress, TaskError> {
         let cluster = self.node.cluster().ok_or_else(|| again("the node has not started"))?;
+        if self.is_dropped(&cluster, &round).await? {
+            return Ok(Progress::Stopped);
+        }
         match round.subject_type.as_str() {
             Order::TYPE => self.send_of::<Order>(&cluster, &round).await,
             Payment::TYPE => self.send_of::<Payment>(&cluster, &round).await,
@@ -63,14 +67,26 @@ impl Sender {
         }
     }
 
+    /// True if the round was ended before its endpoint was enabled again: see `waiting::drop_all`.
+    async fn is_dropped(&self, cluster: &Cluster, round: &Round) -> Result<bool, TaskError> {
+        let endpoint = self.endpoint(cluster, &round.endpoint).await?;
+        if endpoint.is_none_or(|endpoint| endpoint.since_ms == endpoint.created_at_ms) {
+            return Ok(false);
+        }
+        let delivery =
+            cluster.entity::<Delivery>(delivery::id(&round.endpoint, &round.subject_type, &round.subject_id));
+        let present = delivery.state(Consistency::Linearizable).await.map_err(again)?.state.round;
+        Ok(present.is_none_or(|present| (present.after, present.from) != (round.after, round.from)))
+    }
+
     /// Sends a test event once: somebody is waiting for the result.
     async fn send_test(&self, cluster: &Cluster, round: &Round) -> Result<Progress, TaskError> {
         let Some(endpoint) = self.endpoint(cluster, &round.endpoint).await? else { return Ok(Progress::Stopped) };
         let (id, now_ms) = (format!("evt_test_{}", round.subject_id), cluster.now_ms());
         let body = events::test_body(&id, now_ms, &endpoint);
-        Ok(match self.post(&endpoint, Message { id, body }, now_ms).await {
+        Ok(match self.post(&endpoint, Message { id, body }, cluster).await {
             Ok(()) => Progress::Reached { reached: 1, sent_from: None, sent: vec![events::TEST_TYPE.to_owned()] },
-            Err(error) => Progress::TestFailed { error },
+            Err(refusal) => Progress::TestFailed { error: refusal.why },
         })
     }
 
@@ -104,10 +120,14 @@ impl Sender {
                             break;
                         }
                         let message = message::<E>(&round.subject_id, word, &recorded, &state)?;
-                        match self.post(&endpoint, message, cluster.now_ms()).await {
+                        let id = message.id.clone();
+                        match self.post(&endpoint, message, cluster).await {
                             Ok(()) => sent.push(type_of::<E>(word)),
-                            Err(_) if moved => break,
-                            Err(why) => return Err(again(format!("event {}: {why}", recorded.sequence))),
+                            Err(refusal) if moved => {
+                                self.carried.put(&endpoint.id, id, refusal);
+                                break;
+                            }
+                            Err(refusal) => return Err(refusal.into_error(recorded.sequence)),
                         }
                     }
                     moved = true;
@@ -127,17 +147,20 @@ impl Sender {
         Ok(endpoints.iter().find(|endpoint| endpoint.id == id && endpoint.enabled).cloned())
     }
 
-    async fn post(&self, endpoint: &Endpoint, message: Message, now_ms: u64) -> Result<(), String> {
+    async fn post(&self, endpoint: &Endpoint, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
+        if let Some(refusal) = self.carried.take(&endpoint.id, &message.id) {
+            return Err(refusal);
+        }
         let begun = Instant::now();
-        let sent = tokio::time::timeout(REQUEST_TIMEOUT, self.exchange(endpoint, message, now_ms)).await;
-        let sent = sent.unwrap_or_else(|_| Err(format!("no answer within {REQUEST_TIMEOUT:?}")));
+        let sent = self.exchange(endpoint, message, cluster).await;
         let outcome = if sent.is_ok() { "delivered" } else { "failed" };
         metrics::counter!("quorate_webhook_requests_total", "outcome" => outcome).increment(1);
         metrics::histogram!("quorate_webhook_seconds").record(begun.elapsed().as_secs_f64());
         sent
     }
 
-    async fn exchange(&self, endpoint: &Endpoint, Message { id, body }: Message, now_ms: u64) -> Result<(), String> {
+    async fn exchange(&self, endpoint: &Endpoint, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
+        let (Message { id, body }, now_ms) = (message, cluster.now_ms());
         let timestamp = now_ms / 1000;
         let signature = signatures(endpoint.secrets_at(now_ms), &id, timestamp, &body);
         let request = Request::post(&endpoint.url)
@@ -147,14 +170,11 @@ impl Sender {
             .header("webhook-timestamp", timestamp)
             .header("webhook-signature", signature)
             .body(Bytes::from(body))
-            .map_err(|error| format!("cannot be sent: {error}"))?;
-        let (status, _) = self.client.send(request).await.map_err(|error| error.to_string())?;
-        match status {
-            status if status.is_success() => Ok(()),
-            status if status.is_redirection() => {
-                Err(format!("the endpoint answered {}; redirects are not followed", status.as_u16()))
-            }
-            status => Err(format!("the endpoint answered {}", status.as_u16())),
+            .map_err(|error| Refusal::without_answer(format!("cannot be sent: {error}")))?;
+        match self.client.send_for_head(request, REQUEST_TIMEOUT).await {
+            Ok((status, _)) if status.is_success() => Ok(()),
+            Ok((status, headers)) => Err(Refusal::of_answer(status, &headers, cluster.now_ms())),
+            Err(error) => Err(Refusal::without_answer(error.to_string())),
         }
     }
 }

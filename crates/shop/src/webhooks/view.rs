@@ -75,7 +75,7 @@ pub struct DeliveryView {
     /// The types of the events that were accepted last.
     #[schema(example = json!(["order.authorized", "order.confirmed"]))]
     pub events: Vec<String>,
-    /// Why the next event is not sent any more.
+    /// Why the next event is not sent any more, or why its last attempt has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "the endpoint answered 500")]
     pub error: Option<String>,
