@@ -65,6 +65,7 @@ fn checked(name: String) -> Result<String, Problem> {
 )]
 pub async fn put(Path(name): Path<String>, change: Change<PutSchedule>) -> Result<Response, Problem> {
     upgrade::require_for_key(&change.api, change.value.task.key.as_deref())?;
+    upgrade::require_for_cron(&change.api, &change.value)?;
     let now_ms = change.api.cluster.now_ms();
     let put = |schedule: PutSchedule| schedule.into_plan(now_ms).map(|plan| Command::Put(Box::new(plan)));
     write(&checked(name)?, change.try_map(put)?).await

@@ -16,6 +16,7 @@ pub(crate) mod request;
 mod tests;
 pub(crate) mod timing;
 pub(crate) mod view;
+mod wrapping;
 
 pub use occurrence::{HANDLER, Occurrence};
 pub use timing::Timing;

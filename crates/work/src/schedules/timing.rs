@@ -1,5 +1,6 @@
 //! The times at which a schedule runs.
 
+use super::wrapping;
 use croner::{
     Cron,
     parser::{CronParser, FixedTimeRule},
@@ -92,7 +93,16 @@ pub fn is_timezone(name: &str) -> bool {
     TimeZone::get(name).is_ok()
 }
 
+/// True for a valid expression with a range that wraps. Builds before protocol 4 cannot read one.
+pub(crate) fn wraps(expression: &str) -> bool {
+    parse_plain(expression).is_err() && parse(expression).is_ok()
+}
+
 fn parse(expression: &str) -> Result<Cron, Wrong> {
+    parse_plain(expression).or_else(|_| parse_plain(&wrapping::as_lists(expression)))
+}
+
+fn parse_plain(expression: &str) -> Result<Cron, Wrong> {
     // As in most crons: a job at a fixed time runs once on the days on which clocks change.
     let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
     parser.parse(expression).map_err(|error| Wrong::Expression(error.to_string()))
@@ -149,6 +159,13 @@ mod tests {
             ["2026-10-25T00:00", "2026-10-25T01:00", "2026-10-25T02:00"],
             "every hour, whatever it is called"
         );
+    }
+
+    #[test]
+    fn ranges_wrap_around_midnight_and_the_end_of_the_week() {
+        let nights = times(&cron("0 23-1 * * SAT-MON", "UTC"), "2026-03-30T00:30:00Z", 4);
+        assert_eq!(nights, ["2026-03-30T01:00", "2026-03-30T23:00", "2026-04-04T00:00", "2026-04-04T01:00"]);
+        assert_eq!(["0 0 * * FRI-MON", "0 0 * * FRI-SUN", "0 25-2 * * *"].map(wraps), [true, false, false]);
     }
 
     #[test]

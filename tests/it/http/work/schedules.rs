@@ -34,6 +34,16 @@ async fn a_schedule_is_stored_triggered_paused_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn cron_ranges_wrap() {
+    let shop = start(1).await;
+    let plan = json!({"cron": "0 22-2 * * FRI-MON", "task": {"queue": "reports", "payload": 1}});
+    let created = shop.send("PUT", "/v1/schedules/weekend").json(&plan).await_answer().await.is(201);
+    assert_eq!(created.body["cron"], plan["cron"]);
+    assert!(["22", "23", "00", "01", "02"].contains(&&created.text("next_run_at")[11..13]), "{}", created.text);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn bad_schedules_are_refused_by_name() {
     let shop = start(1).await;
     let task = json!({"queue": "q", "payload": 1});
