@@ -1,5 +1,7 @@
 //! Commands that send requests to a running node.
 
+mod schedules;
+
 use super::{
     Failure,
     args::{Entity, Operator, Target},
@@ -21,7 +23,12 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let mut answer = get(&client, "/admin/v1/status").await?;
     let wrong = replicas::wrong(&client).await?;
     let wrong_replicas = replicas::problem(&wrong);
+    let mut warnings = list(&answer["warnings"]).to_vec();
+    if list(&answer["shards_without_quorum"]).is_empty() {
+        warnings.extend(schedules::warnings(&client).await.into_iter().map(Value::from));
+    }
     if let Some(fields) = answer.as_object_mut() {
+        fields.insert("warnings".into(), warnings.into());
         fields.insert("wrong_replicas".into(), wrong.into());
     }
     output::answer(&if args.json { answer.to_string() } else { render_status(&answer) })?;

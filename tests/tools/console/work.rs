@@ -123,6 +123,7 @@ async fn schedules_are_run_and_documents_are_read() {
     browser.press("daily").await;
     confirm(&mut browser, "Run now", "Run").await;
     browser.read("tsk_reports.").await;
+    browser.read_in("[data-key=problem]", "no worker asks for its tasks").await;
     browser.press("Pause").await;
     browser.read_in("#beside", "Paused").await;
 

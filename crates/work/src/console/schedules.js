@@ -1,20 +1,54 @@
 // Schedules: the times at which tasks are enqueued.
 
-/* global act, addPage, ask, badge, button, callExactly, callOf, card, change, empty, facts, h, json, link, PAGE */
-/* global pager, queueLink, table, taskLink, time, words */
+/* global act, addConcern, addPage, ask, badge, button, call, callExactly, callOf, card, change, empty, facts, h, json */
+/* global link, openLink, PAGE, pager, queueLink, readQueues, table, taskLink, time, words */
+
+/** Maximum number of schedules that are searched for problems. */
+const SCHEDULES_MAX = 1000;
 
 addPage({
   path: "schedules", group: "Work", name: "Schedules", icon: "M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12ZM8 4.8V8l2.2 1.4",
   load: ([id], { after }) => (id === undefined
-    ? callExactly("GET /v1/schedules", { query: { limit: PAGE, starting_after: after } })
-    : callExactly("GET /v1/schedules/{name}", { id })),
+    ? readSchedules({ limit: PAGE, starting_after: after })
+    : callExactly("GET /v1/schedules/{name}", { id }).then(async (schedule) => (await withProblems([schedule]))[0])),
   head: (schedule, [id]) => id !== undefined && {
     above: h("a", { href: link(["schedules"]) }, "Schedules"), title: schedule.name, beside: scheduleBadge(schedule), actions: scheduleActions(schedule),
   },
   show: (data, [id], query) => (id === undefined ? showSchedules(data, query) : showSchedule(data)),
 });
 
-const scheduleBadge = ({ paused, next_run_at: next }) => (paused ? badge("Paused", "warn") : next ? badge("Active", "good") : badge("Ended"));
+async function readSchedules(query) {
+  const page = await callExactly("GET /v1/schedules", { query });
+  return { ...page, data: await withProblems(page.data) };
+}
+
+/** Adds a `problem` to each schedule that fills a queue with tasks which no worker runs. `quorate status` has the same rules. */
+async function withProblems(schedules) {
+  const hasRun = (schedule) => schedule.next_run_at && schedule.last_task_id;
+  // The schedules are also shown while the queues cannot be read.
+  const queues = schedules.some(hasRun) ? await readQueues().then(({ data }) => data, () => []) : [];
+  return Promise.all(schedules.map(async (schedule) => {
+    const queue = hasRun(schedule) && queues.find(({ name }) => name === schedule.task.queue);
+    const why = queue && await whyNotRun(schedule, queue);
+    const problem = why && `It fills the queue ${queue.name}, but ${why}. If it was removed from the code, delete it.`;
+    return { ...schedule, problem };
+  }));
+}
+
+async function whyNotRun(schedule, { paused, counts, workers, oldest_queued_at: since, handed_back, handed_back_reason: reason }) {
+  // A worker that has stopped stays in the list for a minute. It counts only until a second task waits.
+  const isGone = (worker) => counts.queued > 1 && worker.running === 0 && worker.last_seen < since;
+  const isIdle = !paused && since && workers.every(isGone);
+  const task = (isIdle || handed_back > 0) && await call("GET /v1/tasks/{id}", { id: schedule.last_task_id }).catch(() => null);
+  if (!task) return null;
+  if (task.handed_back || reason?.includes(`\`${callOf(schedule.task.payload).name}\``)) return "the workers do not know its task";
+  return isIdle && task.status === "queued" ? "no worker asks for its tasks" : null;
+}
+
+function scheduleBadge({ paused, problem, next_run_at: next }) {
+  if (problem) return badge("Not run", "bad");
+  return paused ? badge("Paused", "warn") : next ? badge("Active", "good") : badge("Ended");
+}
 
 function timingOf({ cron, timezone, every, at }) {
   if (cron !== undefined) return [h("span", { class: "code" }, cron), h("small", {}, timezone)];
@@ -43,6 +77,7 @@ function showSchedules({ data, has_more }, query) {
 
 function showSchedule(schedule) {
   return [
+    schedule.problem && h("p", { class: "notice warn", "data-key": "problem" }, schedule.problem),
     card("Details", facts([
       ["When", timingOf(schedule)],
       ["Queue", queueLink(schedule.task.queue)],
@@ -76,3 +111,17 @@ function scheduleActions({ name: id, paused }) {
     button("Delete", remove),
   ];
 }
+
+addConcern({
+  name: "Schedules", none: "No schedule fills a queue in vain.",
+  load: async () => {
+    const schedules = [];
+    for (let hasMore = true; hasMore && schedules.length < SCHEDULES_MAX;) {
+      const page = await call("GET /v1/schedules", { query: { limit: 100, starting_after: schedules.at(-1)?.name } });
+      schedules.push(...page.data);
+      hasMore = page.has_more;
+    }
+    return (await withProblems(schedules)).filter(({ problem }) => problem).map(({ name, problem }) => (
+      { key: `schedule ${name}`, what: `Schedule ${name}`, why: problem, since: null, actions: openLink("schedules", name) }));
+  },
+});
