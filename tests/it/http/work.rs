@@ -12,6 +12,7 @@ mod replays;
 mod runs;
 mod schedules;
 mod session;
+mod stopping;
 mod sweeps;
 mod tasks;
 mod turns;

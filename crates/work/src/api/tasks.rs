@@ -207,7 +207,8 @@ async fn until_ended(api: &Api, id: &str, mut found: Snapshot<tasks::State>, wai
 
 /// Cancel a task.
 ///
-/// A running attempt is not interrupted, but its result is refused. Cancelling again is 200, too.
+/// A running attempt is not interrupted, but its result is refused. It counts against the queue's limits of concurrency
+/// until its worker reports, or its lease ends. Cancelling again is 200, too.
 #[utoipa::path(
     post, operation_id = "cancel_task", path = "/v1/tasks/{id}/cancel", tag = "tasks",
     params(("id" = String, Path, example = "tsk_mail.6h303vaz912sekgbtnhkqjstc6"), WriteHeaders),

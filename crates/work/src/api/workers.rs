@@ -8,7 +8,7 @@ use super::{
     upgrade,
 };
 use crate::{
-    dispatcher::{self, LeaseRequest, Leased, LeasedTask},
+    dispatcher::{self, LeaseRequest, Leased, LeasedTask, stopping},
     json::JsonText,
     queues::LEASE_DEFAULT,
     tasks::{
@@ -32,7 +32,7 @@ use quorate_http::{
     change::Change,
     conditions::Conditions,
     extract::{Json, OptionalJson, Params},
-    problem::Problem,
+    problem::{Code, Problem},
     reply, routes,
     time::rfc3339,
 };
@@ -166,7 +166,7 @@ pub async fn complete(Path(id): Path<String>, task: Change<CompleteTask>) -> Res
     }
     let complete =
         |CompleteTask { lease_token, result }| Command::Complete { token: parse_token(&lease_token), result };
-    let completed = change(id, task.map(complete)).await?;
+    let completed = report(id, task.map(complete)).await?;
     metrics::counter!("quorate_queue_tasks_total", "event" => "completed").increment(1);
     Ok(completed)
 }
@@ -191,7 +191,7 @@ pub async fn fail(Path(id): Path<String>, task: Change<FailTask>) -> Result<Resp
         retry: failed.retry,
         delay_ms: failed.delay.map(|delay| delay.ms),
     };
-    let failed = change(id, task.map(fail)).await?;
+    let failed = report(id, task.map(fail)).await?;
     metrics::counter!("quorate_queue_tasks_total", "event" => "failed").increment(1);
     Ok(failed)
 }
@@ -211,7 +211,7 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
         None => Ok(Command::Extend { token: parse_token(&lease_token), lease_ms: lease.unwrap_or(LEASE_DEFAULT).ms }),
         Some(error) => Err(Problem::validation(vec![error])),
     };
-    change(id, task.try_map(extend)?).await
+    report(id, task.try_map(extend)?).await
 }
 
 /// Return a task that was not started.
@@ -235,5 +235,23 @@ pub async fn release(Path(id): Path<String>, task: Change<ReleaseTask>) -> Resul
         (token, Some(reason)) => Command::HandBack { token, reason: shorten(&reason) },
         (token, None) => Command::Release { token },
     };
-    change(id, task.map(release)).await
+    report(id, task.map(release)).await
+}
+
+/// Sends a worker's command to its task. If the lease is lost, the attempt may still have a place in the queue's limits.
+async fn report(id: String, task: Change<Command>) -> Result<Response, Problem> {
+    let (token, lease_ms) = match task.value {
+        Command::Extend { token, lease_ms } => (token, Some(lease_ms)),
+        Command::Complete { token, .. }
+        | Command::Fail { token, .. }
+        | Command::Release { token }
+        | Command::HandBack { token, .. } => (token, None),
+        _ => return change(id, task).await,
+    };
+    let cluster = task.api.cluster.clone();
+    let answer = change(id.clone(), task).await;
+    if answer.as_ref().is_err_and(|problem| matches!(problem.code, Code::LeaseLost | Code::NotFound)) {
+        stopping::send(&cluster, stopping::Notice { id, token, lease_ms }).await;
+    }
+    answer
 }

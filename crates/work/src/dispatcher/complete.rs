@@ -1,6 +1,6 @@
 //! Completes several tasks of a queue.
 
-use super::{Dispatcher, Refused, Reply, Request, is_upgraded, outlives_keys};
+use super::{Dispatcher, Refused, Reply, Request, is_upgraded, outlives_keys, stopping::Notice};
 use crate::{
     json::JsonText,
     tasks::{self, Rejection, Task},
@@ -79,7 +79,10 @@ impl Dispatcher {
                     .increment(u64::from(!answer.replayed));
                 Ok(Ok(()))
             }
-            Err(AskError::Rejected(rejection) | AskError::RejectedBefore(rejection)) => Ok(Err(rejection)),
+            Err(AskError::Rejected(rejection) | AskError::RejectedBefore(rejection)) => {
+                self.note_stopping(&Notice { id: task.id, token: task.token, lease_ms: None })?;
+                Ok(Err(rejection))
+            }
             Err(error) => Err(error.into()),
         }
     }

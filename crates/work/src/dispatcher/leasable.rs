@@ -4,6 +4,7 @@ use super::{
     lease::{LeaseRequest, LeasedTask, for_worker},
     open_queue::Seen,
     running::SeenLease,
+    stopping::Interruption,
     wake::task_wake_command,
 };
 use crate::{
@@ -55,6 +56,7 @@ impl Leasable for Task {
             ready: state.ready_place(),
             key: state.later.key.clone(),
             lease: SeenLease::of(id, state),
+            interruption: Interruption::of(state),
             queued_since_ms: state.queued_since_ms(),
             due: state.due_at_ms(),
         }

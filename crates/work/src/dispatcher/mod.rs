@@ -32,6 +32,7 @@ mod rate;
 mod retry;
 mod running;
 pub mod runs;
+pub mod stopping;
 mod sweep;
 mod turns;
 mod unique;
@@ -118,6 +119,8 @@ pub enum Request {
     Settle,
     /// Like `Lease`. The reply also has the `attempts_max` of each task.
     LeaseWith(LeaseRequest),
+    /// From protocol 4 on.
+    Stopping(stopping::Notice),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -132,6 +135,7 @@ pub enum Reply {
     QueueNames(Result<Vec<String>, Unavailable>),
     Settled(Result<Option<u64>, Unavailable>),
     LeasedWith(Result<(Leased, Vec<Option<u32>>), Refused>),
+    Noted(Result<(), Unavailable>),
 }
 
 /// The reason why a request was not carried out, or not completely.
@@ -192,6 +196,7 @@ impl OwnerService for Dispatcher {
             Request::QueueNames { after, limit } => Reply::QueueNames(self.queue_names(after.as_deref(), limit)),
             Request::LeaseWith(request) => Reply::LeasedWith(self.lease(request).await.map(Leased::with_attempts_max)),
             Request::Settle => Reply::Settled(self.settle().await),
+            Request::Stopping(notice) => Reply::Noted(self.note_stopping(&notice)),
         }
     }
 }

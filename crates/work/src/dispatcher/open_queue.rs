@@ -5,6 +5,7 @@ use super::{
     leasable::Leasable,
     rate::Rate,
     running::{Running, SeenLease, Tally},
+    stopping::{Interruption, Stopping},
     turns::Turns,
     window::Window,
     workers::Workers,
@@ -22,7 +23,11 @@ use crate::{
 };
 use quorate_entity::Place;
 use quorate_runtime::cluster::{OwnedShard, Unavailable};
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{sync::Notify, time::Instant};
 
 /// Maximum number of leased tasks per queue.
@@ -32,6 +37,8 @@ const LEASE_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of tasks that are skipped while the index is locked: they are purged, or past their deadline.
 const SKIP_STEP: usize = 256;
 const READ_STEP: usize = 1024;
+/// A new owner looks for attempts that still run among so many of the newest cancelled tasks, and of the failed ones.
+const INTERRUPTED_MAX: usize = 1024;
 /// Time within which the index usually learns of a change.
 const REPORT_LAG_MS: u64 = 2000;
 
@@ -39,6 +46,8 @@ const REPORT_LAG_MS: u64 = 2000;
 pub struct OpenQueue {
     /// False until its rows are read, and after changes were missed.
     is_read: bool,
+    /// True if its rows were read before.
+    was_read: bool,
     pub settings: Settings,
     /// The bound of the unfinished purge; 0 if there is none. Tasks below it are not leased any more.
     pub purge_bound: u64,
@@ -46,6 +55,10 @@ pub struct OpenQueue {
     ready: Window,
     turns: Turns,
     pub running: Running,
+    /// Empty unless the queue limits its concurrency.
+    pub stopping: Stopping,
+    /// Tasks between [`OpenQueue::leased`] and their update. One may have been cancelled right after its lease.
+    just_leased: HashSet<Arc<str>>,
     /// Tasks that are being leased, with their keys. Their rows do not show that yet.
     leasing: HashMap<Arc<str>, Option<Arc<str>>>,
     leasing_by_key: Tally,
@@ -64,6 +77,7 @@ pub struct Seen {
     pub ready: Option<u64>,
     pub key: Option<Arc<str>>,
     pub lease: Option<SeenLease>,
+    pub interruption: Option<Interruption>,
     pub queued_since_ms: Option<u64>,
     pub due: Option<u64>,
 }
@@ -72,7 +86,7 @@ pub struct Seen {
 pub enum Taken {
     /// Empty if the first tasks of the queue were all skipped: look again.
     Tasks(Vec<Arc<str>>),
-    /// None now. If the rate is the reason, there may be one at this time.
+    /// None now. If the rate or an attempt that stops is the reason, there may be one at this time.
     Nothing(Option<Instant>),
 }
 
@@ -83,6 +97,7 @@ impl OpenQueue {
             return Ok(());
         }
         self.configure(shard, name)?;
+        self.read_interrupted::<E>(shard, name)?;
         (self.ready, self.turns, self.running, self.queued_from_ms) = Default::default();
         let mut after: Option<Place> = None;
         loop {
@@ -96,8 +111,31 @@ impl OpenQueue {
                 break;
             }
         }
-        self.is_read = true;
+        (self.is_read, self.was_read) = (true, true);
         Ok(())
+    }
+
+    /// Finds the attempts whose tasks have ended while the index did not follow them.
+    fn read_interrupted<E: Leasable>(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
+        if !self.is_limited() {
+            return Ok(());
+        }
+        let known = std::mem::take(&mut self.running).into_leases();
+        let mut tasks: Vec<_> = known.into_iter().map(|(id, lease)| (id, Some(lease))).collect();
+        for status in [Status::Cancelled, Status::Failed].into_iter().filter(|_| !self.was_read) {
+            let newest = shard.places::<E>((QUEUE_STATUS, &queue_status(name, status)), None, INTERRUPTED_MAX)?;
+            tasks.extend(newest.into_iter().map(|place| (place.id.into(), None)));
+        }
+        for (id, lease) in tasks {
+            if let Some(end) = shard.look::<E, _>(&id, |state| E::seen(&id, state).interruption)?.flatten() {
+                self.stopping.add(&id, end, lease, self.settings.lease_ms());
+            }
+        }
+        Ok(())
+    }
+
+    fn is_limited(&self) -> bool {
+        self.settings.concurrency.is_some() || self.settings.concurrency_per_key.is_some()
     }
 
     pub fn forget(&mut self) {
@@ -135,7 +173,11 @@ impl OpenQueue {
             return;
         }
         let is_leased = seen.lease.is_some();
-        let has_ended = self.set_lease(id, seen.lease) && !is_leased;
+        let (before, is_just_leased) = (self.set_lease(id, seen.lease), self.just_leased.remove(id));
+        let has_ended = before.is_some() && !is_leased;
+        if let Some(end) = seen.interruption.filter(|_| self.is_limited() && (has_ended || is_just_leased)) {
+            self.stopping.add(id, end, before, self.settings.lease_ms());
+        }
         let is_ready = match (seen.key, seen.ready) {
             (Some(key), Some(place)) => {
                 self.turns.add(name, &key, place);
@@ -148,8 +190,8 @@ impl OpenQueue {
         }
     }
 
-    /// Returns `true` if the task had a lease before.
-    fn set_lease(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> bool {
+    /// Returns the lease that the task had before.
+    fn set_lease(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> Option<SeenLease> {
         if let Some(lease) = &lease {
             self.workers.see(&lease.worker, lease.updated_at_ms);
         }
@@ -157,7 +199,10 @@ impl OpenQueue {
     }
 
     /// The lease of a task that was taken is committed, or refused.
-    pub fn leased(&mut self, id: &str) {
+    pub fn leased(&mut self, id: &Arc<str>) {
+        if self.is_limited() {
+            self.just_leased.insert(id.clone());
+        }
         if let Some(Some(key)) = self.leasing.remove(id) {
             self.leasing_by_key.remove(&key);
             // The place of its key is free again if the lease was refused.
@@ -179,12 +224,13 @@ impl OpenQueue {
     pub fn take<E: Leasable>(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
         // A pause or a limit may be acknowledged before the index is told of it.
         self.read_settings(shard, name)?;
+        let (now_ms, purge_bound) = (shard.now_ms(), self.purge_bound);
+        let freed_at = self.stopping.expire(now_ms).map(|at_ms| Instant::now() + Duration::from_millis(at_ms - now_ms));
         let allowed = match self.allowed(max) {
             Ok(allowed) => allowed,
-            Err(at) => return Ok(Taken::Nothing(at)),
+            Err(at) => return Ok(Taken::Nothing(at.or(freed_at))),
         };
         let (mut taken, mut bytes, mut skipped, mut is_all) = (Vec::new(), 0, 0, false);
-        let (now_ms, purge_bound) = (shard.now_ms(), self.purge_bound);
         while taken.len() < allowed && skipped < SKIP_STEP && bytes + E::OFFER_BYTES_MAX <= LEASE_BYTES_MAX {
             let Some(id) = self.next::<E>(shard, name)? else {
                 // Tasks may wait for a place of their key.
@@ -203,7 +249,7 @@ impl OpenQueue {
         }
         self.rate.spend(taken.len());
         if taken.is_empty() && skipped < SKIP_STEP {
-            return Ok(Taken::Nothing(None));
+            return Ok(Taken::Nothing(freed_at));
         }
         self.gathering.leased(is_all);
         // There may be something left for the next worker.
@@ -214,7 +260,7 @@ impl OpenQueue {
     /// The number of leases that may begin now, up to `max`. If the rate allows none, the time of the next one.
     fn allowed(&mut self, max: usize) -> Result<usize, Option<Instant>> {
         let limit = self.settings.concurrency.map_or(LEASED_MAX, |limit| (limit as usize).min(LEASED_MAX));
-        let free = limit.saturating_sub(self.running.count() + self.leasing.len());
+        let free = limit.saturating_sub(self.running.count() + self.leasing.len() + self.stopping.count());
         match self.settings.rate_per_second {
             _ if self.settings.paused || free == 0 => Err(None),
             Some(per_second) => self.rate.allowed(per_second, max.min(free), Instant::now()).map_err(Some),
@@ -226,7 +272,8 @@ impl OpenQueue {
     fn next<E: Leasable>(&mut self, shard: &OwnedShard, name: &str) -> Result<Option<Arc<str>>, Unavailable> {
         let without_key = self.ready.first(|after, limit| shard.places::<E>((READY, name), Some(after), limit))?;
         let limit = self.settings.concurrency_per_key.map_or(usize::MAX, |limit| limit as usize);
-        let has_room = |key: &str| self.running.by_key.get(key) + self.leasing_by_key.get(key) < limit;
+        let tallies = [&self.running.by_key, &self.leasing_by_key, &self.stopping.by_key];
+        let has_room = |key: &str| tallies.iter().map(|tally| tally.get(key)).sum::<usize>() < limit;
         let rank = without_key.as_ref().map(|(place, _)| rank_of(*place));
         if let Some(id) = self.turns.next::<E>(shard, name, rank, &has_room)? {
             return Ok(Some(id));

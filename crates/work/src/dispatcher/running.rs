@@ -47,8 +47,8 @@ impl Running {
         self.leases.len()
     }
 
-    /// Notes the lease of a task, or that it has none. Returns `true` if the task had one before.
-    pub fn set(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> bool {
+    /// Notes the lease of a task, or that it has none. Returns the one that it had before.
+    pub fn set(&mut self, id: &Arc<str>, lease: Option<SeenLease>) -> Option<SeenLease> {
         let before = self.leases.remove(id);
         if let Some(before) = &before {
             before.key.iter().for_each(|key| self.by_key.remove(key));
@@ -63,7 +63,11 @@ impl Running {
             self.by_end.insert((lease.until_ms, id.clone()));
             self.leases.insert(id.clone(), lease);
         }
-        before.is_some()
+        before
+    }
+
+    pub fn into_leases(self) -> HashMap<Arc<str>, SeenLease> {
+        self.leases
     }
 
     /// The tasks that were leased for a request.
