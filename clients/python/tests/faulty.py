@@ -139,3 +139,15 @@ def fork_and_return() -> str:
         os.waitpid(pid, 0)
         return "parent"
     return "child"
+
+
+@app.task(timeout=0.1)
+def sleep_in_call() -> None:
+    """In a thread, nothing interrupts it."""
+    began()
+    time.sleep(600)
+
+
+@app.task
+async def outlives(pid: int) -> bool:
+    return not os.path.exists(f"/proc/{pid}")  # noqa: ASYNC240

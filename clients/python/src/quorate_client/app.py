@@ -27,11 +27,12 @@ from .current.hooks import Hook, Hooks
 from .current.running import refuse_in_workflow
 from .durable.kinds import Kind
 from .durable.lists import Runs
+from .tasks import limits
 from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
 from .tasks.names import check_unambiguous, default_name, find
-from .tasks.options import TaskOptions, check
+from .tasks.options import TaskOptions, check, new_task, resolve
 from .tasks.schedule import Schedule
-from .tasks.task import AsyncResult, Signature, Task, encode_all, has_loop
+from .tasks.task import AsyncResult, Signature, Task, encode_all, has_loop, send_or_defer
 from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
@@ -150,22 +151,23 @@ class Quorate:
         start, such as `"20/s"`; without `queue`, the task then has a queue of its own. Only exceptions in `retry_for`
         are tried again. `timeout` limits one attempt. With `isolated=True` each attempt has a process to itself, and
         with `False` it shares the memory of other tasks. By default `quorate-worker` chooses.
+
+        Raises `ValueError` for a value that the cluster would refuse.
         """
 
         def declare(function: Callable[..., Any]) -> Task[..., Any, Any]:
             chosen = name or default_name(function)
-            if rate is not None:
-                self._limit(options.setdefault("queue", resource_name(chosen)), per_second(rate))
-            limit = None if timeout is None else seconds(timeout)
-            task: Task[..., Any, Any] = Task(
-                self,
-                function,
-                chosen,
-                cast(TaskOptions, options),
-                retry_for=retry_for,
-                timeout=limit,
-                isolated=isolated,
-            )
+            own = cast(TaskOptions, options if rate is None else {"queue": resource_name(chosen), **options})
+            with limits.naming(chosen):
+                check(own)
+                limits.check_fields(new_task(chosen, (), {}, own))
+                limit = None if timeout is None else seconds(timeout)
+                task: Task[..., Any, Any] = Task(
+                    self, function, chosen, own, retry_for=_error_classes(retry_for), timeout=limit, isolated=isolated
+                )
+                if rate is not None:
+                    task.rate = per_second(rate)
+                    self._limit(task.queue, task.rate)
             if (other := self.functions.get(chosen)) is not None:
                 check_unambiguous(chosen, other.function, function)
             self.functions[chosen] = task
@@ -190,6 +192,7 @@ class Quorate:
         return hook
 
     def _limit(self, queue: str, rate: float) -> None:
+        limits.check_rate(rate)
         if self.rates.setdefault(queue, rate) != rate:
             raise ValueError(f"the queue `{queue}` has two different rates; a rate applies to all tasks of a queue")
 
@@ -210,12 +213,10 @@ class Quorate:
         """
 
         def declare(function: Callable[..., Any]) -> Any:
-            if isinstance(function, Task):
-                task, signature = function, function.with_options(**options).s()
-            else:
-                task = self.task(name=name, **options)(function)
-                signature = task.s()
-            declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
+            task = function if isinstance(function, Task) else self.task(name=name, **options)(function)
+            with limits.naming(task.name):
+                signature = task.with_options(**options).s() if task is function else task.s()
+                declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
             first = name or task.name
             names = (resource_name(f"{first}.{number}" if number > 1 else first) for number in itertools.count(1))
             free = next(one for one in names if self.declared_schedules.get(one, declared) == declared)
@@ -348,15 +349,14 @@ class Quorate:
         refuse_in_workflow()
         key, parameters = signature.options.get("idempotency_key"), signature.parameters
         # A repeated call must have the same body as the first one, but it has another trace context.
-        task = signature.encode(traced=not key)
+        task = signature.request(traced=not key)
         if not has_loop():
             result: AsyncResult[R] = AsyncResult(self, None, parameters=parameters)
 
             def send() -> None:
                 result._id = run_blocking(enqueue(self.sync.caller, task, key, queue=signature.queue))["id"]
 
-            if not (signature.options.get("on_commit", True) and framework.current.after_commit(send)):
-                send()
+            send_or_defer(send, [task], on_commit=signature.options.get("on_commit", True))
             return result
         # It is sent now, also if the caller does not await it.
         if key is None:
@@ -383,11 +383,24 @@ class Quorate:
         kwargs: Mapping[str, Any] | None = None,
         **options: Unpack[TaskOptions],
     ) -> AsyncResult[Any]:
-        """Sends a task of another program by its name."""
-        check(options)
-        known = find(self.functions, name)
+        """Sends a task by its name. If this program declares it, its options apply as in `apply_async`."""
+        known = find(self.functions, name) or find(self._of_project(), name)
+        options = resolve(known.options if known else {}, options)
         return self.enqueue(Signature(self, name, args, kwargs or {}, options, known.parameters if known else None))
+
+    def _of_project(self) -> dict[str, Task[..., Any, Any]]:
+        """In a Django project, each `tasks.py` may have a `Quorate` object of its own."""
+        apps = [app for app in framework.apps if framework.current.qualifies_names and app.nodes == self.nodes]
+        return {name: task for app in apps for name, task in app.functions.items()}
 
     def result(self, task_id: str) -> AsyncResult[Any]:
         """The result of a task whose id is known."""
         return AsyncResult(self, task_id)
+
+
+def _error_classes(retry_for: Any) -> tuple[type[Exception], ...]:
+    """Takes one class, too, as `except` does."""
+    classes = (retry_for,) if isinstance(retry_for, type) else tuple(retry_for)
+    if not all(isinstance(one, type) and issubclass(one, BaseException) for one in classes):
+        raise TypeError(f"`retry_for` takes classes of exceptions, not {retry_for!r}")
+    return classes

@@ -10,11 +10,10 @@ from .api.erasures import BlockingErasures, Erasures
 from .api.feed import BlockingFeed, Feed
 from .api.resources import Documents, Queues, Schedules, Tasks
 from .api.shop import Inventory, Orders, Payments
-from .current import framework
 from .durable.lists import BlockingRuns, Runs
 from .tasks.enqueue import enqueue_all
 from .tasks.result import ResultApp
-from .tasks.task import AsyncResult, Signature, encode_all
+from .tasks.task import AsyncResult, Signature, encode_all, send_or_defer
 from .transport.http import Caller, blocking, run_blocking
 
 R = TypeVar("R")
@@ -52,9 +51,7 @@ class Blocking:
             for result, task in zip(results, sent, strict=True):
                 result._id = task["id"]
 
-        may_wait = any(call.options.get("on_commit", True) for call in calls)
-        if not (may_wait and framework.current.after_commit(send)):
-            send()
+        send_or_defer(send, tasks, on_commit=any(call.options.get("on_commit", True) for call in calls))
         return results
 
     def close(self) -> None:

@@ -36,6 +36,9 @@ Start = Literal["snapshot", "oldest", "now"]
 COLLECTION = "quorate.consumers"
 """Holds the cursors. Consumers do not get its changes, because each would cause the next one."""
 
+DECLARATIONS = "quorate.declarations"
+"""Holds what workers remember about the declarations of tasks. Consumers do not get its changes either."""
+
 TURN_SECONDS = 5.0
 """A task starts no page after this time, so that a backlog lets other tasks run and the worker stop."""
 
@@ -264,7 +267,7 @@ def served_by(app: ConsumerApp, queues: Sequence[str]) -> list[Consumer]:
 
 
 def _visible(page: FeedPage) -> list[Change]:
-    own = f"{COLLECTION}:"
+    own = f"{COLLECTION}:", f"{DECLARATIONS}:"
     return [change for change in page["data"] if not (change["type"] == "document" and change["id"].startswith(own))]
 
 

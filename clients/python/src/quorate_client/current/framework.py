@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import Any
 from weakref import WeakSet
 
@@ -19,9 +20,16 @@ class Framework:
         self.hooks = Hooks()
         """They run around the hooks of an app."""
 
+    def is_in_transaction(self) -> bool:
+        return False
+
     def after_commit(self, send: Callable[[], None]) -> bool:
         """Has `send` called when the open transaction commits. Returns false if there is none."""
         return False
+
+    def async_attempt(self) -> AbstractAsyncContextManager[None]:
+        """Surrounds an attempt of an `async def` function and its hooks."""
+        return nullcontext()
 
 
 current = Framework()

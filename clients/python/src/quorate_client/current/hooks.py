@@ -44,7 +44,7 @@ class Hooks:
         """An error of a hook fails the attempt."""
         for hook in self.before:
             if inspect.isawaitable(started := hook(current_task())):
-                asyncio.run(_awaited(started))
+                _run(_awaited(started))
 
     async def begin_async(self) -> None:
         for hook in self.before:
@@ -54,7 +54,7 @@ class Hooks:
     def end(self, error: BaseException | None) -> None:
         """An error of a hook is only logged, because finished work must not run again."""
         for rest in self._ending(error):
-            asyncio.run(rest)
+            _run(rest)
 
     async def end_async(self, error: BaseException | None) -> None:
         for rest in self._ending(error):
@@ -70,6 +70,15 @@ class Hooks:
             else:
                 if inspect.isawaitable(started):
                     yield _logged(started)
+
+
+def _run(coroutine: Awaitable[None]) -> None:
+    """Unlike `asyncio.run`, it leaves the thread's default event loop to the function."""
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        try:
+            loop.run_until_complete(coroutine)
+        finally:
+            loop.run_until_complete(loop.shutdown_asyncgens())
 
 
 async def _awaited(started: Awaitable[Any]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, cast
 
 from typing_extensions import TypedDict
 
@@ -45,6 +45,17 @@ def check(options: Mapping[str, Any]) -> None:
         if name not in TaskOptions.__annotations__:
             known = ", ".join(TaskOptions.__annotations__)
             raise TypeError(f"`{name}` is no option of a task; those are {known}. Arguments go into kwargs={{…}}")
+
+
+def resolve(declared: TaskOptions, given: TaskOptions) -> TaskOptions:
+    """The options of a call: the declared ones, unless the call gives others. Every way to send a task uses this."""
+    check(given)
+    options: dict[str, Any] = {**declared, **given}
+    # Both name the time of the first attempt.
+    for name, other in (("countdown", "eta"), ("eta", "countdown")):
+        if given.get(name) is not None and other not in given:
+            options.pop(other, None)
+    return cast(TaskOptions, options)
 
 
 def new_task(name: str, args: Sequence[Any], kwargs: Mapping[str, Any], options: TaskOptions) -> dict[str, Any]:

@@ -17,6 +17,7 @@ from ..transport.client import Client
 from ..transport.http import AsyncIO, Caller, prefer, run_blocking
 from ..types import TaskInfo, TaskStatus
 from ..values.parameters import Parameters
+from . import subtasks
 from .names import find
 
 R = TypeVar("R")
@@ -75,6 +76,7 @@ class AsyncResult(Generic[R]):
         self._sending = sending
         self._awaited = sending is None
         self._parameters = parameters
+        self._first_read_at: float | None = None
 
     @property
     def id(self) -> str:
@@ -141,7 +143,10 @@ class AsyncResult(Generic[R]):
         return await self._read_status(self._app.caller)
 
     async def _read_status(self, caller: Caller) -> TaskStatus:
-        return (await Tasks(caller).get(self.id))["status"]
+        self._first_read_at = self._first_read_at or time.monotonic()
+        task = await Tasks(caller).get(self.id)
+        subtasks.warn_if_queued(task, self._first_read_at)
+        return task["status"]
 
     async def _ready(self) -> bool:
         return await self._status() in _ENDED
@@ -179,10 +184,11 @@ async def _succeeded(caller: Caller, task_id: str, timeout: float | None) -> Tas
 
 async def last_state(caller: Caller, path: str, name: str, timeout: float | None, *, queue: str = "") -> Any:
     """Reads a task or a workflow until it has ended."""
-    deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
+    began, is_subtask = time.monotonic(), subtasks.is_in_task() and path.startswith("/v1/tasks/")
+    deadline = began + (float("inf") if timeout is None else timeout)
     while True:
         left = max(deadline - time.monotonic(), 0.0)
-        with waiting_for(caller, left) as wait:
+        with waiting_for(caller, min(left, subtasks.PATIENCE_SECONDS) if is_subtask else left) as wait:
             limit = max(left - wait, LAST_ANSWER)
             try:
                 answer = await caller.request(
@@ -195,6 +201,8 @@ async def last_state(caller: Caller, path: str, name: str, timeout: float | None
         state = answer.json()
         if state["status"] in _ENDED:
             return state
+        if is_subtask:
+            subtasks.warn_if_queued(state, began)
         if (left := deadline - time.monotonic()) <= 0:
             reason = f": {state.get('error')}" if state["status"] == "blocked" else ""
             raise TimeoutError(f"{name} is still {state['status']} after {timeout} s{reason}")

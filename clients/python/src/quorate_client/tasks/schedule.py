@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
-from ..values.spans import span_text
+from ..values.spans import seconds, span_text
+from . import cron, limits
 from .task import Signature
 
 
@@ -26,11 +27,21 @@ class Schedule:
                 raise TypeError(f"the task of a schedule cannot have `{name}`")
         signature.encode()  # raises an error now, and not when a worker starts
         body: dict[str, Any] = {"task": signature.body()}
+        limits.check_fields(body["task"])
+        if isinstance(options.get("expires"), datetime):
+            raise ValueError("`expires` of a schedule must be a duration: it counts from each of its times")
+        if missed not in (None, "skip", "once", "all"):
+            raise ValueError(f'`missed` is "skip", "once" or "all", not {missed!r}')
         if isinstance(times, str) and (len(times.split()) >= 5 or times.startswith("@")):
+            cron.check_expression(times)
+            if timezone is not None:
+                cron.check_timezone(timezone)
             body["cron"] = times
             body["timezone"] = timezone
         elif timezone is not None:
             raise TypeError("only a cron expression has a time zone")
+        elif not 1 <= seconds(times) <= limits.DURATION_MAX:
+            raise ValueError(f"the interval of a schedule must be from 1 s to 366 days, not {times}")
         else:
             body["every"] = span_text(times)
         body["missed"] = missed

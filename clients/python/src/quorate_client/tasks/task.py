@@ -15,7 +15,9 @@ from ..current.hooks import Hooks
 from ..transport.http import encode
 from ..values.codecs import plain
 from ..values.parameters import Parameters
-from .options import TaskOptions, check, new_task
+from .limits import check_request
+from .names import find
+from .options import TaskOptions, check, new_task, resolve
 from .result import LAST_ANSWER as LAST_ANSWER
 from .result import POLL_PAUSE as POLL_PAUSE
 from .result import WAIT_MAX as WAIT_MAX
@@ -28,6 +30,9 @@ from .result import unanswered as unanswered
 P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
+
+OWN_RETRIES = "own_retries"
+"""A member of the payload. It tells the worker that the call has chosen more retries than the function declares."""
 
 
 class TaskApp(ResultApp, Hashable, Protocol):
@@ -71,8 +76,20 @@ class Signature(Generic[R]):
 
     def encode(self, *, traced: bool = False) -> bytes:
         """Raises `TypeError` if an argument would change on the way. `traced` adds the present trace context."""
+        return self._encode(traced, {})
+
+    def request(self, *, traced: bool) -> bytes:
+        """Like `encode`, for a request that sends the task."""
+        retries = self.options.get("retries")
+        function = find(self.app.functions, self.name) if retries else None
+        declared = function.options.get("retries") if function else None
+        is_raised = retries is not None and declared is not None and retries > declared
+        return self._encode(traced, {OWN_RETRIES: True} if is_raised else {})
+
+    def _encode(self, traced: bool, marks: dict[str, Any]) -> bytes:
         try:
             body = self.body()
+            body["payload"] |= marks
             if traced and (trace := tracing.current_context()):
                 body["payload"]["trace"] = trace
             return encode(body)
@@ -91,7 +108,16 @@ def encode_all(signatures: Iterable[Signature[Any]], *, traced: bool = False) ->
     signatures = list(signatures)
     if any(signature.options.get("idempotency_key") for signature in signatures):
         raise TypeError("tasks that are sent together have one idempotency key: enqueue_all(…, idempotency_key=…)")
-    return [signature.encode(traced=traced) for signature in signatures]
+    return [signature.request(traced=traced) for signature in signatures]
+
+
+def send_or_defer(send: Callable[[], None], tasks: Sequence[bytes], *, on_commit: bool) -> None:
+    """Calls `send` now, or after the open transaction. Then an invalid task raises now, which prevents the commit."""
+    if on_commit and framework.current.is_in_transaction():
+        for task in tasks:
+            check_request(task)
+    if not (on_commit and framework.current.after_commit(send)):
+        send()
 
 
 class Task(Generic[P, C, R]):
@@ -119,6 +145,8 @@ class Task(Generic[P, C, R]):
         self.retry_for = retry_for
         self.timeout = timeout
         self.isolated = isolated
+        self.rate: float | None = None
+        """The rate that it declares for its queue, in tasks per second."""
         self.parameters = Parameters(function)
 
     @property
@@ -148,9 +176,8 @@ class Task(Generic[P, C, R]):
 
     def with_options(self, **options: Unpack[TaskOptions]) -> Task[P, C, R]:
         """The same task with other options: `task.with_options(countdown=60).delay(…)`."""
-        check(options)
         changed = copy.copy(self)
-        changed.options = cast(TaskOptions, {**self.options, **options})
+        changed.options = resolve(self.options, options)
         return changed
 
     def apply_async(

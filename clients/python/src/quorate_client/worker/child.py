@@ -23,7 +23,7 @@ from concurrent import futures
 from typing import Any, NamedTuple, NoReturn
 
 from ..app import Quorate
-from . import channel, functions, signals
+from . import channel, functions, interpreter, signals
 from .channel import Frames, Status, frame
 from .functions import Failed, Succeeded
 from .leased import Leased
@@ -46,7 +46,10 @@ class Descriptors(NamedTuple):
 
 
 def main(
-    load: Callable[[], Quorate], descriptors: Descriptors, threads_max: int, finish: Callable[[], None] = lambda: None
+    load: Callable[[], Quorate],
+    descriptors: Descriptors,
+    threads_max: int,
+    finish: Callable[[], None] = interpreter.run_exit_handlers,
 ) -> NoReturn:
     """Serves until the supervisor closes the channel. Never returns: a fork must not unwind its parent's stack."""
     code = 1
@@ -62,10 +65,7 @@ def main(
     except BaseException:
         traceback.print_exc()
     finally:
-        with contextlib.suppress(Exception):
-            logging.shutdown()
-            _flush()
-        os._exit(code)
+        interpreter.exit_now(code)
 
 
 def _end_with_supervisor(lifeline: int) -> None:
@@ -80,12 +80,6 @@ def _end_with_supervisor(lifeline: int) -> None:
         fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)
     else:
         threading.Thread(target=watch, name="lifeline", daemon=True).start()
-
-
-def _flush() -> None:
-    for stream in (sys.stdout, sys.stderr):
-        with contextlib.suppress(OSError, ValueError):
-            stream.flush()
 
 
 class MainThread(futures.Executor):
@@ -105,6 +99,7 @@ class MainThread(futures.Executor):
         job, self._job = self._job, None
         if job is None or not job[1].set_running_or_notify_cancel():
             return
+        interpreter.renew_default_loop()
         try:
             self._is_running = True
             outcome = job[0]()
@@ -136,7 +131,6 @@ class Child:
         self._is_closed = False
 
     def serve(self) -> None:
-        asyncio.set_event_loop(None)
         signals.reset_in_forks()
         signal.signal(signal.SIGUSR1, self._main_thread.interrupt)
         for number in (signal.SIGTERM, signal.SIGINT):
@@ -152,6 +146,9 @@ class Child:
             self._exit_if_forked()
         if left := asyncio.all_tasks(self._loop):
             self._loop.run_until_complete(asyncio.wait(left, timeout=LINGER_SECONDS))
+        self._executor.close()
+        self._threads.shutdown(wait=False)
+        self._loop.close()
 
     def _note_signal(self, number: int, _: object) -> None:
         """systemd sends SIGTERM to all processes at once. The supervisor knows if tasks get their grace period."""
@@ -160,7 +157,7 @@ class Child:
     def _exit_if_forked(self) -> None:
         """A function has called `os.fork`, and the copy has left it. Only the original reports."""
         if os.getpid() != self._pid:
-            _flush()
+            interpreter.flush()
             os._exit(0)
 
     def _beat(self) -> None:
@@ -213,7 +210,7 @@ class Child:
         """Sends at once, because the next function may block or crash."""
         self._exit_if_forked()
         del self._attempts[number]
-        _flush()
+        interpreter.flush()
         if isinstance(outcome, Failed):
             after = None if outcome.after is None else float(outcome.after)
             self._socket.sendall(frame(channel.ENDED, number, (outcome.error, outcome.retry, after)))

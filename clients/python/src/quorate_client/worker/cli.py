@@ -6,16 +6,14 @@ import argparse
 import asyncio
 import functools
 import logging
-import os
 import signal
-import sys
 from collections.abc import Callable
 from typing import NoReturn
 
 from ..errors import QuorateError
 from ..values.spans import seconds
+from . import interpreter, logs
 from .launch import Launcher
-from .loading import configure_logging
 from .loading import load as load
 from .pool import BLOCKED_MIN, ISOLATED_MAX, Limits, Pool, SecondImportError
 from .worker import Worker
@@ -87,11 +85,11 @@ async def run(worker: Worker, stop: Callable[[], None] | None = None) -> None:
 
 def supervise(options: argparse.Namespace) -> NoReturn:
     """Runs a worker with child processes, and ends this process."""
-    configure_logging(options.log_level)
     try:
-        app = load(options.app)
+        with logs.around_import(options.log_level), interpreter.own_exit_handlers() as exiting:
+            app = load(options.app)
         places = options.concurrency * options.processes
-        launcher = Launcher(app, options.app, log_level=options.log_level, threads_max=places)
+        launcher = Launcher(app, options.app, log_level=options.log_level, threads_max=places, exiting=exiting)
         blocked = max(options.lease, BLOCKED_MIN)
         pool = Pool(
             app, launcher, Limits(options.processes, options.max_isolated, options.max_tasks_per_process, blocked)
@@ -112,11 +110,8 @@ def supervise(options: argparse.Namespace) -> NoReturn:
             asyncio.run(run(new_worker()))
     except (QuorateError, ValueError) as error:
         raise SystemExit(f"error: {error}") from error
-    # Threads that the app has started would keep the process alive.
-    logging.shutdown()
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os._exit(0)
+    interpreter.run_exit_handlers()
+    interpreter.exit_now(0)
 
 
 def _run_with_pool(worker: Worker, pool: Pool) -> bool:
@@ -131,8 +126,9 @@ def _run_with_pool(worker: Worker, pool: Pool) -> bool:
     try:
         loop.run_until_complete(run(worker, stop))
     except SecondImportError:
-        loop.close()
         return pool.is_stopping
+    finally:
+        loop.close()
     return True
 
 

@@ -140,13 +140,14 @@ async def _call_in_thread(function: Callable[[], Any], hooks: Hooks, threads: fu
 
 
 async def _finish(started: Awaitable[Any], hooks: Hooks) -> Any:
-    try:
-        result = await started
-    except BaseException as error:
-        await hooks.end_async(error)
-        raise
-    await hooks.end_async(None)
-    return result
+    async with framework.current.async_attempt():
+        try:
+            result = await started
+        except BaseException as error:
+            await hooks.end_async(error)
+            raise
+        await hooks.end_async(None)
+        return result
 
 
 def guarded(function: Callable[[], Any]) -> Any:

@@ -2,12 +2,11 @@
 
 A fork takes milliseconds, and shares the memory of the imported code. But it has none of its parent's threads, and
 shares its parent's connections. So if the import of the app leaves a thread or an open connection, each child imports
-the app itself.
+the app itself. The same holds for an exit handler of the program: in a fork it would clean up what others still use.
 """
 
 from __future__ import annotations
 
-import atexit
 import contextlib
 import fcntl
 import gc
@@ -17,11 +16,12 @@ import os
 import stat
 import sys
 import warnings
+from collections.abc import Sequence
 
 from ..app import Quorate
-from . import child, signals
+from . import child, interpreter, logs, signals
 from .child import Descriptors
-from .loading import configure_logging, load
+from .loading import load
 
 log = logging.getLogger("quorate.worker")
 
@@ -29,12 +29,15 @@ log = logging.getLogger("quorate.worker")
 class Launcher:
     """Create it right after the import of the app, before the supervisor opens files of its own."""
 
-    def __init__(self, app: Quorate, name: str, *, log_level: str, threads_max: int) -> None:
+    def __init__(
+        self, app: Quorate, name: str, *, log_level: str, threads_max: int, exiting: Sequence[str] = ()
+    ) -> None:
+        """`exiting` are the program's modules that have registered an exit handler."""
         self._app = app
         self._settings = {"name": name, "log_level": log_level, "threads_max": threads_max, "path": sys.path}
         self._threads_max = threads_max
         app.sync.close()
-        self._obstacle = _obstacle()
+        self._obstacle = _obstacle() or next((f"`{module}` has an exit handler" for module in exiting), None)
         if self._obstacle:
             log.info("each process imports the app itself, because %s", self._obstacle)
         signals.reset_in_forks()
@@ -60,6 +63,7 @@ class Launcher:
         def prepare() -> Quorate:
             # The collector would copy the shared pages, and finalize the supervisor's objects.
             gc.freeze()
+            interpreter.disown_finalizers()
             _disconnect(keep=descriptors)
             return self._app
 
@@ -112,10 +116,12 @@ def _disconnect(keep: Descriptors) -> None:
 def _serve_spawned(text: str) -> None:
     settings = json.loads(text)
     sys.path[:] = settings["path"]
-    configure_logging(settings["log_level"])
-    descriptors = Descriptors(*settings["descriptors"])
-    # Exporters of traces and errors send their last batch at exit. A fork would run the supervisor's handlers.
-    child.main(lambda: load(settings["name"]), descriptors, settings["threads_max"], atexit._run_exitfuncs)
+
+    def prepare() -> Quorate:
+        with logs.around_import(settings["log_level"]):
+            return load(settings["name"])
+
+    child.main(prepare, Descriptors(*settings["descriptors"]), settings["threads_max"])
 
 
 if __name__ == "__main__":

@@ -62,6 +62,8 @@ class Holdings:
     def __init__(self, concurrency: int) -> None:
         self.concurrency = concurrency
         self._tasks: dict[str, Leased] = {}
+        self.stopping: set[Leased] = set()
+        """Tasks whose leases are lost while their functions still run. They count against their queues' limits."""
         self._changed = asyncio.Event()
         self._mean_seconds = float("inf")
         self._is_stalled = False

@@ -37,7 +37,7 @@ class Leases:
                 # A request that a node does not answer holds up no other lease.
                 extending = {task: request for task, request in extending.items() if not request.done()}
                 soon = time.monotonic() + lease / 2
-                for task in self._holdings:
+                for task in (*self._holdings, *self._holdings.stopping):
                     if task.until < soon and task not in extending:
                         extending[task] = asyncio.create_task(self._extend(task, failures))
                 if failures:
@@ -77,6 +77,8 @@ class Leases:
         try:
             await self._protocol.extend(task)
         except QuorateError as error:
+            if task in self._holdings.stopping:
+                return  # The refused request has told the cluster that the function still runs.
             if task.is_done:
                 return  # Its outcome has arrived meanwhile, or the answer to that will tell.
             failures.append((task, error))

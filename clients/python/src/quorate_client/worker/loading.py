@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
-import logging
 import os
 import sys
 
 from ..app import Quorate
+from .logs import configure_logging as configure_logging
 
 
 def load(name: str) -> Quorate:
@@ -33,11 +33,3 @@ def _set_up_django() -> None:
         from .django_project import set_up
 
         set_up()
-
-
-def configure_logging(level: str) -> None:
-    logging.basicConfig(
-        level=level.upper(), format="%(asctime)s %(levelname)-7s %(message)s", datefmt="%Y-%m-%d %H:%M:%S"
-    )
-    # One line per request is too much.
-    logging.getLogger("httpx").setLevel(logging.WARNING)

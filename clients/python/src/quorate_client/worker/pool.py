@@ -28,7 +28,8 @@ from ..tasks.task import Task
 from .functions import Failed, HandedBack, Outcome
 from .launch import Launcher
 from .leased import Leased
-from .process import STOP_SECONDS, NotStarted, Process, Suspect
+from .process import EXIT_SECONDS, STOP_SECONDS, NotStarted, Process, Suspect
+from .runner import limits_concurrency
 from .sharing import shared_variables
 
 log = logging.getLogger("quorate.worker")
@@ -98,6 +99,8 @@ class Pool:
             if isinstance(ending, NotStarted):
                 wants_isolation = not shares
             elif not isinstance(ending, Suspect):
+                if process.is_hung(task) and await limits_concurrency(self._app, task):
+                    await process.until_stopped(task)
                 return report(ending)
             elif task.is_run:
                 # Its journal may have grown since the lease, so it needs a new one.
@@ -116,9 +119,11 @@ class Pool:
 
     async def close(self) -> None:
         for process in list(self._processes):
+            if process.attempts:
+                process.kill("was killed, because the worker stops")
             process.retire()
         with contextlib.suppress(asyncio.TimeoutError):
-            await asyncio.wait_for(self._all_ended(), STOP_SECONDS)
+            await asyncio.wait_for(self._all_ended(), EXIT_SECONDS)
         for process in self._processes:
             process.kill("was killed, because the worker stops")
         with contextlib.suppress(asyncio.TimeoutError):

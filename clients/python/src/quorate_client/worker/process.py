@@ -27,6 +27,9 @@ log = logging.getLogger("quorate.worker")
 STOP_SECONDS = 2.0
 """Time that a function gets to clean up after a timeout or a cancellation. Then its process is killed."""
 
+EXIT_SECONDS = 10.0
+"""Time that a process gets for its exit handlers."""
+
 BLOCKED_SECONDS = 1.0
 """A shared process whose event loop stands still for so long gets no tasks, and loses those that it has not started."""
 
@@ -77,7 +80,9 @@ class Process:
         self._loop = asyncio.get_running_loop()
         self._tasks_left = float("inf") if tasks_max is None else tasks_max
         self._changed = changed
-        self._has_hung_function = False
+        self._hung: set[Leased] = set()
+        """The tasks whose functions did not stop."""
+        self._end_of_process = asyncio.Event()
         self._is_draining = False
         self._kill_reason: str | None = None
         self._blocked_for = 0.0
@@ -104,18 +109,27 @@ class Process:
         except asyncio.CancelledError:
             self._stop(attempt)
             await asyncio.shield(attempt.ending)
+            await self.until_stopped(task)
             raise
+
+    def is_hung(self, task: Leased) -> bool:
+        """True if the function of an attempt that has ended still runs."""
+        return task in self._hung and not self.has_ended
+
+    async def until_stopped(self, task: Leased) -> None:
+        if self.is_hung(task):
+            await self._end_of_process.wait()
 
     def retire(self) -> None:
         self.is_retired = True
         if self.attempts or self.has_ended:
             return
-        if self._has_hung_function or not self.is_ready:
+        if self._hung or not self.is_ready:
             self.kill("was killed, because a function did not stop")
         else:
             with contextlib.suppress(OSError):
                 self._socket.shutdown(socket.SHUT_WR)
-            self._loop.call_later(STOP_SECONDS, self.kill, "did not end")
+            self._loop.call_later(EXIT_SECONDS, self.kill, "did not end")
 
     def drain(self) -> None:
         if not self.has_ended:
@@ -138,14 +152,15 @@ class Process:
         now, accepted = time.monotonic(), self._status.accepted
         for attempt in [one for one in self.attempts if one.number > accepted and one.start_by < now]:
             self._end(attempt, NotStarted())
-        if not self.is_blocked:
+        # The event loop of a retired process stands still while its exit handlers run.
+        if not self.is_blocked or (self.is_retired and not self.attempts):
             self._blocked_for = 0.0
             return
         if not self._blocked_for and (names := sorted({attempt.task.name for attempt in self.attempts})):
             log.warning("the event loop of process %s is blocked; it runs %s", self.pid, ", ".join(names))
         self._blocked_for += elapsed
         # A single task blocks only itself.
-        if self._blocked_for > blocked_max and (len(self.attempts) != 1 or self._has_hung_function):
+        if self._blocked_for > blocked_max and (len(self.attempts) != 1 or self._hung):
             self.kill(f"was killed, because its event loop was blocked for {blocked_max:.0f} s")
 
     def exited(self, wait_status: int) -> None:
@@ -189,7 +204,8 @@ class Process:
         was_ready, accepted = self.is_ready, self._status.accepted if self.is_ready else 0
         self.has_ended, self.is_retired, self.is_ready = True, True, False
         self._files.close()
-        is_only_cause = sum(attempt.number <= accepted for attempt in self.attempts) + self._has_hung_function == 1
+        self._end_of_process.set()
+        is_only_cause = sum(attempt.number <= accepted for attempt in self.attempts) + bool(self._hung) == 1
         for attempt in list(self.attempts):
             if not was_ready:
                 self._end(attempt, HandedBack(f"the worker cannot start a process: {reason}"))
@@ -239,7 +255,8 @@ class Process:
         attempt.timer = self._loop.call_later(STOP_SECONDS, self._give_up, attempt)
 
     def _give_up(self, attempt: Attempt) -> None:
-        self._has_hung_function = self.is_retired = True
+        self._hung.add(attempt.task)
+        self.is_retired = True
         self._end(attempt, Failed("the function did not stop"))
 
     def _end(self, attempt: Attempt, ending: Ending) -> None:

@@ -9,7 +9,7 @@ from typing import TypedDict, cast
 
 from typing_extensions import NotRequired
 
-from ..errors import ConflictError, QuorateError
+from ..errors import ConflictError, NotFoundError, QuorateError
 from ..transport.http import Caller, decode, encode
 from ..types import LeasedTask, TaskInfo
 from ..values.spans import span_text, time_left
@@ -41,14 +41,14 @@ class Protocol:
         self.lease_seconds = lease
         self.runs = RunProtocol(caller, worker, lease)
 
-    async def lease(self, queue: str, *, max_tasks: int, wait: float) -> list[Leased]:
-        """Waits for a first task.
+    async def lease(self, queue: str, *, max_tasks: int, wait: float, suffix: str = "") -> list[Leased]:
+        """Waits for a first task. `suffix` follows the name of the worker.
 
         Without an idempotency key, tasks return to the queue at once if this worker is gone when they are leased.
         """
         asked_at = time.monotonic()
         body = {
-            "worker": self._worker,
+            "worker": self._worker + suffix,
             "max": min(max_tasks, 1000),
             "wait": span_text(wait),
             "lease": span_text(self.lease_seconds),
@@ -76,7 +76,7 @@ class Protocol:
         if task.is_run:
             return await self.runs.release(task)
         # The lease is gone if the task was cancelled, or if the answer to an earlier attempt was lost.
-        with contextlib.suppress(ConflictError):
+        with contextlib.suppress(ConflictError, NotFoundError):
             await self._change(task, "release", {"lease_token": task.token})
 
     async def hand_back(self, task: Leased, reason: str) -> None:

@@ -65,7 +65,7 @@ class Reports:
             self._start(self._fail(task, outcome))
 
     def release(self, task: Leased) -> None:
-        """Returns a task that has not started."""
+        """Returns a task that has not started. For a lost lease, it tells the cluster that the function has stopped."""
         task.is_done = True
         self._start(self._release(task))
 
@@ -125,7 +125,8 @@ class Reports:
 
     async def _fail(self, task: Leased, failed: Failed) -> None:
         try:
-            after = await self._protocol.fail(task, failed.error, retry=failed.retry, after=failed.after)
+            retry = failed.retry and (task.attempts_max is None or task.attempt < task.attempts_max)
+            after = await self._protocol.fail(task, failed.error, retry=retry, after=failed.after)
             self._counts.failed += 1
             log.warning(
                 "%s %s is %s after attempt %s: %s", task.name, task.id, after["status"], task.attempt, failed.error

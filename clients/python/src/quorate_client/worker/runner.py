@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol
 
 from ..app import Quorate
+from ..errors import QuorateError
 from . import functions, signals
 from .functions import Outcome
 from .leased import Leased
@@ -50,7 +51,10 @@ class InProcess:
             return report(await self._executor.run(task))
         threads = Watched(self._threads)
         try:
-            report(await functions.run(self._app.functions, task, threads))
+            outcome = await functions.run(self._app.functions, task, threads)
+            if threads.is_busy and await limits_concurrency(self._app, task):
+                await threads.free()
+            report(outcome)
         finally:
             await threads.free()
 
@@ -60,3 +64,12 @@ class InProcess:
     async def close(self) -> None:
         self._executor.close()
         self._threads.shutdown(wait=False, cancel_futures=True)
+
+
+async def limits_concurrency(app: Quorate, task: Leased) -> bool:
+    """True if the report of a timeout must wait for the end of the function, because it lets another task start."""
+    try:
+        queue = await app.queues.get(task.queue)
+    except QuorateError:
+        return True
+    return bool(queue.get("concurrency") or queue.get("concurrency_per_key"))

@@ -124,9 +124,14 @@ class _Reader:
 
     def _is_own(self, module: object) -> bool:
         package = str(module).partition(".")[0]
-        file = getattr(sys.modules.get(str(module)), "__file__", None)
-        is_library = not file or file.startswith(_LIBRARIES) or "-packages" in file or package == "quorate_client"
-        return package not in sys.stdlib_module_names and (package in self._packages or not is_library)
+        return package not in sys.stdlib_module_names and (package in self._packages or not is_library(module))
+
+
+def is_library(module: object) -> bool:
+    """True unless the module with this name has a file outside of Python's installation."""
+    file = getattr(sys.modules.get(str(module)), "__file__", None)
+    is_client = str(module).partition(".")[0] == "quorate_client"
+    return not file or file.startswith(_LIBRARIES) or "-packages" in file or is_client
 
 
 def _nodes(function: types.FunctionType) -> Iterator[ast.AST]:

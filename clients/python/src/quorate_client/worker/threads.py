@@ -72,6 +72,10 @@ class Watched(futures.Executor):
         self._job = self._threads.submit(function, *args, **kwargs)
         return self._job
 
+    @property
+    def is_busy(self) -> bool:
+        return self._job is not None and not self._job.done()
+
     async def free(self) -> None:
         if self._job is not None and not self._job.done():
             await asyncio.wait([asyncio.wrap_future(self._job)])

@@ -12,24 +12,27 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import contextlib
 import functools
 import logging
 import os
 import socket
 import time
-from collections.abc import Coroutine, Sequence
+from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any
 
 from ..app import Quorate
 from ..consumer import served_by
-from ..errors import QuorateError
+from ..errors import ApiError, InvalidRequestError, QuorateError
 from ..tasks.names import find
+from . import declarations, former_queues
 from .functions import Failed, HandedBack, Outcome, describe
 from .leased import Holdings, Leased
 from .leases import Leases
 from .protocol import Protocol
 from .reports import Reports
 from .reports import several as several
+from .retries import DeclaredRetries
 from .runner import InProcess, Runner
 from .runs.executor import attempts_max, refusal
 
@@ -52,6 +55,12 @@ START_SECONDS = 1.0
 ANSWER_SECONDS = 0.25
 """Time for which a stopping worker waits for the answer to its last lease request."""
 
+ABANDON_SECONDS = 2.5
+"""Time for which a stopping worker waits for the functions that it has interrupted, before others get their tasks."""
+
+DECLARATIONS_SECONDS = 3.0
+"""Time for which a starting worker waits for the earlier declarations. It asks again after ten times as long."""
+
 UNKNOWN_PAUSE = 0.1
 """Pause after a lease that had only tasks which this worker does not know."""
 
@@ -59,9 +68,9 @@ UNKNOWN_PAUSE = 0.1
 class Worker:
     """Runs the tasks of an app, `concurrency` at a time.
 
-    Without `queues` it serves all queues that the app's tasks name, and all its workflows and actors. `queues` may name
-    those, too. `lease` is the time after which another worker gets a task if this one dies. `grace` is the time that
-    running tasks get when the worker stops.
+    Without `queues` it serves all queues that the app's tasks name or have named before a deploy, and all its workflows
+    and actors. `queues` may name those, too. `lease` is the time after which another worker gets a task if this one
+    dies. `grace` is the time that running tasks get when the worker stops.
 
     By default the functions run in this process: in the present event loop, or in threads. `quorate-worker` passes a
     `runner` with child processes, which also survives crashes.
@@ -98,6 +107,9 @@ class Worker:
         """Tasks without a place, and the time by which each must have one."""
         self._running: dict[asyncio.Task[None], Leased] = {}
         self._stop = asyncio.Event()
+        self._retries = DeclaredRetries(app)
+        self._chooses_queues = not queues
+        self._former_queues: set[str] | None = None
 
     def stop(self) -> None:
         """Makes `run` finish the running tasks and return. The second call cuts the grace period short."""
@@ -114,6 +126,7 @@ class Worker:
         leases = Leases(self._protocol, self._holdings, self._lost)
         leasing = [asyncio.create_task(self._lease(queue)) for queue in self.queues]
         leasing += [asyncio.create_task(self._lease(kind, of_runs=True)) for kind in self.kinds]
+        leasing.append(asyncio.create_task(self._follow_deploy()))
         leasing.append(asyncio.create_task(self._release_overdue()))
         leasing += [asyncio.create_task(consumer.watch()) for consumer in served_by(self.app, self.queues)]
         extending = asyncio.create_task(leases.keep_in_thread() if self._runner.shares_loop else leases.keep())
@@ -139,12 +152,21 @@ class Worker:
 
     async def register(self) -> None:
         """Puts the rates and schedules that the app declares into the cluster. `run` begins with this."""
+        # `_follow_deploy` tries again, so a worker can start before its cluster.
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(self._register_declarations(), DECLARATIONS_SECONDS)
         for queue, rate in self.app.rates.items():
-            await self.app.queues.configure(queue, rate_per_second=rate)
+            await _log_refusal(f"the rate of `{queue}`", self.app.queues.configure(queue, rate_per_second=rate))
         for name, schedule in self.app.declared_schedules.items():
-            await self.app.schedules.put(name, schedule.body)
+            await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, schedule.body))
         for consumer in served_by(self.app, self.queues):
             await consumer.register()
+
+    async def _register_declarations(self) -> None:
+        try:
+            self._former_queues = await declarations.register(self.app)
+        except QuorateError as error:
+            log.warning("the declarations of the tasks cannot be compared with the earlier ones: %s", error)
 
     @staticmethod
     async def _end(tasks: list[asyncio.Task[Any]]) -> None:
@@ -154,16 +176,33 @@ class Worker:
                 task.cancel()
             await asyncio.wait(tasks, timeout=0.5)
 
-    async def _lease(self, queue: str, *, of_runs: bool = False) -> None:
+    async def _follow_deploy(self) -> None:
+        """Serves the former queues. It runs until it is cancelled."""
+        while self._former_queues is None:
+            await self._register_declarations()
+            await asyncio.sleep(10 * DECLARATIONS_SECONDS if self._former_queues is None else 0)
+        queues = self._former_queues if self._chooses_queues else ()
+        serve = functools.partial(self._lease, is_former=True)
+        serving = [asyncio.create_task(former_queues.serve_when_stranded(self.app, queue, serve)) for queue in queues]
+        try:
+            await asyncio.gather(asyncio.Future(), *serving)
+        finally:
+            await self._end(serving)
+
+    async def _lease(self, queue: str, *, of_runs: bool = False, is_former: bool = False) -> None:
         """Leases tasks of one queue, or runs of one kind, when there is room for them."""
-        lease = functools.partial(self._protocol.runs.lease if of_runs else self._protocol.lease, queue)
-        is_only = len(self.queues) + len(self.kinds) == 1
+        lease = functools.partial(self._protocol.lease, queue, suffix=former_queues.SUFFIX if is_former else "")
+        if of_runs:
+            lease = functools.partial(self._protocol.runs.lease, queue)
+        is_only = len(self.queues) + len(self.kinds) == 1 and not is_former
         # If the worker is killed, a task that it has leased in advance loses an attempt. For some it is the last one.
         may_repeat = of_runs or all(
-            task.options.get("retries") != 0 for task in self.app.functions.values() if task.queue == queue
+            task.options.get("retries") != 0 for task in self.app.functions.values() if is_former or task.queue == queue
         )
         in_advance, has_more = may_repeat, False
         while True:
+            if not of_runs:
+                await self._retries.read_default(queue)
             while (room := self._room(in_advance)) <= 0:
                 await self._holdings.wait_for_change()
             # While it waits for one queue, the room may be needed for another.
@@ -176,9 +215,9 @@ class Worker:
                 await asyncio.sleep(1.0)
                 continue
             has_more = bool(tasks)
-            if tasks:
-                in_advance = may_repeat and all(task.attempt != task.attempts_max for task in tasks)
             known = [task for task in tasks if self._admit(task)]
+            if tasks:
+                in_advance = may_repeat and (of_runs or all(task.attempt != task.attempts_max for task in tasks))
             if not of_runs:
                 self._reports.expect(known)
             self._start_waiting()
@@ -208,10 +247,16 @@ class Worker:
         return room if in_advance else min(room, free)
 
     def _admit(self, task: Leased) -> bool:
-        if task.names_a_function and find(self.app.functions, task.name) is None:
-            # A worker with other code may have it.
-            self._reports.report(task, HandedBack(f"the worker {self.name} has no task `{task.name}`"))
-            return False
+        if task.names_a_function:
+            if (function := find(self.app.functions, task.name)) is None:
+                # A worker with other code may have it.
+                self._reports.report(task, HandedBack(f"the worker {self.name} has no task `{task.name}`"))
+                return False
+            self._retries.limit(task, function)
+            if task.attempts_max is not None and task.attempt > task.attempts_max:
+                error = f"`{task.name}` has retries={task.attempts_max - 1}, and its last attempt has started before"
+                self._reports.report(task, Failed(error, retry=False))
+                return False
         if task.is_run:
             if reason := refusal(self.app, task):
                 self._reports.report(task, HandedBack(reason))
@@ -256,6 +301,7 @@ class Worker:
         error = None if run.cancelled() else run.exception()
         if not task.is_done and not task.is_given_back:
             self._reports.report(task, Failed(describe(error) if error else "the attempt was cancelled"))
+        self._free_place(task)
         self._start_waiting()
         self._holdings.notify()
 
@@ -263,6 +309,16 @@ class Worker:
         if not task.is_done and not task.is_given_back:
             self._abandon(task)
             self._holdings.remove(task)
+            if not task.is_run:
+                self._holdings.stopping.add(task)
+            if task.run is None or task.run.done():
+                self._free_place(task)
+
+    def _free_place(self, task: Leased) -> None:
+        """Tells the cluster that the function of a lost task has stopped."""
+        if task in self._holdings.stopping:
+            self._holdings.stopping.remove(task)
+            self._reports.release(task)
 
     @staticmethod
     def _abandon(task: Leased) -> None:
@@ -283,8 +339,21 @@ class Worker:
         began = time.monotonic()
         while self._holdings and (left := began + self.grace - time.monotonic()) > 0:
             await self._holdings.wait_for_change(left)
-        for task in self._holdings:
-            if not task.is_done:
-                self._abandon(task)
-                self._reports.report(task, Failed("its worker was stopped", after=0.0))
+        unfinished = [task for task in self._holdings if not task.is_done]
+        for task in unfinished:
+            self._abandon(task)
+        if runs := [task.run for task in (*unfinished, *self._holdings.stopping) if task.run and not task.is_run]:
+            await asyncio.wait(runs, timeout=ABANDON_SECONDS)
+        for task in unfinished:
+            self._reports.report(task, Failed("its worker was stopped", after=0.0))
         await self._reports.sent(REPORT_SECONDS)
+
+
+async def _log_refusal(what: str, request: Awaitable[object]) -> None:
+    """One declaration that the cluster refuses must not keep the worker from all other tasks."""
+    try:
+        await request
+    except ApiError as error:
+        if not isinstance(error, InvalidRequestError) and error.code != "upgrading":
+            raise
+        log.error("%s is not registered, because the cluster refuses it: %s", what, error)
