@@ -20,3 +20,6 @@ DATABASES = {
         "OPTIONS": {"transaction_mode": "IMMEDIATE", "timeout": 30},
     }
 }
+if "PGDATABASE" in os.environ:
+    # libpq reads PGHOST, PGUSER and PGPASSWORD itself.
+    DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"]}}

@@ -26,8 +26,9 @@ def place(request: HttpRequest) -> JsonResponse:
     if not form.is_valid():
         return JsonResponse(form.errors, status=422)
     order = Order.objects.create(total=form.cleaned_data["total"])
-    # The task is sent after the commit, so it finds its order. After a rollback there is no task.
+    # The tasks are sent after the commit, so they find their order. After a rollback there is no task.
     tasks.write_receipt.delay(order.id, due=timezone.localdate() + timedelta(days=14))
+    tasks.add_points.delay(order.id)
     if Order.objects.aggregate(sum=Sum("total"))["sum"] > CREDIT_LIMIT:
         transaction.set_rollback(True)
         return JsonResponse({"error": "the credit limit is reached"}, status=409)

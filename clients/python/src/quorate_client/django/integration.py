@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import contextlib
+from collections.abc import AsyncIterator, Callable
+from contextvars import ContextVar
 
-from asgiref.sync import sync_to_async
-from django.db import connections, transaction
+from asgiref.sync import SyncToAsync, ThreadSensitiveContext, sync_to_async
+from django.db import connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 
 from ..current.framework import Framework
 from ..current.hooks import Hook
 from ..tasks.result import has_loop
+from .commits import send_after_commit
+
+_outer_transactions: ContextVar[frozenset[str]] = ContextVar("quorate_outer_transactions", default=frozenset())
+"""The databases with an open transaction before the attempt. A test may run a task inside its own transaction."""
 
 
 class Django(Framework):
@@ -17,11 +24,14 @@ class Django(Framework):
 
     def __init__(self) -> None:
         super().__init__()
-        self.hooks.before.append(Hook(_close_connections, offered=0))
-        self.hooks.after.append(Hook(_close_connections, offered=0))
+        self.hooks.before.append(Hook(_before_plain_function, offered=0))
+        self.hooks.after.append(Hook(_after_plain_function, offered=0))
+
+    def is_in_transaction(self) -> bool:
+        return bool(_in_transaction())
 
     def after_commit(self, send: Callable[[], None]) -> bool:
-        open_ones = [one.alias for one in connections.all(initialized_only=True) if _is_in_transaction(one)]
+        open_ones = _in_transaction()
         if not open_ones:
             return False
 
@@ -30,24 +40,46 @@ class Django(Framework):
             if len(open_ones) == 1 or not self.after_commit(send):
                 send()
 
-        transaction.on_commit(send_or_wait, using=open_ones[0])
+        send_after_commit(open_ones[0], send_or_wait)
         return True
 
+    @contextlib.asynccontextmanager
+    async def async_attempt(self) -> AsyncIterator[None]:
+        """As in a request under ASGI, the first query starts a thread that has the connections of this attempt."""
+        async with ThreadSensitiveContext() as context:
+            try:
+                yield
+            finally:
+                if context in SyncToAsync.context_to_thread_executor:
+                    await sync_to_async(_close_all)()
 
-def _is_in_transaction(connection: object) -> bool:
-    return bool(getattr(connection, "in_atomic_block", False))
+
+def _in_transaction() -> list[BaseDatabaseWrapper]:
+    return [connection for connection in connections.all(initialized_only=True) if connection.in_atomic_block]
 
 
-def _close_connections() -> Awaitable[None] | None:
-    """The queries of an `async def` function run in a thread of asgiref, so its connections are there."""
-    if has_loop():
-        return sync_to_async(_close_old)()
-    _close_old()
-    return None
+def _before_plain_function() -> None:
+    if not has_loop():
+        _outer_transactions.set(frozenset(connection.alias for connection in _in_transaction()))
+        _close_old()
+
+
+def _after_plain_function() -> None:
+    if not has_loop():
+        _close_old()
 
 
 def _close_old() -> None:
     for connection in connections.all(initialized_only=True):
-        # A test may run a task inside its own transaction.
-        if not _is_in_transaction(connection):
+        if not connection.in_atomic_block:
+            connection.queries_log.clear()
             connection.close_if_unusable_or_obsolete()
+        elif connection.alias not in _outer_transactions.get():
+            # The function has left a transaction open. Later tasks must not write into it.
+            connection.close()
+            del connections[connection.alias]
+
+
+def _close_all() -> None:
+    """The thread ends, so `CONN_MAX_AGE` cannot keep its connections."""
+    connections.close_all()
