@@ -1,8 +1,9 @@
 """Programs that count on one process keep working with a worker that has several."""
 
+import library_objects
 import sharing
-from conftest import free_ports
-from quorate_client.worker.sharing import shared_variables
+from conftest import free_ports, on
+from quorate_client.worker.sharing import shared_variables, variables_of
 
 
 def test_locks_and_changed_variables_are_found_and_constants_are_not():
@@ -19,6 +20,24 @@ def test_locks_and_changed_variables_are_found_and_constants_are_not():
         "decorated": "lock",
         "told_apart": "total",
     }
+
+
+def test_objects_of_libraries_are_shared_unless_they_are_constants_or_clients():
+    shared, copied = variables_of(library_objects.app.functions)
+    tables = dict.fromkeys(("count", "count_again", "with_timeout"), "table")
+    assert shared == {**tables, "next_server": "servers", "write": "buffers", "roll": "dice", "lazy": "lazy_table"}
+    assert copied == {"in_one_thread": "of_one_thread", "lazy_per_thread": "lazy_file", "fetch": "web"}
+
+
+def test_plain_functions_share_the_object_of_a_library_or_the_log_names_it(lab):
+    worker = lab.worker(module="library_objects")
+    calls = [on(lab.app, library_objects.count).with_options(queue=lab.queue).s() for _ in range(4)]
+    for result in lab.app.sync.enqueue_all(calls):
+        result.wait(timeout=30)
+    assert lab.send(library_objects.count_again).wait(timeout=30) == 5
+    assert lab.send(library_objects.in_one_thread).wait(timeout=30) == 1
+    for name, variable in (("with_timeout", "table"), ("in_one_thread", "of_one_thread")):
+        assert f"each process of `{name}` has its own `{variable}`" in worker.text()
 
 
 def test_functions_that_share_memory_run_in_one_process(lab):

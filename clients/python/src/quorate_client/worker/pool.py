@@ -30,7 +30,8 @@ from .launch import Launcher
 from .leased import Leased
 from .process import EXIT_SECONDS, STOP_SECONDS, NotStarted, Process, Suspect
 from .runner import limits_concurrency
-from .sharing import shared_variables
+from .sharing import shared_variables as shared_variables
+from .sharing import variables_of
 
 log = logging.getLogger("quorate.worker")
 
@@ -218,9 +219,16 @@ class Pool:
 def _sharing(app: Quorate) -> set[str]:
     """A plain function with a timeout keeps its own process, because a thread cannot be killed."""
     names = {name for name, function in app.functions.items() if function.isolated is False}
-    for name, variable in shared_variables(app.functions).items():
-        function = app.functions[name]
-        if function.isolated is None and (function.is_async or function.timeout is None):
+    shared, copied = variables_of(app.functions)
+    for name, function in app.functions.items():
+        if function.isolated is not None:
+            continue
+        if name in shared and (function.is_async or function.timeout is None):
             names.add(name)
-            log.info("`%s` runs in a shared process, because it uses `%s`; isolated= overrides that", name, variable)
+            log.info(
+                "`%s` runs in a shared process, because it uses `%s`; isolated= overrides that", name, shared[name]
+            )
+        elif not function.is_async and (variable := shared.get(name) or copied.get(name)):
+            level = logging.WARNING if name in shared else logging.INFO
+            log.log(level, "each process of `%s` has its own `%s`; with isolated=False they share it", name, variable)
     return names

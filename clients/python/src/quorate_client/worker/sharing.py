@@ -1,7 +1,7 @@
 """Finds the functions that share memory with other tasks, so that they stay in one process.
 
 In separate processes, one lock or counter would silently become several. This module reads the source of a function,
-and of the program's own functions that it names. It runs none of that code, and does not look into libraries.
+and of the program's own functions that it names. It runs none of that code. `libraries` judges other objects.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ..tasks.task import Task
+from .libraries import State, state_of
 
 _CONTAINERS = (abc.MutableMapping, abc.MutableSequence, abc.MutableSet)
 _CHANGING_METHODS = {
@@ -42,6 +43,8 @@ class _Use(NamedTuple):
     key: Hashable
     text: str
     is_change: bool
+    is_copy: bool = False
+    """True for a library's object of which each process has its own."""
 
 
 class _Code(NamedTuple):
@@ -50,12 +53,26 @@ class _Code(NamedTuple):
     """Functions, each with its `self`."""
 
 
+class Variables(NamedTuple):
+    """Both have the name of one variable for each task that uses one."""
+
+    shared: dict[str, str]
+    """Locks, variables that some task changes, and objects of libraries that may have state."""
+    copied: dict[str, str]
+    """Connections and clients."""
+
+
 def shared_variables(tasks: Mapping[str, Task[..., Any, Any]]) -> dict[str, str]:
-    """For each task that uses a lock, or a variable that some task changes, the name of one such variable."""
+    return variables_of(tasks).shared
+
+
+def variables_of(tasks: Mapping[str, Task[..., Any, Any]]) -> Variables:
     reader = _Reader({str(task.__module__).partition(".")[0] for task in tasks.values()})
     uses = {name: list(reader.reachable_uses(task.function)) for name, task in tasks.items()}
     changed = {use.key for found in uses.values() for use in found if use.is_change}
-    return {name: use.text for name, found in uses.items() for use in reversed(found) if use.key in changed}
+    ordered = [(name, use) for name, found in uses.items() for use in reversed(found)]
+    shared = {name: use.text for name, use in ordered if use.key in changed}
+    return Variables(shared, {name: use.text for name, use in ordered if use.is_copy})
 
 
 class _Reader:
@@ -97,7 +114,8 @@ class _Reader:
             if isinstance(node, ast.Name | ast.Attribute) and (found := self._resolve(node, names)):
                 text = ast.unparse(node)
                 code.uses.append(_Use(found.key, text, not isinstance(node.ctx, ast.Load)))
-                code.uses.append(_Use(id(found.value), text, _synchronizes(found.value)))
+                state = State.SHARED if _synchronizes(found.value) else state_of(found.value, self._is_own)
+                code.uses.append(_Use(id(found.value), text, state is State.SHARED, state is State.COPIED))
                 code.callees.extend(self._functions_in(found.value, found.owner))
             changed = _changed_in_place(node)
             if changed and (found := self._resolve(changed, names)) and issubclass(type(found.value), _CONTAINERS):
