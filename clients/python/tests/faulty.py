@@ -151,3 +151,9 @@ def sleep_in_call() -> None:
 @app.task
 async def outlives(pid: int) -> bool:
     return not os.path.exists(f"/proc/{pid}")  # noqa: ASYNC240
+
+
+@app.task
+def returns_coroutine(gate: str):
+    """Like a plain decorator around an `async def` function."""
+    return healthy_async(gate)

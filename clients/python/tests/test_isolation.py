@@ -135,6 +135,14 @@ def test_a_cancellation_ends_a_plain_function_and_frees_its_place(lab, isolated)
     lab.send(faulty.healthy).wait(timeout=30)
 
 
+def test_a_coroutine_from_a_plain_function_is_awaited_and_can_be_cancelled(lab):
+    lab.worker("--concurrency=1", "--lease=2s")
+    cancelled = lab.send(faulty.returns_coroutine, "never")
+    lab.started("returns_coroutine")
+    lab.app.sync.tasks.cancel(cancelled.id)
+    assert lab.send(faulty.returns_coroutine, ".").wait(timeout=30) == lab.started("returns_coroutine", 2)[1]
+
+
 def test_a_task_may_fork(lab):
     worker = lab.worker()
     assert lab.send(faulty.fork).wait(timeout=60) == [3, -signal.SIGTERM]

@@ -32,7 +32,7 @@ from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
 from .tasks.names import check_unambiguous, default_name, find
 from .tasks.options import TaskOptions, check, new_task, resolve
 from .tasks.schedule import Schedule
-from .tasks.task import AsyncResult, Signature, Task, encode_all, has_loop, send_or_defer
+from .tasks.task import AsyncResult, Signature, Task, encode_all, send_or_defer
 from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
@@ -350,7 +350,7 @@ class Quorate:
         key, parameters = signature.options.get("idempotency_key"), signature.parameters
         # A repeated call must have the same body as the first one, but it has another trace context.
         task = signature.request(traced=not key)
-        if not has_loop():
+        if (loop := asyncio._get_running_loop()) is None:
             result: AsyncResult[R] = AsyncResult(self, None, parameters=parameters)
 
             def send() -> None:
@@ -360,7 +360,7 @@ class Quorate:
             return result
         # It is sent now, also if the caller does not await it.
         if key is None:
-            return AsyncResult(self, None, self._new_tasks.add(signature.queue, task), parameters=parameters)
+            return AsyncResult(self, None, self._new_tasks.add_in(loop, signature.queue, task), parameters=parameters)
         sending = asyncio.create_task(enqueue(self.caller, task, key, queue=signature.queue))
         self._sending.add(sending)
         sending.add_done_callback(self._sending.discard)

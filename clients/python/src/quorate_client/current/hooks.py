@@ -38,6 +38,8 @@ class Hooks:
     after: list[Hook] = field(default_factory=list)
 
     def around(self, inner: Hooks) -> Hooks:
+        if not self.before and not self.after:
+            return inner
         return Hooks(self.before + inner.before, inner.after + self.after)
 
     def begin(self) -> None:

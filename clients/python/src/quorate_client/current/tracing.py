@@ -8,6 +8,8 @@ from contextlib import AbstractContextManager
 
 from .running import RunningTask, running
 
+_NO_SPAN = contextlib.nullcontext()
+
 
 def current_context() -> dict[str, str]:
     """The headers that continue the present trace, such as `traceparent`. Empty if there is none."""
@@ -21,10 +23,14 @@ def current_context() -> dict[str, str]:
     return headers
 
 
+def is_on() -> bool:
+    return "opentelemetry.trace" in sys.modules
+
+
 def span_of(task: RunningTask) -> AbstractContextManager[object]:
     """Makes a span for one attempt the current one."""
     if "opentelemetry.trace" not in sys.modules:
-        return contextlib.nullcontext()
+        return _NO_SPAN
     from opentelemetry import context, propagate, trace
 
     attributes = {

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
 import time
 import warnings
@@ -53,11 +52,7 @@ class ResultApp(Client, Protocol):
 
 def has_loop() -> bool:
     """True in asynchronous code: there, calls must be awaited."""
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
+    return asyncio._get_running_loop() is not None
 
 
 class AsyncResult(Generic[R]):
@@ -213,36 +208,26 @@ async def last_state(caller: Caller, path: str, name: str, timeout: float | None
 @contextlib.contextmanager
 def waiting_for(caller: Caller, left: float) -> Iterator[int]:
     """Yields the seconds for which a request may wait at its node. With 0 it polls: see `pause`."""
-    wait = int(min(WAIT_MAX, left)) if _count(caller, "connected") < CONNECTED_MAX else 0
-    with _counted(caller, "connected" if wait else "polling"):
+    calls = _calls_of(caller)
+    wait = int(min(WAIT_MAX, left)) if calls["connected"] < CONNECTED_MAX else 0
+    kind = "connected" if wait else "polling"
+    calls[kind] += 1
+    try:
         yield wait
+    finally:
+        calls[kind] -= 1
 
 
 async def pause(caller: Caller, left: float) -> None:
     """The time between two requests of a call that polls."""
-    with _counted(caller, "polling"):
-        await caller.io.sleep(min(max(POLL_PAUSE, _count(caller, "polling") / POLLS_PER_SECOND), left))
+    with waiting_for(caller, 0.0):
+        await caller.io.sleep(min(max(POLL_PAUSE, _calls_of(caller)["polling"] / POLLS_PER_SECOND), left))
 
 
-_calls: WeakKeyDictionary[asyncio.AbstractEventLoop, collections.Counter[str]] = WeakKeyDictionary()
+_calls: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, int]] = WeakKeyDictionary()
 
 
-def _calls_of(caller: Caller) -> collections.Counter[str]:
+def _calls_of(caller: Caller) -> dict[str, int]:
     """The waiting calls of this event loop. Blocking calls have no limit, because each has a thread."""
-    if not isinstance(caller.io, AsyncIO):
-        return collections.Counter()
-    return _calls.setdefault(asyncio.get_running_loop(), collections.Counter())
-
-
-def _count(caller: Caller, kind: str) -> int:
-    return _calls_of(caller)[kind]
-
-
-@contextlib.contextmanager
-def _counted(caller: Caller, kind: str) -> Iterator[None]:
-    calls = _calls_of(caller)
-    calls[kind] += 1
-    try:
-        yield
-    finally:
-        calls[kind] -= 1
+    none = {"connected": 0, "polling": 0}
+    return _calls.setdefault(asyncio.get_running_loop(), none) if isinstance(caller.io, AsyncIO) else none

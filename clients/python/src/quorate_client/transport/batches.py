@@ -46,7 +46,10 @@ class Batches(Generic[Answer]):
 
     def add(self, queue: str, item: bytes) -> asyncio.Future[Answer]:
         """Adds an item, encoded as JSON. The future gets its answer."""
-        loop = asyncio.get_running_loop()
+        return self.add_in(asyncio.get_running_loop(), queue, item)
+
+    def add_in(self, loop: asyncio.AbstractEventLoop, queue: str, item: bytes) -> asyncio.Future[Answer]:
+        """Like `add`, for a caller that knows the running loop. Before Python 3.12, asking for it is a system call."""
         queues = self._loops.setdefault(loop, {})
         answer: asyncio.Future[Answer] = loop.create_future()
         if queue in queues:

@@ -1,7 +1,7 @@
 """Sends requests over plain sockets, which takes a fraction of the processor time that httpx needs.
 
 This serves `http://` addresses without a proxy. The sockets belong to no event loop, so a program that starts a loop
-for each call still uses one connection.
+for each call still uses one connection. They never block, because each change of that mode is a system call.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import collections
 import contextlib
 import functools
 import os
+import select
 import socket
-import sys
 import time
 import urllib.parse
 import urllib.request
@@ -82,14 +82,18 @@ class Connections:
             if connection is None:
                 connection = socket.create_connection((origin.host, origin.port), exchange.connect_timeout)
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            connection.settimeout(exchange.timeout)
-            # A node that refuses a large body answers and closes before it has read all of it.
-            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                connection.sendall(exchange.request)
+                connection.setblocking(False)
+            unsent = exchange.request
+            while unsent := _send_some(connection, unsent):
+                _wait(connection, exchange.timeout, to_write=True)
             reading = read_response()
             next(reading)
             while True:
-                reading.send(connection.recv(_RECEIVE_BYTES))
+                _wait(connection, exchange.timeout, to_write=False)
+                try:
+                    reading.send(connection.recv(_RECEIVE_BYTES))
+                except BlockingIOError:
+                    continue
         except StopIteration as end:
             finished, connection = connection, None
             return self._finish(origin, finished, *end.value)
@@ -105,7 +109,7 @@ class Connections:
         try:
             if connection is None:
                 connection = await asyncio.wait_for(_connect(origin), exchange.connect_timeout)
-            answer = await _converse_in_time(connection, exchange)
+            answer = await _converse(connection, exchange)
             finished, connection = connection, None
             return self._finish(origin, finished, *answer)
         except (OSError, asyncio.TimeoutError) as error:
@@ -140,7 +144,6 @@ class Connections:
 def _is_open(connection: socket.socket) -> bool:
     """An unused connection has nothing to read, unless the node has closed it."""
     try:
-        connection.setblocking(False)
         connection.recv(1)
     except OSError as error:
         return isinstance(error, BlockingIOError)
@@ -169,24 +172,58 @@ async def _connect(origin: Origin) -> socket.socket:
     raise failure
 
 
-async def _converse_in_time(connection: socket.socket, exchange: Exchange) -> tuple[Answer, bool]:
-    """Before Python 3.12, `wait_for` starts an asyncio task, which costs three rounds of the event loop."""
-    # Before 3.11.3, `timeout` raises the wrong error in a task that is being cancelled.
-    if sys.version_info >= (3, 11) and sys.hexversion >= 0x030B0300:
-        async with asyncio.timeout(exchange.timeout):
-            return await _converse(connection, exchange.request)
-    return await asyncio.wait_for(_converse(connection, exchange.request), exchange.timeout)
-
-
-async def _converse(connection: socket.socket, request: bytes) -> tuple[Answer, bool]:
-    loop = asyncio.get_running_loop()
-    with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-        await loop.sock_sendall(connection, request)
-    reading = read_response()
-    next(reading)
+def _send_some(connection: socket.socket, unsent: bytes) -> bytes:
+    """Sends what the connection takes at once, and returns the rest."""
     try:
-        while True:
-            reading.send(await loop.sock_recv(connection, _RECEIVE_BYTES))
-    except StopIteration as end:
-        response, stays_open = end.value
-        return response, stays_open
+        return unsent[connection.send(unsent) :]
+    except BlockingIOError:
+        return unsent
+    except (BrokenPipeError, ConnectionResetError):
+        # A node that refuses a large body answers and closes before it has read all of it.
+        return b""
+
+
+def _wait(connection: socket.socket, timeout: float, *, to_write: bool) -> None:
+    """Blocks until the connection is ready."""
+    # eventlet removes `poll`.
+    if hasattr(select, "poll"):
+        waiting = select.poll()
+        waiting.register(connection, select.POLLOUT if to_write else select.POLLIN)
+        is_ready = bool(waiting.poll(timeout * 1000))
+    else:
+        is_ready = any(select.select([] if to_write else [connection], [connection] if to_write else [], [], timeout))
+    if not is_ready:
+        raise TimeoutError("timed out")
+
+
+async def _converse(connection: socket.socket, exchange: Exchange) -> tuple[Answer, bool]:
+    """One future and one timer serve the whole answer. `sock_recv` and `asyncio.timeout` take much longer."""
+    loop, descriptor, reading = asyncio.get_running_loop(), connection.fileno(), read_response()
+    deadline = loop.time() + exchange.timeout
+    if unsent := _send_some(connection, exchange.request):
+        with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+            await asyncio.wait_for(loop.sock_sendall(connection, unsent), exchange.timeout)
+    answered: asyncio.Future[tuple[Answer, bool]] = loop.create_future()
+
+    def receive(*, is_late: bool = False) -> None:
+        if answered.done():
+            return
+        try:
+            reading.send(connection.recv(_RECEIVE_BYTES))
+        except StopIteration as end:
+            return answered.set_result(end.value)
+        except BlockingIOError:
+            pass
+        except Exception as error:
+            return answered.set_exception(error)
+        if is_late:
+            answered.set_exception(TimeoutError("timed out"))
+
+    next(reading)
+    timer = loop.call_at(deadline, functools.partial(receive, is_late=True))
+    loop.add_reader(descriptor, receive)
+    try:
+        return await answered
+    finally:
+        timer.cancel()
+        loop.remove_reader(descriptor)

@@ -31,6 +31,9 @@ ENDED = "ended"
 
 BEAT_SECONDS = 0.25
 
+RECEIVE_BYTES = 64 * 1024
+"""The C library maps and unmaps the memory of a larger buffer for each read."""
+
 _LENGTH = struct.Struct("I")
 
 

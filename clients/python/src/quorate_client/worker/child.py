@@ -1,13 +1,15 @@
 """A child process: runs the functions that its supervisor sends, and holds no lease.
 
 Its event loop runs `async def` functions. A plain function that has the process to itself runs in the main thread
-while the loop pauses, so that a signal can interrupt it, also in a system call.
+while the loop pauses, so that a signal can interrupt it, also in a system call. Its attempt needs no asyncio task
+unless it has a timeout or a span.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import fcntl
 import functools
 import logging
@@ -18,17 +20,19 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from concurrent import futures
 from typing import Any, NamedTuple, NoReturn
 
 from ..app import Quorate
+from ..current import tracing
+from ..tasks.names import find
 from . import channel, functions, interpreter, signals
 from .channel import Frames, Status, frame
 from .functions import Failed, Succeeded
 from .leased import Leased
 from .runs.executor import Executor
-from .threads import Interrupted, Watched
+from .threads import Inline, Interrupted, Watched
 
 log = logging.getLogger("quorate.worker")
 
@@ -99,14 +103,23 @@ class MainThread(futures.Executor):
         job, self._job = self._job, None
         if job is None or not job[1].set_running_or_notify_cancel():
             return
+        try:
+            outcome = self.call(job[0])
+        except RuntimeError as interrupted:
+            outcome = None, interrupted
+        job[1].set_result(outcome)
+
+    def call(self, function: Callable[[], Any]) -> Any:
+        """Runs a function now, so that a signal can interrupt it."""
         interpreter.renew_default_loop()
         try:
-            self._is_running = True
-            outcome = job[0]()
-            self._is_running = False
+            try:
+                self._is_running = True
+                return function()
+            finally:
+                self._is_running = False
         except Interrupted as interrupted:
-            outcome = None, RuntimeError(interrupted)
-        job[1].set_result(outcome)
+            raise RuntimeError(interrupted) from None
 
     def interrupt(self, *_: object) -> None:
         """A signal handler."""
@@ -128,6 +141,9 @@ class Child:
         self._threads = futures.ThreadPoolExecutor(threads_max, thread_name_prefix="task")
         self._executor = Executor(app)
         self._attempts: dict[int, Leased] = {}
+        self._inline = Inline(self._main_thread.call)
+        self._next_inline: int | None = None
+        """The number of the attempt that runs when the event loop pauses."""
         self._is_closed = False
 
     def serve(self) -> None:
@@ -142,6 +158,8 @@ class Child:
             # These two leave the loop if a function's own asyncio task raises them. Whoever awaits that task gets them.
             with contextlib.suppress(SystemExit, KeyboardInterrupt):
                 self._loop.run_forever()
+            if self._next_inline is not None:
+                self._run_inline(self._next_inline)
             self._main_thread.run_submitted()
             self._exit_if_forked()
         if left := asyncio.all_tasks(self._loop):
@@ -167,7 +185,7 @@ class Child:
     def _receive(self) -> None:
         received = b""
         with contextlib.suppress(ConnectionError):
-            received = self._socket.recv(256 * 1024)
+            received = self._socket.recv(channel.RECEIVE_BYTES)
         if not received:
             self._is_closed = True
             self._loop.remove_reader(self._socket)
@@ -177,6 +195,9 @@ class Child:
                 self._start(number, *details)
             elif kind == channel.DRAIN:
                 self._executor.drain()
+            elif number == self._next_inline:
+                self._next_inline = None
+                self._report(number, None)
             elif (task := self._attempts.get(number)) and task.run:
                 task.is_given_back = True
                 task.run.cancel()
@@ -184,8 +205,31 @@ class Child:
     def _start(self, number: int, start_by: float, is_alone: bool, *fields: Any) -> None:
         task_id, queue, payload, attempt = fields
         task = self._attempts[number] = Leased(task_id, queue, payload, attempt, token="", until=0.0)
-        task.run = self._loop.create_task(self._run(number, task, start_by, is_alone))
-        task.run.add_done_callback(functools.partial(self._ended, number))
+        function = find(self._app.functions, task.name) if is_alone and not task.is_run else None
+        if function and not function.is_async and function.timeout is None and not tracing.is_on():
+            self._next_inline = number
+            self._loop.stop()
+        else:
+            self._schedule(number, self._run(number, task, start_by, is_alone))
+
+    def _schedule(self, number: int, attempt: Coroutine[Any, Any, None]) -> None:
+        run = self._attempts[number].run = self._loop.create_task(attempt)
+        run.add_done_callback(functools.partial(self._ended, number))
+
+    def _run_inline(self, number: int) -> None:
+        """The attempt suspends only if the function returns a coroutine. Then an asyncio task continues it."""
+
+        async def run() -> None:
+            self._report(number, await functions.run(self._app.functions, self._attempts[number], self._inline))
+
+        self._next_inline = None
+        self._status.accept(number)
+        attempt, context = run(), contextvars.copy_context()
+        try:
+            context.run(attempt.send, None)
+        except StopIteration:
+            return
+        context.run(self._schedule, number, attempt)
 
     async def _run(self, number: int, task: Leased, start_by: float, is_alone: bool) -> None:
         # In this order: after `start_by`, the supervisor gives a task that is not accepted to another process.

@@ -115,6 +115,10 @@ def too_long(task: Task[..., Any, Any]) -> str:
 
 
 async def _call_async(function: Callable[[], Any], hooks: Hooks) -> Any:
+    # Every framework has hooks.
+    if not hooks.before and not hooks.after:
+        return await guarded_async(function)
+
     async def begun() -> Any:
         await hooks.begin_async()
         return await function()
@@ -135,8 +139,11 @@ async def _call_in_thread(function: Callable[[], Any], hooks: Hooks, threads: fu
         return result
 
     result = await in_thread(functools.partial(guarded, hooked), threads)
-    # A plain decorator around an `async def` function returns its coroutine.
-    return await guarded_async(functools.partial(_finish, result, hooks)) if inspect.iscoroutine(result) else result
+    if not inspect.iscoroutine(result):
+        return result
+    # A plain decorator around an `async def` function returns its coroutine. After `Inline`, it needs an event loop.
+    await asyncio.sleep(0)
+    return await guarded_async(functools.partial(_finish, result, hooks))
 
 
 async def _finish(started: Awaitable[Any], hooks: Hooks) -> Any:

@@ -7,7 +7,7 @@ import collections
 import contextlib
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 AHEAD_SECONDS = 0.25
@@ -38,22 +38,17 @@ class Leased:
     """True if its result is of no use: the lease is lost, or the worker stops."""
     attempts_max: int | None = None
     """`None` if the node has not said it."""
+    is_run: bool = field(init=False)
+    """True for a workflow or an actor. Its `queue` is its kind."""
+    names_a_function: bool = field(init=False)
+    name: str = field(init=False)
+    """The name of its function. That of a run is the beginning of its id, such as `w:fulfil`."""
 
-    @property
-    def is_run(self) -> bool:
-        """True for a workflow or an actor. Its `queue` is its kind."""
-        return self.id.startswith(("w:", "a:"))
-
-    @property
-    def names_a_function(self) -> bool:
-        return isinstance(self.payload, dict) and isinstance(self.payload.get("task"), str)
-
-    @property
-    def name(self) -> str:
-        """The name of its function. That of a run is the beginning of its id, such as `w:fulfil`."""
-        if self.is_run:
-            return self.id[: 2 + len(self.queue)]
-        return str(self.payload.get("task")) if isinstance(self.payload, dict) else "unnamed"
+    def __post_init__(self) -> None:
+        named = self.payload.get("task") if isinstance(self.payload, dict) else "unnamed"
+        self.is_run = self.id.startswith(("w:", "a:"))
+        self.names_a_function = isinstance(self.payload, dict) and isinstance(named, str)
+        self.name = self.id[: 2 + len(self.queue)] if self.is_run else str(named)
 
 
 class Holdings:

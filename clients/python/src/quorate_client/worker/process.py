@@ -62,6 +62,7 @@ class Attempt:
     timer: asyncio.TimerHandle | None = None
     is_late: bool = False
     is_stopping: bool = False
+    has_ended: bool = False
 
 
 class Process:
@@ -105,10 +106,13 @@ class Process:
         if self.is_ready:
             self._send_attempt(attempt)
         try:
-            return await asyncio.shield(attempt.ending)
+            return await attempt.ending
         except asyncio.CancelledError:
-            self._stop(attempt)
-            await asyncio.shield(attempt.ending)
+            if not attempt.has_ended:
+                # The cancellation has ended the first future.
+                attempt.ending = self._loop.create_future()
+                self._stop(attempt)
+                await attempt.ending
             await self.until_stopped(task)
             raise
 
@@ -238,7 +242,7 @@ class Process:
         self._stop(attempt)
 
     def _stop(self, attempt: Attempt) -> None:
-        if attempt.ending.done() or attempt.is_stopping:
+        if attempt.has_ended or attempt.is_stopping:
             return
         attempt.is_stopping = True
         if not attempt.number:
@@ -265,7 +269,9 @@ class Process:
         self.attempts.remove(attempt)
         if attempt.timer:
             attempt.timer.cancel()
-        attempt.ending.set_result(ending)
+        attempt.has_ended = True
+        if not attempt.ending.done():
+            attempt.ending.set_result(ending)
         if self.is_retired:
             self.retire()
         self._changed(self)
@@ -273,11 +279,15 @@ class Process:
     # The channel
 
     def _send(self, message: bytes) -> None:
-        if not self._unsent:
-            self._loop.call_soon(self._flush)
+        was_empty = not self._unsent
         self._unsent += message
+        if was_empty and self.is_shared:
+            # The messages of one round of the event loop share a system call.
+            self._loop.call_soon(self._flush)
+        elif was_empty:
+            self._flush()
 
-    def _flush(self) -> None:
+    def _flush(self, is_writer: bool = False) -> None:
         if self.has_ended:
             return
         try:
@@ -287,14 +297,14 @@ class Process:
         except OSError:
             self._unsent.clear()
         if self._unsent:
-            self._loop.add_writer(self._socket, self._flush)
-        else:
+            self._loop.add_writer(self._socket, self._flush, True)
+        elif is_writer:
             self._loop.remove_writer(self._socket)
 
     def _receive(self) -> bool:
         """False if there was nothing to read."""
         try:
-            received = self._socket.recv(256 * 1024)
+            received = self._socket.recv(channel.RECEIVE_BYTES)
         except BlockingIOError:
             return False
         except OSError:
@@ -311,8 +321,11 @@ class Process:
                 for attempt in self.attempts:
                     self._send_attempt(attempt)
                 self._changed(self)
-            elif ended := next((one for one in self.attempts if one.number == details[0]), None):
-                self._end(ended, _ending(details[1]))
+                continue
+            for attempt in self.attempts:
+                if attempt.number == details[0]:
+                    self._end(attempt, _ending(details[1]))
+                    break
         return bool(received)
 
 

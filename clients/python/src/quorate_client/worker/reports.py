@@ -89,8 +89,9 @@ class Reports:
         if self._timer is not None:
             self._timer.cancel()
         gathered, self._gathered, self._timer = self._gathered, [], None
+        loop = asyncio.get_running_loop()
         for task, result in gathered:
-            answer = self._results.add(task.queue, completion(task, result))
+            answer = self._results.add_in(loop, task.queue, completion(task, result))
             answer.add_done_callback(functools.partial(self._completed, task))
 
     def _start(self, request: Coroutine[Any, Any, None]) -> None:

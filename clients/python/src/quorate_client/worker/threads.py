@@ -17,6 +17,8 @@ class Interrupted(BaseException):
 
 async def in_thread(function: Callable[[], Any], threads: futures.Executor) -> Any:
     """If this is cancelled, the function gets `Interrupted` when it next runs Python code."""
+    if isinstance(threads, Inline):
+        return threads.call(function)
     job = _Job(function)
     try:
         result, error = await asyncio.get_running_loop().run_in_executor(threads, contextvars.copy_context().run, job)
@@ -27,6 +29,13 @@ async def in_thread(function: Callable[[], Any], threads: futures.Executor) -> A
     if error is not None:
         raise error
     return result
+
+
+class Inline(futures.Executor):
+    """Has `in_thread` call the function at once, without an event loop."""
+
+    def __init__(self, call: Callable[[Callable[[], Any]], Any]) -> None:
+        self.call = call
 
 
 class _Job:

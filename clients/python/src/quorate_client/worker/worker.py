@@ -120,6 +120,7 @@ class Worker:
 
     async def run(self) -> None:
         """Runs tasks until `stop` is called."""
+        self._loop = asyncio.get_running_loop()
         await self.register()
         await self._runner.start()
         log.info("%s serves %s, %s tasks at a time", self.name, ", ".join(self.queues + self.kinds), self.concurrency)
@@ -284,7 +285,7 @@ class Worker:
         while self._waiting and len(self._running) < self.concurrency and not self._stop.is_set():
             task, _ = self._waiting.popleft()
             if not task.is_given_back:
-                task.run = asyncio.create_task(self._run(task))
+                task.run = self._loop.create_task(self._run(task))
                 self._running[task.run] = task
                 task.run.add_done_callback(self._ended)
 
@@ -301,7 +302,8 @@ class Worker:
         error = None if run.cancelled() else run.exception()
         if not task.is_done and not task.is_given_back:
             self._reports.report(task, Failed(describe(error) if error else "the attempt was cancelled"))
-        self._free_place(task)
+        if task.is_given_back:
+            self._free_place(task)
         self._start_waiting()
         self._holdings.notify()
 
