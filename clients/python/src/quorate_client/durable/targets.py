@@ -11,6 +11,7 @@ from ..current import tracing
 from ..tasks.task import Task
 from ..transport.http import fresh_key
 from ..values.codecs import plain
+from ..values.models import without_marks
 from ..values.parameters import Parameters
 from ..values.spans import span_text
 from .call_options import Options
@@ -35,7 +36,7 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
         return _workflow(target, args, kwargs, options)
     if isinstance(target, ActorMethod):
         to = {"actor": {"kind": target.kind, "key": target.key}, **target.method.message(args, kwargs)}
-        return Target(target.method.task.name, {"op": "send", "to": to}, digest(to))
+        return Target(target.method.task.name, {"op": "send", "to": to}, digest(without_marks(to)))
     if isinstance(target, Inbox):
         if kwargs or len(args) > 1:
             raise TypeError("a signal has one value as its data")
@@ -47,8 +48,10 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
 
 
 def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options) -> Target:
-    body = json.loads(task.with_options(**options.of_task()).s(*args, **kwargs).encode())
-    hashed = digest(body["payload"])
+    signature = task.with_options(**options.of_task()).s(*args, **kwargs)
+    body = json.loads(signature.encode())
+    signature.parameters = task.parameters.with_use("input")
+    hashed = digest(without_marks(json.loads(signature.encode())["payload"]))
     if trace := tracing.current_context():
         body["payload"]["trace"] = trace
     if options.timeout is not None:
@@ -66,7 +69,7 @@ def _workflow(
         workflow = workflow.with_options(deadline=options.timeout)
     key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
     check_size(f"the call of `{workflow.name}`", data)
-    hashed = digest([workflow.name, key, data])
+    hashed = digest([workflow.name, key, without_marks(data)])
     # The cluster makes up a key, but the lane depends on it.
     if key is None and len(workflow.lanes) > 1:
         key = fresh_key()

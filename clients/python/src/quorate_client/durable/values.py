@@ -24,7 +24,7 @@ _sorting = json.JSONEncoder(sort_keys=True)
 
 def bound_parameters(function: Callable[..., Any]) -> Parameters:
     """The parameters after the first one, which is `ctx` or `self`."""
-    return Parameters(functools.partial(function, None))
+    return Parameters(functools.partial(function, None), "input")
 
 
 def dump_call(name: str, parameters: Parameters, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from typing import Any, TypeVar, get_args, get_origin
 import typing_extensions
 from typing_extensions import get_type_hints, is_typeddict
 
+from . import models
 from .scalars import SCALARS
 
 _COLLECTIONS: dict[Any, type] = {
@@ -98,6 +99,7 @@ class Scope:
     """The arguments of the enclosing generic class."""
     aliases: tuple[Any, ...] = ()
     """The enclosing `type` aliases, which may be recursive."""
+    use: models.Use = "result"
 
 
 def codec_of(hint: Any, scope: Scope | None = None) -> Codec:
@@ -130,7 +132,8 @@ def _class(kind: type, arguments: tuple[Any, ...], scope: Scope) -> Codec:
     if issubclass(kind, enum.Enum):
         return _enum(kind)
     if hasattr(kind, "model_validate_json"):
-        return _model(kind)
+        to_json = functools.partial(models.dump, kind, use=scope.use)
+        return Codec(kind.__name__, (kind,), to_json, functools.partial(models.load, kind))
     if dataclasses.is_dataclass(kind) or is_typeddict(kind) or (issubclass(kind, tuple) and hasattr(kind, "_fields")):
         return _record(kind, _bind(scope, getattr(kind, "__parameters__", ()), arguments))
     if kind is tuple and arguments and arguments[-1] is not ...:
@@ -233,25 +236,6 @@ def _literal(choices: tuple[Any, ...], scope: Scope) -> Codec:
         raise ValueError(f"{given!r} is none of {choices!r}")
 
     return Codec("a literal", (object,), lambda value: convert(value, 0), lambda data: convert(data, 1))
-
-
-def _model(kind: Any) -> Codec:
-    """A model of pydantic 2."""
-
-    def from_json(data: Any) -> Any:
-        return kind.model_validate_json(json.dumps(data))
-
-    def to_json(value: Any) -> Any:
-        for by_alias in (True, False):
-            data = json.loads(value.model_dump_json(by_alias=by_alias, round_trip=True))
-            try:
-                if dict(from_json(data)) == dict(value):
-                    return data
-            except ValueError:
-                continue
-        raise TypeError(f"this {type(value).__name__} differs from the {kind.__name__} that its JSON gives")
-
-    return Codec(kind.__name__, (kind,), to_json, from_json)
 
 
 def _record(kind: Any, scope: Scope) -> Codec:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import inspect
 import sys
@@ -9,7 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
 from typing import Any
 
-from .codecs import PLAIN, Codec, codec_of, resolve
+from .codecs import PLAIN, Codec, Scope, codec_of, resolve
+from .models import Use
 
 Arguments = tuple[list[Any], dict[str, Any]]
 
@@ -21,7 +23,9 @@ _SHAPES_MAX = 64
 class Parameters:
     """Annotations are read on first use, because they may name classes further down in the module."""
 
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., Any], use: Use = "argument") -> None:
+        self._use = use
+        self._uses = {use: self}
         self._function = innermost(function)
         self._inner = signature_of(function)
         self._outer = self._inner
@@ -56,6 +60,14 @@ class Parameters:
         """The arguments as JSON values. Raises `TypeError` if one would change on the way."""
         return self._convert(args, kwargs, Codec.dump)
 
+    def with_use(self, use: Use) -> Parameters:
+        """The same parameters, for values that have another use."""
+        if use not in self._uses:
+            other = self._uses[use] = copy.copy(self)
+            other._use = use
+            vars(other).pop("_codecs", None)
+        return self._uses[use]
+
     def load(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
         """The arguments for the function. Raises `TypeError` if one does not fit its annotation."""
         return self._convert(args, kwargs, Codec.load)
@@ -79,7 +91,7 @@ class Parameters:
 
     @functools.cached_property
     def _codecs(self) -> dict[str, Codec]:
-        return {name: codec_of(hint) for name, hint in self._hints.items()}
+        return {name: codec_of(hint, Scope(use=self._use)) for name, hint in self._hints.items()}
 
     @functools.cached_property
     def _result(self) -> Codec:

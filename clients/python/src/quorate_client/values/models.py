@@ -1,0 +1,135 @@
+"""Converts models of pydantic 2 to JSON and back, with all that a program can observe of them.
+
+Pydantic's JSON does not say which fields were set. So unset fields are either left out, or the member `$unset` lists
+their paths. The second form also keeps the value of a `default_factory`, and of a default that a deploy changes.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import json
+from collections import deque
+from collections.abc import Iterator, Mapping
+from typing import Any, Literal
+
+Use = Literal["argument", "input", "result"]
+"""The `argument` of a task leaves out what it can. The `input` of a run and a `result` are kept for long, so they have
+all fields. A result that would change in a detail still passes, because its work is done."""
+
+UNSET = "$unset"
+_ROOT = "$root"
+"""Has the JSON of a model that is no object with fields, beside `$unset`."""
+
+_Path = list[str | int]
+
+
+def is_model(value: object) -> bool:
+    return hasattr(type(value), "model_validate_json")
+
+
+def dump(kind: Any, value: Any, use: Use) -> Any:
+    """Raises `TypeError` if the model would change on the way."""
+    reason, similar = "its JSON is not valid", []
+    for data in _forms(value, use):
+        try:
+            arrived = load(kind, data)
+        except ValueError:
+            continue
+        if (difference := _difference(value, arrived, kind.__name__)) is None:
+            return data
+        reason = f"`{difference}` would change"
+        similar += [data] if use == "result" and dict(arrived) == dict(value) else []
+    if similar:
+        return similar[0]
+    raise TypeError(f"this {type(value).__name__} differs from the {kind.__name__} that its JSON gives: {reason}")
+
+
+def load(kind: Any, data: Any) -> Any:
+    if not (isinstance(data, dict) and UNSET in data):
+        return kind.model_validate_json(json.dumps(data))
+    value = kind.model_validate_json(json.dumps(_unmarked(data)))
+    unset = {tuple(path) for path in data[UNSET]}
+    for path, model in _models(value, []):
+        model.model_fields_set.difference_update([name for name in model.model_fields_set if (*path, name) in unset])
+    return value
+
+
+def without_marks(data: Any) -> Any:
+    """The JSON of any value without `$unset`, as earlier releases wrote it."""
+    if isinstance(data, list):
+        return [without_marks(item) for item in data]
+    if not isinstance(data, dict):
+        return data
+    return _unmarked(data) if UNSET in data else {name: without_marks(item) for name, item in data.items()}
+
+
+def _unmarked(data: dict[str, Any]) -> Any:
+    return data[_ROOT] if _ROOT in data else {name: item for name, item in data.items() if name != UNSET}
+
+
+def _forms(value: Any, use: Use) -> Iterator[Any]:
+    """The JSON that may stand for a model, the preferred form first."""
+    models = _models(value, [])
+    unset = [
+        [*path, name] for path, one in models for name in type(one).model_fields if name not in one.model_fields_set
+    ]
+    for omits in (use == "argument", use != "argument") if unset else (False,):
+        for by_alias in (True, False):
+            data = json.loads(value.model_dump_json(by_alias=by_alias, exclude_unset=omits, round_trip=True))
+            if omits or not unset:
+                yield data
+            else:
+                has_fields = isinstance(data, dict) and not value.__pydantic_root_model__
+                yield (data if has_fields else {_ROOT: data}) | {UNSET: unset}
+
+
+def _parts(value: Any) -> dict[Any, Any]:
+    """The values inside of a value, by their step in a path."""
+    if is_model(value):
+        return dict(value)
+    if dataclasses.is_dataclass(type(value)):
+        return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+    if isinstance(value, Mapping):
+        return dict(enumerate(value.values()))
+    return dict(enumerate(value)) if isinstance(value, list | tuple | deque) else {}
+
+
+def _models(value: Any, path: _Path) -> Iterator[tuple[_Path, Any]]:
+    if is_model(value):
+        yield path, value
+    for step, part in _parts(value).items():
+        if not isinstance(part, str | int | float | None):
+            yield from _models(part, [*path, step])
+
+
+def _difference(sent: Any, arrived: Any, place: str) -> str | None:
+    """The place of a difference. `==` alone ignores which fields are set, and takes an enum for its value."""
+    is_record = is_model(sent) or dataclasses.is_dataclass(type(sent))
+    if (is_record or isinstance(sent, enum.Enum)) and type(sent) is not type(arrived):
+        return place
+    ours, theirs = _parts(sent), _parts(arrived)
+    if ours.keys() != theirs.keys():
+        return place
+    if is_model(sent):
+        if changed := (sent.model_fields_set ^ arrived.model_fields_set) | _changed_private(sent, arrived):
+            return f"{place}.{min(changed)}"
+    elif ours and not is_record:
+        has_other_keys = isinstance(sent, Mapping) and isinstance(arrived, Mapping) and list(sent) != list(arrived)
+        if has_other_keys or not isinstance(sent, type(arrived)):
+            return place
+    elif not is_record and sent != arrived:
+        return place
+    return next(filter(None, (_difference(part, theirs[step], f"{place}.{step}") for step, part in ours.items())), None)
+
+
+def _changed_private(sent: Any, arrived: Any) -> set[str]:
+    """An object without a value of its own, such as a lock, counts as equal to a new one."""
+    ours, theirs = sent.__pydantic_private__ or {}, arrived.__pydantic_private__ or {}
+
+    def is_kept(one: Any, other: Any) -> bool:
+        has_value = isinstance(one, enum.Enum) or any("__eq__" in vars(base) for base in type(one).__mro__[:-1])
+        return bool(one == other) if has_value else type(one) is type(other)
+
+    shared = ours.keys() & theirs.keys()
+    return (ours.keys() ^ theirs.keys()) | {name for name in shared if not is_kept(ours[name], theirs[name])}

@@ -1,0 +1,120 @@
+"""A model of pydantic arrives with all that a program can observe of it, or is refused."""
+
+import enum
+import json
+import threading
+from dataclasses import dataclass
+from uuid import UUID, uuid4
+
+import pydantic
+import pytest
+
+from quorate_client import Quorate
+
+
+class Address(pydantic.BaseModel):
+    city: str = "Oslo"
+    zip_code: str | None = pydantic.Field(None, alias="zip")
+
+
+@dataclass
+class Parcel:
+    to: Address
+
+
+class Change(pydantic.BaseModel):
+    nickname: str | None = None
+    phone: str | None = None
+    home: Address = Address()
+    others: list[Address] = []
+    named: dict[str, Address] = {}
+    parcel: Parcel | None = None
+
+
+class Special(Change):
+    pass
+
+
+class Event(pydantic.BaseModel, extra="forbid"):
+    id: UUID = pydantic.Field(default_factory=uuid4)
+    note: str = ""
+
+
+class Events(pydantic.RootModel[list[Event]]):
+    pass
+
+
+class Open(pydantic.BaseModel, extra="allow"):
+    size: int = 1
+    _lock: object = pydantic.PrivateAttr(default_factory=threading.Lock)
+    _token: str = ""
+
+
+class Color(str, enum.Enum):
+    RED = "red"
+
+
+def changed(model, change):
+    change(model)
+    return model
+
+
+def observed(model):
+    return type(model), model.model_dump(), model.model_dump(exclude_unset=True), model.model_fields_set
+
+
+def task_with(annotation):
+    def function(value): ...
+
+    function.__annotations__ = {"value": annotation, "return": annotation}
+    return Quorate("http://127.0.0.1:1").task(function)
+
+
+def sent(task, value):
+    return json.loads(task.s(value).encode())["payload"]["args"][0]
+
+
+@pytest.mark.parametrize(
+    "model",
+    [
+        Change(nickname="kat"),
+        Change(phone=None),
+        Change(home=Address(zip="0150"), others=[Address(), Address(city="Oslo")], named={"a": Address(zip=None)}),
+        Change(parcel=Parcel(Address(city="Bergen"))),
+        changed(Change(), lambda model: model.others.append(Address(zip="1"))),
+        changed(Change(), lambda model: setattr(model, "phone", "555")),
+        Event(),
+        Events([Event(), Event(note="")]),
+        Open(color="red"),
+    ],
+)
+def test_a_model_arrives_with_its_values_and_its_unset_fields(model):
+    task = task_with(type(model))
+    assert observed(task.parameters.load([sent(task, model)], {})[0][0]) == observed(model)
+    result = json.loads(json.dumps(task.parameters.dump_result(model)))
+    assert observed(task.parameters.load_result(result)) == observed(model)
+
+
+def test_an_argument_leaves_out_unset_fields_and_a_result_lists_them():
+    task = task_with(Address)
+    assert sent(task, Address(zip="1")) == {"zip": "1"}
+    assert task.parameters.dump_result(Address(zip="1")) == {"city": "Oslo", "zip": "1", "$unset": [["city"]]}
+
+
+@pytest.mark.parametrize(
+    ("annotation", "model", "place"),
+    [
+        (Change, Special(), "`Change`"),
+        (Open, changed(Open(), lambda model: setattr(model, "_token", "t")), "`Open._token`"),
+        (Open, Open(color=Color.RED), "`Open.color`"),
+        (Open, Open(pair=(1, 2)), "`Open.pair`"),
+    ],
+)
+def test_a_model_that_would_change_is_refused_with_the_place(annotation, model, place):
+    with pytest.raises(TypeError, match=f"{place} would change"):
+        sent(task_with(annotation), model)
+
+
+def test_a_result_may_lose_its_private_attributes():
+    model = changed(Open(size=2), lambda model: setattr(model, "_token", "t"))
+    assert task_with(Open).parameters.dump_result(model) == {"size": 2}
