@@ -28,7 +28,8 @@ pub fn require_for_key(api: &Api, key: Option<&str>) -> Result<(), Problem> {
     key.map_or(Ok(()), |_| require(api, "the `key` of a task"))
 }
 
-fn require_protocol(api: &Api, what: &str, needed: u16) -> Result<(), Problem> {
+/// Like [`require`], for a feature of a later protocol.
+pub fn require_protocol(api: &Api, what: &str, needed: u16) -> Result<(), Problem> {
     if api.cluster.common_protocol() >= needed {
         return Ok(());
     }

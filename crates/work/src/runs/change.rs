@@ -49,6 +49,7 @@ impl<'a> Change<'a> {
         change.catch_up();
         let reply = match (command, of) {
             (Command::Start(start), RunType::Workflow) => change.start(kind, *start),
+            (Command::StartOrReuse(start), RunType::Workflow) => change.start_or_reuse(kind, *start),
             (Command::Call(_), _) if stored.actor.as_ref().is_some_and(|actor| actor.is_full()) => {
                 Err(Rejection::InboxFull)
             }
@@ -161,6 +162,8 @@ impl<'a> Change<'a> {
 
     fn erase(&mut self) -> Reply {
         if self.state.workflow.is_some() && !self.state.status().has_ended() {
+            // No successor may begin. The erasure drops the state, so this needs no event.
+            self.state.workflow.iter_mut().for_each(|workflow| workflow.successor = None);
             self.abandon(text("the workflow was erased"), 0);
         }
         self.effects.push(Effect::erase());

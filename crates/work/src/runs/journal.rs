@@ -4,6 +4,7 @@ use super::{
     Json,
     limits::{ENTRIES_MAX, ENTRY_BYTES_MAX, JOURNAL_BYTES_MAX},
     messages::{Event, Fact, Parent, Start},
+    reuse::Successor,
 };
 use crate::tasks::End;
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,8 @@ pub struct Workflow {
     pub progress: Option<Json>,
     pub result: Option<Json>,
     pub cancellation: Cancellation,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successor: Option<Box<Successor>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,6 +147,12 @@ impl Entry {
         self.status == EntryStatus::Cancelled && self.stored.is_none()
     }
 
+    /// The signal that has ended this wait.
+    pub fn taken_signal(&self) -> Option<Unread> {
+        let Source::Signal(name) = self.sources().get(self.winner?)? else { return None };
+        Some(Unread { name: name.clone(), data: self.stored?, after: 0 })
+    }
+
     /// True if it goes on without a worker.
     pub fn can_wake(&self) -> bool {
         self.status == EntryStatus::Open && (self.of != EntryType::Step || self.due_ms.is_some())
@@ -211,7 +220,12 @@ impl Workflow {
     pub fn is_overfull(&self) -> bool {
         self.entries.len() > ENTRIES_MAX
             || self.entries.iter().map(Entry::value_bytes).sum::<usize>() > JOURNAL_BYTES_MAX
-            || self.entries.iter().map(Entry::bytes).sum::<usize>() > ENTRY_BYTES_MAX
+            || self.entries.iter().map(Entry::bytes).sum::<usize>() + self.other_bytes() > ENTRY_BYTES_MAX
+    }
+
+    /// The size of the parts that share the entries' room in the state.
+    fn other_bytes(&self) -> usize {
+        self.successor.as_ref().map_or(0, |successor| successor.bytes())
     }
 
     pub(super) fn summary(&self, has_result: bool) -> Self {
@@ -228,6 +242,7 @@ impl Workflow {
             signals: VecDeque::new(),
             progress: self.progress.clone(),
             result: self.result.clone().filter(|_| has_result),
+            successor: None,
             ..*self
         }
     }
@@ -241,6 +256,19 @@ impl Workflow {
                 self.unread += 1;
             }
             Fact::SignalMissed => self.unread += 1,
+            Fact::SignalHeld { sequence, start, is_owed } => {
+                let (mut held, was_owed) = self.successor.take().map(|old| (old.held, old.is_owed)).unwrap_or_default();
+                held.push(*sequence);
+                let (start, is_owed) = (Start::clone(start), was_owed || *is_owed);
+                self.successor = Some(Box::new(Successor { start, asked_at_ms: event.at_ms, held, is_owed }));
+            }
+            Fact::SignalReturned { index } => {
+                if let Some(signal) = self.entries.get(*index).and_then(Entry::taken_signal) {
+                    let place = self.signals.partition_point(|other| other.data.sequence < signal.data.sequence);
+                    self.signals.insert(place, signal);
+                    self.unread += 1;
+                }
+            }
             Fact::Recorded { index, entry, .. } => {
                 match self.entries.get_mut(*index) {
                     Some(open) => *open = Entry::clone(entry),
@@ -269,6 +297,9 @@ impl Workflow {
             }
             Fact::Restarted { input, .. } => {
                 (self.input, self.entries, self.recorded) = (Some(input.clone()), Vec::new(), 0);
+                if let Some(successor) = &mut self.successor {
+                    successor.keep(&self.signals);
+                }
             }
             _ => {}
         }
@@ -284,7 +315,7 @@ impl Workflow {
     }
 
     fn end(&mut self, result: Option<Json>, at_ms: u64) {
-        (self.result, self.signals) = (result, VecDeque::new());
+        (self.result, self.signals, self.successor) = (result, VecDeque::new(), None);
         for index in self.indexes(|entry| entry.status == EntryStatus::Open) {
             self.entries[index].status = EntryStatus::Cancelled;
             self.note_outcome(index, at_ms, false);

@@ -55,6 +55,8 @@ pub enum Command {
     Wake {
         resumed_at_ms: u64,
     },
+    /// Like `Start`, but an ended workflow is replaced, and the signal is held. From protocol 4.
+    StartOrReuse(Box<Start>),
 }
 
 /// The data that a workflow is created with.
@@ -210,6 +212,17 @@ pub enum Fact {
     },
     /// Replaces the state and the history.
     Snapshot(Box<State>),
+    // The facts below are of format 4.
+    /// The signal in the event `sequence` came with a start that has `reuse`.
+    SignalHeld {
+        sequence: u64,
+        start: Box<Start>,
+        is_owed: bool,
+    },
+    /// The signal that this wait has taken is unread again, because the journal ends.
+    SignalReturned {
+        index: usize,
+    },
 }
 
 impl Fact {

@@ -37,6 +37,9 @@ pub struct StartWorkflow {
     /// It is also delivered if the workflow exists.
     #[serde(default, deserialize_with = "optional_object")]
     pub signal: Option<FirstSignal>,
+    /// True: a workflow that has ended is replaced by a new one. So is one that ends without having read `signal`.
+    #[serde(default)]
+    pub reuse: bool,
 }
 
 /// A signal that comes with the start.

@@ -1,7 +1,8 @@
 //! The decisions of a workflow.
 //!
 //! A cancellation enters the journal once: in the open waits, in the next operation that the worker records as cancelled,
-//! or, if the run is parked without a wait, in the children and steps that it is parked for.
+//! or, if the run is parked without a wait, in the children and steps that it is parked for. If the workflow goes on after
+//! that, a client can cancel it again.
 
 use super::{
     Json,
@@ -17,6 +18,9 @@ use crate::tasks::{End, parent::ChildEnd};
 use quorate_entity::Effect;
 use quorate_http::identity::fingerprint;
 use std::sync::Arc;
+
+/// The error with which a worker notes the start of a step that must not run twice.
+const IN_PROGRESS: &str = r#""in progress""#;
 
 impl Change<'_> {
     pub(super) fn workflow(&self) -> &Workflow {
@@ -52,12 +56,17 @@ impl Change<'_> {
                 return Ok(self.summary(false));
             }
             Command::Cancel { force: false, .. } => {
-                let is_new = self.request_cancellation();
+                let is_new = self.workflow().cancellation == Cancellation::None || self.has_gone_on();
+                if is_new {
+                    self.request_cancellation();
+                }
                 return Ok(self.summary(is_new));
             }
             Command::CancelChild { instance, name } => {
                 let is_sender = |parent: &Parent| parent.instance == instance && parent.name.as_ref() == Some(&name);
-                if !status.has_ended() && self.workflow().parent.as_ref().is_some_and(is_sender) {
+                // A parent repeats its request, so only the first one counts.
+                let is_first = !status.has_ended() && self.workflow().cancellation == Cancellation::None;
+                if is_first && self.workflow().parent.as_ref().is_some_and(is_sender) {
                     self.request_cancellation();
                 }
             }
@@ -91,6 +100,9 @@ impl Change<'_> {
         let (now_ms, workflow) = (self.context.now_ms, self.workflow());
         let (retention_ms, is_late) =
             (workflow.retention_ms, workflow.deadline_ms.is_some_and(|at_ms| at_ms <= now_ms));
+        if then != Then::Park && workflow.successor.is_some() {
+            self.return_unseen_signals(seen);
+        }
         match then {
             Then::Park => self.park(seen)?,
             Then::Succeed(result) => self.end(End::Succeeded, Some(result), retention_ms),
@@ -123,12 +135,12 @@ impl Change<'_> {
                     self.emit(Fact::RetryDue { index })
                 }
                 Some(index) => self.end_wait_if_ready(index, due_ms),
-                None => _ = self.request_cancellation(),
+                None => self.request_cancellation(),
             }
         }
     }
 
-    fn signal(&mut self, signal: Signal) -> Result<(), Rejection> {
+    pub(super) fn signal(&mut self, signal: Signal) -> Result<(), Rejection> {
         let (status, awaited) = (self.state.status(), Source::Signal(signal.name.clone()));
         if status.has_ended() {
             return Err(Rejection::Ended { status });
@@ -212,6 +224,10 @@ impl Change<'_> {
         let (status, due_ms, value) = match end {
             StepEnd::Done(value) => (EntryStatus::Done, None, value),
             StepEnd::Failed { error, retry_in_ms: None } => (EntryStatus::Failed, None, error),
+            StepEnd::Failed { error, retry_in_ms: Some(0) } if &*error == IN_PROGRESS => {
+                entry.attempts -= 1;
+                (EntryStatus::Open, None, error)
+            }
             StepEnd::Failed { error, retry_in_ms: Some(ms) } => {
                 (EntryStatus::Open, Some(now_ms.saturating_add(ms)), error)
             }
@@ -304,11 +320,17 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns `false` if it was requested before.
-    fn request_cancellation(&mut self) -> bool {
-        if self.workflow().cancellation != Cancellation::None {
-            return false;
-        }
+    /// True if the workflow has met a cancellation, and has since been parked or begun another entry.
+    fn has_gone_on(&self) -> bool {
+        let Workflow { entries, cancellation, .. } = self.workflow();
+        let cancelled_at_ms = entries.iter().filter(|entry| entry.is_cancellation()).map(|entry| entry.at_ms).max();
+        let is_later = |entry: &Entry| {
+            !entry.is_cancellation() && cancelled_at_ms.is_none_or(|at_ms| entry.started_at_ms >= at_ms)
+        };
+        *cancellation == Cancellation::Met && (self.state.phase == Phase::Waiting || entries.iter().any(is_later))
+    }
+
+    fn request_cancellation(&mut self) {
         self.emit(Fact::CancelRequested);
         self.cancel_open(|entry| entry.is_open(EntryType::Wait));
         match self.state.phase {
@@ -316,7 +338,6 @@ impl Change<'_> {
             Phase::Delayed { .. } => self.emit(Fact::Queued { from_ms: 0 }),
             _ => {}
         }
-        true
     }
 
     /// Lets these entries meet the cancellation, if it is pending.
@@ -341,12 +362,16 @@ impl Change<'_> {
         if let Some(parent) = self.workflow().parent.clone() {
             self.tell_parent(&parent, end, outcome.clone().unwrap_or_else(|| text("the workflow was cancelled")));
         }
+        let successor = self.successor();
         self.emit(Fact::Ended { end, outcome, delete_at_ms: self.context.now_ms.saturating_add(retention_ms) });
+        if let Some((successor, signals)) = successor {
+            self.start_successor(successor, signals);
+        }
     }
 }
 
 /// White space and the order of members do not count. Parsing rounds long numbers, so their digits are added.
-fn fingerprint_of(input: &str) -> [u8; 16] {
+pub(super) fn fingerprint_of(input: &str) -> [u8; 16] {
     let parsed = serde_json::from_str(input).unwrap_or_else(|_| serde_json::Value::from(input));
     let numbers = input.split(|sign: char| !sign.is_ascii_digit() && sign != '.');
     let mut long: Vec<&str> = numbers.filter(|number| number.len() > f64::DIGITS as usize).collect();

@@ -6,6 +6,7 @@ mod children;
 mod entities;
 mod limits;
 mod operations;
+mod reuse;
 mod workflows;
 
 use super::*;

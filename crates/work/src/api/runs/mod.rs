@@ -10,7 +10,7 @@ use super::{long_poll::WAIT_STEP, upgrade};
 use crate::{
     dispatcher::runs::{self as owner, Request, ask_once},
     runs::{
-        Run,
+        FORMAT_4_PROTOCOL, Run,
         id::{self, RunType},
         messages::{Command, Rejection, Reply},
     },
@@ -75,6 +75,11 @@ fn require_runs(api: &Api) -> Result<(), Problem> {
         return Err(Problem::new(Code::RouteNotFound, detail));
     }
     upgrade::require(api, "a workflow or an actor")
+}
+
+/// RELEASED-IS-FOREVER: an older member cannot read the events of this feature.
+fn require_format_4(api: &Api, what: &str) -> Result<(), Problem> {
+    upgrade::require_protocol(api, FORMAT_4_PROTOCOL, what)
 }
 
 /// The id in a path.

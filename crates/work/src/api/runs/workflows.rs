@@ -2,7 +2,7 @@
 
 use super::{
     DeletedRun, KindAndKey, KindKeyAndName, PreferHeader, RunPath, ask, checked_id, delete_run, not_found,
-    refuse_conditions, unexpected_reply, wait_at_owner, with_outcome, write_options,
+    refuse_conditions, require_format_4, unexpected_reply, wait_at_owner, with_outcome, write_options,
 };
 use crate::{
     api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse},
@@ -66,7 +66,8 @@ struct Journal {
 
 /// Start a workflow under a key.
 ///
-/// If the key exists with the same input, the answer is 200 with that workflow, and a `signal` is still delivered.
+/// If the key exists with the same input, the answer is 200 with that workflow, and a `signal` is still delivered. With
+/// `reuse`, a workflow that has ended is replaced, and a `signal` is also delivered to one with another input.
 #[utoipa::path(
     put, operation_id = "start_workflow", path = "/v1/workflows/{kind}/{key}", tag = "workflows",
     params(RunPath, KeyHeader, PreferHeader),
@@ -117,7 +118,11 @@ async fn start_as(
     start.trace = current_traceparent().map(Into::into);
     let id = checked_id(api, RunType::Workflow, kind, key)?;
     refuse_conditions(&change.conditions)?;
-    let answer = ask(api, &id, Command::Start(Box::new(start)), change.ask_options()).await?;
+    let command = match change.value.reuse {
+        true => require_format_4(api, "`reuse`").map(|()| Command::StartOrReuse(Box::new(start)))?,
+        false => Command::Start(Box::new(start)),
+    };
+    let answer = ask(api, &id, command, change.ask_options()).await?;
     let (view, is_new) = view_in(&id, &answer)?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     let wait = prefer_wait(&change.headers, api.options.prefer_wait_max);
@@ -228,7 +233,7 @@ async fn signal(
 /// Cancel a workflow.
 ///
 /// The workflow meets the cancellation in its open waits or its next operation, and can then compensate. A blocked one stays
-/// blocked. With `force`, it ends at once.
+/// blocked. One that has gone on after a cancellation meets another one. With `force`, it ends at once.
 #[utoipa::path(
     post, operation_id = "cancel_workflow", path = "/v1/workflows/{kind}/{key}/cancel", tag = "workflows",
     params(RunPath, KeyHeader),

@@ -386,7 +386,8 @@ impl RunOp {
             (Some(task), None) => NewChild::Task(Box::new(child_task(task, now_ms)?)),
             (None, Some(ChildWorkflow { kind, key, input, delay, deadline, priority })) => {
                 RunType::Workflow.checked_id("workflow.", &kind, key.as_deref().unwrap_or("-"))?;
-                let start = StartWorkflow { input, delay, deadline, priority, signal: None }.checked(now_ms)?;
+                let start =
+                    StartWorkflow { input, delay, deadline, priority, signal: None, reuse: false }.checked(now_ms)?;
                 NewChild::Workflow { kind, key, start: Box::new(start) }
             }
             _ => return Err(wrong("task", "a child has either a `task` or a `workflow`")),

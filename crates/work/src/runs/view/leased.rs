@@ -55,6 +55,14 @@ pub struct LeasedRun {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cancel_pending: Option<bool>,
+    /// Of a workflow that has a deadline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime, nullable = false)]
+    pub deadline_at: Option<String>,
+    /// Of a workflow: true if a parent waits for its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub is_child: Option<bool>,
     /// Of a workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -158,6 +166,8 @@ impl LeasedRun {
             instance: workflow.map(|_| token_text(state.instance)),
             cancel_requested: workflow.map(|workflow| workflow.cancellation != Cancellation::None),
             cancel_pending: workflow.map(|workflow| workflow.cancellation == Cancellation::Pending),
+            deadline_at: workflow.and_then(|workflow| workflow.deadline_ms).map(rfc3339),
+            is_child: workflow.and_then(|workflow| workflow.parent.as_ref()?.name.as_ref()).map(|_| true),
             journal: None,
             has_more: None,
             state: state.actor.as_ref().map(|actor| shown(&actor.state.clone().unwrap_or_else(null))),

@@ -78,3 +78,16 @@ async fn cancellation_that_the_worker_has_not_seen_outlasts_a_restart() {
     assert_eq!(take(&shop, "flow").await.record(waits).await["news"][0]["status"], "cancelled");
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workflow_that_goes_on_after_a_cancellation_meets_a_later_one() {
+    let shop = start(1).await;
+    let mut run = begin(&shop).await;
+    for name in ["a", "b"] {
+        run.park(json!([wait(name, json!([{"signal": "go"}]))])).await;
+        cancel(&shop).await.is(202);
+        run = take(&shop, "flow").await;
+        assert_eq!(run.entry(name)["status"], "cancelled");
+    }
+    shop.stop().await;
+}
