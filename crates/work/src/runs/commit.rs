@@ -82,6 +82,11 @@ pub enum Op {
     RemoveTimer {
         name: Arc<str>,
     },
+    // The ops below are of protocol 4.
+    Emit {
+        step: Arc<str>,
+        values: Vec<Json>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,6 +145,14 @@ impl Commit {
     pub fn release(token: u64) -> Self {
         let then = Then::Release { delay_ms: 0 };
         Self { token, number: None, seen: 0, code_version: 0, trace: None, ops: Vec::new(), then }
+    }
+
+    /// The feature of this commit that format 3 cannot store.
+    pub fn new_feature(&self) -> Option<&'static str> {
+        self.ops.iter().find_map(|op| match op {
+            Op::Emit { .. } => Some("the op `emit`"),
+            _ => None,
+        })
     }
 
     pub fn child_tasks(&mut self) -> impl Iterator<Item = &mut ChildTask> {

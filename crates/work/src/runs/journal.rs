@@ -4,6 +4,7 @@ use super::{
     Json,
     limits::{ENTRIES_MAX, ENTRY_BYTES_MAX, JOURNAL_BYTES_MAX},
     messages::{Event, Fact, Parent, Start},
+    output::Output,
     reuse::Successor,
 };
 use crate::tasks::End;
@@ -43,6 +44,8 @@ pub struct Workflow {
     pub cancellation: Cancellation,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub successor: Option<Box<Successor>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<Box<Output>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -226,6 +229,7 @@ impl Workflow {
     /// The size of the parts that share the entries' room in the state.
     fn other_bytes(&self) -> usize {
         self.successor.as_ref().map_or(0, |successor| successor.bytes())
+            + self.output.as_ref().map_or(0, |output| output.state_bytes())
     }
 
     pub(super) fn summary(&self, has_result: bool) -> Self {
@@ -243,11 +247,13 @@ impl Workflow {
             progress: self.progress.clone(),
             result: self.result.clone().filter(|_| has_result),
             successor: None,
+            output: None,
             ..*self
         }
     }
 
     pub(super) fn apply(&mut self, event: &Event) {
+        Output::apply(&mut self.output, &event.fact);
         match &event.fact {
             Fact::Leased { retention_ms, .. } => self.retention_ms = *retention_ms,
             Fact::Signalled { signal, sequence } => {

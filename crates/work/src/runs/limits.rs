@@ -14,6 +14,8 @@ pub const ENTRIES_MAX: usize = 1000;
 pub const JOURNAL_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the entries without their values. With the other limits, it keeps a state below `STATE_BYTES_MAX`.
 pub const ENTRY_BYTES_MAX: usize = 448 << 10;
+/// Maximum size of the values that a workflow emits between two restarts.
+pub const OUTPUT_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of sources of one wait.
 pub const SOURCES_MAX: usize = 1000;
 

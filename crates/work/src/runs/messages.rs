@@ -7,6 +7,7 @@ use super::{
     journal::{Cancellation, Entry, EntryStatus, Stored},
     limits::{ENTRIES_MAX, INBOX_MAX, JOURNAL_BYTES_MAX},
     mailbox::{Answer, Timer},
+    output::Execution,
     state::{Held, State, Status},
 };
 use crate::tasks::{End, Lease, parent::ChildEnd};
@@ -223,6 +224,13 @@ pub enum Fact {
     SignalReturned {
         index: usize,
     },
+    /// `is_retry`: the step's earlier values came from another execution.
+    Emitted {
+        execution: Execution,
+        is_retry: bool,
+        values: Vec<Json>,
+    },
+    OutputTruncated,
 }
 
 impl Fact {

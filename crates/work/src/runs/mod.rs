@@ -21,6 +21,7 @@ pub(crate) mod journal;
 pub(crate) mod limits;
 pub(crate) mod mailbox;
 pub(crate) mod messages;
+mod output;
 mod published;
 pub(crate) mod request;
 mod reuse;

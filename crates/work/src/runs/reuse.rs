@@ -7,6 +7,7 @@ use super::{
     change::{Change, Outcome},
     journal::{Unread, Workflow},
     messages::{Fact, Rejection, Start},
+    output::Output,
     workflow::fingerprint_of,
 };
 use quorate_entity::Effect;
@@ -100,6 +101,7 @@ impl Change<'_> {
         if let Some(workflow) = &mut state.workflow {
             (workflow.unread, workflow.signals) = (signals.len(), signals);
             (workflow.resolved, workflow.successor) = (resolved, successor);
+            workflow.output = Some(Box::new(Output { after: self.next_sequence(), ..Output::default() }));
         }
         self.emit(Fact::Snapshot(Box::new(state)));
     }

@@ -1,6 +1,7 @@
 //! Runs as the API shows them.
 
 pub mod leased;
+pub mod output;
 
 use super::{
     id::{self, RunType},

@@ -208,6 +208,7 @@ impl Change<'_> {
             }
             Op::CancelChild { name } => self.cancel_child(self.child_index(&name)?),
             Op::Progress(value) => self.emit(Fact::Progressed { value }),
+            Op::Emit { step, values } => self.emit_output(&step, values)?,
             Op::Turn { .. } | Op::SetTimer { .. } | Op::RemoveTimer { .. } => {
                 return Err(Rejection::Invalid("only an actor has the ops `turn` and `timer`".into()));
             }
@@ -217,6 +218,7 @@ impl Change<'_> {
 
     fn step(&mut self, label: Label, started_at_ms: Option<u64>, end: StepEnd) -> Result<(), Rejection> {
         let (index, mut entry) = self.entry(label, EntryType::Step)?;
+        self.note_silent_retry(&entry.name);
         let now_ms = self.context.now_ms;
         if entry.attempts == 1 {
             entry.started_at_ms = started_at_ms.map_or(now_ms, |at_ms| at_ms.min(now_ms));

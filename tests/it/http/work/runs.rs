@@ -6,6 +6,7 @@ mod children;
 mod entities;
 mod limits;
 mod operations;
+mod output;
 mod reuse;
 mod workflows;
 

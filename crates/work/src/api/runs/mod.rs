@@ -4,6 +4,7 @@ mod actors;
 mod commits;
 mod leases;
 mod lists;
+mod output;
 mod workflows;
 
 use super::{long_poll::WAIT_STEP, upgrade};
@@ -31,7 +32,12 @@ use tokio::time::Instant;
 use utoipa::{IntoParams, ToSchema};
 
 pub fn routes() -> Routes {
-    workflows::routes().and(actors::routes()).and(lists::routes()).and(leases::routes()).and(commits::routes())
+    workflows::routes()
+        .and(output::routes())
+        .and(actors::routes())
+        .and(lists::routes())
+        .and(leases::routes())
+        .and(commits::routes())
 }
 
 // With tuples in their place, utoipa would describe the parameters of `RunPath` twice.
@@ -55,7 +61,7 @@ struct RunPath {
 #[into_params(parameter_in = Header)]
 #[allow(dead_code, reason = "it only describes")]
 struct PreferHeader {
-    /// Wait up to this many seconds (at most 30) for the end of the workflow, or for the reply.
+    /// Wait up to this many seconds (at most 30) for the end of the workflow, for output, or for the reply.
     #[param(rename = "Prefer", example = "wait=30")]
     prefer: Option<String>,
 }

@@ -90,6 +90,7 @@ pub enum OpType {
     Progress,
     Turn,
     Timer,
+    Emit,
 }
 
 /// An operation. docs/runs.md lists the fields of each `op`.
@@ -107,6 +108,9 @@ pub struct RunOp {
     value: Option<JsonText>,
     #[schema(value_type = Option<Value>)]
     error: Option<JsonText>,
+    #[serde(default)]
+    #[schema(value_type = Vec<Value>)]
+    values: Vec<JsonText>,
     retry_in: Option<HumanDuration>,
     cancelled: Option<bool>,
     #[serde(default, deserialize_with = "objects")]
@@ -352,6 +356,10 @@ impl RunOp {
             (OpType::Progress, _) => {
                 check_size("value", self.value.as_ref().map_or(0, JsonText::len), PROGRESS_BYTES_MAX)?;
                 Ok(Op::Progress(sized("value", self.value.as_ref())?))
+            }
+            (OpType::Emit, _) => {
+                let values = self.values.iter().map(|value| sized("values", Some(value))).collect::<Result<_, _>>()?;
+                Ok(Op::Emit { step: named(label)?.name, values })
             }
             (OpType::Turn, _) => self.turn(),
             (OpType::Timer, _) => self.timer(named(label)?, now_ms),
