@@ -160,6 +160,9 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
         "/v1/workflows/{kind}/{key}/signals/{name}" => {
             Ready::new(&(workflow(shop, tag).await + "/signals/go"), json!(1), json!(2))
         }
+        "/v1/workflows/{kind}/{key}/calls/{name}" => {
+            Ready::new(&(workflow(shop, tag).await + "/calls/a"), json!(1), json!(2))
+        }
         "/v1/workflows/{kind}/{key}/cancel" => Ready::of_paths(&workflow(shop, tag).await, "cancel", "resume"),
         "/v1/workflows/{kind}/{key}/resume" => {
             let path = workflow(shop, tag).await;

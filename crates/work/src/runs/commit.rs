@@ -87,6 +87,10 @@ pub enum Op {
         step: Arc<str>,
         values: Vec<Json>,
     },
+    Reply {
+        label: Label,
+        answer: Answer,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,6 +155,7 @@ impl Commit {
     pub fn new_feature(&self) -> Option<&'static str> {
         self.ops.iter().find_map(|op| match op {
             Op::Emit { .. } => Some("the op `emit`"),
+            Op::Reply { .. } => Some("the op `reply`"),
             _ => None,
         })
     }

@@ -5,6 +5,7 @@ use super::{
     limits::{ENTRIES_MAX, ENTRY_BYTES_MAX, JOURNAL_BYTES_MAX},
     messages::{Event, Fact, Parent, Start},
     output::Output,
+    questions::Questions,
     reuse::Successor,
 };
 use crate::tasks::End;
@@ -46,6 +47,8 @@ pub struct Workflow {
     pub successor: Option<Box<Successor>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<Box<Output>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub questions: Option<Box<Questions>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,6 +233,7 @@ impl Workflow {
     fn other_bytes(&self) -> usize {
         self.successor.as_ref().map_or(0, |successor| successor.bytes())
             + self.output.as_ref().map_or(0, |output| output.state_bytes())
+            + self.questions.as_ref().map_or(0, |questions| questions.state_bytes())
     }
 
     pub(super) fn summary(&self, has_result: bool) -> Self {
@@ -248,6 +252,7 @@ impl Workflow {
             result: self.result.clone().filter(|_| has_result),
             successor: None,
             output: None,
+            questions: None,
             ..*self
         }
     }
@@ -309,6 +314,7 @@ impl Workflow {
             }
             _ => {}
         }
+        Questions::apply(&mut self.questions, &event.fact, &self.signals);
     }
 
     fn note_outcome(&mut self, index: usize, at_ms: u64, is_news: bool) {

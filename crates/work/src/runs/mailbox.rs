@@ -69,6 +69,8 @@ pub enum Replied {
     NotYet,
     With(Answer),
     Forgotten,
+    /// The workflow has ended or restarted without a reply. From protocol 4.
+    Never,
 }
 
 impl Actor {

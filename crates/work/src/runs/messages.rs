@@ -58,6 +58,8 @@ pub enum Command {
     },
     /// Like `Start`, but an ended workflow is replaced, and the signal is held. From protocol 4.
     StartOrReuse(Box<Start>),
+    /// A signal whose caller waits for a reply. From protocol 4.
+    Ask(Signal),
 }
 
 /// The data that a workflow is created with.
@@ -231,6 +233,12 @@ pub enum Fact {
         values: Vec<Json>,
     },
     OutputTruncated,
+    /// The signal in the event `sequence` is a question.
+    Asked {
+        number: u64,
+        sequence: u64,
+    },
+    Replied(Answer),
 }
 
 impl Fact {

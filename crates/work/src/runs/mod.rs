@@ -23,6 +23,7 @@ pub(crate) mod mailbox;
 pub(crate) mod messages;
 mod output;
 mod published;
+mod questions;
 pub(crate) mod request;
 mod reuse;
 pub(crate) mod rows;

@@ -90,6 +90,7 @@ impl Change<'_> {
     /// Replaces the workflow that has ended.
     fn start_again(&mut self, start: Start, successor: Option<Box<Successor>>, signals: VecDeque<Unread>) {
         let (closed, resolved) = (self.state.closed.clone(), self.workflow().resolved);
+        let questions = self.workflow().questions.clone();
         let (kind, fingerprint) = (self.state.kind.clone(), fingerprint_of(&start.input));
         if signals.is_empty() {
             self.effects.push(Effect::forget_history());
@@ -100,7 +101,7 @@ impl Change<'_> {
         state.closed = closed;
         if let Some(workflow) = &mut state.workflow {
             (workflow.unread, workflow.signals) = (signals.len(), signals);
-            (workflow.resolved, workflow.successor) = (resolved, successor);
+            (workflow.resolved, workflow.successor, workflow.questions) = (resolved, successor, questions);
             workflow.output = Some(Box::new(Output { after: self.next_sequence(), ..Output::default() }));
         }
         self.emit(Fact::Snapshot(Box::new(state)));

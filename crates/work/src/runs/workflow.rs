@@ -49,6 +49,7 @@ impl Change<'_> {
         let status = self.state.status();
         match command {
             Command::Signal(signal) => self.signal(signal)?,
+            Command::Ask(signal) => return self.ask(signal),
             Command::Cancel { .. } if status == Status::Cancelled => return Ok(self.summary(false)),
             Command::Cancel { .. } if status.has_ended() => return Err(Rejection::Ended { status }),
             Command::Cancel { force: true, retention_ms } => {
@@ -209,6 +210,11 @@ impl Change<'_> {
             Op::CancelChild { name } => self.cancel_child(self.child_index(&name)?),
             Op::Progress(value) => self.emit(Fact::Progressed { value }),
             Op::Emit { step, values } => self.emit_output(&step, values)?,
+            Op::Reply { label, answer } => {
+                let (index, entry) = self.entry(label, EntryType::Send)?;
+                self.record(index, Entry { status: EntryStatus::Done, ..entry }, Some(answer.json.clone()));
+                self.reply(answer);
+            }
             Op::Turn { .. } | Op::SetTimer { .. } | Op::RemoveTimer { .. } => {
                 return Err(Rejection::Invalid("only an actor has the ops `turn` and `timer`".into()));
             }

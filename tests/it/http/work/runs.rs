@@ -7,6 +7,7 @@ mod entities;
 mod limits;
 mod operations;
 mod output;
+mod questions;
 mod reuse;
 mod workflows;
 

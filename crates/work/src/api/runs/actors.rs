@@ -2,26 +2,24 @@
 
 use super::{
     DeletedRun, KindAndKey, KindKeyAndName, PreferHeader, RunPath, ask, checked_id, delete_run, not_found,
-    refuse_conditions, unexpected_reply, wait_at_owner, with_outcome,
+    refuse_conditions,
+    replies::{self, ActorReply},
+    unexpected_reply, with_outcome,
 };
 use crate::{
     api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse},
-    dispatcher::runs::{self as owner, Request},
-    json::JsonText,
     runs::{
         Run,
         id::RunType,
-        mailbox::{Answer, Replied},
         messages::{Command, Reply},
         request::{CallActor, ResumeActor, message},
         view::ActorView,
     },
 };
 use axum::{
-    Json,
     extract::{Path, State},
     http::{HeaderMap, StatusCode, Uri},
-    response::{IntoResponse, Response},
+    response::Response,
 };
 use quorate_http::{
     Api, Routes,
@@ -29,29 +27,14 @@ use quorate_http::{
     conditions::Conditions,
     extract::Params,
     headers::{current_traceparent, prefer_wait},
-    problem::{Code, Problem},
+    problem::Problem,
     reply,
-    resource::{Get, add_waited},
+    resource::Get,
     routes,
 };
-use serde::Serialize;
-use serde_json::{json, value::RawValue};
-use std::time::Duration;
-use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
     routes![call, read_reply, read, resume, delete]
-}
-
-/// A message to an actor, and its reply if there is one yet.
-#[derive(Serialize, ToSchema)]
-struct ActorReply {
-    /// The number of the message.
-    message: u64,
-    /// The value that the method returned; absent in a 202.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>)]
-    result: Option<JsonText>,
 }
 
 /// Call a method of an actor.
@@ -78,19 +61,7 @@ async fn call(
     let id = checked_id(api, RunType::Actor, &kind, &key)?;
     refuse_conditions(&change.conditions)?;
     let answer = ask(api, &id, Command::Call(message), change.ask_options()).await?;
-    let Reply::Received(number) = answer.reply else { return Err(unexpected_reply()) };
-    let wait = prefer_wait(&change.headers, api.options.prefer_wait_max);
-    let replied = match wait {
-        // The message is accepted, so a failed wait is no error. Only a deletion makes its number unknown.
-        Some(wait) => match until_replied(api, &kind, &id, number, wait).await.unwrap_or(Replied::NotYet) {
-            Replied::Unknown => Replied::Forgotten,
-            replied => replied,
-        },
-        None => Replied::NotYet,
-    };
-    let mut response = respond(number, replied).map_err(|problem| Problem { replayed: answer.replayed, ..problem })?;
-    add_waited(&mut response, wait);
-    Ok(with_outcome(response, &answer))
+    replies::after_call(api, &kind, &id, &answer, prefer_wait(&change.headers, api.options.prefer_wait_max)).await
 }
 
 /// Read the reply to a message.
@@ -108,18 +79,11 @@ async fn call(
 )]
 async fn read_reply(
     State(api): State<Api>,
-    Path((kind, key, number)): Path<KindKeyAndName>,
+    Path(path): Path<KindKeyAndName>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    Params::none(&uri)?;
-    let id = checked_id(&api, RunType::Actor, &kind, &key)?;
-    let number =
-        number.parse().map_err(|_| Problem::not_found("message", &number.chars().take(64).collect::<String>()))?;
-    let wait = prefer_wait(&headers, api.options.prefer_wait_max);
-    let mut response = respond(number, until_replied(&api, &kind, &id, number, wait.unwrap_or_default()).await?)?;
-    add_waited(&mut response, wait);
-    Ok(response)
+    replies::read(&api, RunType::Actor, path, &uri, &headers).await
 }
 
 /// Read an actor with its state. It needs no worker.
@@ -177,31 +141,4 @@ async fn delete(
 ) -> Result<Response, Problem> {
     Params::none(&uri)?;
     delete_run(&api, checked_id(&api, RunType::Actor, &kind, &key)?, &conditions).await
-}
-
-async fn until_replied(api: &Api, kind: &str, id: &str, number: u64, wait: Duration) -> Result<Replied, Problem> {
-    let request = |wait_ms| Request::AwaitReply { id: id.to_owned(), number, wait_ms };
-    let known = |reply| match reply {
-        owner::Reply::Replied(replied) if replied != Replied::NotYet => Some(replied),
-        _ => None,
-    };
-    Ok(wait_at_owner(api, kind, wait, request, known).await?.unwrap_or(Replied::NotYet))
-}
-
-fn respond(number: u64, replied: Replied) -> Result<Response, Problem> {
-    let (status, result) = match replied {
-        Replied::NotYet => (StatusCode::ACCEPTED, None),
-        Replied::With(Answer { json, is_error: false, .. }) => (StatusCode::OK, Some(JsonText::from_checked(json))),
-        Replied::With(Answer { json, .. }) => {
-            let error = RawValue::from_string(json.to_string()).map_err(|_| unexpected_reply())?;
-            let problem = Problem::new(Code::ActorRejected, format!("the actor has rejected message {number}"));
-            return Ok(problem.with("message", json!(number)).into_response_with("error", error));
-        }
-        Replied::Forgotten => {
-            let detail = format!("message {number} has left the inbox, and its reply is not kept any more");
-            return Err(Problem::new(Code::ReplyForgotten, detail).with("message", json!(number)));
-        }
-        Replied::Unknown => return Err(Problem::not_found("message", &number.to_string())),
-    };
-    Ok((status, Json(ActorReply { message: number, result })).into_response())
 }

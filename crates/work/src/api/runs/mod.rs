@@ -5,6 +5,8 @@ mod commits;
 mod leases;
 mod lists;
 mod output;
+mod questions;
+mod replies;
 mod workflows;
 
 use super::{long_poll::WAIT_STEP, upgrade};
@@ -34,6 +36,7 @@ use utoipa::{IntoParams, ToSchema};
 pub fn routes() -> Routes {
     workflows::routes()
         .and(output::routes())
+        .and(questions::routes())
         .and(actors::routes())
         .and(lists::routes())
         .and(leases::routes())

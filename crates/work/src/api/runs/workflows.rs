@@ -13,7 +13,7 @@ use crate::{
         Run,
         id::RunType,
         limits::ENTRIES_MAX,
-        messages::{Command, Reply},
+        messages::{Command, Reply, Signal},
         request::{CancelWorkflow, StartWorkflow, checked_signal},
         view::{WorkflowView, leased::EntryView},
     },
@@ -215,16 +215,7 @@ async fn signal(
     conditions: Conditions,
     request: HttpRequest,
 ) -> Result<Response, Problem> {
-    Params::none(request.uri())?;
-    let is_empty = request.body().is_end_stream();
-    let (data, bytes) = match is_empty {
-        true => (None, Bytes::from_static(b"null")),
-        false => {
-            let AnyJson(Json { value, bytes }) = AnyJson::<JsonText>::from_request(request, &api).await?;
-            (Some(value), bytes)
-        }
-    };
-    let signal = checked_signal("name", &name, data.as_ref())?;
+    let (signal, bytes) = signal_in(&api, &name, request).await?;
     let id = checked_id(&api, RunType::Workflow, &kind, &key)?;
     let answer = ask(&api, &id, Command::Signal(signal), write_options(&api, &conditions, &bytes)?).await?;
     Ok(with_outcome((StatusCode::ACCEPTED, JsonBody(serde_json::json!({}))).into_response(), &answer))
@@ -302,6 +293,20 @@ async fn delete(
 ) -> Result<Response, Problem> {
     Params::none(&uri)?;
     delete_run(&api, checked_id(&api, RunType::Workflow, &kind, &key)?, &conditions).await
+}
+
+/// The signal in a request, and the bytes of its body.
+pub(super) async fn signal_in(api: &Api, name: &str, request: HttpRequest) -> Result<(Signal, Bytes), Problem> {
+    Params::none(request.uri())?;
+    let is_empty = request.body().is_end_stream();
+    let (data, bytes) = match is_empty {
+        true => (None, Bytes::from_static(b"null")),
+        false => {
+            let AnyJson(Json { value, bytes }) = AnyJson::<JsonText>::from_request(request, api).await?;
+            (Some(value), bytes)
+        }
+    };
+    Ok((checked_signal("name", name, data.as_ref())?, bytes))
 }
 
 /// The workflow, and the log index at which it was read.

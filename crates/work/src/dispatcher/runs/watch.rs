@@ -1,4 +1,4 @@
-//! Waits at the owner for the end of a workflow, or for the reply of an actor. No state is copied meanwhile.
+//! Waits at the owner for the end of a workflow, or for a reply. No state is copied meanwhile.
 
 use super::{Runs, render};
 use crate::{
@@ -93,7 +93,9 @@ impl Runs {
 
     pub(super) async fn await_reply(&self, id: &str, number: u64, wait_ms: u64) -> Result<Replied, Unavailable> {
         let replied = |state: &State, now_ms| {
-            state.actor.as_ref().map_or(Replied::Unknown, |actor| actor.replied(number, now_ms))
+            let questions = state.workflow.as_ref().and_then(|workflow| workflow.questions.as_ref());
+            let of_actor = state.actor.as_ref().map(|actor| actor.replied(number, now_ms));
+            of_actor.or(questions.map(|questions| questions.replied(number))).unwrap_or(Replied::Unknown)
         };
         let look = || {
             let now_ms = self.shard().now_ms();

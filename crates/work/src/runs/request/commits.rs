@@ -14,8 +14,8 @@ use crate::{
         journal::EntryType,
         kept,
         limits::{
-            COMMIT_BYTES_MAX, COMMIT_CHILDREN_MAX, COMMIT_OPS_MAX, HASH_BYTES_MAX, PROGRESS_BYTES_MAX, SOURCES_MAX,
-            STATE_BYTES_MAX,
+            COMMIT_BYTES_MAX, COMMIT_CHILDREN_MAX, COMMIT_OPS_MAX, HASH_BYTES_MAX, PROGRESS_BYTES_MAX,
+            QUESTION_REPLY_BYTES_MAX, SOURCES_MAX, STATE_BYTES_MAX,
         },
         mailbox::Answer,
         messages::Command,
@@ -91,6 +91,7 @@ pub enum OpType {
     Turn,
     Timer,
     Emit,
+    Reply,
 }
 
 /// An operation. docs/runs.md lists the fields of each `op`.
@@ -126,6 +127,8 @@ pub struct RunOp {
     to: Option<SendTarget>,
     #[schema(minimum = 0, maximum = 18_446_744_073_709_551_615_u64)]
     through: Option<u64>,
+    #[schema(minimum = 0, maximum = 18_446_744_073_709_551_615_u64)]
+    question: Option<u64>,
     #[serde(default, deserialize_with = "present")]
     #[schema(value_type = Option<Value>)]
     state: Option<JsonText>,
@@ -340,8 +343,8 @@ impl RunOp {
         match (self.op, self.cancelled.unwrap_or(false)) {
             (OpType::Step, true) => Ok(Op::Cancelled { label: named(label)?, of: EntryType::Step }),
             (OpType::Child, true) => Ok(Op::Cancelled { label: named(label)?, of: EntryType::Child }),
-            (OpType::Send, true) => Ok(Op::Cancelled { label: named(label)?, of: EntryType::Send }),
-            (_, true) => Err(wrong("cancelled", "belongs to a step, a child or a send")),
+            (OpType::Send | OpType::Reply, true) => Ok(Op::Cancelled { label: named(label)?, of: EntryType::Send }),
+            (_, true) => Err(wrong("cancelled", "belongs to a step, a child, a send or a reply")),
             (OpType::Step, _) => self.step(named(label)?),
             (OpType::Wait, _) if !(1..=SOURCES_MAX).contains(&self.any.len()) => {
                 Err(wrong("any", format!("must have 1 to {SOURCES_MAX} sources")))
@@ -361,6 +364,7 @@ impl RunOp {
                 let values = self.values.iter().map(|value| sized("values", Some(value))).collect::<Result<_, _>>()?;
                 Ok(Op::Emit { step: named(label)?.name, values })
             }
+            (OpType::Reply, _) => self.reply(named(label)?),
             (OpType::Turn, _) => self.turn(),
             (OpType::Timer, _) => self.timer(named(label)?, now_ms),
         }
@@ -402,6 +406,16 @@ impl RunOp {
         };
         let notify = self.notify.as_deref().map(|method| name("notify", method)).transpose()?;
         Ok(Op::Child { label, child, is_detached: self.detach.unwrap_or(false), notify })
+    }
+
+    fn reply(self, label: Label) -> Result<Op, Problem> {
+        if self.value.is_some() && self.error.is_some() {
+            return Err(wrong("error", "cannot be combined with `value`"));
+        }
+        let (json, is_error) = (self.error.as_ref().or(self.value.as_ref()), self.error.is_some());
+        check_size("value", json.map_or(0, JsonText::len), QUESTION_REPLY_BYTES_MAX)?;
+        let answer = Answer { number: required("question", self.question)?, json: sized("value", json)?, is_error };
+        Ok(Op::Reply { label, answer })
     }
 
     fn turn(self) -> Result<Op, Problem> {
