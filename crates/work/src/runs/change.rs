@@ -10,6 +10,7 @@ use super::{
 };
 use crate::tasks::Lease;
 use quorate_entity::{Context, Decision, Effect};
+use std::collections::BTreeMap;
 
 /// A snapshot waits for a later decision if the commands of this one are larger, so that both fit into a log entry.
 const SNAPSHOT_BESIDE_BYTES_MAX: usize = 128 << 10;
@@ -22,6 +23,8 @@ pub(super) struct Change<'a> {
     pub state: State,
     pub context: Context<'a>,
     pub effects: Vec<Effect>,
+    /// The data of unread signals by their events, if the owner has added it to a commit.
+    pub carried: Option<BTreeMap<u64, Json>>,
     events: Vec<Event>,
     /// The version before the first event.
     base: u64,
@@ -33,6 +36,7 @@ impl<'a> Change<'a> {
             state: stored.clone(),
             context: *context,
             effects: Vec::new(),
+            carried: None,
             events: Vec::new(),
             base: context.version,
         };
@@ -179,16 +183,21 @@ impl<'a> Change<'a> {
             if let Some(actor) = &mut self.state.actor {
                 actor.history = (0, 0);
             }
-            self.events = vec![Event { at_ms: self.context.now_ms, fact: Fact::Snapshot(Box::new(self.state)) }];
+            self.events.clear();
+            if let Some(mut workflow) = self.state.workflow.take() {
+                self.carry(&mut workflow);
+                self.state.workflow = Some(workflow);
+            }
+            self.events.push(Event { at_ms: self.context.now_ms, fact: Fact::Snapshot(Box::new(self.state)) });
             self.effects.push(Effect::forget_history());
         }
         Decision::Accept { events: self.events, effects: self.effects, reply }
     }
 
-    /// True if a snapshot is worthwhile, and the state points to no event.
+    /// True if a snapshot is worthwhile, and needs no earlier event.
     fn can_forget_history(&self) -> bool {
         let is_wanted = match (&self.state.workflow, &self.state.actor, self.events.last()) {
-            (Some(workflow), _, Some(Event { fact: Fact::Restarted { .. }, .. })) => workflow.signals.is_empty(),
+            (Some(workflow), _, Some(Event { fact: Fact::Restarted { .. }, .. })) => self.can_carry(workflow),
             (_, Some(actor), Some(_)) => actor.wants_snapshot(),
             _ => false,
         };

@@ -91,6 +91,8 @@ pub enum Op {
         label: Label,
         answer: Answer,
     },
+    /// From the owner: the data of unread signals, by their events.
+    Carry(Vec<(u64, Json)>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,6 +26,8 @@ pub const COMMIT_OPS_MAX: usize = 2000;
 
 /// Maximum number of unread signals. Clients are also refused at this number of waiting messages.
 pub const INBOX_MAX: usize = 1000;
+/// Maximum size of the unread signals that are copied, so that the history before a restart can be dropped.
+pub const CARRIED_BYTES_MAX: usize = 192 << 10;
 /// Maximum size of a reply to a question, and of all those that a workflow keeps.
 pub const QUESTION_REPLY_BYTES_MAX: usize = 32 << 10;
 /// Number of failed attempts in a row that block a run, unless its worker names another.

@@ -239,6 +239,10 @@ pub enum Fact {
         sequence: u64,
     },
     Replied(Answer),
+    /// The data of an unread signal, for the snapshot that follows.
+    SignalCopied {
+        data: Json,
+    },
 }
 
 impl Fact {
@@ -246,6 +250,7 @@ impl Fact {
     pub fn value(&self) -> Option<&Json> {
         match self {
             Self::Signalled { signal, .. } => Some(&signal.data),
+            Self::SignalCopied { data } => Some(data),
             Self::Recorded { value, .. } | Self::Resolved { value, .. } => value.as_ref(),
             _ => None,
         }

@@ -13,6 +13,7 @@
 //! Other entities reach runs with [`start_workflow`], [`signal_workflow`] and [`tell_actor`].
 
 mod actor;
+mod carry;
 mod change;
 mod children;
 pub(crate) mod commit;

@@ -92,9 +92,6 @@ impl Change<'_> {
         let (closed, resolved) = (self.state.closed.clone(), self.workflow().resolved);
         let questions = self.workflow().questions.clone();
         let (kind, fingerprint) = (self.state.kind.clone(), fingerprint_of(&start.input));
-        if signals.is_empty() {
-            self.effects.push(Effect::forget_history());
-        }
         self.emit(Fact::Started { kind, start: Box::new(start), fingerprint, instance: self.context.random });
         let mut state = self.state.clone();
         // The worker of the ended workflow may repeat its last commit.
@@ -102,6 +99,10 @@ impl Change<'_> {
         if let Some(workflow) = &mut state.workflow {
             (workflow.unread, workflow.signals) = (signals.len(), signals);
             (workflow.resolved, workflow.successor, workflow.questions) = (resolved, successor, questions);
+            if self.can_carry(workflow) {
+                self.carry(workflow);
+                self.effects.push(Effect::forget_history());
+            }
             workflow.output = Some(Box::new(Output { after: self.next_sequence(), ..Output::default() }));
         }
         self.emit(Fact::Snapshot(Box::new(state)));

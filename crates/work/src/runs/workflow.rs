@@ -82,7 +82,7 @@ impl Change<'_> {
     /// Returns `false` if the journal cannot take the ops. The change is useless then.
     pub(super) fn workflow_ops(&mut self, ops: Vec<Op>, trace: Option<Arc<str>>) -> Result<bool, Rejection> {
         let (trace, first_new) = (trace.or_else(|| self.workflow().trace.clone()), self.workflow().entries.len());
-        let records = ops.iter().any(|op| !matches!(op, Op::Progress(_) | Op::CancelChild { .. }));
+        let records = ops.iter().any(|op| !matches!(op, Op::Progress(_) | Op::CancelChild { .. } | Op::Carry(_)));
         for op in ops {
             self.workflow_op(op, trace.as_ref())?;
             if self.workflow().entries.len() > ENTRIES_MAX {
@@ -101,7 +101,7 @@ impl Change<'_> {
         let (now_ms, workflow) = (self.context.now_ms, self.workflow());
         let (retention_ms, is_late) =
             (workflow.retention_ms, workflow.deadline_ms.is_some_and(|at_ms| at_ms <= now_ms));
-        if then != Then::Park && workflow.successor.is_some() {
+        if then != Then::Park && (workflow.successor.is_some() || self.carried.is_some()) {
             self.return_unseen_signals(seen);
         }
         match then {
@@ -215,6 +215,7 @@ impl Change<'_> {
                 self.record(index, Entry { status: EntryStatus::Done, ..entry }, Some(answer.json.clone()));
                 self.reply(answer);
             }
+            Op::Carry(signals) => self.carried = Some(signals.into_iter().collect()),
             Op::Turn { .. } | Op::SetTimer { .. } | Op::RemoveTimer { .. } => {
                 return Err(Rejection::Invalid("only an actor has the ops `turn` and `timer`".into()));
             }

@@ -4,8 +4,8 @@ use super::{Runs, history::fitting, render};
 use crate::{
     json::JsonText,
     runs::{
-        Run,
-        commit::Commit,
+        FORMAT_4_PROTOCOL, Run,
+        commit::{Commit, Op, Then},
         journal::{Cancellation, Entry},
         limits::ANSWER_BYTES_MAX,
         messages::{Command, Rejection, Reply},
@@ -44,7 +44,11 @@ impl Runs {
     ) -> Result<Vec<Result<Committed, Refusal>>, Unavailable> {
         let cluster = self.dispatcher.cluster()?;
         let (mut runs, mut commands) = (Vec::with_capacity(commits.len()), Vec::with_capacity(commits.len()));
-        for (id, commit) in commits {
+        for (id, mut commit) in commits {
+            if self.carries(&id, &commit)? && cluster.common_protocol() >= FORMAT_4_PROTOCOL {
+                let carry = Box::pin(self.unread_signals(&id, commit.seen)).await?;
+                commit.ops.push(carry);
+            }
             runs.push((id, commit.seen, commit.number.is_some()));
             commands.push(Command::Commit(Box::new(commit)));
         }
@@ -75,6 +79,26 @@ impl Runs {
             answers.push(answer);
         }
         Ok(answers)
+    }
+
+    /// True if the commit may pass unread signals on to a new journal.
+    fn carries(&self, id: &str, commit: &Commit) -> Result<bool, Unavailable> {
+        let has_successor = |state: &State| state.workflow.as_ref().is_some_and(|flow| flow.successor.is_some());
+        Ok(match commit.then {
+            Then::Restart(_) => true,
+            // The events of its ops would share the decision with the copies.
+            Then::Succeed(_) | Then::Fail(_) | Then::Cancelled if commit.ops.is_empty() => {
+                self.shard().look::<Run, _>(id, has_successor)?.unwrap_or(false)
+            }
+            _ => false,
+        })
+    }
+
+    async fn unread_signals(&self, id: &str, seen: u64) -> Result<Op, Unavailable> {
+        let wanted = |state: &State| Some(state.workflow.as_ref()?.signals_to_carry(seen));
+        let sequences = self.shard().look::<Run, _>(id, wanted)?.flatten().unwrap_or_default();
+        let mut values = self.values(id, sequences.clone()).await?.unwrap_or_default();
+        Ok(Op::Carry(sequences.into_iter().filter_map(|at| Some((at, values.remove(&at)?))).collect()))
     }
 
     /// Adds as many news as fit into `room`. Those after the commit's decision, at which the count was `resolved`, wait

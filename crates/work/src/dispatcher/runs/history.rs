@@ -69,7 +69,21 @@ impl Runs {
 
     /// The entries with their values. `None` if the events are gone.
     pub(super) async fn entries(&self, id: &str, entries: &[Entry]) -> Result<Option<Vec<EntryView>>, Unavailable> {
-        let mut sequences: Vec<u64> = entries.iter().filter_map(|entry| Some(entry.stored?.sequence)).collect();
+        let sequences = entries.iter().filter_map(|entry| Some(entry.stored?.sequence)).collect();
+        let Some(values) = self.values(id, sequences).await? else { return Ok(None) };
+        let view = |entry: &Entry| match entry.stored {
+            Some(stored) => Some(EntryView::of(entry, Some(values.get(&stored.sequence)?))),
+            None => Some(EntryView::of(entry, None)),
+        };
+        Ok(entries.iter().map(view).collect())
+    }
+
+    /// The values of these events, and of some between them. `None` if the events are gone.
+    pub(super) async fn values(
+        &self,
+        id: &str,
+        mut sequences: Vec<u64>,
+    ) -> Result<Option<HashMap<u64, Arc<str>>>, Unavailable> {
         sequences.sort_unstable();
         let near = sequences.chunk_by(|one, next| next - one <= GAP_MAX);
         let ranges: Vec<(u64, u64)> = near.map(|near| (near[0], near[near.len() - 1])).collect();
@@ -84,11 +98,7 @@ impl Runs {
                 first = read_to + 1;
             }
         }
-        let view = |entry: &Entry| match entry.stored {
-            Some(stored) => Some(EntryView::of(entry, Some(values.get(&stored.sequence)?))),
-            None => Some(EntryView::of(entry, None)),
-        };
-        Ok(entries.iter().map(view).collect())
+        Ok(Some(values))
     }
 
     /// The first waiting messages that fit into `room`, and at least one, unless the events are gone.

@@ -60,3 +60,21 @@ async fn workflow_that_began_for_a_signal_and_never_reads_it_does_not_repeat() {
     assert_eq!((&ended["status"], &ended["unread_signals"]), (&json!("failed"), &json!(1)));
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_of_a_workflow_with_a_backlog_does_not_grow() {
+    let shop = start(1).await;
+    offer(&shop, 1, "0").await.is(201);
+    let mut sizes = Vec::new();
+    for (number, end) in ["restart", "succeed"].repeat(3).into_iter().enumerate() {
+        let mut run = take(&shop, "flow").await;
+        assert_eq!(next_item(&mut run).await, number.to_string());
+        // The worker never learns that this wait has taken the signal.
+        run.record(json!([wait("unseen", json!([{"signal": "item"}]))])).await;
+        offer(&shop, 1, &(number + 1).to_string()).await.is(200);
+        run.commit(json!([]), json!({end: 1})).await;
+        sizes.push(events(&shop, "w:flow:1").await);
+    }
+    assert_eq!(sizes, [2, 6].repeat(3));
+    shop.stop().await;
+}
