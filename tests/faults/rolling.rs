@@ -63,6 +63,12 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                 let differ = versions_of(node).await != versions_of(cluster.node(1)).await;
                 let expected: &[&str] = if differ { &["n2", "n3"] } else { &[] };
                 assert_eq!(others, serde_json::json!(expected), "while two nodes are not upgraded yet");
+                if versions_of(cluster.node(1)).await[1] == 3 {
+                    let reused = node.put("/v1/workflows/fulfil/1", &serde_json::json!({"reuse": true})).await;
+                    assert_eq!(reused.json()["code"], "upgrading", "protocol 3 cannot hold a signal");
+                    let asked = node.post("/v1/workflows/fulfil/1/calls/a", &serde_json::json!({}), &[]).await;
+                    assert_eq!(asked.json()["code"], "upgrading", "protocol 3 has no questions");
+                }
                 if versions_of(cluster.node(1)).await[1] == 2 {
                     let count = serde_json::json!({"items": [{"sku": "counted", "counted": 1}]});
                     let refused = Client::new(&node.url)
