@@ -121,3 +121,36 @@ async fn an_actor_shows_its_state_and_skips_the_message_that_blocks_it() {
     browser.read("No actors yet.").await;
     finish(browser).await;
 }
+
+#[tokio::test]
+async fn a_workflow_shows_its_output_patches_large_values_and_questions() {
+    let _turn = turn().await;
+    let cluster = Cluster::start(1).await;
+    let node = cluster.node(0);
+    assert_eq!(node.put(ORDER, &json!({})).await.status, 201);
+    let emit = |values: Value| json!({"op": "emit", "name": "answer:1", "values": values});
+    work(node, "fulfil", json!([emit(json!(["lost"]))]), json!({"release": {}})).await;
+    let ops = json!([
+        emit(json!(["Dear ", MARKUP])),
+        {"op": "step", "name": "quorate:piece ab 0", "value": "eJw="},
+        {"op": "step", "name": "answer:1", "value": {"$quorate": "large", "bytes": 900, "hash": "ab", "pieces": 1}},
+        {"op": "step", "name": "quorate:patch polite", "value": 2},
+        {"op": "wait", "name": "approval", "any": [{"signal": "approve"}]},
+    ]);
+    work(node, "fulfil", ops, json!("park")).await;
+
+    let mut browser = Browser::open(&node.url).await;
+    browser.visit(&ORDER["/v1/".len()..]).await;
+    browser.read_in("[data-key=Output]", &format!("2 values · execution 2 Dear {MARKUP}")).await;
+    browser.read_in(&entry("answer:1"), "A large value of 900 bytes").await;
+    browser.read_in(&entry("quorate:patch polite"), "Patch of version 2").await;
+    assert_eq!(browser.evaluate("says('lost') || says('quorate:piece')").await, false);
+    browser.press("Ask").await;
+    browser.fill("Data", r#"{"by": "ada"}"#).await;
+    browser.press("Send question").await;
+    browser.read_in(&entry("approval"), r#"question 1 {"by":"ada"}"#).await;
+    let reply = json!([{"op": "reply", "name": "reply:1", "question": 1, "value": true}]);
+    work(node, "fulfil", reply, json!({"succeed": 1})).await;
+    browser.read_in(&entry("reply:1"), "Reply true").await;
+    finish(browser).await;
+}

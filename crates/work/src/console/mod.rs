@@ -8,6 +8,7 @@ const SCRIPT: &str = concat!(
     include_str!("tasks.js"),
     include_str!("runs.js"),
     include_str!("run_timeline.js"),
+    include_str!("run_output.js"),
     include_str!("workflows.js"),
     include_str!("actors.js"),
     include_str!("workers.js"),

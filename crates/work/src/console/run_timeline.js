@@ -2,10 +2,14 @@
 
 /* global callExactly, count, h, hasEnded, inputText, json, runErrorLine, runLink, showRunError, span, svg, taskLink */
 /* global time, words */
-/* exported readJournal, showJournal */
+/* exported readJournal, showJournal, showStored */
 
 /** Maximum number of characters of a value that are shown without a click. */
 const INLINE_MAX = 60;
+
+/** Entries that the Python worker makes for itself. It keeps a large value in pieces. */
+const PIECE_PREFIX = "quorate:piece ";
+const PATCH_PREFIX = "quorate:patch ";
 
 /** The journal that was read last. It can have 8 MiB, so it is read again only after its run has changed. */
 let lastJournal = { of: null, entries: [] };
@@ -41,7 +45,7 @@ function showJournal(run, entries) {
   const ending = { succeeded: "good", failed: "bad", blocked: "bad", cancelled: "warn" }[run.status];
   return h("ol", { class: "timeline spans" },
     row("start", "", ["Started", run.input !== undefined && run.input !== null && showValue("Input", inputText(run.input), run.input)], run.created_at, run.created_at),
-    entries.map(entryRow),
+    entries.filter((entry) => !entry.name.startsWith(PIECE_PREFIX)).map(entryRow),
     ending !== undefined && row("end", ending, words(run.status), run.updated_at, run.updated_at));
 }
 
@@ -52,18 +56,20 @@ function entryTone({ status, error }) {
 
 function describeEntry(entry) {
   const { name, type, status, value, error, attempts, child, retry_at } = entry;
-  const outcome = { failed: "failed", timeout: "timed out", cancelled: "cancelled", open: { step: "retrying", child: "in progress" }[type] }[status];
+  if (name.startsWith(PATCH_PREFIX)) return [name.slice(PATCH_PREFIX.length), h("small", {}, `Patch of version ${value}`)];
+  const outcome = error === "in progress" && status === "open" ? error : { failed: "failed", timeout: "timed out", cancelled: "cancelled", open: { step: "retrying", child: "in progress" }[type] }[status];
   const parts = [
-    type === "wait" ? describeWait(entry) : { step: "Step", send: "Message" }[type] ?? describeChild(child),
+    type === "wait" ? describeWait(entry) : { step: "Step", send: value === undefined ? "Message" : "Reply" }[type] ?? describeChild(child),
     outcome,
-    type === "step" && (attempts > 1 || status === "open") && count(attempts, "attempt"),
+    value?.$quorate === "question" && `question ${value.number}`,
+    type === "step" && attempts > 0 && (attempts > 1 || status === "open") && count(attempts, "attempt"),
     retry_at && ["next at ", time(retry_at, true)],
   ].filter(Boolean);
   return [
     name,
     h("small", {}, parts.map((part, at) => [at > 0 && " · ", part])),
     value !== undefined && value !== null && showValue("Value", JSON.stringify(value), value),
-    error !== undefined && h("details", {}, h("summary", { class: "quiet" }, runErrorLine(error)), showRunError(error)),
+    error !== undefined && error !== outcome && h("details", {}, h("summary", { class: "quiet" }, runErrorLine(error)), showRunError(error)),
   ];
 }
 
@@ -82,7 +88,17 @@ function describeWait({ any = [], status, winner }) {
   return [isOpen ? "Waits" : "Wait", events.length > 0 && ` for ${events.join(" or ")}`, limit && [" until ", time(limit.until, true)]];
 }
 
+/** Describes a value that only a client can read. */
+function envelopeText(value) {
+  if (value?.$quorate === "large") return `A large value of ${value.bytes.toLocaleString()} bytes`;
+  return value?.$quorate === "codec" ? "A value that the app's codec has encoded" : null;
+}
+
+const showStored = (value) => (envelopeText(value) ? h("p", { class: "quiet" }, envelopeText(value)) : json(value));
+
 function showValue(label, text, value) {
+  if (value?.$quorate === "question") return showValue(label, JSON.stringify(value.data), value.data);
+  if (envelopeText(value)) return h("small", { class: "quiet" }, envelopeText(value));
   if (text.length <= INLINE_MAX) return h("small", { class: "code" }, text);
   return h("details", {}, h("summary", { class: "quiet" }, `${label}: ${text.slice(0, INLINE_MAX)}…`), json(value));
 }

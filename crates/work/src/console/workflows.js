@@ -2,7 +2,10 @@
 
 /* global act, addPage, ask, button, callExactly, card, change, count, facts, field, h, hasEnded, json, link, notify */
 /* global oldest, parseJson, preview, readJournal, readRuns, runBadge, runErrorLine, runLink, showJournal, showRunError */
-/* global showRuns, span, time */
+/* global readOutput, showOutput, showRuns, showStored, span, time */
+
+/** From this number of entries on, `ctx.should_restart` is true. */
+const RESTART_ENTRIES = 800;
 
 const readWorkflow = (id) => callExactly("GET /v1/workflows/{kind}/{key}", { id });
 
@@ -13,7 +16,7 @@ addPage({
     const list = (page) => callExactly("GET /v1/workflows", { query: { ...page, kind: query.kind } });
     if (key === undefined) return readRuns("workflow", query, list, readWorkflow);
     const run = await readWorkflow([kind, key]);
-    return { run, entries: await readJournal(run) };
+    return { run, entries: await readJournal(run), output: await readOutput(run) };
   },
   head: ({ run }) => run !== undefined && {
     above: h("a", { href: link(["workflows"], { kind: run.kind }) }, `Workflows of ${run.kind}`), title: run.key,
@@ -37,16 +40,18 @@ function waitingText({ status, waiting_for: all = [], next_attempt_at: next }) {
   return `Waits for ${first}${events.length > 1 ? `, and ${events.length - 1} more` : ""}`;
 }
 
-function showWorkflow({ run, entries }) {
+function showWorkflow({ run, entries, output }) {
   const errorTitle = { blocked: "Why it is blocked", failed: "Error" }[run.status] ?? "Last error";
   return [
     run.error !== undefined && card(errorTitle, showRunError(run.error)),
-    run.result !== undefined && card("Result", json(run.result)),
+    run.result !== undefined && card("Result", showStored(run.result)),
     !hasEnded(run) && run.progress !== null && card("Progress", json(run.progress)),
+    output.steps.size > 0 && card("Output", showOutput(output)),
     card("Timeline", showJournal(run, entries)),
     card("Details", facts([
       run.parent && ["Parent", runLink(run.parent.type, run.parent)],
       ["Code version", run.code_version],
+      run.entries >= RESTART_ENTRIES && !hasEnded(run) && ["Journal", `${run.entries} of 1,000 entries; the workflow should restart`],
       run.worker && ["Worker", run.worker],
       run.attempts > 0 && ["Failed attempts in a row", run.attempts],
       run.unread_signals > 0 && ["Not taken", count(run.unread_signals, "signal")],
@@ -65,6 +70,7 @@ function workflowActions(run) {
   return [
     run.status === "blocked" && button("Resume", () => act("POST /v1/workflows/{kind}/{key}/resume", id, "The workflow is queued again."), { style: "main" }),
     button("Send signal", () => askForSignal(run)),
+    button("Ask", () => askQuestion(run)),
     button("Cancel workflow", () => askToCancelWorkflow(run)),
   ];
 }
@@ -80,6 +86,21 @@ function askForSignal({ kind, key, waiting_for }) {
       const body = parseJson("The data", form.get("data"), null);
       await change("POST /v1/workflows/{kind}/{key}/signals/{name}", { id: [kind, key, form.get("name")], body });
       notify("The signal is sent.");
+    },
+  });
+}
+
+function askQuestion({ kind, key, waiting_for }) {
+  ask({
+    title: `Ask ${key}`, confirm: "Send question",
+    content: [
+      field("Name", "name", { required: true, value: waiting_for.find((one) => one.type === "signal")?.name }),
+      field("Data", "data", { placeholder: "null" }, "As JSON. The reply appears in the timeline."),
+    ],
+    act: async (form) => {
+      const body = parseJson("The data", form.get("data"), null);
+      const { message } = await change("POST /v1/workflows/{kind}/{key}/calls/{name}", { id: [kind, key, form.get("name")], body });
+      notify(`Question ${message} is sent.`);
     },
   });
 }
