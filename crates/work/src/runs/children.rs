@@ -58,10 +58,21 @@ impl Change<'_> {
         (0..self.workflow().entries.len()).for_each(|index| self.cancel_child(index));
     }
 
-    /// Does nothing unless the entry is an open child. TELLS-IN-ORDER: the cancellation cannot overtake the creation.
+    /// Like [`Self::cancel_child`], but an attempt at a task that has begun goes on. Only its end shows that it has
+    /// stopped, and the workflow may have to undo it.
+    pub(super) fn withdraw_child(&mut self, index: usize) {
+        match self.workflow().entries[index].child.clone().filter(|child| id::parse(child).is_none()) {
+            Some(task) => self.effects.push(Effect::tell::<Task>(&*task, &tasks::Command::Purge { bound: u64::MAX })),
+            None => self.cancel_child(index),
+        }
+    }
+
+    /// Does nothing unless the entry is a child that may still run. TELLS-IN-ORDER: the cancellation cannot overtake
+    /// the creation.
     pub(super) fn cancel_child(&mut self, index: usize) {
         let entry = &self.workflow().entries[index];
-        let Some(child) = entry.child.as_deref().filter(|_| entry.is_open(EntryType::Child)) else { return };
+        let may_run = entry.is_open(EntryType::Child) || entry.is_cancellation();
+        let Some(child) = entry.child.as_deref().filter(|_| may_run) else { return };
         let cancel = match id::parse(child) {
             Some(_) => Effect::tell::<Run>(
                 child,

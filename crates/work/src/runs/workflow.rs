@@ -355,7 +355,7 @@ impl Change<'_> {
             return;
         }
         for index in self.workflow().indexes(is_wanted) {
-            self.cancel_child(index);
+            self.withdraw_child(index);
             self.emit(Fact::Resolved {
                 index,
                 status: EntryStatus::Cancelled,

@@ -88,7 +88,7 @@ fn require_runs(api: &Api) -> Result<(), Problem> {
 
 /// RELEASED-IS-FOREVER: an older member cannot read the events of this feature.
 fn require_format_4(api: &Api, what: &str) -> Result<(), Problem> {
-    upgrade::require_protocol(api, FORMAT_4_PROTOCOL, what)
+    upgrade::require_protocol(api, what, FORMAT_4_PROTOCOL)
 }
 
 /// The id in a path.

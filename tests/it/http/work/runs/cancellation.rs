@@ -91,3 +91,18 @@ async fn workflow_that_goes_on_after_a_cancellation_meets_a_later_one() {
     }
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_child_task_outlasts_the_cancellation_but_not_the_workflow() {
+    let shop = start(1).await;
+    begin(&shop).await.park(json!([task_child("a"), task_child("b")])).await;
+    let running = lease(&shop, 0, "mail", json!({"wait": "20s", "lease": "1h"})).await.pop().expect("a task");
+    let path = format!("/v1/tasks/{}", running["id"].as_str().expect("an id"));
+    cancel(&shop).await.is(202);
+    shop.wait_until("/v1/tasks?status=cancelled", "the waiting child is cancelled", |page| page["data"][0].is_object())
+        .await;
+    assert_eq!(read(&shop, &path).await["status"], "running");
+    take(&shop, "flow").await.commit(json!([]), json!("cancelled")).await;
+    until_status(&shop, &path, "cancelled").await;
+    shop.stop().await;
+}
