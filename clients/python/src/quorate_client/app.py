@@ -25,6 +25,7 @@ from .consumer import Consumer, Handler, Start
 from .current import framework
 from .current.hooks import Hook, Hooks
 from .current.running import refuse_in_workflow
+from .durable import turns
 from .durable.kinds import Kind
 from .durable.lists import Runs
 from .tasks import limits
@@ -347,6 +348,8 @@ class Quorate:
     def enqueue(self, signature: Signature[R]) -> AsyncResult[R]:
         """What `delay()` does: sends a task, and blocks until it is durable unless there is an event loop."""
         refuse_in_workflow()
+        if turns.enqueue_with_turn(self, [signature], signature.options.get("idempotency_key")):
+            return AsyncResult(self, None, parameters=signature.parameters)
         key, parameters = signature.options.get("idempotency_key"), signature.parameters
         # A repeated call must have the same body as the first one, but it has another trace context.
         task = signature.request(traced=not key)
@@ -371,6 +374,8 @@ class Quorate:
     ) -> list[AsyncResult[R]]:
         """Sends many tasks with few requests. `app.sync.enqueue_all` does it without an event loop."""
         calls = list(signatures)
+        if turns.enqueue_with_turn(self, calls, idempotency_key):
+            return [AsyncResult(self, None, parameters=call.parameters) for call in calls]
         sent = await enqueue_all(self.caller, encode_all(calls, traced=not idempotency_key), idempotency_key)
         return [
             AsyncResult(self, task["id"], parameters=call.parameters) for call, task in zip(calls, sent, strict=True)

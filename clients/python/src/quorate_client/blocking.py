@@ -11,6 +11,7 @@ from .api.feed import BlockingFeed, Feed
 from .api.resources import Documents, Queues, Schedules, Tasks
 from .api.shop import Inventory, Orders, Payments
 from .durable.lists import BlockingRuns, Runs
+from .durable.turns import enqueue_with_turn
 from .tasks.enqueue import enqueue_all
 from .tasks.result import ResultApp
 from .tasks.task import AsyncResult, Signature, encode_all, send_or_defer
@@ -45,6 +46,8 @@ class Blocking:
         calls = list(signatures)
         tasks = encode_all(calls, traced=not idempotency_key)
         results: list[AsyncResult[R]] = [AsyncResult(self._app, None, parameters=call.parameters) for call in calls]
+        if enqueue_with_turn(self._app, calls, idempotency_key):
+            return results
 
         def send() -> None:
             sent = run_blocking(enqueue_all(self.caller, tasks, idempotency_key))

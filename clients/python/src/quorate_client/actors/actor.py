@@ -66,7 +66,7 @@ class Actor(Generic[S]):
 
     def upgrade(self, state: Any, version: int) -> S:
         """Converts the JSON that an earlier `version` of the class has stored. By default it is read as it is."""
-        return cast(S, self._definition.codec.load(state))
+        return cast(S, self._definition.load(state, self.initial))
 
     @overload
     def send(

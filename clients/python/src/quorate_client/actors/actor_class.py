@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import inspect
 import sys
@@ -12,10 +13,14 @@ from typing import Any, get_args, get_origin
 
 from ..durable.kinds import Kind, KindApp
 from ..durable.receivers import Method as Method
-from ..values.codecs import Codec, codec_of, resolve
+from ..values.codecs import Codec, Scope, codec_of, resolve
 from ..values.spans import Span, span_text
 
 in_turn: ContextVar[bool] = ContextVar("quorate_in_turn", default=False)
+
+
+class StateError(TypeError):
+    """The stored state does not fit its annotation. Only other code can help."""
 
 
 class ActorDef(Kind):
@@ -69,15 +74,36 @@ class ActorDef(Kind):
         elif version < self.version:
             actor.state = actor.upgrade(state, version)
         else:
-            actor.state = self.codec.load(state)
+            actor.state = self.load(state, actor.initial)
         return actor
+
+    def load(self, state: Any, initial: Callable[[], Any]) -> Any:
+        """A `TypedDict` needs its required keys, unless the initial state lacks some, too."""
+        try:
+            return self._exact.load(state)
+        except (TypeError, ValueError) as error:
+            try:
+                self._exact.load(self.codec.dump(initial()))
+            except (TypeError, ValueError):
+                with contextlib.suppress(TypeError, ValueError):
+                    return self.codec.load(state)
+            advice = "give the field a default, or raise `version` and write `upgrade`"
+            raise StateError(f"the state does not fit `{self.name}`: {error}; {advice}") from error
 
     @functools.cached_property
     def codec(self) -> Codec:
-        """That of `S` in `Actor[S]`, or else of the result of `initial`."""
+        return codec_of(self._annotation)
+
+    @functools.cached_property
+    def _exact(self) -> Codec:
+        return codec_of(self._annotation, Scope(needs_keys=True))
+
+    @functools.cached_property
+    def _annotation(self) -> Any:
+        """`S` in `Actor[S]`, or else the result of `initial`."""
         for cls in self.cls.__mro__:
             for base in vars(cls).get("__orig_bases__", ()):
                 if get_origin(base) is self._base and not getattr(base, "__parameters__", ()):
-                    return codec_of(resolve(get_args(base)[0], vars(sys.modules[cls.__module__])))
+                    return resolve(get_args(base)[0], vars(sys.modules[cls.__module__]))
         initial = self.cls.initial
-        return codec_of(resolve(initial.__annotations__.get("return", Any), initial.__globals__))
+        return resolve(initial.__annotations__.get("return", Any), initial.__globals__)

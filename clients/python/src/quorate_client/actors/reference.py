@@ -7,10 +7,13 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from ..current import tracing
+from ..durable.call_options import NO_OPTIONS
 from ..durable.errors import ActorRejectedError
-from ..durable.kinds import after_commit, either, path_of
+from ..durable.kinds import after_commit, at_once, either, path_of
 from ..durable.receivers import ActorMethod as ActorMethod
 from ..durable.receivers import Method
+from ..durable.targets import op_for
+from ..durable.turns import send_with_turn
 from ..durable.types import ActorInfo
 from ..durable.values import time_of
 from ..errors import InvalidRequestError
@@ -79,7 +82,11 @@ class ActorRef(Generic[A_co]):
     def send(
         self, method: Callable[Concatenate[A_co, P], Any], /, *args: P.args, **kwargs: P.kwargs
     ) -> Coroutine[Any, Any, None]:
-        """Sends a message. When it returns, the message is durable."""
+        """Sends a message. When it returns, the message is durable. An actor's method sends it with its commit."""
+        if not self._idempotency_key and send_with_turn(
+            self._app, lambda: [op_for(self.method(method), args, kwargs, NO_OPTIONS).op]
+        ):
+            return at_once(None)
         known, content = self._message(method, args, kwargs)
         return after_commit(self._app, lambda caller: self._post(caller, known, content, wait=0), None)
 

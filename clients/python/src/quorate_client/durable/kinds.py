@@ -70,6 +70,15 @@ def either(app: Client, request: Callable[[Caller], Coroutine[Any, Any, T]]) -> 
     return cast("Coroutine[Any, Any, T]", run_blocking(request(app.sync.caller)))
 
 
+def at_once(answer: T) -> Coroutine[Any, Any, T]:
+    """Like `either`, without a request."""
+
+    async def answered() -> T:
+        return answer
+
+    return answered() if has_loop() else cast("Coroutine[Any, Any, T]", answer)
+
+
 def after_commit(
     app: Client, request: Callable[[Caller], Coroutine[Any, Any, object]], answer: T
 ) -> Coroutine[Any, Any, T]:

@@ -28,6 +28,8 @@ class StartOptions(TypedDict, total=False):
     """0 to 9. Runs with higher numbers come first."""
     signal: tuple[str, Any] | None
     """The name and the data of a signal. It is also delivered if the run exists."""
+    reuse: bool
+    """If the key's run has ended, or ends without having read `signal`, a new run begins."""
 
 
 class Startable(Kind, Generic[P, R]):
@@ -61,7 +63,7 @@ class Startable(Kind, Generic[P, R]):
         """The arguments for the function, as a copy. Raises `TypeError` if they do not fit."""
         args, kwargs = self._arguments(copy.deepcopy(data))
         self.parameters.check(args, kwargs)
-        return self.parameters.load(args, kwargs)
+        return self.parameters.load_recorded(args, kwargs)
 
     def _arguments(self, data: Any) -> Arguments:
         """Programs in other languages may send the keyword arguments, or the only argument."""

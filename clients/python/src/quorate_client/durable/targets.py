@@ -7,14 +7,14 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ..current import tracing
-from ..tasks.task import Task
+from ..tasks.task import Signature, Task
 from ..transport.http import fresh_key
 from ..values.codecs import plain
 from ..values.models import without_marks
 from ..values.parameters import Parameters
 from ..values.spans import span_text
 from .call_options import Options
+from .hashes import ArgumentsHash
 from .receivers import ActorMethod, Inbox
 from .startable import Startable
 from .values import check_size, digest
@@ -36,7 +36,9 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
         return _workflow(target, args, kwargs, options)
     if isinstance(target, ActorMethod):
         to = {"actor": {"kind": target.kind, "key": target.key}, **target.method.message(args, kwargs)}
-        return Target(target.method.task.name, {"op": "send", "to": to}, digest(without_marks(to)))
+        return Target(
+            target.method.task.name, {"op": "send", "to": to}, ArgumentsHash.of(without_marks(to), (args, kwargs))
+        )
     if isinstance(target, Inbox):
         if kwargs or len(args) > 1:
             raise TypeError("a signal has one value as its data")
@@ -47,17 +49,22 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
     raise TypeError(f"{target!r} is no task, workflow, `ref.method(…)` or `handle.inbox(…)`; a function is a step")
 
 
+def task_op(signature: Signature[Any]) -> dict[str, Any]:
+    """Raises `TypeError` or `ValueError`, as `op_for` does."""
+    body = json.loads(signature.encode(traced=True))
+    check_size(f"the call of `{signature.name}`", body["payload"])
+    return {"op": "child", "task": body}
+
+
 def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options) -> Target:
     signature = task.with_options(**options.of_task()).s(*args, **kwargs)
-    body = json.loads(signature.encode())
-    signature.parameters = task.parameters.with_use("input")
-    hashed = digest(without_marks(json.loads(signature.encode())["payload"]))
-    if trace := tracing.current_context():
-        body["payload"]["trace"] = trace
+    op = task_op(signature)
     if options.timeout is not None:
-        body["deadline"] = span_text(options.timeout)
-    check_size(f"the call of `{task.name}`", body["payload"])
-    return Target(task.name, {"op": "child", "task": body}, hashed, task.parameters)
+        op["task"]["deadline"] = span_text(options.timeout)
+    # Journals have the hash of models with all their fields.
+    signature.parameters = task.parameters.with_use("input")
+    hashed = ArgumentsHash.of(without_marks(json.loads(signature.encode())["payload"]), (args, kwargs))
+    return Target(task.name, op, hashed, task.parameters)
 
 
 def _workflow(
@@ -65,11 +72,13 @@ def _workflow(
 ) -> Target:
     if workflow.options.get("signal"):
         raise TypeError("a child cannot start with a signal; send it afterwards, to `handle.inbox(…)`")
+    if workflow.options.get("reuse"):
+        raise TypeError("`reuse` needs a request of its own; start the workflow in a step or a task")
     if options.timeout is not None:
         workflow = workflow.with_options(deadline=options.timeout)
     key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
     check_size(f"the call of `{workflow.name}`", data)
-    hashed = digest([workflow.name, key, without_marks(data)])
+    hashed = ArgumentsHash.of([workflow.name, key, without_marks(data)], (args, kwargs))
     # The cluster makes up a key, but the lane depends on it.
     if key is None and len(workflow.lanes) > 1:
         key = fresh_key()

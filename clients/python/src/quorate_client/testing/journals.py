@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
@@ -13,8 +12,8 @@ from ..workflows.definition import WorkflowDef
 from ..workflows.journal import Journal
 from ..workflows.playback import Playback
 
-PATIENCE_SECONDS = 0.1
-"""Time that a function gets to ask for the rest of the journal, once it seems to wait."""
+PATIENCE_SECONDS = 0.0
+"""Deprecated, and without effect."""
 
 
 class ReplayError(AssertionError):
@@ -35,12 +34,11 @@ async def replay(
     if not entries:
         return
     origin = _origin(workflow, journal if isinstance(journal, Mapping) else entries[0].get("run", {}), key)
-    changed = asyncio.Event()
-    playback = Playback(Journal(entries), changed.set, lambda: datetime.now(timezone.utc))
+    playback = Playback(Journal(entries), lambda: None, lambda: datetime.now(timezone.utc))
     main = lifecycle.begin(workflow, playback, origin)
     try:
-        await _play(playback, changed)
-        ending = main.result() if main.done() else None
+        await playback.catch_up()
+        ending = main.result() if main.done() and not main.cancelled() else None
         if playback.mismatch is not None:
             raise ReplayError(playback.mismatch)
         if ending is not None and ending.kind == "bug":
@@ -50,7 +48,6 @@ async def replay(
             raise ReplayError(reason)
     finally:
         playback.close()
-        await asyncio.wait([main], timeout=PATIENCE_SECONDS)
 
 
 def _origin(workflow: WorkflowDef[..., Any], known: Mapping[str, Any], key: str | None) -> Origin:
@@ -63,15 +60,3 @@ def _origin(workflow: WorkflowDef[..., Any], known: Mapping[str, Any], key: str 
             raise ValueError("the journal lacks the run's input; use `handle.journal()`, or the whole page") from error
         raise ReplayError(f"the input does not fit `{workflow.name}`: {error}") from error
     return origin
-
-
-async def _play(playback: Playback, changed: asyncio.Event) -> None:
-    while True:
-        await playback.catch_up()
-        if playback.mismatch is not None or not playback.unasked:
-            return
-        changed.clear()
-        try:
-            await asyncio.wait_for(changed.wait(), PATIENCE_SECONDS)
-        except asyncio.TimeoutError:
-            return

@@ -100,6 +100,8 @@ class Scope:
     aliases: tuple[Any, ...] = ()
     """The enclosing `type` aliases, which may be recursive."""
     use: models.Use = "result"
+    needs_keys: bool = False
+    """True if a `TypedDict` is read only with all its required keys."""
 
 
 def codec_of(hint: Any, scope: Scope | None = None) -> Codec:
@@ -253,14 +255,26 @@ def _record(kind: Any, scope: Scope) -> Codec:
         return PLAIN
 
     def load_members(data: Any) -> dict[str, Any]:
-        return {name: member(name).load(item) for name, item in _expect(data, dict).items()}
+        return {name: load_member(name, item) for name, item in _expect(data, dict).items()}
+
+    def load_member(name: str, data: Any) -> Any:
+        try:
+            return member(name).load(data)
+        except _MISMATCH as error:
+            raise (TypeError if isinstance(error, TypeError) else ValueError)(f"`{name}`: {error}") from error
+
+    def load_keys(data: Any) -> dict[str, Any]:
+        value = load_members(data)
+        if missing := [name for name in kind.__annotations__ if name not in value and _is_required(kind, name)]:
+            raise TypeError(f"the {kind.__name__} lacks `{missing[0]}`")
+        return value
 
     if is_typeddict(kind):
         return Codec(
             kind.__name__,
             (dict,),
             lambda value: {plain(name): member(_expect(name, str)).dump(item) for name, item in value.items()},
-            load_members,
+            load_keys if scope.needs_keys else load_members,
         )
     if issubclass(kind, tuple):
         names: tuple[str, ...] = kind._fields
@@ -268,9 +282,15 @@ def _record(kind: Any, scope: Scope) -> Codec:
             kind.__name__,
             (tuple,),
             lambda value: [member(name).dump(item) for name, item in zip(names, value, strict=True)],
-            lambda data: kind(*(member(name).load(one) for name, one in zip(names, _expect(data, list), strict=False))),
+            lambda data: kind(*(load_member(name, one) for name, one in zip(names, _expect(data, list), strict=False))),
         )
     return _dataclass(kind, member, load_members)
+
+
+def _is_required(kind: Any, name: str) -> bool:
+    """`__required_keys__` is wrong about annotations that are text."""
+    text = getattr(kind.__annotations__[name], "__forward_arg__", "")
+    return "NotRequired[" not in text and (name in kind.__required_keys__ or "Required[" in text)
 
 
 def _dataclass(kind: Any, member: Callable[[str], Codec], load_members: Callable[[Any], dict[str, Any]]) -> Codec:

@@ -64,6 +64,18 @@ def without_marks(data: Any) -> Any:
     return _unmarked(data) if UNSET in data else {name: without_marks(item) for name, item in data.items()}
 
 
+def unstable_field(one: Any, other: Any, place: str) -> str | None:
+    """The place at which two values differ that were read from the same JSON."""
+    if one is other:
+        return None
+    ours, theirs = _parts(one), _parts(other)
+    if not ours or ours.keys() != theirs.keys():
+        return place if _has_value(one) and one != other and repr(one) != repr(other) else None
+    return next(
+        filter(None, (unstable_field(part, theirs[step], f"{place}.{step}") for step, part in ours.items())), None
+    )
+
+
 def _unmarked(data: dict[str, Any]) -> Any:
     return data[_ROOT] if _ROOT in data else {name: item for name, item in data.items() if name != UNSET}
 
@@ -128,8 +140,11 @@ def _changed_private(sent: Any, arrived: Any) -> set[str]:
     ours, theirs = sent.__pydantic_private__ or {}, arrived.__pydantic_private__ or {}
 
     def is_kept(one: Any, other: Any) -> bool:
-        has_value = isinstance(one, enum.Enum) or any("__eq__" in vars(base) for base in type(one).__mro__[:-1])
-        return bool(one == other) if has_value else type(one) is type(other)
+        return bool(one == other) if _has_value(one) else type(one) is type(other)
 
     shared = ours.keys() & theirs.keys()
     return (ours.keys() ^ theirs.keys()) | {name for name in shared if not is_kept(ours[name], theirs[name])}
+
+
+def _has_value(value: Any) -> bool:
+    return isinstance(value, enum.Enum) or any("__eq__" in vars(base) for base in type(value).__mro__[:-1])

@@ -11,7 +11,7 @@ from inspect import Parameter
 from typing import Any
 
 from .codecs import PLAIN, Codec, Scope, codec_of, resolve
-from .models import Use
+from .models import Use, unstable_field
 
 Arguments = tuple[list[Any], dict[str, Any]]
 
@@ -58,7 +58,7 @@ class Parameters:
 
     def dump(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
         """The arguments as JSON values. Raises `TypeError` if one would change on the way."""
-        return self._convert(args, kwargs, Codec.dump)
+        return self._convert(args, kwargs, Codec.dump, self._codecs)
 
     def with_use(self, use: Use) -> Parameters:
         """The same parameters, for values that have another use."""
@@ -70,7 +70,18 @@ class Parameters:
 
     def load(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
         """The arguments for the function. Raises `TypeError` if one does not fit its annotation."""
-        return self._convert(args, kwargs, Codec.load)
+        return self._convert(args, kwargs, Codec.load, self._codecs)
+
+    def load_recorded(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
+        """Like `load`, for JSON that each replay reads again, maybe with later classes."""
+        return self._convert(args, kwargs, _load_recorded, self._recorded)
+
+    def load_recorded_result(self, data: Any) -> Any:
+        """Raises `TypeError` if it does not fit the annotation."""
+        try:
+            return _load_recorded(self._recorded["return"], data)
+        except Exception as error:
+            raise TypeError(str(error)) from error
 
     def dump_result(self, result: Any) -> Any:
         """A result that does not fit the annotation stays as it is, because the work is done."""
@@ -97,6 +108,11 @@ class Parameters:
     def _result(self) -> Codec:
         return codec_of(self._resolve(self._inner.return_annotation))
 
+    @functools.cached_property
+    def _recorded(self) -> dict[str, Codec]:
+        hints = self._hints | {"return": self._resolve(self._inner.return_annotation)}
+        return {name: codec_of(hint, Scope(needs_keys=True)) for name, hint in hints.items()}
+
     def _resolve(self, annotation: Any) -> Any:
         if annotation is Parameter.empty:
             return Any
@@ -104,11 +120,15 @@ class Parameters:
         return resolve(annotation, getattr(self._function, "__globals__", vars(module) if module else {}))
 
     def _convert(
-        self, args: Sequence[Any], kwargs: Mapping[str, Any], convert: Callable[[Codec, Any], Any]
+        self,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        convert: Callable[[Codec, Any], Any],
+        codecs: dict[str, Codec],
     ) -> Arguments:
         def one(name: str, value: Any) -> Any:
             try:
-                return convert(self._codecs.get(name, PLAIN), value)
+                return convert(codecs.get(name, PLAIN), value)
             except Exception as error:
                 raise TypeError(f"`{name}`: {error}") from error
 
@@ -136,6 +156,13 @@ class Parameters:
 
     def _is_opaque(self, name: str) -> bool:
         return self._codecs[name] is PLAIN and getattr(self._hints[name], "__module__", "") != "builtins"
+
+
+def _load_recorded(codec: Codec, data: Any) -> Any:
+    value = codec.load(data)
+    if codec is not PLAIN and (field := unstable_field(value, codec.load(data), codec.name)):
+        raise TypeError(f"`{field}` is not recorded, and its default differs in each replay")
+    return value
 
 
 def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:

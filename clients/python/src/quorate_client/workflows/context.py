@@ -22,9 +22,10 @@ from ..types import Json
 from ..values.codecs import plain
 from ..values.parameters import Parameters
 from ..values.spans import Span, span_text, time_left, time_text
-from .operation import Closed, Operation
+from .operation import Closed, Operation, refuse_in_wait
 from .playback import Playback
-from .steps import Step
+from .sites import line_of
+from .steps import Step, recorded_result
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -53,12 +54,15 @@ class Child(Generic[R_co]):
         """Asks the child to cancel. It may still succeed."""
         self._playback.cancel_child(self.name)
 
+    def add_done_callback(self, _: object) -> NoReturn:
+        refuse_in_wait()
+
     def __await__(self) -> Generator[Any, None, R_co]:
         return self._operation.__await__()
 
 
 class Workflow:
-    """The function is replayed at each wake-up. So it may await only these methods and `asyncio.gather`.
+    """The function is replayed at each wake-up. So it may wait only for these methods, in any of its asyncio tasks.
 
     An operation gets its name and starts when its method is called, not when it is awaited.
     """
@@ -70,8 +74,10 @@ class Workflow:
         self._definition = definition
         self._playback = playback
         self._options = NO_OPTIONS
-        self._loop = asyncio.get_running_loop()
         self._compensations: list[Step] = []
+        self._children: list[str] = []
+        self._signal_waits: dict[str, list[Operation[Any]]] = {}
+        """By the name of a signal: the waits for it whose outcome the code may not have got."""
 
     @property
     def is_replaying(self) -> bool:
@@ -117,6 +123,7 @@ class Workflow:
         if op["op"] != "child":
             raise TypeError("ctx.call takes a task or a workflow; use ctx.send, or call an actor inside of a step")
         operation = self._ask(label, hashed, op, lambda entry: _end_of_child(entry["name"], entry, parameters))
+        self._children.append(operation.name)
         return Child(self._playback, operation, parameters)
 
     @overload
@@ -170,10 +177,10 @@ class Workflow:
         """Sets what `info()` and the console show as `progress`: JSON of at most 4 KiB."""
         check_size("the progress", plain(value), PROGRESS_BYTES_MAX)
         op = {"op": "progress", "value": copy.deepcopy(value)}
-        if _is_in(self._loop):
+        if _is_in(self._playback.loop) or _is_in(self._playback.loop.outer):
             self._playback.note("progress", op)
         else:
-            self._loop.call_soon_threadsafe(self._playback.note, "progress", op)
+            self._playback.loop.outer.call_soon_threadsafe(self._playback.note, "progress", op)
 
     def on_failure(self, fn: Callable[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Has a function run as a step if the workflow fails or is cancelled. The last one runs first.
@@ -183,6 +190,7 @@ class Workflow:
         step = Step(self._definition.app, fn, args, kwargs, self._options)
         step.is_compensation = True
         self._compensations.append(step)
+        self._playback.has_undo = True
 
     def restart(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Starts the function again with these arguments, an empty journal and today's version. Unread signals stay."""
@@ -208,7 +216,21 @@ class Workflow:
             return read(entry)
 
         op = {"op": "wait", "any": named if timeout is None else [*named, _after(timeout)]}
-        return self._ask(label, digest(named), op, read_in_time)
+        operation = self._ask(label, digest(named), op, read_in_time)
+        for name in (source for source in sources if isinstance(source, str)):
+            self._note_wait(name, operation)
+        return operation
+
+    def _note_wait(self, name: str, operation: Operation[Any]) -> None:
+        """A wait stays open when its asyncio task is cancelled, and would take the signal from a later one."""
+        earlier = [one for one in self._signal_waits.get(name, ()) if not one.is_read]
+        for one in earlier:
+            if one.is_abandoned and (one.outcome is None or one.outcome["status"] == "done"):
+                self._playback.loop.block(
+                    f"{line_of(one.site)} waits for the signal `{name}` in an asyncio task that was cancelled, so "
+                    "a signal would be lost; for a race use ctx.first, or its timeout="
+                )
+        self._signal_waits[name] = [*earlier, operation]
 
 
 def _after(duration: Span) -> dict[str, str]:
@@ -218,8 +240,7 @@ def _after(duration: Span) -> dict[str, str]:
 def _end_of_child(name: str, entry: Entry, parameters: Parameters | None) -> Any:
     if entry["status"] != "done":
         raise ChildFailedError(name, error_text(entry.get("error")))
-    value = copy.deepcopy(entry.get("value"))
-    return parameters.load_result(value) if parameters else value
+    return recorded_result(name, entry, parameters) if parameters else copy.deepcopy(entry.get("value"))
 
 
 def _is_in(loop: asyncio.AbstractEventLoop) -> bool:

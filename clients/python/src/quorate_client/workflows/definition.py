@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
 from typing_extensions import TypeVarTuple, Unpack
 
 from ..current import tracing
-from ..durable.kinds import KindApp, after_commit, path_of
+from ..durable.call_options import NO_OPTIONS
+from ..durable.kinds import KindApp, after_commit, at_once, path_of
 from ..durable.startable import Startable
 from ..durable.startable import StartOptions as StartOptions
+from ..durable.targets import op_for
+from ..durable.turns import send_with_turn
 from ..durable.values import bound_parameters
 from ..transport.http import Caller, conditions, encode, fresh_key
 from ..values.codecs import plain
@@ -84,10 +87,17 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
         """
         key = kwargs.pop("key", self.options.get("key"))
         handle = self.handle(fresh_key() if key is None else key)
+        # A second start with the same key finds the first one, so that needs no commit.
+        is_repeatable = key is not None and not (self.options.get("signal") or self.options.get("reuse"))
+        if not is_repeatable and send_with_turn(self.app, lambda: self._ops(handle, args, kwargs)):
+            return at_once(handle)
         body = self.settings() | {"input": self.dump_input(args, kwargs)}
         headers = tracing.context_of_start(self.name)
         if signal := self.options.get("signal"):
             body["signal"] = {"name": signal[0], "data": plain(signal[1])}
+        if self.options.get("reuse"):
+            body["reuse"] = True
+        if signal or "reuse" in body:
             headers |= conditions()
         content, path = encode(body), path_of("workflows", handle.kind, handle.key)
 
@@ -99,3 +109,10 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
     def handle(self, key: str) -> Handle[R]:
         """The run with this key. Sends no request."""
         return Handle(self.app, self.lane_of(key), key, self.parameters)
+
+    def _ops(self, handle: Handle[R], args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """A start as part of an actor's commit."""
+        ops = [op_for(self.with_options(key=handle.key, signal=None), args, kwargs, NO_OPTIONS).op | {"detach": True}]
+        if signal := self.options.get("signal"):
+            ops.append(op_for(handle.inbox(signal[0]), (signal[1],), {}, NO_OPTIONS).op)
+        return ops

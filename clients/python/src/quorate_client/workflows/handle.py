@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Coroutine
 from typing import Any, Generic, TypeVar, cast
 
+from ..durable.call_options import NO_OPTIONS
 from ..durable.errors import WorkflowCancelledError, WorkflowFailedError
-from ..durable.kinds import after_commit, either, path_of
+from ..durable.kinds import after_commit, at_once, either, path_of
 from ..durable.receivers import Inbox as Inbox
+from ..durable.targets import op_for
+from ..durable.turns import send_with_turn
 from ..durable.types import Entry, WorkflowInfo
 from ..tasks.result import last_state
 from ..transport.client import Client
@@ -50,6 +53,8 @@ class Handle(Generic[R]):
 
     def signal(self, name: str, data: Json = None) -> Coroutine[Any, Any, None]:
         """Sends a signal. The run keeps it until a wait takes it. Raises `ConflictError` if the run has ended."""
+        if send_with_turn(self._app, lambda: [op_for(self.inbox(name), (data,), {}, NO_OPTIONS).op]):
+            return at_once(None)
         path, content = path_of("workflows", self.kind, self.key, "signals", name), encode(plain(data))
         return after_commit(
             self._app,
@@ -62,7 +67,10 @@ class Handle(Generic[R]):
         return Inbox(self.kind, self.key, name)
 
     def cancel(self, force: bool = False) -> Coroutine[Any, Any, None]:
-        """Has the workflow meet `Cancelled`. With `force` the run ends at once, and no `on_failure` function runs."""
+        """Has the workflow meet `Cancelled`. If it has gone on after that, a later call ends its function.
+
+        With `force` the run ends at once, and no `on_failure` function runs.
+        """
         return self._change("POST", "/cancel", {"force": force})
 
     def resume(self) -> Coroutine[Any, Any, None]:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry
 from ..durable.values import digest
 from ..durable.values import time_of as time_of
@@ -59,6 +60,8 @@ class Journal:
         """By name."""
         self.ranks: dict[str, int] = {}
         """The entries that have an outcome, in the order in which they got it."""
+        self.input: Any = None
+        """The run's input. Like the values of entries, it shows the fields that classes had earlier."""
         self._positions: dict[int, str] = {}
         for entry in sorted(entries, key=lambda entry: entry.get("resolved", 0)):
             self.put(entry)
@@ -79,9 +82,13 @@ class Journal:
         found = Identity(entry["name"], entry.get("position"), entry["type"], entry.get("hash"))
         if found[:3] != asked[:3]:
             raise MismatchError(f"the code asks for {_text(asked)}, but the journal has {_text(found)}")
-        if found.hash not in (None, asked.hash):
+        if found.hash is not None and found.hash != asked.hash and not self._had(asked.hash, found.hash):
             raise MismatchError(f"the code asks for {_text(asked)} with other arguments than the journal has")
         return entry
+
+    def _had(self, asked: str | None, recorded: str) -> bool:
+        values = (self.input, *(entry.get("value") for entry in self.entries.values()))
+        return isinstance(asked, ArgumentsHash) and asked.was(recorded, values)
 
 
 def _text(identity: Identity) -> str:

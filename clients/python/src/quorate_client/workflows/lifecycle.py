@@ -4,19 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
+import zlib
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from ..current.running import in_workflow
-from ..durable.errors import Cancelled, ChildFailedError, Fail, StepFailedError
+from ..durable.call_options import NO_OPTIONS
+from ..durable.errors import Cancelled, ChildFailedError, Fail, StepFailedError, error_text
 from ..durable.types import Origin
+from .children import Children
 from .context import Restart, Workflow
 from .definition import WorkflowDef
+from .markers import CHILDREN
+from .operation import Stopped
 from .playback import Playback
+from .sites import line_of
 from .steps import Step
 
 # `asyncio.TimeoutError` is another class before Python 3.11.
-_FAILURES = (StepFailedError, ChildFailedError, TimeoutError, asyncio.TimeoutError, Fail, Cancelled)
+_FAILURES = (StepFailedError, ChildFailedError, TimeoutError, asyncio.TimeoutError, Fail, Cancelled, Stopped)
 
 
 @dataclass(frozen=True)
@@ -31,8 +38,10 @@ class Ending:
 def begin(definition: WorkflowDef[..., Any], playback: Playback, origin: Origin) -> asyncio.Task[Ending]:
     """Starts the main asyncio task of a pass. `Playback.close` ends it."""
     context = Workflow(definition, playback, origin["key"], origin["code_version"] or definition.version)
-    main = playback.main = asyncio.create_task(_run(definition, playback, context, origin["input"]))
-    main.add_done_callback(lambda _: playback.changed())
+    playback.journal.input = origin["input"]
+    playback.loop.hash_base = zlib.crc32(origin["key"].encode())
+    with playback.loop.entered():
+        main = playback.main = asyncio.create_task(_run(definition, playback, context, origin["input"]))
     return main
 
 
@@ -42,16 +51,49 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
     playback.is_ending = True
     if ending.kind == "bug" or playback.is_closed or playback.mismatch is not None:
         return ending
-    is_undone = ending.kind in ("fail", "cancelled") and bool(context._compensations)
-    for operation in list(playback.unresolved.values()) if is_undone else ():
-        if operation.identity.type == "child":
-            playback.cancel_child(operation.name)
     # A step that is under way is finished and recorded, before anything undoes it.
     while step := next((one for one in playback.unresolved.values() if isinstance(one.work, Step)), None):
         await step.ended()
-    while is_undone and context._compensations:
-        await _compensate(playback, context._compensations.pop())
+    if ending.kind in ("succeed", "restart"):
+        await playback.loop.idle()
+        ending = _unseen_failure(playback) or ending
+    if ending.kind in ("fail", "cancelled") and context._compensations:
+        await _stop_children(definition, playback, context)
+        while context._compensations:
+            await _compensate(playback, context._compensations.pop())
     return ending
+
+
+def _unseen_failure(playback: Playback) -> Ending | None:
+    """The ending for a failed step or a bug that no code has seen."""
+    for step in playback.failed:
+        if not step.is_read and step.outcome is not None:
+            error = f"{error_text(step.outcome.get('error'))}\nNothing has awaited this step of {line_of(step.site)}"
+            return Ending("fail", StepFailedError(step.name, error))
+    for task in playback.loop.tasks:
+        if (unseen := task.unseen_error()) is not None:
+            ending = _ending_of(unseen)
+            if ending.kind == "bug" or any(isinstance(one, StepFailedError) for one in _leaves(unseen)):
+                return ending
+    return None
+
+
+async def _stop_children(definition: WorkflowDef[..., Any], playback: Playback, context: Workflow) -> None:
+    """Returns when no child can take effect any more."""
+    names = context._children
+    # Earlier releases began an undo without this step.
+    if not names or (playback.unasked and CHILDREN not in playback.journal.entries):
+        return
+    for operation in list(playback.unresolved.values()):
+        if isinstance(operation.work, dict) and "workflow" in operation.work:
+            playback.cancel_child(operation.name)
+    kind = definition.lane_of(context.key)
+    children = Children(definition.app.caller, kind, context.key, names, playback.clock, playback.lease)
+    step = Step(definition.app, children.have_stopped, (), {}, NO_OPTIONS)
+    step.is_compensation = step.is_internal = True
+    for count in itertools.count():
+        with contextlib.suppress(Cancelled):
+            return await playback.mark(f"{CHILDREN} {count + 1}" if count else CHILDREN, step, lambda _: None)
 
 
 async def _call(definition: WorkflowDef[..., Any], playback: Playback, context: Workflow, data: Any) -> Ending:
@@ -66,10 +108,14 @@ async def _call(definition: WorkflowDef[..., Any], playback: Playback, context: 
     except Restart as restart:
         return Ending("restart", restart.input)
     except BaseException as error:
-        errors = _leaves(error)
-        if not all(isinstance(one, _FAILURES) for one in errors):
-            return Ending("bug", error)
-        return Ending("cancelled" if any(isinstance(one, Cancelled) for one in errors) else "fail", error)
+        return _ending_of(error)
+
+
+def _ending_of(error: BaseException) -> Ending:
+    errors = _leaves(error)
+    if not all(isinstance(one, _FAILURES) for one in errors):
+        return Ending("bug", error)
+    return Ending("cancelled" if any(isinstance(one, Cancelled | Stopped) for one in errors) else "fail", error)
 
 
 async def _compensate(playback: Playback, step: Step) -> None:

@@ -6,7 +6,8 @@ function ── ask ──▶ Playback ── fresh operations ──▶ worker
 ```
 
 Outcomes reach the function one at a time, in the order in which the cluster has recorded them. So `asyncio.gather`
-raises the same one of two errors in each pass.
+raises the same one of two errors in each pass, and a race has the same winner. The next outcome comes when the pass's
+own event loop has nothing left to run.
 """
 
 from __future__ import annotations
@@ -14,21 +15,24 @@ from __future__ import annotations
 import asyncio
 import heapq
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, TypeVar
 
 from ..durable.types import Entry
+from ..durable.values import time_of
+from ..values.spans import time_text
 from .journal import Identity, Journal, MismatchError, Names
-from .operation import Closed, Operation
+from .loop import WorkflowLoop, present_site
+from .markers import STOP, is_marker
+from .operation import Closed, Operation, Stopped, is_cancellation
+from .sites import Site
 from .steps import Step, running_step
 
 T = TypeVar("T")
 
-QUIET_ROUNDS = 3
-"""Rounds of the event loop without a new operation, after which the function is taken to wait."""
-
-UNWIND_ROUNDS = 20
-"""The same where the order matters: an error needs a few rounds for each `gather` that it passes."""
+QUIET_ROUNDS = UNWIND_ROUNDS = 0
+"""Deprecated, and without effect."""
 
 
 class Playback:
@@ -37,6 +41,7 @@ class Playback:
         self.journal = journal
         self.changed = changed
         self.clock = clock
+        self.loop = WorkflowLoop(self._block)
         self.main: asyncio.Task[Any] | None = None
         self.unresolved: dict[str, Operation[Any]] = {}
         """The operations whose outcome the function has not got."""
@@ -44,31 +49,43 @@ class Playback:
         """The operations that have to be started: new ones, and steps whose next attempt is due."""
         self.notes: dict[str, dict[str, Any]] = {}
         """Ops without an entry that have to be sent. A later one replaces that of the same key."""
+        self.failed: list[Operation[Any]] = []
+        """The steps that have failed."""
         self.mismatch: str | None = None
+        self.deadline: datetime | None = None
+        self.lease = 0.0
+        """The length of the worker's lease, in seconds."""
+        self.has_undo = False
         self.is_ending = False
         """True once the function has ended. Asyncio tasks that it has left behind start nothing new."""
         self.is_closed = False
         self._names = Names()
-        self._asked = 0
-        self._unasked = dict.fromkeys(journal.entries)
+        self._unasked = dict.fromkeys(name for name, entry in journal.entries.items() if not is_marker(entry))
         self._ready: list[tuple[int, str]] = []
-        self._delivered = 0
         self._recorded = len(journal.ranks)
-        self._has_branches = False
+        self._cancellation = _Cancellation()
+        if (stop := journal.entries.get(STOP)) is not None:
+            self._stop_at(time_of(stop["any"][0]["until"]))
 
     @property
     def is_replaying(self) -> bool:
-        return bool(self._unasked) or self._delivered < self._recorded
+        return bool(self._unasked) or (bool(self._ready) and self._ready[0][0] < self._recorded)
 
     @property
     def size(self) -> int:
         """The number of entries once all operations so far are recorded."""
-        return self._asked + len(self._unasked)
+        return len(self.journal.entries) + sum(name not in self.journal.entries for name in self.unresolved)
 
     @property
     def unasked(self) -> list[str]:
         """The names of the entries that the function has not asked for."""
         return list(self._unasked)
+
+    @property
+    def is_stopping(self) -> bool:
+        """True if the function is about to be stopped, so that its new operations should not start."""
+        stop_at = self._cancellation.stop_at
+        return stop_at is not None and STOP in self.unresolved and not self.is_ending and stop_at <= self.clock()
 
     def ask_step(self, step: Step) -> Operation[Any]:
         """A step that has to run goes into `fresh`, where the worker's `Execution` finds it."""
@@ -83,28 +100,33 @@ class Playback:
         read: Callable[[Entry], T],
     ) -> Operation[T]:
         """Names an operation, and compares it with the journal. After a difference, every call raises `Closed`."""
+        self.check_open()
+        is_main, site = asyncio.current_task() is self.main, present_site()
+        self._note_site(site)
+        try:
+            place = self._names.next(chosen or label, is_chosen=bool(chosen), is_main=is_main)
+            identity = Identity(*place, _type_of(work), hashed)
+            entry = self.journal.find(identity)
+        except MismatchError as error:
+            self.loop.block(str(error))
+        if entry is None and self.is_ending and not is_main:
+            raise Closed
+        self._unasked.pop(identity.name, None)
+        operation = self._add(Operation(identity, work, read), entry)
+        operation.site = site
+        return operation
+
+    def mark(self, name: str, work: Step | dict[str, Any], read: Callable[[Entry], T]) -> Operation[T]:
+        """Like `ask`, for a marker. It takes no position, so code and journal need not agree on it."""
+        return self._add(
+            Operation(Identity(name, None, _type_of(work), None), work, read), self.journal.entries.get(name)
+        )
+
+    def check_open(self) -> None:
         if running_step.get(None) is not None:
             raise RuntimeError("a step cannot use the context of its workflow, because a replay does not run the step")
         if self.is_closed or self.mismatch is not None:
             raise Closed
-        is_main = asyncio.current_task() is self.main
-        self._has_branches |= not is_main
-        try:
-            place = self._names.next(chosen or label, is_chosen=bool(chosen), is_main=is_main)
-            identity = Identity(*place, "step" if isinstance(work, Step) else work["op"], hashed)
-            entry = self.journal.find(identity)
-        except MismatchError as error:
-            self.mismatch = str(error)
-            self.changed()
-            raise Closed from None
-        if entry is None and self.is_ending and not is_main:
-            raise Closed
-        operation = self.unresolved[identity.name] = Operation(identity, work, read)
-        self._asked += 1
-        self._unasked.pop(identity.name, None)
-        self._schedule(operation, entry)
-        self.changed()
-        return operation
 
     def note(self, key: str, op: dict[str, Any]) -> None:
         if not self.is_closed:
@@ -112,7 +134,7 @@ class Playback:
             self.changed()
 
     def cancel_child(self, name: str) -> None:
-        if name not in self.journal.ranks:
+        if name not in self.journal.ranks or is_cancellation(self.journal.entries[name]):
             self.note(f"cancel {name}", {"op": "cancel", "child": name})
 
     def learn(self, entry: Entry) -> None:
@@ -125,26 +147,29 @@ class Playback:
 
     async def catch_up(self) -> None:
         """Gives the function the outcomes that it has asked for, until it waits for another one or has ended."""
-        rounds = QUIET_ROUNDS
-        while True:
-            await self._quiet(rounds)
-            if self._unasked and not self._is_next_ready():
-                await self._quiet(UNWIND_ROUNDS)
-            if not self._ready or self.mismatch is not None:
-                return
-            _, name = heapq.heappop(self._ready)
-            entry = self.journal.entries[name]
-            self._delivered += 1
-            self.unresolved.pop(name).resolve(entry)
-            rounds = QUIET_ROUNDS if entry["status"] == "done" else UNWIND_ROUNDS
+        with self.loop.entered():
+            self.loop.run_until_idle()
+            while self._ready and self.mismatch is None:
+                self._deliver(heapq.heappop(self._ready)[1])
+                self.loop.run_until_idle()
+        if self.main is not None and not self.main.done() and not self.is_closed:
+            self._check_waits()
 
     def close(self) -> None:
         """Cancels the function. Whatever it does while it unwinds, nothing is recorded."""
-        self.is_closed = True
-        for operation in self.unresolved.values():
-            operation.close()
-        if self.main is not None:
-            self.main.cancel()
+        if not self.is_closed:
+            self.is_closed = True
+            with self.loop.entered():
+                for operation in self.unresolved.values():
+                    operation.close()
+                self.loop.cancel_all()
+
+    def _add(self, operation: Operation[T], entry: Entry | None) -> Operation[T]:
+        self.unresolved[operation.name] = operation
+        operation.follows_cancellation = self._cancellation.is_met
+        self._schedule(operation, entry)
+        self.changed()
+        return operation
 
     def _schedule(self, operation: Operation[Any], entry: Entry | None) -> None:
         if entry is not None and entry["status"] != "open":
@@ -152,20 +177,73 @@ class Playback:
         elif entry is None or (entry["type"] == "step" and not entry.get("retry_at")):
             self.fresh.append(operation)
 
-    def _is_next_ready(self) -> bool:
-        return bool(self._ready) and self._ready[0][0] <= self._delivered
+    def _deliver(self, name: str) -> None:
+        entry, operation, cancellation = self.journal.entries[name], self.unresolved[name], self._cancellation
+        is_cancelled = is_cancellation(entry)
+        if name == STOP or (is_cancelled and operation.follows_cancellation and not operation.is_stopped):
+            self._stop()
+        if is_cancelled:
+            cancellation.is_met = True
+            cancellation.is_heard |= not operation.is_abandoned
+            cancellation.children += [name] if entry["type"] == "child" else []
+        elif entry["type"] == "step" and entry["status"] == "failed":
+            self.failed.append(operation)
+        self.unresolved.pop(name).resolve(entry)
 
-    def _is_at_rest(self) -> bool:
-        """True if a function without branches has ended, or awaits its only open operation."""
-        if self._has_branches or self.main is None or len(self.unresolved) > 1:
-            return False
-        return next(iter(self.unresolved.values())).is_awaited if self.unresolved else self.main.done()
+    def _check_waits(self) -> None:
+        """Called when the function has got all its outcomes, and has not ended."""
+        cancellation = self._cancellation
+        if not any(operation.has_waiters for operation in self.unresolved.values()):
+            self.loop.refuse_wait(self.loop.tasks[0])
+        if cancellation.is_met and not self.is_ending:
+            # The cluster has let their running attempts go on, in case that an undo follows.
+            while cancellation.children:
+                self.cancel_child(cancellation.children.pop())
+            if not cancellation.is_heard:
+                self._stop_at(self.clock())
 
-    async def _quiet(self, rounds: int) -> None:
-        left = rounds
-        while left and not (rounds == QUIET_ROUNDS and self._is_at_rest()):
-            asked = self._asked
-            await asyncio.sleep(0)
-            if rounds == QUIET_ROUNDS and self._is_next_ready():
-                return
-            left = left - 1 if asked == self._asked else rounds
+    def _block(self, reason: str) -> None:
+        if not self.is_closed:
+            self.mismatch = self.mismatch or reason
+            self.changed()
+
+    # A function that goes on after its cancellation
+
+    def _note_site(self, site: Site) -> None:
+        """A function that returns to an earlier place is in a loop, and is not cleaning up."""
+        cancellation = self._cancellation
+        if not cancellation.is_met:
+            cancellation.sites.add(site)
+        elif site in cancellation.sites and not self.is_ending:
+            if cancellation.is_stopped:
+                raise Stopped("the workflow was cancelled again")
+            if self.deadline is not None:
+                self._stop_at(self.deadline)
+
+    def _stop_at(self, time: datetime) -> None:
+        if self._cancellation.stop_at is None:
+            self._cancellation.stop_at = time
+            self.mark(STOP, {"op": "wait", "any": [{"until": time_text(time)}]}, lambda _: None)
+
+    def _stop(self) -> None:
+        if not self.is_ending:
+            self._cancellation.is_stopped = True
+            for operation in self.unresolved.values():
+                operation.stop()
+
+
+@dataclass
+class _Cancellation:
+    is_met: bool = False
+    is_heard: bool = False
+    """False if only waits have met it whose asyncio tasks were cancelled."""
+    is_stopped: bool = False
+    stop_at: datetime | None = None
+    sites: set[Site] = field(default_factory=set)
+    """The places of the operations before it."""
+    children: list[str] = field(default_factory=list)
+    """The children that have met it."""
+
+
+def _type_of(work: Step | dict[str, Any]) -> str:
+    return "step" if isinstance(work, Step) else work["op"]

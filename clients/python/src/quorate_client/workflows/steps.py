@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import copy
 import functools
 import inspect
@@ -15,15 +16,20 @@ from typing import Any
 from ..durable.call_options import NO_OPTIONS as NO_OPTIONS
 from ..durable.call_options import Options as Options
 from ..durable.errors import StepFailedError, error_text
+from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry
 from ..durable.values import as_data, digest
 from ..tasks.task import Task, TaskApp
-from ..values.parameters import innermost
+from ..values.parameters import Parameters, innermost
 from ..values.spans import seconds
+from .journal import MismatchError
 
 RETRIES = 9
 BACKOFF_MIN = 0.1
 BACKOFF_MAX = 30.0
+
+AS_IS = "$as_is"
+"""The only member of a recorded result that did not fit its annotation even then."""
 
 _SCALARS = (str, int, bool, type(None))
 _NO_DATA = (TypeError, ValueError, RecursionError)
@@ -64,22 +70,45 @@ class Step:
         self.chosen_name = options.name
         self.is_compensation = False
         """True if it blocks the run instead of failing."""
+        self.is_internal = False
+        """True for a step of the worker itself. It has no hooks, and no last attempt."""
+        self.starts_once = isinstance(function, Task) and self.task.options.get("retries") == 0
+        self.context = contextvars.copy_context()
 
     def result(self, entry: Entry) -> Any:
         """The value of `await ctx.step(…)`. It always comes from the journal, so a replay gets the same."""
         if entry["status"] != "done":
             raise StepFailedError(entry["name"], error_text(entry.get("error")))
-        return self.task.parameters.load_result(copy.deepcopy(entry.get("value")))
+        return None if self.is_compensation else recorded_result(entry["name"], entry, self.task.parameters)
+
+    def recordable(self, result: Any) -> Any:
+        """Marks JSON that does not fit the annotation. Any other misfit in a replay comes from a deploy."""
+        try:
+            self.task.parameters.load_recorded_result(result)
+        except TypeError:
+            return {AS_IS: result}
+        return result
 
     def pause_after(self, attempt: int) -> float | None:
         """The time until the next attempt, or `None` after the last one."""
         options = self.task.options
         retries, least, most = options.get("retries"), options.get("backoff_min"), options.get("backoff_max")
-        if attempt > (RETRIES if retries is None else retries):
+        if not self.is_internal and attempt > (RETRIES if retries is None else retries):
             return None
         first = BACKOFF_MIN if least is None else seconds(least)
         limit = max(BACKOFF_MAX, first) if most is None else seconds(most)
         return min(first * 2.0 ** min(attempt - 1, 60) * random.uniform(0.5, 1.5), limit)
+
+
+def recorded_result(name: str, entry: Entry, parameters: Parameters) -> Any:
+    """The value of a step or a child, as a copy. Raises `MismatchError` if it does not fit the annotation."""
+    value = copy.deepcopy(entry.get("value"))
+    if isinstance(value, dict) and value.keys() == {AS_IS}:
+        return parameters.load_result(value[AS_IS])
+    try:
+        return parameters.load_recorded_result(value)
+    except TypeError as error:
+        raise MismatchError(f"the recorded result of `{name}` does not fit its annotation: {error}") from error
 
 
 def _task_of(app: TaskApp, function: Callable[..., Any], options: Options) -> Task[..., Any, Any]:
@@ -129,4 +158,4 @@ def _captured(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any]
         with contextlib.suppress(*_NO_DATA):
             hashed[name] = as_data(value)
             named[name] = copy.deepcopy(value)
-    return given, named, digest(hashed)
+    return given, named, ArgumentsHash.of(hashed, (given, named))

@@ -11,7 +11,7 @@ from concurrent import futures
 from typing import Any, NamedTuple
 
 from ...current import tracing
-from ...current.running import RunningTask, running
+from ...current.running import RunningTask, in_workflow, running
 from ...durable.errors import Fail
 from ...durable.types import Entry
 from ...errors import Retry
@@ -44,21 +44,31 @@ async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.
     )
     running.set(as_task)
     running_step.set(current)
+    in_workflow.set(False)
     try:
+        if step.is_internal:
+            return Attempted({"value": await task.function()})
         with tracing.span_of(as_task):
             result = await functions.call(functools.partial(task.function, *args, **kwargs), task, threads)
     except asyncio.CancelledError:
         # If the worker has cancelled it, nobody records this.
         return _failed(step, "the function was cancelled from within", step.pause_after(current.attempt))
     except Exception as error:
+        if step.is_internal and isinstance(error, Retry):
+            return _failed(step, str(error), error.after)
         text = functions.describe(error)
         log.warning("%s of %s failed in attempt %s: %s", current.name, current.run_id, current.attempt, text)
         return _failed(step, text, _pause(step, error, current.attempt))
     outcome = functions.checked(task.name, result, task.parameters.dump_result)
     if isinstance(outcome, functions.Succeeded):
-        return Attempted({"value": json.loads(outcome.result)})
+        return Attempted({"value": step.recordable(json.loads(outcome.result))})
     # Nobody reads the result of an `on_failure` function.
     return Attempted({"value": None}) if step.is_compensation else _failed(step, outcome.error, None)
+
+
+def lost(step: Step) -> Attempted:
+    """The outcome of a step that starts only once, and whose worker has not recorded its end."""
+    return _failed(step, "its worker was lost while it ran, and retries=0 forbids a second start", None)
 
 
 def _pause(step: Step, error: Exception, number: int) -> float | None:

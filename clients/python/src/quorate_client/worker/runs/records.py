@@ -16,6 +16,9 @@ from .commits import shortened
 
 log = logging.getLogger("quorate.worker")
 
+IN_PROGRESS = "in progress"
+"""The error with which the start of a step is recorded, if it must not start again."""
+
 
 def changed_entries(ops: list[dict[str, Any]], news: list[Entry], before: dict[str, Entry]) -> list[Entry]:
     """Keeps the cluster's order: news about other entries, the ops of the commit, and news that those caused."""
@@ -28,10 +31,11 @@ def changed_entries(ops: list[dict[str, Any]], news: list[Entry], before: dict[s
 def entry_of(op: dict[str, Any], before: Entry | None) -> Entry:
     """The entry that an op has become, without its times. The answer to a commit does not repeat it."""
     entry: dict[str, Any] = {
-        field: op[field] for field in ("name", "position", "hash", "value", "error") if field in op
+        field: op[field] for field in ("name", "position", "hash", "value", "error", "any") if field in op
     }
-    entry |= {"type": op["op"], "status": _status(op), "attempts": (before["attempts"] if before else 0) + 1}
-    return cast(Entry, entry | {"retry_at": "later"} if "retry_in" in op else entry)
+    has_ended = op.get("error") != IN_PROGRESS
+    entry |= {"type": op["op"], "status": _status(op), "attempts": (before["attempts"] if before else 0) + has_ended}
+    return cast(Entry, entry | {"retry_at": "later"} if "retry_in" in op and has_ended else entry)
 
 
 def _status(op: dict[str, Any]) -> str:

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import json
 import logging
 import time
+from collections.abc import Iterator
 from concurrent import futures
 from dataclasses import dataclass, field
 from typing import Any
 
 from ...actors.actor import Actor, Effects
-from ...actors.actor_class import ActorDef, in_turn
+from ...actors.actor_class import ActorDef, StateError, in_turn
 from ...current import tracing
 from ...current.running import RunningTask, running
 from ...durable.errors import Reject
 from ...durable.receivers import Method
+from ...durable.turns import Outbox, outbox
 from ...durable.values import check_size, time_of
 from ...transport.http import encode
 from .. import functions
@@ -54,6 +57,7 @@ class Turn:
         self._now = time_of(run.payload["now"])
         self._stored = encode(run.payload["state"])
         self._is_draining = False
+        self._has_wrong_state = False
 
     def drain(self) -> None:
         self._is_draining = True
@@ -82,6 +86,7 @@ class Turn:
             except (Exception, asyncio.CancelledError) as error:
                 if self._run.is_given_back:
                     raise
+                self._has_wrong_state = isinstance(error, StateError)
                 return handled, functions.describe(error)
             handled.append(one)
             ops += len(one.effects.ops)
@@ -102,7 +107,7 @@ class Turn:
             trace = {"traceparent": message["traceparent"]} if message.get("traceparent") else {}
             current = RunningTask(message["id"], method.task.name, run.queue, run.attempt, args, kwargs, trace)
             running.set(current)
-            with tracing.span_of(current):
+            with tracing.span_of(current), _sending_with(actor, definition):
                 call = functools.partial(method.task.function, actor, *args, **kwargs)
                 result = await functions.call(call, method.task, self._threads)
         except Reject as reject:
@@ -133,6 +138,7 @@ class Turn:
         if error is not None:
             log.warning("%s failed in attempt %s: %s", self._run.id, self._run.attempt, error)
             then = {"retry": {"error": shortened(error), "attempts_max": self._definition.retries + 1}}
+            then = {"block": shortened(error)} if self._has_wrong_state else then
         ops = [self._turn(handled), *(op for one in handled for op in one.effects.ops)] if handled else []
         # A commit has one trace for its sends.
         traced = (one.message for one in handled if one.effects.ops and one.message.get("traceparent"))
@@ -148,3 +154,15 @@ class Turn:
         if definition.expires is not None:
             turn["expires"] = definition.expires
         return turn
+
+
+@contextlib.contextmanager
+def _sending_with(actor: Actor[Any], definition: ActorDef) -> Iterator[None]:
+    """Has `delay()` and its like add to the effects of the message."""
+    sends = Outbox(definition.app.nodes, actor._effects.ops)
+    token = outbox.set(sends)
+    try:
+        yield
+    finally:
+        sends.is_open = False
+        outbox.reset(token)

@@ -1,0 +1,17 @@
+"""The names of entries that the worker makes for itself. They have no position, and are never left over."""
+
+from __future__ import annotations
+
+from ..durable.types import Entry
+
+PREFIX = "quorate:"
+
+STOP = f"{PREFIX}stop"
+"""A wait whose end stops a function that has gone on after its cancellation."""
+
+CHILDREN = f"{PREFIX}wait for children"
+"""The step before the `on_failure` functions."""
+
+
+def is_marker(entry: Entry) -> bool:
+    return entry["name"].startswith(PREFIX) and entry.get("position") is None
