@@ -49,6 +49,7 @@ from .tasks.task import AsyncResult, Signature, Task
 from .workflows.context import Child, Workflow
 from .workflows.definition import WorkflowDef
 from .workflows.handle import Handle
+from .workflows.output import OutputItem
 from .workflows.steps import RunningStep, current_step
 
 __all__ = [
@@ -74,6 +75,7 @@ __all__ = [
     "NotAllowedError",
     "NotFoundError",
     "OutcomeUnknownError",
+    "OutputItem",
     "Quorate",
     "QuorateError",
     "Reject",

@@ -18,6 +18,7 @@ from ..transport.http import Caller, conditions, encode, run_blocking
 from ..types import Json, Page
 from ..values.codecs import plain
 from ..values.parameters import Parameters
+from .output import Output
 
 R = TypeVar("R")
 
@@ -50,6 +51,13 @@ class Handle(Generic[R]):
     def journal(self) -> Coroutine[Any, Any, list[Entry]]:
         """All entries. The first one also has `run`, with the input and the version that `replay` needs."""
         return either(self._app, self._journal)
+
+    def output(self, after: str | None = None, *, events: bool = False) -> Output:
+        """The values that the steps emit, from the first one or after a cursor: `async for item in run.output()`.
+
+        With `events` it also has the items `retry`, `progress`, `reset`, `truncated` and `end`.
+        """
+        return Output(self._app, self.kind, f"{self._path}/output", after, events=events)
 
     def signal(self, name: str, data: Json = None) -> Coroutine[Any, Any, None]:
         """Sends a signal. The run keeps it until a wait takes it. Raises `ConflictError` if the run has ended."""

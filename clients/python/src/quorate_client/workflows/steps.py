@@ -10,7 +10,7 @@ import inspect
 import random
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from ..durable.call_options import NO_OPTIONS as NO_OPTIONS
@@ -20,6 +20,7 @@ from ..durable.hashes import ArgumentsHash
 from ..durable.types import Entry
 from ..durable.values import as_data, digest
 from ..tasks.task import Task, TaskApp
+from ..types import Json
 from ..values.parameters import Parameters, innermost
 from ..values.spans import seconds
 from .journal import MismatchError
@@ -43,6 +44,12 @@ class RunningStep:
     """1 for the first attempt. One that was lost with its worker does not count."""
     name: str
     run_id: str
+    _emit: Callable[[Any], None] | None = field(default=None, compare=False, repr=False)
+
+    def emit(self, value: Json) -> None:
+        """Adds JSON of at most 64 KiB to the run's output, which `run.output()` reads. It does not wait."""
+        if self._emit is not None:
+            self._emit(value)
 
 
 running_step: ContextVar[RunningStep] = ContextVar("quorate_running_step")

@@ -7,6 +7,7 @@ import functools
 import hashlib
 import json
 import logging
+from collections.abc import Callable
 from concurrent import futures
 from typing import Any, NamedTuple
 
@@ -30,10 +31,10 @@ class Attempted(NamedTuple):
     """True after the last attempt of an `on_failure` function. Its entry stays open, so `resume` tries it again."""
 
 
-def next_attempt(run: Leased, name: str, entry: Entry | None) -> RunningStep:
+def next_attempt(run: Leased, name: str, entry: Entry | None, emit: Callable[[Any], None]) -> RunningStep:
     """A step has an `entry` if an earlier attempt has failed."""
     key = hashlib.sha256(f"{run.id} {run.payload['instance']} {name}".encode()).hexdigest()[:32]
-    return RunningStep(key, entry["attempts"] + 1 if entry else 1, name, run.id)
+    return RunningStep(key, entry["attempts"] + 1 if entry else 1, name, run.id, emit)
 
 
 async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.Executor) -> Attempted:

@@ -22,7 +22,8 @@ IN_PROGRESS = "in progress"
 
 def changed_entries(ops: list[dict[str, Any]], news: list[Entry], before: dict[str, Entry]) -> list[Entry]:
     """Keeps the cluster's order: news about other entries, the ops of the commit, and news that those caused."""
-    recorded = {op["name"]: entry_of(op, before.get(op["name"])) for op in ops if "name" in op}
+    named = (op for op in ops if "name" in op and op["op"] != "emit")
+    recorded = {op["name"]: entry_of(op, before.get(op["name"])) for op in named}
     earlier = [entry for entry in news if entry["name"] not in recorded]
     caused = [entry for entry in news if entry["name"] in recorded]
     return [*earlier, *recorded.values(), *caused]

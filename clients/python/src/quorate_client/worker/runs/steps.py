@@ -17,6 +17,7 @@ from ..functions import describe
 from ..leased import Leased
 from ..threads import Watched
 from .attempts import Attempted, attempt, lost, next_attempt
+from .output import Emitter
 from .records import IN_PROGRESS
 
 THREADS_PER_RUN = 32
@@ -97,16 +98,21 @@ class Steps:
             begun = self._begun[operation.name] = asyncio.Event()
             if was_begun(entry):
                 return lost(step)
-            self.finished.append(operation.op(error=IN_PROGRESS, retry_in="0s"))
-            self._changed()
+            self._add(operation.op(error=IN_PROGRESS, retry_in="0s"))
             await begun.wait()
-        threads = Watched(self._threads)
-        attempted = await attempt(step, next_attempt(self._run, operation.name, entry), self._run.queue, threads)
+        threads, emitter = Watched(self._threads), Emitter(operation.name, self._add)
+        with contextlib.closing(emitter):
+            current = next_attempt(self._run, operation.name, entry, emitter.emit)
+            attempted = await attempt(step, current, self._run.queue, threads)
         if "error" in attempted.fields and step.task.timeout is not None and not step.task.is_async:
             stray = asyncio.create_task(threads.free())
             self.strays[stray] = operation.name
             stray.add_done_callback(self._stray_has_ended)
         return attempted
+
+    def _add(self, op: dict[str, Any]) -> None:
+        self.finished.append(op)
+        self._changed()
 
     def _stray_has_ended(self, stray: asyncio.Task[None]) -> None:
         del self.strays[stray]
