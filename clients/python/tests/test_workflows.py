@@ -117,7 +117,7 @@ async def test_a_step_is_retried_with_one_key_between_the_hooks(quorate_test, ap
         if how == "hangs":
             await asyncio.Event().wait()
         if how == "large":
-            return "x" * 70_000
+            return "x" * 2_100_000
         if how != "recovers" or step.attempt < 3:
             raise {"recovers": Retry(after="1d"), "final": Fail("no stock")}.get(how, OSError("down"))
         return "ok"
@@ -139,7 +139,9 @@ async def test_a_step_is_retried_with_one_key_between_the_hooks(quorate_test, ap
         run = await retried.start()
         await env.advance("3d")
         results = await run.get(timeout=10)
-    for result, text in zip(results, ("ok", "OSError: down", "down", "longer than", "no stock", "65536"), strict=True):
+    for result, text in zip(
+        results, ("ok", "OSError: down", "down", "longer than", "no stock", "2097152"), strict=True
+    ):
         assert text in result
     assert [[number for number, _ in one] for one in attempts.values()] == [[1, 2, 3], [1, 2, 3], [1], [1], [1], [1]]
     assert len({key for one in attempts.values() for _, key in one}) == 6

@@ -46,6 +46,7 @@ from .errors import (
     VersionMismatchError,
 )
 from .tasks.task import AsyncResult, Signature, Task
+from .values.envelopes import CodecError, ValueCodec
 from .workflows.context import Child, Workflow
 from .workflows.definition import WorkflowDef
 from .workflows.handle import Handle
@@ -64,6 +65,7 @@ __all__ = [
     "Child",
     "ChildEnd",
     "ChildFailedError",
+    "CodecError",
     "Collection",
     "ConflictError",
     "CursorGoneError",
@@ -89,6 +91,7 @@ __all__ = [
     "TaskError",
     "TaskFailedError",
     "UnavailableError",
+    "ValueCodec",
     "VersionMismatchError",
     "Workflow",
     "WorkflowCancelledError",

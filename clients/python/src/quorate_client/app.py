@@ -38,6 +38,7 @@ from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
 from .types import TaskInfo
+from .values.envelopes import BlockingCodec, ValueCodec
 from .values.keys import resource_name
 from .values.spans import Span, per_second, seconds
 from .workflows.context import Workflow
@@ -63,7 +64,7 @@ class Quorate:
     `nodes` are one or more addresses. Requests go to one of them, and to the next one when it fails. By default they
     come from the environment: `QUORATE_URL`, separated by commas, or else http://127.0.0.1:8080. `timeout` limits a
     request with all its retries. `verify` is that of httpx: for an authority of your own, give
-    `ssl.create_default_context(cafile="ca.crt")`.
+    `ssl.create_default_context(cafile="ca.crt")`. `codec` encodes the values of tasks, workflows and actors.
     """
 
     def __init__(
@@ -73,6 +74,7 @@ class Quorate:
         token: str | None = None,
         timeout: float = 30.0,
         verify: ssl.SSLContext | bool = True,
+        codec: ValueCodec | None = None,
     ) -> None:
         if nodes is None:
             nodes = os.environ.get("QUORATE_URL", "http://127.0.0.1:8080")
@@ -80,6 +82,7 @@ class Quorate:
         self.token = token or os.environ.get("QUORATE_TOKEN")
         self._verify = verify if any(node.startswith("https:") for node in self.nodes) else False
         self.caller = Caller(Nodes(self.nodes), AsyncIO(verify=self._verify), token=self.token, timeout=timeout)
+        self.caller.codec = codec
         self.orders = Orders(self.caller)
         self.payments = Payments(self.caller)
         self.inventory = Inventory(self.caller)
@@ -107,7 +110,9 @@ class Quorate:
     def sync(self) -> Blocking:
         """The same calls for code without an event loop: `app.sync.orders.get("ord_1")`."""
         io = BlockingIO(verify=self._verify)
-        return Blocking(self, Caller(Nodes(self.nodes), io, token=self.token, timeout=self.caller.timeout))
+        caller = Caller(Nodes(self.nodes), io, token=self.token, timeout=self.caller.timeout)
+        caller.codec = None if self.caller.codec is None else BlockingCodec(self.caller.codec)
+        return Blocking(self, caller)
 
     async def close(self) -> None:
         """Closes the connections of this event loop."""

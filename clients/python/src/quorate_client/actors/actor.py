@@ -89,7 +89,7 @@ class Actor(Generic[S]):
         `notify` is a method of this actor. It gets the end of the task or workflow as a `ChildEnd`.
         """
         notify = kwargs.pop("notify", None)
-        op = targets.op_for(target, args, kwargs, NO_OPTIONS).op
+        op = targets.op_for(target, args, kwargs, NO_OPTIONS, self._definition.app).op
         if op["op"] == "child":
             op |= {"detach": True} if notify is None else {"notify": self._definition.method(notify).name}
         elif notify is not None:

@@ -19,7 +19,8 @@ from ..durable.values import time_of
 from ..errors import InvalidRequestError
 from ..tasks.result import pause, waiting_for
 from ..transport.client import Client
-from ..transport.http import Caller, conditions, encode, prefer
+from ..transport.http import Caller, conditions, decode, encode, prefer
+from ..values.envelopes import opened, sealed_call
 from .actor_class import ActorDef
 
 P = ParamSpec("P")
@@ -71,7 +72,9 @@ class ActorRef(Generic[A_co]):
 
         async def call(caller: Caller) -> Any:
             try:
-                return known.parameters.load_result(await self._reply(caller, known, content))
+                return known.parameters.load_result(
+                    await opened(caller.codec, await self._reply(caller, known, content))
+                )
             except InvalidRequestError as error:
                 if error.code != "actor-rejected":
                     raise
@@ -99,7 +102,8 @@ class ActorRef(Generic[A_co]):
 
         async def read(caller: Caller) -> Any:
             info = await caller.read(ActorInfo, self._path())
-            state, version, now = info.get("state"), info.get("code_version"), time_of(info["updated_at"])
+            state = await opened(caller.codec, info.get("state"))
+            version, now = info.get("code_version"), time_of(info["updated_at"])
             return self._definition.instance(self.key, state, version, now=now, message_id="").state
 
         return either(self._app, read)
@@ -134,6 +138,8 @@ class ActorRef(Generic[A_co]):
     async def _post(self, caller: Caller, method: Method, content: bytes, *, wait: int) -> Any:
         path, headers = self._path("calls", method.name), conditions(self._idempotency_key) | prefer(wait)
         headers |= tracing.current_context()
+        if caller.codec is not None:
+            content = encode(await sealed_call(caller.codec, decode(content)))
         return await caller.request("POST", path, content=content, headers=headers, wait=wait, queue=self.kind)
 
     async def _reply(self, caller: Caller, method: Method, content: bytes) -> Any:

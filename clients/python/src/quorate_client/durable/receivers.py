@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, ParamSpec
 
 from ..tasks.task import Task, TaskApp
-from .values import bound_parameters, check_size, dump_call
+from .values import bound_parameters, check_size, dump_call, limit_of
 
 P = ParamSpec("P")
 
@@ -46,5 +46,5 @@ class Method:
     def message(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """`{method, args, kwargs?}` in a commit. Raises `ValueError` if the cluster would refuse its size."""
         message = {"method": self.name, **self.dump(args, kwargs)}
-        check_size(f"the message to `{self.task.name}`", message)
+        check_size(f"the message to `{self.task.name}`", message, limit_of(self.task.app))
         return message

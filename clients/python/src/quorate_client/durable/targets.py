@@ -17,7 +17,7 @@ from .call_options import Options
 from .hashes import ArgumentsHash
 from .receivers import ActorMethod, Inbox
 from .startable import Startable
-from .values import check_size, digest
+from .values import LARGE_BYTES_MAX, VALUE_BYTES_MAX, check_size, digest, limit_of
 
 
 class Target(NamedTuple):
@@ -28,8 +28,8 @@ class Target(NamedTuple):
     parameters: Parameters | None = None
 
 
-def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], options: Options) -> Target:
-    """Raises `TypeError` if the arguments do not fit, and `ValueError` if they are too large."""
+def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], options: Options, app: Any = None) -> Target:
+    """Raises `TypeError` if the arguments do not fit, and `ValueError` if they are too large. `app` is the sender."""
     if isinstance(target, Task):
         return _task(target, args, kwargs, options)
     if isinstance(target, Startable):
@@ -43,7 +43,7 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
         if kwargs or len(args) > 1:
             raise TypeError("a signal has one value as its data")
         data = copy.deepcopy(plain(args[0])) if args else None
-        check_size(f"the signal `{target.name}`", data)
+        check_size(f"the signal `{target.name}`", data, limit_of(app) if app else VALUE_BYTES_MAX)
         to = {"workflow": {"kind": target.kind, "key": target.key}, "signal": target.name, "data": data}
         return Target(f"send:{target.name}", {"op": "send", "to": to}, digest(to))
     raise TypeError(f"{target!r} is no task, workflow, `ref.method(…)` or `handle.inbox(…)`; a function is a step")
@@ -52,7 +52,7 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
 def task_op(signature: Signature[Any]) -> dict[str, Any]:
     """Raises `TypeError` or `ValueError`, as `op_for` does."""
     body = json.loads(signature.encode(traced=True))
-    check_size(f"the call of `{signature.name}`", body["payload"])
+    check_size(f"the call of `{signature.name}`", body["payload"], limit_of(signature.app))
     return {"op": "child", "task": body}
 
 
@@ -77,7 +77,7 @@ def _workflow(
     if options.timeout is not None:
         workflow = workflow.with_options(deadline=options.timeout)
     key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
-    check_size(f"the call of `{workflow.name}`", data)
+    check_size(f"the call of `{workflow.name}`", data, limit_of(workflow.app, LARGE_BYTES_MAX))
     hashed = ArgumentsHash.of([workflow.name, key, without_marks(data)], (args, kwargs))
     # The cluster makes up a key, but the lane depends on it.
     if key is None and len(workflow.lanes) > 1:

@@ -40,6 +40,8 @@ class Entry(TypedDict):
     retry_at: NotRequired[str]
     any: NotRequired[list[dict[str, str]]]
     child: NotRequired[dict[str, Json]]
+    stored: NotRequired[Json]
+    """Only in a worker: the envelope that `value` has come in."""
     run: NotRequired[Origin]
     """`Handle.journal` adds this to the first entry."""
 

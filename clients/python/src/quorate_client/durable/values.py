@@ -8,6 +8,7 @@ import enum
 import functools
 import hashlib
 import json
+import sys
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
@@ -18,6 +19,9 @@ from ..values.parameters import Parameters
 from ..values.scalars import SCALARS
 
 VALUE_BYTES_MAX = 64 * 1024
+
+LARGE_BYTES_MAX = 2 * 1024 * 1024
+"""The limit for the input and the result of a run, and for the result of a step."""
 
 _sorting = json.JSONEncoder(sort_keys=True)
 
@@ -36,6 +40,11 @@ def dump_call(name: str, parameters: Parameters, args: Sequence[Any], kwargs: Ma
     except (TypeError, ValueError, RecursionError) as error:
         raise TypeError(f"the arguments of `{name}` must be JSON, or what their annotations say: {error}") from error
     return call
+
+
+def limit_of(app: Any, bytes_max: int = VALUE_BYTES_MAX) -> int:
+    """The limit for a plain value. With a codec, only the encoded value has one."""
+    return bytes_max if app.caller.codec is None else sys.maxsize
 
 
 def check_size(what: str, value: object, bytes_max: int = VALUE_BYTES_MAX) -> int:

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Sequence
 from typing import cast
 
 from ..transport.batches import fitting
-from ..transport.http import Caller, fresh_key
+from ..transport.http import Caller, decode, encode, fresh_key
 from ..types import TaskInfo
+from ..values.envelopes import sealed_call
 
 PREFIXES_MAX = 1000
 """Queues whose prefix for keys is remembered."""
@@ -16,6 +17,8 @@ PREFIXES_MAX = 1000
 async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = "") -> TaskInfo:
     """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
     prefixes = caller.key_prefixes
+    if caller.codec is not None:
+        task = await _sealed(caller, task)
     headers = {"idempotency-key": key or prefixes.get(queue, "") + fresh_key()}
     answer = await caller.request("POST", "/v1/tasks", content=task, headers=headers, queue=queue)
     if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
@@ -29,6 +32,8 @@ async def enqueue_batch(
     """If a task is invalid, none is enqueued."""
     if len(tasks) == 1:
         return [await enqueue(caller, tasks[0], key, queue=queue)]
+    if caller.codec is not None:
+        tasks = [await _sealed(caller, task) for task in tasks]
     content = b'{"tasks":[' + b",".join(tasks) + b"]}"
     headers = {"idempotency-key": key or fresh_key()}
     answer = await caller.request("POST", "/v1/tasks/batch", content=content, headers=headers, queue=queue)
@@ -45,3 +50,8 @@ async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -
         enqueued += await enqueue_batch(caller, left[:count], key and f"{key}.{len(enqueued)}")
         left = left[count:]
     return enqueued
+
+
+async def _sealed(caller: Caller, task: bytes) -> bytes:
+    body = decode(task)
+    return encode(body | {"payload": await sealed_call(caller.codec, body["payload"])})

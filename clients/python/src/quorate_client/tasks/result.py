@@ -15,6 +15,7 @@ from ..errors import NodesUnreachableError, TaskCancelledError, TaskFailedError,
 from ..transport.client import Client
 from ..transport.http import AsyncIO, Caller, prefer, run_blocking
 from ..types import TaskInfo, TaskStatus
+from ..values.envelopes import opened
 from ..values.parameters import Parameters
 from . import subtasks
 from .names import find
@@ -174,6 +175,7 @@ async def _succeeded(caller: Caller, task_id: str, timeout: float | None) -> Tas
         raise TaskFailedError(task)
     if task["status"] == "cancelled":
         raise TaskCancelledError(task)
+    task["result"] = await opened(caller.codec, task.get("result"))
     return task
 
 

@@ -6,11 +6,13 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
+from ..durable.large import pieces_in, unpacked
 from ..durable.types import Entry, Origin
 from ..workflows import lifecycle
 from ..workflows.definition import WorkflowDef
 from ..workflows.journal import Journal
 from ..workflows.playback import Playback
+from ..workflows.stored import opened_entry
 
 PATIENCE_SECONDS = 0.0
 """Deprecated, and without effect."""
@@ -33,7 +35,14 @@ async def replay(
     entries: Sequence[Entry] = journal["data"] if isinstance(journal, Mapping) else journal
     if not entries:
         return
-    origin = _origin(workflow, journal if isinstance(journal, Mapping) else entries[0].get("run", {}), key)
+    caller, stored = workflow.app.caller, {entry["name"]: entry for entry in entries}
+    known: dict[str, Any] = dict(journal if isinstance(journal, Mapping) else entries[0].get("run", {}))
+    if (pieces := pieces_in(stored, known.get("input"))) is None:
+        return  # The function has not begun.
+    if "input" in known:
+        known["input"] = await unpacked(caller, known["input"], pieces)
+    entries = [await opened_entry(caller, entry, stored, {}) for entry in entries]
+    origin = _origin(workflow, known, key)
     playback = Playback(Journal(entries), lambda: None, lambda: datetime.now(timezone.utc))
     main = lifecycle.begin(workflow, playback, origin)
     try:

@@ -23,6 +23,7 @@ import httpx
 
 from ..current.running import refuse_in_workflow
 from ..errors import ApiError, NodesUnreachableError
+from ..values.envelopes import ValueCodec
 from ..values.keys import header_key
 from .direct import Connections, Exchange, origin_of
 from .retries import RETRIED, Nodes, Retries
@@ -208,6 +209,8 @@ class Caller:
         self.nodes = nodes
         self.io = io
         self.timeout = timeout
+        self.codec: ValueCodec | None = None
+        """That of the app, in the form that fits `io`."""
         self.key_prefixes: dict[str, str] = {}
         """For each queue, the beginning of idempotency keys that the cluster prefers."""
         self._headers = {"authorization": f"Bearer {token}"} if token else {}

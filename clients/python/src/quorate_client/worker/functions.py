@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import math
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent import futures
@@ -17,7 +18,8 @@ from ..current.running import RunningTask, running
 from ..errors import Retry
 from ..tasks.names import find
 from ..tasks.task import Task
-from ..transport.http import encode
+from ..transport.http import decode, encode
+from ..values.envelopes import CodecError, ValueCodec, opened_call, sealed
 from .leased import Leased
 from .threads import in_thread
 from .tracebacks import FRAMES_MAX as FRAMES_MAX
@@ -64,8 +66,12 @@ async def run(
     task = find(functions, leased.name)
     if task is None:
         return Failed(f"the worker has no task `{leased.name}`; it has {', '.join(sorted(functions)) or 'none'}")
+    codec = task.app.caller.codec
     try:
-        args, kwargs = task.parameters.load(args, kwargs)
+        given = await opened_call(codec, {"args": args, "kwargs": kwargs})
+        args, kwargs = task.parameters.load(given["args"], given["kwargs"])
+    except CodecError as error:
+        return Failed(describe(error))
     except TypeError as error:
         return Failed(f"an argument of `{task.name}` does not fit its annotation: {error}", retry=False)
     current = RunningTask(leased.id, task.name, leased.queue, leased.attempt, args, kwargs, _trace_of(payload))
@@ -82,7 +88,20 @@ async def run(
         return Failed(f"{retry}\nCaused by {describe(cause)}" if cause else str(retry), after=retry.after)
     except Exception as error:
         return Failed(describe(error), retry=is_retried(error, task.retry_for))
+    if codec is not None:
+        return await _sealed_result(task, result, codec)
     return checked(task.name, result, task.parameters.dump_result)
+
+
+async def _sealed_result(task: Task[..., Any, Any], result: Any, codec: ValueCodec) -> Succeeded | Failed:
+    """The limit applies to the encoded result. Like `checked`, it never asks for another attempt."""
+    outcome = checked(task.name, result, task.parameters.dump_result, bytes_max=math.inf)
+    if isinstance(outcome, Failed):
+        return outcome
+    try:
+        return checked(task.name, await sealed(codec, decode(outcome.result)))
+    except CodecError as error:
+        return Failed(describe(error), retry=False)
 
 
 def _trace_of(payload: dict[str, Any]) -> dict[str, str]:
@@ -176,13 +195,15 @@ async def guarded_async(function: Callable[[], Coroutine[Any, Any, Any]]) -> Any
         raise RuntimeError(f"the function raised {type(error).__name__}") from error
 
 
-def checked(name: str, result: Any, dump: Callable[[Any], Any] = lambda result: result) -> Succeeded | Failed:
+def checked(
+    name: str, result: Any, dump: Callable[[Any], Any] = lambda result: result, bytes_max: float = RESULT_BYTES_MAX
+) -> Succeeded | Failed:
     """Never asks for another attempt, because the work is done."""
     try:
         text = encode(dump(result))
     except Exception as error:
         return Failed(f"`{name}` must return JSON, or what its return annotation says: {error}", retry=False)
-    if len(text) > RESULT_BYTES_MAX:
-        detail = f"`{name}` returned {len(text)} bytes of JSON; the limit is {RESULT_BYTES_MAX}"
+    if len(text) > bytes_max:
+        detail = f"`{name}` returned {len(text)} bytes of JSON; the limit is {bytes_max}"
         return Failed(f"{detail}. Store the result elsewhere, and return its key", retry=False)
     return Succeeded(text)

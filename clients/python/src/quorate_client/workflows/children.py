@@ -13,11 +13,11 @@ from datetime import datetime
 from typing import Any
 
 from ..durable.kinds import path_of
+from ..durable.large import read_journal
 from ..durable.types import Entry
 from ..durable.values import time_of
 from ..errors import ConflictError, NotFoundError, Retry, VersionMismatchError
 from ..transport.http import Caller
-from .handle import read_journal
 from .markers import CHILDREN
 
 GRACE_SECONDS = 10.0

@@ -16,7 +16,7 @@ from ..durable.receivers import ActorMethod, Inbox
 from ..durable.startable import Startable
 from ..durable.targets import op_for
 from ..durable.types import Entry
-from ..durable.values import check_size, digest, time_of
+from ..durable.values import LARGE_BYTES_MAX, check_size, digest, limit_of, time_of
 from ..tasks.task import Task
 from ..types import Json
 from ..values.codecs import plain
@@ -134,7 +134,7 @@ class Workflow:
     def send(self, target: Inbox, data: Json = None, /) -> Awaitable[None]: ...
     def send(self, target: Any, /, *args: Any, **kwargs: Any) -> Awaitable[None]:
         """Starts a task or a workflow that outlives this one, or sends a message or a signal. It happens once."""
-        label, op, hashed, _ = op_for(target, args, kwargs, self._options)
+        label, op, hashed, _ = op_for(target, args, kwargs, self._options, self._definition.app)
         return self._ask(label, hashed, op | {"detach": True} if op["op"] == "child" else op, lambda _: None)
 
     def sleep(self, duration: Span | datetime) -> Awaitable[None]:
@@ -197,7 +197,7 @@ class Workflow:
         if self._playback.is_closed:
             raise Closed
         data = self._definition.dump_input(args, kwargs)
-        check_size("the new input", data)
+        check_size("the new input", data, limit_of(self._definition.app, LARGE_BYTES_MAX))
         raise Restart(data)
 
     def _ask(self, label: str, hashed: str | None, op: dict[str, Any], read: Callable[[Entry], R]) -> Operation[R]:

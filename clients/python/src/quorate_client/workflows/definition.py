@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import json
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
@@ -11,15 +12,16 @@ from typing_extensions import TypeVarTuple, Unpack
 
 from ..current import tracing
 from ..durable.call_options import NO_OPTIONS
-from ..durable.kinds import KindApp, after_commit, at_once, path_of
+from ..durable.kinds import KindApp, after_commit, at_once
 from ..durable.startable import Startable
 from ..durable.startable import StartOptions as StartOptions
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
-from ..durable.values import bound_parameters
-from ..transport.http import Caller, conditions, encode, fresh_key
+from ..durable.values import LARGE_BYTES_MAX, bound_parameters, check_size, limit_of
+from ..transport.http import conditions, encode, fresh_key
 from ..values.codecs import plain
 from ..values.spans import Span, span_text
+from . import starts
 from .context import Workflow
 from .handle import Handle
 
@@ -94,17 +96,15 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
         body = self.settings() | {"input": self.dump_input(args, kwargs)}
         headers = tracing.context_of_start(self.name)
         if signal := self.options.get("signal"):
-            body["signal"] = {"name": signal[0], "data": plain(signal[1])}
+            body["signal"] = {"name": signal[0], "data": json.loads(encode(plain(signal[1])))}
         if self.options.get("reuse"):
             body["reuse"] = True
         if signal or "reuse" in body:
             headers |= conditions()
-        content, path = encode(body), path_of("workflows", handle.kind, handle.key)
-
-        async def put(caller: Caller) -> None:
-            await caller.request("PUT", path, content=content, headers=headers, queue=handle.kind)
-
-        return after_commit(self.app, put, handle)
+        check_size("the input", body["input"], limit_of(self.app, LARGE_BYTES_MAX))
+        return after_commit(
+            self.app, lambda caller: starts.start(caller, handle.kind, handle.key, body, headers), handle
+        )
 
     def handle(self, key: str) -> Handle[R]:
         """The run with this key. Sends no request."""
@@ -114,5 +114,5 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
         """A start as part of an actor's commit."""
         ops = [op_for(self.with_options(key=handle.key, signal=None), args, kwargs, NO_OPTIONS).op | {"detach": True}]
         if signal := self.options.get("signal"):
-            ops.append(op_for(handle.inbox(signal[0]), (signal[1],), {}, NO_OPTIONS).op)
+            ops.append(op_for(handle.inbox(signal[0]), (signal[1],), {}, NO_OPTIONS, self.app).op)
         return ops

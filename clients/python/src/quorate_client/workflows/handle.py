@@ -8,15 +8,18 @@ from typing import Any, Generic, TypeVar, cast
 from ..durable.call_options import NO_OPTIONS
 from ..durable.errors import WorkflowCancelledError, WorkflowFailedError
 from ..durable.kinds import after_commit, at_once, either, path_of
+from ..durable.large import read_journal as read_journal
+from ..durable.large import unpacked
 from ..durable.receivers import Inbox as Inbox
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.types import Entry, WorkflowInfo
 from ..tasks.result import last_state
 from ..transport.client import Client
-from ..transport.http import Caller, conditions, encode, run_blocking
-from ..types import Json, Page
+from ..transport.http import Caller, conditions, decode, encode, run_blocking
+from ..types import Json
 from ..values.codecs import plain
+from ..values.envelopes import sealed
 from ..values.parameters import Parameters
 from .output import Output
 
@@ -61,14 +64,19 @@ class Handle(Generic[R]):
 
     def signal(self, name: str, data: Json = None) -> Coroutine[Any, Any, None]:
         """Sends a signal. The run keeps it until a wait takes it. Raises `ConflictError` if the run has ended."""
-        if send_with_turn(self._app, lambda: [op_for(self.inbox(name), (data,), {}, NO_OPTIONS).op]):
+        if send_with_turn(self._app, lambda: [op_for(self.inbox(name), (data,), {}, NO_OPTIONS, self._app).op]):
             return at_once(None)
-        path, content = path_of("workflows", self.kind, self.key, "signals", name), encode(plain(data))
-        return after_commit(
-            self._app,
-            lambda caller: caller.request("POST", path, content=content, headers=conditions(), queue=self.kind),
-            None,
+        path, text, headers = (
+            path_of("workflows", self.kind, self.key, "signals", name),
+            encode(plain(data)),
+            conditions(),
         )
+
+        async def post(caller: Caller) -> None:
+            content = encode(await sealed(caller.codec, decode(text)))
+            await caller.request("POST", path, content=content, headers=headers, queue=self.kind)
+
+        return after_commit(self._app, post, None)
 
     def inbox(self, name: str) -> Inbox:
         """A target for signals from a workflow or an actor: `ctx.send(fulfil.handle(key).inbox("picked"), data)`."""
@@ -101,7 +109,7 @@ class Handle(Generic[R]):
             raise WorkflowFailedError(info)
         if info["status"] == "cancelled":
             raise WorkflowCancelledError(info)
-        return cast(R, self._parameters.load_result(info.get("result")))
+        return cast(R, self._parameters.load_result(await unpacked(caller, info.get("result"))))
 
     async def _journal(self, caller: Caller) -> list[Entry]:
         entries = await read_journal(caller, self.kind, self.key, [])
@@ -112,14 +120,3 @@ class Handle(Generic[R]):
 
     def __repr__(self) -> str:
         return f"<Handle {self.kind}/{self.key}>"
-
-
-async def read_journal(caller: Caller, kind: str, key: str, known: list[Entry]) -> list[Entry]:
-    """Reads the rest of a journal that begins with `known`."""
-    entries = list(known)
-    while True:
-        after = {"starting_after": entries[-1]["name"] if entries else None}
-        page = await caller.read(Page[Entry], path_of("workflows", kind, key, "journal"), after)
-        entries += page["data"]
-        if not page["has_more"]:
-            return entries

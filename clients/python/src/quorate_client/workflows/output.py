@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from ..durable.large import unpacked
 from ..durable.types import RunStatus
 from ..transport.client import Client
 from ..transport.http import Caller, decode, prefer, run_blocking
@@ -62,5 +63,5 @@ class Output:
 
 
 async def _item(caller: Caller, data: dict[str, Any]) -> OutputItem:
-    value = data.get("value")
+    value = data.get("value") if data["type"] == "progress" else await unpacked(caller, data.get("value"))
     return OutputItem(data["cursor"], value, data["type"], data.get("step"), data.get("execution"), data.get("status"))

@@ -15,6 +15,7 @@ from ...current import tracing
 from ...current.running import RunningTask, in_workflow, running
 from ...durable.errors import Fail
 from ...durable.types import Entry
+from ...durable.values import LARGE_BYTES_MAX, limit_of
 from ...errors import Retry
 from ...values.spans import span_text
 from ...workflows.steps import RunningStep, Step, running_step
@@ -60,7 +61,7 @@ async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.
         text = functions.describe(error)
         log.warning("%s of %s failed in attempt %s: %s", current.name, current.run_id, current.attempt, text)
         return _failed(step, text, _pause(step, error, current.attempt))
-    outcome = functions.checked(task.name, result, task.parameters.dump_result)
+    outcome = functions.checked(task.name, result, task.parameters.dump_result, limit_of(task.app, LARGE_BYTES_MAX))
     if isinstance(outcome, functions.Succeeded):
         return Attempted({"value": step.recordable(json.loads(outcome.result))})
     # Nobody reads the result of an `on_failure` function.

@@ -18,11 +18,11 @@ from concurrent import futures
 from datetime import datetime, timedelta
 from typing import Any
 
+from ...durable.large import piece_names, pieces_in, read_journal
 from ...durable.types import Entry, Origin
 from ...durable.values import time_of
 from ...workflows import lifecycle
 from ...workflows.definition import WorkflowDef
-from ...workflows.handle import read_journal
 from ...workflows.journal import Journal
 from ...workflows.markers import PREFIX, STOP
 from ...workflows.operation import Operation
@@ -30,6 +30,7 @@ from ...workflows.playback import Playback
 from ...workflows.steps import Step
 from ..leased import Leased
 from .commits import Answer, Lease, RefusedError, fitting, shortened
+from .packing import Packing
 from .records import changed_entries, then_of
 from .steps import THREADS_PER_RUN as THREADS_PER_RUN
 from .steps import Steps, was_begun
@@ -65,8 +66,16 @@ class Execution:
         self._has_more_news = False
         self._block: str | None = None
         self._steps = Steps(run, threads, self._wakeup.set, self._now)
+        self._packing = Packing(definition.app.caller, run.queue, self._key)
+        self._input: Any = None
+        self._then: Any = None
+        """The end of the run, once its value is packed."""
+        self._started: list[dict[str, Any]] = []
+        """The ops of operations that are no steps, with plain values."""
+        self._finished: list[dict[str, Any]] = []
+        """The packed ops of steps, which wait for a commit."""
         self._ops: list[dict[str, Any]] = []
-        """The ops that wait for a commit, besides those of steps."""
+        """The other packed ops."""
         self._unlearned: list[dict[str, Any]] = []
         """Recorded ops that come after news which the worker has not got yet."""
 
@@ -79,7 +88,10 @@ class Execution:
         entries = self._run.payload["journal"]
         if self._run.payload["has_more"]:
             entries = await read_journal(self._definition.app.caller, self._run.queue, self._key, entries)
-        self._begin(Journal(entries))
+        await self._packing.load(entries)
+        if not await self._receive_input():
+            return
+        self._begin(self._packing.journal)
         try:
             while await self._advance():
                 pass
@@ -95,8 +107,9 @@ class Execution:
         await self._run_function()
         self._wakeup.clear()
         self._start_fresh()
+        await self._pack()
         then = "continue" if steps.running or self._has_more_news else await self._ending()
-        if then != "continue" or steps.finished or self._ops or self._has_more_news:
+        if then != "continue" or self._finished or self._ops or self._has_more_news:
             return await self._commit(then)
         if not (steps.running or self._watches_strays()):
             return await self._commit("park")
@@ -127,17 +140,19 @@ class Execution:
             elif operation.name not in self._steps.running and operation.name not in playback.journal.ranks:
                 self._start(operation, playback.journal.entries.get(operation.name))
         if not is_stopping:
-            self._ops += playback.notes.values()
+            self._started += playback.notes.values()
             playback.notes.clear()
 
     def _start(self, operation: Operation[Any], entry: Entry | None) -> None:
         if self._meets_cancellation(operation, entry):
             self._is_cancel_pending = False
-            self._ops.append({name: value for name, value in operation.op(cancelled=True).items() if name != "value"})
+            self._started.append(
+                {name: value for name, value in operation.op(cancelled=True).items() if name != "value"}
+            )
         elif isinstance(operation.work, Step):
             self._steps.start(operation, operation.work, entry)
         elif not operation.is_stopped:
-            self._ops.append(operation.op())
+            self._started.append(operation.op())
 
     def _meets_cancellation(self, operation: Operation[Any], entry: Entry | None) -> bool:
         """The cluster itself cancels a wait. An operation that nobody awaits would swallow the cancellation."""
@@ -145,14 +160,22 @@ class Execution:
             return False
         return operation.is_stopped or (self._is_cancel_pending and operation.is_awaited)
 
+    async def _pack(self) -> None:
+        """Further steps may finish while a codec works."""
+        steps, packing = self._steps, self._packing
+        while steps.finished or self._started or packing.ops:
+            finished, started, steps.finished, self._started = steps.finished, self._started, [], []
+            self._finished += packing.ops + await packing.packed_ops(finished)
+            packing.ops = []
+            self._ops += await packing.packed_ops(started)
+
     async def _commit(self, then: Any) -> bool:
         """False if it has ended the lease."""
-        steps = self._steps
         # The function would get these outcomes in another order than the journal has them.
-        waiting = [] if self._has_more_news else steps.finished + self._ops
+        waiting = [] if self._has_more_news else self._finished + self._ops
         count = fitting(waiting)
-        ops, finished = waiting[:count], steps.finished[:count]
-        steps.finished, self._ops = steps.finished[count:], self._ops[count - len(finished) :]
+        ops, finished = waiting[:count], self._finished[:count]
+        self._finished, self._ops = self._finished[count:], self._ops[count - len(finished) :]
         then = then if count == len(waiting) else "continue"
         if then != "continue":
             self._playback.close()
@@ -164,16 +187,16 @@ class Execution:
                 return False
             # The steps that have run are still recorded, together with the block.
             self._block = f"the cluster has refused an operation: {error}"
-            steps.finished, self._ops = finished + steps.finished, []
+            self._finished, self._ops = finished + self._finished, []
             return True
         if then != "continue":
             return False
-        steps.recorded(finished)
-        self._learn(ops, answer)
+        self._steps.recorded(finished)
+        await self._learn(ops, answer)
         self._replay_after(finished)
         return True
 
-    def _learn(self, ops: list[dict[str, Any]], answer: Answer) -> None:
+    async def _learn(self, ops: list[dict[str, Any]], answer: Answer) -> None:
         ops, news = self._unlearned + ops, answer["news"]
         self._has_more_news = answer["has_more"]
         if ops and self._has_more_news and not {op.get("name") for op in ops} & {entry["name"] for entry in news}:
@@ -181,17 +204,36 @@ class Execution:
         else:
             self._unlearned = []
         for entry in changed_entries(ops, news, self._playback.journal.entries):
-            self._playback.learn(entry)
+            self._playback.learn(await self._packing.opened(entry))
         self._is_cancel_pending = answer["cancel_pending"] and not any(op.get("cancelled") for op in self._ops)
 
     # The start and the end of a pass
+
+    async def _receive_input(self) -> bool:
+        """False if the lease is over, because pieces of the input are missing."""
+        data, journal = self._run.payload["input"], self._packing.journal
+        while pieces_in(journal.entries, data) is None:
+            waits = self._packing.input_waits(data)
+            if not waits and not self._has_more_news:
+                statuses = {journal.entries[name]["status"] for name in piece_names(data) if name in journal.entries}
+                failure = {"fail": "the input is incomplete, because its sender was interrupted"}
+                await self._lease.commit(
+                    [], "cancelled" if "cancelled" in statuses else failure if "timeout" in statuses else "park"
+                )
+                return False
+            answer = await self._lease.commit(waits, "continue")
+            self._has_more_news, self._is_cancel_pending = answer["has_more"], answer["cancel_pending"]
+            for entry in changed_entries(waits, answer["news"], journal.entries):
+                journal.put(entry)
+        self._input = await self._packing.input(data)
+        return True
 
     def _begin(self, journal: Journal) -> None:
         run = self._run.payload
         playback = self._playback = Playback(journal, self._wakeup.set, self._now)
         playback.deadline = time_of(run["deadline_at"]) if "deadline_at" in run else None
         playback.lease = (time_of(run["lease_until"]) - self._leased_at[0]).total_seconds()
-        origin = Origin(key=self._key, input=run["input"], code_version=run["code_version"])
+        origin = Origin(key=self._key, input=self._input, code_version=run["code_version"])
         self._main = lifecycle.begin(self._definition, playback, origin)
 
     def _now(self) -> datetime:
@@ -215,7 +257,10 @@ class Execution:
             return self._blocked(reason)
         if ending.kind != "succeed" and self._watches_strays() and not await self._steps.strays_have_ended():
             return self._blocked(self._steps.stray_reason())
-        return then_of(self._definition, self._run, ending)
+        if self._then is None:
+            ops, self._then = await self._packing.packed_then(then_of(self._definition, self._run, ending))
+            self._ops += ops
+        return self._then
 
     def _blocked(self, reason: str) -> Any:
         log.warning("%s is blocked: %s", self._run.id, reason)
@@ -224,7 +269,7 @@ class Execution:
     def _replay_after(self, finished: list[dict[str, Any]]) -> None:
         journal, steps = self._playback.journal, self._steps
         is_due = len(journal.entries) <= REPLAYED_ENTRIES or len(journal.entries) % REPLAYED_ENTRIES == 0
-        is_idle = not (steps.running or steps.finished or self._ops or self._has_more_news or self._playback.mismatch)
-        if self._replays and finished and is_due and is_idle:
+        is_idle = not (steps.running or steps.finished or self._finished or self._ops or self._has_more_news)
+        if self._replays and finished and is_due and is_idle and not self._playback.mismatch:
             self._playback.close()
             self._begin(journal)

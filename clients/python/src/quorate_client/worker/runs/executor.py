@@ -11,6 +11,7 @@ from ...app import Quorate
 from ...current import tracing
 from ...current.running import RunningTask, running
 from ...errors import QuorateError
+from ...values.envelopes import CodecError
 from ...workflows.definition import WorkflowDef
 from ..functions import Failed, Succeeded, describe
 from ..leased import Leased
@@ -54,7 +55,7 @@ class Executor:
             await self._traced(run, active)
         except LeaseLostError as error:
             log.warning("%s is given up: %s", run.id, error)
-        except QuorateError as error:
+        except (QuorateError, CodecError) as error:
             return Failed(describe(error))
         finally:
             self._active.remove(active)

@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from ...current import tracing
 from ...durable.types import Entry
+from ...durable.values import LARGE_BYTES_MAX, limit_of
 from ...workflows.definition import WorkflowDef
 from ...workflows.lifecycle import Ending
 from ..functions import Succeeded, checked, describe
@@ -50,7 +51,8 @@ def _status(op: dict[str, Any]) -> str:
 def then_of(definition: WorkflowDef[..., Any], run: Leased, ending: Ending) -> Any:
     """The `then` of the last commit."""
     if ending.kind == "succeed":
-        result = checked(definition.name, ending.value, definition.parameters.dump_result)
+        limit = limit_of(definition.app, LARGE_BYTES_MAX)
+        result = checked(definition.name, ending.value, definition.parameters.dump_result, limit)
         if isinstance(result, Succeeded):
             return {"succeed": json.loads(result.result)}
         return _retry(run, result.error)

@@ -18,13 +18,16 @@ from ...actors.actor_class import ActorDef, StateError, in_turn
 from ...current import tracing
 from ...current.running import RunningTask, running
 from ...durable.errors import Reject
+from ...durable.large import unpacked
 from ...durable.receivers import Method
 from ...durable.turns import Outbox, outbox
-from ...durable.values import check_size, time_of
+from ...durable.values import check_size, limit_of, time_of
 from ...transport.http import encode
+from ...values.envelopes import opened, opened_call, sealed, tag_of
 from .. import functions
 from ..leased import Leased
 from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened
+from .packing import sealed_op
 
 log = logging.getLogger("quorate.worker")
 
@@ -55,7 +58,8 @@ class Turn:
         self._lease = lease
         self._threads = threads
         self._now = time_of(run.payload["now"])
-        self._stored = encode(run.payload["state"])
+        self._caller = definition.app.caller
+        self._stored = b""
         self._is_draining = False
         self._has_wrong_state = False
 
@@ -63,6 +67,7 @@ class Turn:
         self._is_draining = True
 
     async def run(self) -> None:
+        self._stored = encode(await opened(self._caller.codec, self._run.payload["state"]))
         in_turn.set(True)
         handled, error = await self._handle_all()
         while True:
@@ -100,7 +105,7 @@ class Turn:
     async def _handle(self, message: dict[str, Any], state: bytes | None) -> Handled:
         definition, run = self._definition, self._run
         try:
-            method, args, kwargs = self._read(message)
+            method, args, kwargs = self._read(await self._opened(message))
             version = run.payload["code_version"] if state is None else definition.version
             key, stored = run.id.split(":", 2)[2], json.loads(state or self._stored)
             actor: Actor[Any] = definition.instance(key, stored, version, now=self._now, message_id=message["id"])
@@ -113,11 +118,17 @@ class Turn:
         except Reject as reject:
             return Handled(message, {"number": message["number"], "error": shortened(str(reject))}, state)
         result = json.loads(encode(method.parameters.dump_result(result)))
-        check_size(f"the reply of `{method.task.name}`", result)
+        check_size(f"the reply of `{method.task.name}`", result, limit_of(definition.app))
         changed = encode(definition.codec.dump(actor.state))
-        if len(changed) > STATE_BYTES_MAX:
+        if len(changed) > limit_of(definition.app, STATE_BYTES_MAX):
             raise ValueError(f"the state has {len(changed)} bytes of JSON; the limit is {STATE_BYTES_MAX}")
         return Handled(message, {"number": message["number"], "result": result}, changed, actor._effects)
+
+    async def _opened(self, message: dict[str, Any]) -> dict[str, Any]:
+        match message.get("args"):
+            case [{"id": _, "status": "succeeded", "value": value} as end] if tag_of(value):
+                return message | {"args": [end | {"value": await unpacked(self._caller, value)}]}
+        return await opened_call(self._caller.codec, message)
 
     def _read(self, message: dict[str, Any]) -> tuple[Method, list[Any], dict[str, Any]]:
         """Rejects a message that no attempt could run, so that a wrong call does not block the actor."""
@@ -139,21 +150,26 @@ class Turn:
             log.warning("%s failed in attempt %s: %s", self._run.id, self._run.attempt, error)
             then = {"retry": {"error": shortened(error), "attempts_max": self._definition.retries + 1}}
             then = {"block": shortened(error)} if self._has_wrong_state else then
-        ops = [self._turn(handled), *(op for one in handled for op in one.effects.ops)] if handled else []
+        sends = [await sealed_op(self._caller.codec, op) for one in handled for op in one.effects.ops]
+        ops = [await self._turn(handled), *sends] if handled else []
         # A commit has one trace for its sends.
         traced = (one.message for one in handled if one.effects.ops and one.message.get("traceparent"))
         trace = next(({"traceparent": message["traceparent"]} for message in traced), {})
         await self._lease.commit(ops, then, **trace)
 
-    def _turn(self, handled: list[Handled]) -> dict[str, Any]:
+    async def _turn(self, handled: list[Handled]) -> dict[str, Any]:
         last, definition = handled[-1], self._definition
-        turn = {"op": "turn", "through": last.message["number"], "replies": [one.reply for one in handled]}
+        turn = {"op": "turn", "through": last.message["number"], "replies": [await self._reply(one) for one in handled]}
         is_stored = last.state == self._stored and self._run.payload["code_version"] == definition.version
         if last.state is not None and not is_stored:
-            turn["state"] = json.loads(last.state)
+            turn["state"] = await sealed(self._caller.codec, json.loads(last.state))
         if definition.expires is not None:
             turn["expires"] = definition.expires
         return turn
+
+    async def _reply(self, handled: Handled) -> dict[str, Any]:
+        reply = handled.reply
+        return reply | {"result": await sealed(self._caller.codec, reply["result"])} if "result" in reply else reply
 
 
 @contextlib.contextmanager

@@ -1,0 +1,89 @@
+"""Passes JSON through the codec of an app.
+
+An *envelope* is an object with the member `$quorate`, which says what it stands for. Values without one are read as
+they are, so an app can get a codec while it has tasks and runs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import Awaitable, Callable
+from concurrent import futures
+from typing import Any, Protocol
+
+TAG = "$quorate"
+
+
+class ValueCodec(Protocol):
+    """Changes values before they reach the cluster: it may encrypt them, or store them elsewhere."""
+
+    async def encode(self, json: Any, /) -> Any:
+        """Returns JSON from which `decode` gets the value back."""
+
+    async def decode(self, json: Any, /) -> Any: ...
+
+
+class CodecError(Exception):
+    """The app's codec has raised an exception, or the app lacks the codec that a value needs."""
+
+
+class BlockingCodec:
+    """For a caller without an event loop, whose coroutines must never suspend. Each call gets a loop of its own."""
+
+    def __init__(self, codec: ValueCodec) -> None:
+        self._codec = codec
+
+    async def encode(self, json: Any, /) -> Any:
+        return _in_new_loop(self._codec.encode, json)
+
+    async def decode(self, json: Any, /) -> Any:
+        return _in_new_loop(self._codec.decode, json)
+
+
+def tag_of(data: Any) -> Any:
+    return data.get(TAG) if isinstance(data, dict) else None
+
+
+async def sealed(codec: ValueCodec | None, value: Any) -> Any:
+    if codec is None or value is None:
+        return value if tag_of(value) is None else {TAG: "plain", "data": value}
+    try:
+        return {TAG: "codec", "data": await codec.encode(value)}
+    except Exception as error:
+        raise CodecError(f"the codec cannot encode a value: {error!r}") from error
+
+
+async def opened(codec: ValueCodec | None, data: Any) -> Any:
+    if tag_of(data) != "codec":
+        return data.get("data") if tag_of(data) == "plain" else data
+    if codec is None:
+        raise CodecError("a value was encoded by a codec, but this app has none; use Quorate(codec=…)")
+    try:
+        return await codec.decode(data.get("data"))
+    except Exception as error:
+        raise CodecError(f"the codec cannot decode a value: {error!r}") from error
+
+
+async def sealed_call(codec: ValueCodec | None, call: dict[str, Any]) -> dict[str, Any]:
+    """Replaces `args` and `kwargs` of a task's payload or a message by one argument. The rest stays readable."""
+    arguments = {name: call[name] for name in ("args", "kwargs") if call.get(name)}
+    if codec is None or not arguments:
+        return call
+    return {name: item for name, item in call.items() if name != "kwargs"} | {"args": [await sealed(codec, arguments)]}
+
+
+async def opened_call(codec: ValueCodec | None, call: dict[str, Any]) -> dict[str, Any]:
+    args = call.get("args")
+    if not (isinstance(args, list) and len(args) == 1 and tag_of(args[0]) == "codec"):
+        return call
+    return {**call, "args": [], **await opened(codec, args[0])}
+
+
+def _in_new_loop(method: Callable[[Any], Awaitable[Any]], json: Any) -> Any:
+    async def call() -> Any:
+        return await method(json)
+
+    # The present thread may have an event loop that must stay as it is.
+    with futures.ThreadPoolExecutor(1) as thread:
+        return thread.submit(contextvars.copy_context().run, lambda: asyncio.run(call())).result()
