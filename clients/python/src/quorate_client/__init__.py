@@ -51,6 +51,7 @@ from .workflows.context import Child, Workflow
 from .workflows.definition import WorkflowDef
 from .workflows.handle import Handle
 from .workflows.output import OutputItem
+from .workflows.questions import Question
 from .workflows.steps import RunningStep, current_step
 
 __all__ = [
@@ -78,6 +79,7 @@ __all__ = [
     "NotFoundError",
     "OutcomeUnknownError",
     "OutputItem",
+    "Question",
     "Quorate",
     "QuorateError",
     "Reject",

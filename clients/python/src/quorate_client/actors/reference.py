@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from ..current import tracing
 from ..durable.call_options import NO_OPTIONS
-from ..durable.errors import ActorRejectedError
 from ..durable.kinds import after_commit, at_once, either, path_of
 from ..durable.receivers import ActorMethod as ActorMethod
 from ..durable.receivers import Method
+from ..durable.replies import reply_to
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.types import ActorInfo
 from ..durable.values import time_of
-from ..errors import InvalidRequestError
-from ..tasks.result import pause, waiting_for
 from ..transport.client import Client
 from ..transport.http import Caller, conditions, decode, encode, prefer
 from ..values.envelopes import opened, sealed_call
@@ -71,14 +68,7 @@ class ActorRef(Generic[A_co]):
         known, content = self._message(method, args, kwargs)
 
         async def call(caller: Caller) -> Any:
-            try:
-                return known.parameters.load_result(
-                    await opened(caller.codec, await self._reply(caller, known, content))
-                )
-            except InvalidRequestError as error:
-                if error.code != "actor-rejected":
-                    raise
-                raise ActorRejectedError(error.problem) from None
+            return known.parameters.load_result(await self._reply(caller, known, content))
 
         return either(self._app, call)
 
@@ -145,19 +135,15 @@ class ActorRef(Generic[A_co]):
     async def _reply(self, caller: Caller, method: Method, content: bytes) -> Any:
         if self._definition.is_in_turn():
             raise RuntimeError("an actor cannot wait for an actor; use self.send(…), and have the answer sent back")
-        deadline = time.monotonic() + self._timeout
-        with waiting_for(caller, self._timeout) as wait:
-            answer = await self._post(caller, method, content, wait=wait)
-        message = answer.json().get("message")
-        while answer.status_code == 202:
-            if (left := deadline - time.monotonic()) <= 0:
-                raise TimeoutError(f"{self.kind}/{self.key} has not answered `{method.name}` within {self._timeout} s")
-            if not wait:
-                await pause(caller, left)
-            with waiting_for(caller, left) as wait:
-                path = self._path("replies", str(message))
-                answer = await caller.request("GET", path, headers=prefer(wait), wait=wait, queue=self.kind)
-        return answer.json().get("result")
+        late = f"{self.kind}/{self.key} has not answered `{method.name}`"
+        return await reply_to(
+            caller,
+            lambda wait: self._post(caller, method, content, wait=wait),
+            kind=self.kind,
+            path=self._path(),
+            timeout=self._timeout,
+            late=late,
+        )
 
     def __repr__(self) -> str:
         return f"<ActorRef {self.kind}/{self.key}>"

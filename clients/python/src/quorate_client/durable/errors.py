@@ -42,7 +42,7 @@ class ChildFailedError(_OperationError):
 
 
 class ActorRejectedError(Reject, InvalidRequestError):
-    """The actor has refused a call. `error` is the text of its `Reject`."""
+    """An actor has refused a call, or a workflow a question. `error` is the text that it gave."""
 
     def __init__(self, problem: dict[str, Any]) -> None:
         InvalidRequestError.__init__(self, 422, problem)

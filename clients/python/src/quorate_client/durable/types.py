@@ -42,6 +42,8 @@ class Entry(TypedDict):
     child: NotRequired[dict[str, Json]]
     stored: NotRequired[Json]
     """Only in a worker: the envelope that `value` has come in."""
+    question: NotRequired[int]
+    """Only in a worker: the number of the question that a wait has taken."""
     run: NotRequired[Origin]
     """`Handle.journal` adds this to the first entry."""
 

@@ -24,6 +24,7 @@ from ..values.parameters import Parameters
 from ..values.spans import Span, span_text, time_left, time_text
 from .operation import Closed, Operation, refuse_in_wait
 from .playback import Playback
+from .questions import REPLY_BYTES_MAX, Question
 from .sites import line_of
 from .steps import Step, recorded_result
 
@@ -146,17 +147,22 @@ class Workflow:
         """Takes the oldest signal of this name, or waits for one. Returns its data, or raises `TimeoutError`."""
         return self._wait(f"signal:{name}", (name,), timeout, lambda entry: copy.deepcopy(entry.get("value")))
 
+    def question(self, name: str, *, timeout: Span | None = None) -> Awaitable[Question]:
+        """Like `signal`, for what `run.ask` sends. The caller waits for `reply` or `reject` of the result."""
+        return self._wait(f"question:{name}", (name,), timeout, self._question)
+
     def first(self, *sources: str | Child[Any], timeout: Span | None = None) -> Awaitable[tuple[int, Any]]:
         """Waits for the first of several signals and children. Returns its index, and its data or result.
 
-        The cluster decides, once. Other signals stay in the inbox, and other children go on.
+        The cluster decides, once. Other signals stay in the inbox, and other children go on. A question comes as a
+        `Question`.
         """
 
         def read(entry: Entry) -> tuple[int, Any]:
             index = entry["winner"]
             source = sources[index]
             if isinstance(source, str):
-                return index, copy.deepcopy(entry.get("value"))
+                return index, self._question(entry) if "question" in entry else copy.deepcopy(entry.get("value"))
             return index, _end_of_child(source.name, entry, source._parameters)
 
         if not sources or not all(isinstance(source, str | Child) for source in sources):
@@ -199,6 +205,9 @@ class Workflow:
         data = self._definition.dump_input(args, kwargs)
         check_size("the new input", data, limit_of(self._definition.app, LARGE_BYTES_MAX))
         raise Restart(data)
+
+    def _question(self, entry: Entry) -> Question:
+        return Question(self._playback, entry, limit_of(self._definition.app, REPLY_BYTES_MAX))
 
     def _ask(self, label: str, hashed: str | None, op: dict[str, Any], read: Callable[[Entry], R]) -> Operation[R]:
         return self._playback.ask(label, self._options.name, hashed, op, read)

@@ -11,16 +11,18 @@ from ..durable.kinds import after_commit, at_once, either, path_of
 from ..durable.large import read_journal as read_journal
 from ..durable.large import unpacked
 from ..durable.receivers import Inbox as Inbox
+from ..durable.replies import reply_to
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.types import Entry, WorkflowInfo
 from ..tasks.result import last_state
 from ..transport.client import Client
-from ..transport.http import Caller, conditions, decode, encode, run_blocking
+from ..transport.http import Caller, conditions, decode, encode, prefer, run_blocking
 from ..types import Json
 from ..values.codecs import plain
 from ..values.envelopes import sealed
 from ..values.parameters import Parameters
+from ..values.spans import Span, time_left
 from .output import Output
 
 R = TypeVar("R")
@@ -77,6 +79,29 @@ class Handle(Generic[R]):
             await caller.request("POST", path, content=content, headers=headers, queue=self.kind)
 
         return after_commit(self._app, post, None)
+
+    def ask(
+        self, name: str, data: Json = None, *, timeout: Span | None = None, idempotency_key: str | None = None
+    ) -> Coroutine[Any, Any, Any]:
+        """Sends a question, and waits for its reply. By default `timeout` is that of the app.
+
+        Raises `Reject` for a rejection, and `ConflictError` if the run ends first. After `TimeoutError` the question
+        stays with the run; another call with the same `idempotency_key` waits for it again.
+        """
+        path, text = path_of("workflows", self.kind, self.key, "calls", name), encode(plain(data))
+        limit = self._app.caller.timeout if timeout is None else time_left(timeout)
+
+        async def ask(caller: Caller) -> Any:
+            content, key = encode(await sealed(caller.codec, decode(text))), conditions(idempotency_key)
+
+            async def post(wait: int) -> Any:
+                headers = key | prefer(wait)
+                return await caller.request("POST", path, content=content, headers=headers, wait=wait, queue=self.kind)
+
+            late = f"{self.kind}/{self.key} has not answered `{name}`"
+            return await reply_to(caller, post, kind=self.kind, path=self._path, timeout=limit, late=late)
+
+        return either(self._app, ask)
 
     def inbox(self, name: str) -> Inbox:
         """A target for signals from a workflow or an actor: `ctx.send(fulfil.handle(key).inbox("picked"), data)`."""

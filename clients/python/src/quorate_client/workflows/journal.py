@@ -91,6 +91,11 @@ class Journal:
         return isinstance(asked, ArgumentsHash) and asked.was(recorded, values)
 
 
+def entry_type(op: dict[str, Any]) -> str:
+    """The type of the entry that an op makes."""
+    return "send" if op["op"] == "reply" else str(op["op"])
+
+
 def _text(identity: Identity) -> str:
     place = "outside of the main task" if identity.position is None else f"at position {identity.position}"
     return f"the {identity.type} `{identity.name}` {place}"

@@ -22,7 +22,7 @@ from typing import Any, TypeVar
 from ..durable.types import Entry
 from ..durable.values import time_of
 from ..values.spans import time_text
-from .journal import Identity, Journal, MismatchError, Names
+from .journal import Identity, Journal, MismatchError, Names, entry_type
 from .loop import WorkflowLoop, present_site
 from .markers import STOP, is_marker
 from .operation import Closed, Operation, Stopped, is_cancellation
@@ -246,4 +246,4 @@ class _Cancellation:
 
 
 def _type_of(work: Step | dict[str, Any]) -> str:
-    return "step" if isinstance(work, Step) else work["op"]
+    return "step" if isinstance(work, Step) else entry_type(work)

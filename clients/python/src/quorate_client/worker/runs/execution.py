@@ -146,9 +146,8 @@ class Execution:
     def _start(self, operation: Operation[Any], entry: Entry | None) -> None:
         if self._meets_cancellation(operation, entry):
             self._is_cancel_pending = False
-            self._started.append(
-                {name: value for name, value in operation.op(cancelled=True).items() if name != "value"}
-            )
+            op = operation.op(cancelled=True)
+            self._started.append({name: op[name] for name in op.keys() - {"value", "error"}})
         elif isinstance(operation.work, Step):
             self._steps.start(operation, operation.work, entry)
         elif not operation.is_stopped:

@@ -124,6 +124,8 @@ async def sealed_op(codec: ValueCodec | None, op: Op) -> Op:
         return op | {
             "to": to | {"data": await sealed(codec, to["data"])} if "data" in to else await sealed_call(codec, to)
         }
+    if op["op"] == "reply" and "value" in op:
+        return op | {"value": await sealed(codec, op["value"])}
     if op["op"] == "emit":
         return op | {"values": [await sealed(codec, value) for value in op["values"]]}
     return await sealed_call(codec, op) if op["op"] == "timer" else op

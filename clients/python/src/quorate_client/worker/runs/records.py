@@ -10,6 +10,7 @@ from ...current import tracing
 from ...durable.types import Entry
 from ...durable.values import LARGE_BYTES_MAX, limit_of
 from ...workflows.definition import WorkflowDef
+from ...workflows.journal import entry_type
 from ...workflows.lifecycle import Ending
 from ..functions import Succeeded, checked, describe
 from ..leased import Leased
@@ -36,7 +37,11 @@ def entry_of(op: dict[str, Any], before: Entry | None) -> Entry:
         field: op[field] for field in ("name", "position", "hash", "value", "error", "any") if field in op
     }
     has_ended = op.get("error") != IN_PROGRESS
-    entry |= {"type": op["op"], "status": _status(op), "attempts": (before["attempts"] if before else 0) + has_ended}
+    entry |= {
+        "type": entry_type(op),
+        "status": _status(op),
+        "attempts": (before["attempts"] if before else 0) + has_ended,
+    }
     return cast(Entry, entry | {"retry_at": "later"} if "retry_in" in op and has_ended else entry)
 
 
@@ -45,7 +50,7 @@ def _status(op: dict[str, Any]) -> str:
         return "cancelled"
     if op["op"] == "wait" or "retry_in" in op or (op["op"] == "child" and not op.get("detach")):
         return "open"
-    return "failed" if "error" in op else "done"
+    return "failed" if "error" in op and op["op"] == "step" else "done"
 
 
 def then_of(definition: WorkflowDef[..., Any], run: Leased, ending: Ending) -> Any:

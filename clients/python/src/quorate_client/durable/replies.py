@@ -1,0 +1,36 @@
+"""Waits for the reply of an actor or a workflow."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from ..errors import InvalidRequestError
+from ..tasks.result import pause, waiting_for
+from ..transport.http import Caller, prefer
+from ..values.envelopes import opened
+from .errors import ActorRejectedError
+
+
+async def reply_to(
+    caller: Caller, post: Callable[[int], Awaitable[Any]], *, kind: str, path: str, timeout: float, late: str
+) -> Any:
+    """`post` sends the call, and waits for the given seconds. `path` is the run's, and `late` a timeout's text."""
+    deadline = time.monotonic() + timeout
+    try:
+        with waiting_for(caller, timeout) as wait:
+            answer = await post(wait)
+        path += f"/replies/{answer.json().get('message')}"
+        while answer.status_code == 202:
+            if (left := deadline - time.monotonic()) <= 0:
+                raise TimeoutError(f"{late} within {timeout} s")
+            if not wait:
+                await pause(caller, left)
+            with waiting_for(caller, left) as wait:
+                answer = await caller.request("GET", path, headers=prefer(wait), wait=wait, queue=kind)
+    except InvalidRequestError as error:
+        if error.code != "actor-rejected":
+            raise
+        raise ActorRejectedError(error.problem) from None
+    return await opened(caller.codec, answer.json().get("result"))
