@@ -23,6 +23,7 @@ from ..values.codecs import plain
 from ..values.parameters import Parameters
 from ..values.spans import Span, span_text, time_left, time_text
 from .operation import Closed, Operation, refuse_in_wait
+from .patches import Patch
 from .playback import Playback
 from .questions import REPLY_BYTES_MAX, Question
 from .sites import line_of
@@ -76,6 +77,7 @@ class Workflow:
         self._playback = playback
         self._options = NO_OPTIONS
         self._compensations: list[Step] = []
+        self._patches: dict[str, Patch] = {}
         self._children: list[str] = []
         self._signal_waits: dict[str, list[Operation[Any]]] = {}
         """By the name of a signal: the waits for it whose outcome the code may not have got."""
@@ -178,6 +180,12 @@ class Workflow:
         """A random UUID. A replay gets the same."""
         op = {"op": "step", "value": str(uuid.uuid4())}
         return self._ask("uuid", None, op, lambda entry: uuid.UUID(entry["value"]))
+
+    def patched(self, name: str) -> Awaitable[bool]:
+        """False for a run that has passed this place with code that lacked the patch. Raise `version` with it."""
+        if name not in self._patches:
+            self._patches[name] = Patch(self._playback, name, self._definition.version)
+        return self._patches[name]
 
     def progress(self, value: Json) -> None:
         """Sets what `info()` and the console show as `progress`: JSON of at most 4 KiB."""

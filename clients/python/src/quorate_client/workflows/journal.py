@@ -39,7 +39,7 @@ class Names:
 
     def next(self, label: str, *, is_chosen: bool, is_main: bool) -> tuple[str, int | None]:
         """The name and the position of an operation. A chosen name gets a counter only when it is used again."""
-        name, position = _fitting(label), None
+        name, position = fitting_label(label), None
         if is_main:
             self._position += 1
             self._counts[name] += 1
@@ -101,7 +101,7 @@ def _text(identity: Identity) -> str:
     return f"the {identity.type} `{identity.name}` {place}"
 
 
-def _fitting(label: str) -> str:
+def fitting_label(label: str) -> str:
     if label and label.isprintable() and len(label.encode()) <= LABEL_BYTES_MAX:
         return label
     return f"{ascii(label)[1:-1][:80]}-{digest(label)}"

@@ -12,6 +12,9 @@ STOP = f"{PREFIX}stop"
 CHILDREN = f"{PREFIX}wait for children"
 """The step before the `on_failure` functions."""
 
+PATCH = f"{PREFIX}patch "
+"""Followed by the name of a patch that the run has got. Its value is the version of the code."""
+
 
 def is_marker(entry: Entry) -> bool:
     return entry["name"].startswith(PREFIX) and entry.get("position") is None

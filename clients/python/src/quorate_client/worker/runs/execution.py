@@ -21,16 +21,19 @@ from typing import Any
 from ...durable.large import piece_names, pieces_in, read_journal
 from ...durable.types import Entry, Origin
 from ...durable.values import time_of
+from ...values.spans import span_text
 from ...workflows import lifecycle
 from ...workflows.definition import WorkflowDef
 from ...workflows.journal import Journal
 from ...workflows.markers import PREFIX, STOP
 from ...workflows.operation import Operation
+from ...workflows.patches import patched_version
 from ...workflows.playback import Playback
 from ...workflows.steps import Step
 from ..leased import Leased
 from .commits import Answer, Lease, RefusedError, fitting, shortened
 from .packing import Packing
+from .protocol import HAND_BACK_SECONDS
 from .records import changed_entries, then_of
 from .steps import THREADS_PER_RUN as THREADS_PER_RUN
 from .steps import Steps, was_begun
@@ -88,6 +91,10 @@ class Execution:
         entries = self._run.payload["journal"]
         if self._run.payload["has_more"]:
             entries = await read_journal(self._definition.app.caller, self._run.queue, self._key, entries)
+        if (version := patched_version(entries)) > self._definition.version:
+            log.warning("%s is left to other workers, because it has a patch of version %s", self._run.id, version)
+            await self._lease.commit([], {"release": {"delay": span_text(HAND_BACK_SECONDS)}})
+            return
         await self._packing.load(entries)
         if not await self._receive_input():
             return
