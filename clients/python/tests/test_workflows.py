@@ -615,3 +615,24 @@ def test_bad_input_gets_a_clear_error_also_without_an_event_loop(quorate_test, a
             run = refused.start(key=text)
             env.settle(timeout=10)
             assert (run.info()["status"], text in run.info()["error"]) == ("blocked", True)
+
+
+async def test_should_restart_turns_true_at_the_same_place_in_each_replay(quorate_test, app):
+    @app.workflow
+    async def endless(ctx, counts: list[int]):
+        if len(counts) == 2:
+            return counts
+        size, count = 60_000 if counts else 1, 0
+
+        async def part():
+            return "x" * size
+
+        while not ctx.should_restart:
+            count += len(await asyncio.gather(*[ctx.step(part) for _ in range(10 if counts else 100)]))
+        await ctx.sleep("1h")
+        ctx.restart([*counts, count])
+
+    async with quorate_test(app, replay=False) as env:
+        run = await endless.start([])
+        await env.advance("3h")
+        assert await run.get(timeout=10) == [800, 110]

@@ -37,13 +37,15 @@ async def replay(
         return
     caller, stored = workflow.app.caller, {entry["name"]: entry for entry in entries}
     known: dict[str, Any] = dict(journal if isinstance(journal, Mapping) else entries[0].get("run", {}))
-    if (pieces := pieces_in(stored, known.get("input"))) is None:
+    data = known.get("input")
+    if (pieces := pieces_in(stored, data)) is None:
         return  # The function has not begun.
     if "input" in known:
-        known["input"] = await unpacked(caller, known["input"], pieces)
+        known["input"] = await unpacked(caller, data, pieces)
     entries = [await opened_entry(caller, entry, stored, {}) for entry in entries]
     origin = _origin(workflow, known, key)
     playback = Playback(Journal(entries), lambda: None, lambda: datetime.now(timezone.utc))
+    playback.usage.add_pieces(data)
     main = lifecycle.begin(workflow, playback, origin)
     try:
         await playback.catch_up()

@@ -87,6 +87,11 @@ class Workflow:
         """True while the function passes what the journal has already. Use it to keep logs from repeating."""
         return self._playback.is_replaying
 
+    @property
+    def should_restart(self) -> bool:
+        """True once the function has got 800 outcomes or 6 MiB. Then it is time for `restart`."""
+        return self._playback.usage.is_high()
+
     def options(
         self,
         *,

@@ -28,6 +28,7 @@ from .markers import STOP, is_marker
 from .operation import Closed, Operation, Stopped, is_cancellation
 from .sites import Site
 from .steps import Step, running_step
+from .usage import Usage
 
 T = TypeVar("T")
 
@@ -51,6 +52,7 @@ class Playback:
         """Ops without an entry that have to be sent. A later one replaces that of the same key."""
         self.failed: list[Operation[Any]] = []
         """The steps that have failed."""
+        self.usage = Usage()
         self.mismatch: str | None = None
         self.deadline: datetime | None = None
         self.lease = 0.0
@@ -188,6 +190,8 @@ class Playback:
             cancellation.children += [name] if entry["type"] == "child" else []
         elif entry["type"] == "step" and entry["status"] == "failed":
             self.failed.append(operation)
+        if not is_marker(entry):
+            self.usage.add(entry)
         self.unresolved.pop(name).resolve(entry)
 
     def _check_waits(self) -> None:

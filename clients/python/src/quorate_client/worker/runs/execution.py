@@ -239,6 +239,7 @@ class Execution:
         playback = self._playback = Playback(journal, self._wakeup.set, self._now)
         playback.deadline = time_of(run["deadline_at"]) if "deadline_at" in run else None
         playback.lease = (time_of(run["lease_until"]) - self._leased_at[0]).total_seconds()
+        playback.usage.add_pieces(run["input"])
         origin = Origin(key=self._key, input=self._input, code_version=run["code_version"])
         self._main = lifecycle.begin(self._definition, playback, origin)
 
