@@ -1,7 +1,8 @@
 //! Runs workflows and actors, with workers that speak the protocol of docs/runs.md. Some are late, and some vanish.
 //!
-//! A workflow records random values in steps, takes two signals, and sends a message to an actor. A recorded entry never
-//! changes, and each signal is taken once. An actor's state lists its messages, which take effect once and in order.
+//! A workflow emits and records random values in steps, answers a question, sends a message to an actor, and takes a held
+//! signal. A recorded entry never changes, each signal is taken once, and the output ends with the recorded values. An
+//! actor's state lists its messages, which take effect once and in order.
 
 use super::client::{Client, items, text};
 use crate::counters;
@@ -15,7 +16,7 @@ const WORKFLOW: &str = "fulfil";
 const ACTOR: &str = "diary";
 /// The keys of the actors. The first one also gets the messages of the workflows.
 const ACTORS: [&str; 2] = ["a", "b"];
-/// The names of the waits for a signal. Each signal has the name of its wait as data.
+/// The names of the waits for a signal. Each signal has the name of its wait as data. The first is a question.
 const WAITS: [&str; 2] = ["first", "second"];
 const START_PAUSE_MS: RangeInclusive<u64> = 0..=16_000;
 const SIGNAL_PAUSE_MS: RangeInclusive<u64> = 0..=5_000;
@@ -73,6 +74,9 @@ impl Runs {
             client.expect(has_ended && workflow["unread_signals"] == 0, || {
                 format!("LOST: {key} must end with {}, and is {workflow}", result(&journal))
             });
+            compare_output(client, key, &journal).await;
+            let reply = client.keep(&format!("{}/replies/1", self::workflow(key))).await;
+            client.expect(reply["result"] == **key, || format!("LOST: the reply of {key} is {reply}"));
         }
         for key in ACTORS {
             let state = client.keep(&actor(key)).await.get("state").cloned().unwrap_or_default();
@@ -103,11 +107,12 @@ impl Runs {
             let key = format!("w{}", self.workflows.lock().len());
             client.write(client.request("PUT", &workflow(&key), json!({"input": key})), &[201]).await;
             self.workflows.lock().insert(key.clone(), Instant::now());
-            for data in WAITS {
-                client.pause(SIGNAL_PAUSE_MS).await;
-                let path = format!("{}/signals/go", workflow(&key));
-                client.write(client.request("POST", &path, data.into()), &[202]).await;
-            }
+            client.pause(SIGNAL_PAUSE_MS).await;
+            let path = format!("{}/calls/go", workflow(&key));
+            client.write(client.request("POST", &path, WAITS[0].into()), &[202]).await;
+            client.pause(SIGNAL_PAUSE_MS).await;
+            let held = json!({"input": key, "signal": {"name": "go", "data": WAITS[1]}, "reuse": true});
+            client.write(client.request("PUT", &workflow(&key), held), &[200]).await;
         }
     }
 
@@ -161,7 +166,8 @@ impl Runs {
         let to = json!({"actor": {"kind": ACTOR, "key": ACTORS[0]}, "method": "add", "args": [key]});
         let send = json!({"op": "send", "name": "tell", "to": to});
         let nap = json!({"op": "wait", "name": "nap", "any": [{"after": "1s"}]});
-        for op in [step("before"), wait(WAITS[0]), send, nap, step("between"), wait(WAITS[1])] {
+        let reply = json!({"op": "reply", "name": "reply", "question": 1, "value": key});
+        for op in [step("before"), wait(WAITS[0]), reply, send, nap, step("between"), wait(WAITS[1])] {
             if let Some(entry) = items(journal).iter().find(|entry| entry["name"] == op["name"]) {
                 client.expect(entry["status"] == "done", || format!("{key} is woken without a reason: {entry}"));
             } else if op["op"] == "wait" {
@@ -171,6 +177,10 @@ impl Runs {
                 }
                 return Some(());
             } else {
+                if op["op"] == "step" {
+                    let emit = json!({"op": "emit", "name": op["name"], "values": [op["value"]]});
+                    lease.commit(json!([emit]), "continue".into()).await?;
+                }
                 lease.commit(json!([op]), "continue".into()).await?;
                 record(client, &self.entries, (key.to_owned(), text(&op["name"]).to_owned()), &op["value"]);
             }
@@ -202,7 +212,8 @@ impl Runs {
         let done: Vec<_> = items(journal).iter().filter(|entry| entry["status"] == "done").collect();
         for entry in &done {
             let (name, value) = (text(&entry["name"]), &entry["value"]);
-            client.expect(!WAITS.contains(&name) || value == name, || format!("{key} took another signal: {entry}"));
+            let data = value.get("data").unwrap_or(value);
+            client.expect(!WAITS.contains(&name) || data == name, || format!("{key} took another signal: {entry}"));
             record(client, &self.entries, (key.to_owned(), name.to_owned()), value);
         }
         for ((_, name), _) in self.entries.lock().iter().filter(|((of, _), (at, _))| of == key && *at < since) {
@@ -255,6 +266,28 @@ impl Lease<'_> {
             }
         }
     }
+}
+
+/// A reader that drops a step's values at each `retry` must be left with the values that the steps have recorded.
+async fn compare_output(client: &Client, key: &str, journal: &Value) {
+    let (path, mut query, mut kept) = (format!("{}/output", workflow(key)), String::new(), Vec::<Value>::new());
+    loop {
+        let page = client.get(&format!("{path}{query}")).await.body;
+        for item in items(&page["data"]) {
+            match text(&item["type"]) {
+                "retry" => kept.retain(|earlier| earlier["step"] != item["step"]),
+                "output" => kept.push(item.clone()),
+                _ => {}
+            }
+        }
+        if page["has_more"] != true {
+            break;
+        }
+        query = format!("?starting_after={}", text(&page["cursor"]));
+    }
+    let steps = items(journal).iter().filter(|entry| entry["type"] == "step");
+    let is_same = kept.iter().map(|item| &item["value"]).eq(steps.map(|entry| &entry["value"]));
+    client.expect(is_same, || format!("LOST: the output of {key} is {kept:?}, and its journal {journal}"));
 }
 
 /// Notes a value, or compares it with the one that was noted before.
