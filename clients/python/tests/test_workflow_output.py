@@ -6,7 +6,7 @@ import json
 import httpx
 import pytest
 
-from quorate_client import Quorate, current_step
+from quorate_client import NotFoundError, Quorate, current_step
 from quorate_client.testing import crash_everywhere
 
 
@@ -94,3 +94,22 @@ async def test_a_reader_that_obeys_retry_has_the_right_text_after_any_crash(app)
 
     await crash_everywhere(app, scenario)
     assert any(retries)
+
+
+async def test_an_erasure_leaves_no_output_no_reply_and_no_successor(quorate_test, app):
+    @app.workflow
+    async def chat(ctx):
+        await ctx.step(lambda: current_step().emit("personal"))
+        await (await ctx.question("name")).reply("personal")
+        await ctx.signal("never")
+
+    async with quorate_test(app) as env:
+        run = await chat.start(key="ada")
+        assert await run.ask("name") == "personal"
+        await chat.with_options(key="ada", signal=("held", "personal"), reuse=True).start()
+        erasure = await app.erasures.create(workflows=[{"kind": "chat", "key": "ada"}])
+        while (await app.erasures.get(erasure["id"]))["status"] != "done":
+            await env.advance("next")
+        for path in ("", "/output", "/replies/1"):
+            with pytest.raises(NotFoundError):
+                await app.caller.read(dict, f"/v1/workflows/chat/ada{path}")
