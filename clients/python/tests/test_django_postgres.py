@@ -54,7 +54,7 @@ PROJECT = {
             return query(text)
     """,
     "transactions.py": """
-        import django, pytest
+        import django, os, pytest
         django.setup()
         from django.db import transaction
         from quorate_client import InvalidRequestError, NodesUnreachableError, Quorate
@@ -72,6 +72,16 @@ PROJECT = {
                     mail.delay("x")
                     send()
         assert state() == (0, 0)
+
+        class Shelf:
+            async def encode(self, value):
+                return "kept elsewhere"
+            async def decode(self, data):
+                raise AssertionError("nothing is read")
+
+        with transaction.atomic():
+            Quorate(os.environ["QUORATE_URL"], codec=Shelf()).send_task("large", ["x" * 70_000], queue="large")
+        assert app.sync.queues.get("large")["counts"]["queued"] == 1
 
         away = Quorate("http://127.0.0.1:1", timeout=0.01)
         with pytest.raises(NodesUnreachableError), transaction.atomic():

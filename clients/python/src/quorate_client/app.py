@@ -364,7 +364,8 @@ class Quorate:
             def send() -> None:
                 result._id = run_blocking(enqueue(self.sync.caller, task, key, queue=signature.queue))["id"]
 
-            send_or_defer(send, [task], on_commit=signature.options.get("on_commit", True))
+            on_commit = signature.options.get("on_commit", True)
+            send_or_defer(send, [task], on_commit=on_commit, has_codec=self.caller.codec is not None)
             return result
         # It is sent now, also if the caller does not await it.
         if key is None:

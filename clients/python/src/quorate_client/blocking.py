@@ -54,7 +54,8 @@ class Blocking:
             for result, task in zip(results, sent, strict=True):
                 result._id = task["id"]
 
-        send_or_defer(send, tasks, on_commit=any(call.options.get("on_commit", True) for call in calls))
+        on_commit = any(call.options.get("on_commit", True) for call in calls)
+        send_or_defer(send, tasks, on_commit=on_commit, has_codec=self.caller.codec is not None)
         return results
 
     def close(self) -> None:

@@ -43,11 +43,12 @@ def check_fields(task: dict[str, Any]) -> None:
         raise ValueError(why)
 
 
-def check_request(content: bytes) -> None:
-    """Raises the error with which the cluster would answer an encoded task."""
+def check_request(content: bytes, *, has_codec: bool) -> None:
+    """Raises the error with which the cluster would answer an encoded task. A codec changes the size later."""
     task = json.loads(content)
     name = task["payload"]["task"]
-    if len(content) > PAYLOAD_BYTES_MAX and (size := len(encode(task["payload"]))) > PAYLOAD_BYTES_MAX:
+    may_be_too_large = not has_codec and len(content) > PAYLOAD_BYTES_MAX
+    if may_be_too_large and (size := len(encode(task["payload"]))) > PAYLOAD_BYTES_MAX:
         why = f"its arguments take {size} bytes; the limit is {PAYLOAD_BYTES_MAX}"
         raise _refusal(413, "payload-too-large", name, "payload", why)
     for field, why in _wrong_fields(task):

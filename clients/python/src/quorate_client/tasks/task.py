@@ -111,11 +111,11 @@ def encode_all(signatures: Iterable[Signature[Any]], *, traced: bool = False) ->
     return [signature.request(traced=traced) for signature in signatures]
 
 
-def send_or_defer(send: Callable[[], None], tasks: Sequence[bytes], *, on_commit: bool) -> None:
+def send_or_defer(send: Callable[[], None], tasks: Sequence[bytes], *, on_commit: bool, has_codec: bool) -> None:
     """Calls `send` now, or after the open transaction. Then an invalid task raises now, which prevents the commit."""
     if on_commit and framework.current.is_in_transaction():
         for task in tasks:
-            check_request(task)
+            check_request(task, has_codec=has_codec)
     if not (on_commit and framework.current.after_commit(send)):
         send()
 
