@@ -14,6 +14,7 @@ restore_cache() {
     local file
     cp -a "$cache/builds/." .
     while IFS= read -rd '' file; do
+        [[ ! -L $file ]] || continue
         if cmp -s "$file" "$cache/source/$file"; then touch -r "$cache/source/$file" "$file"; else touch -c "$file"; fi
     done < <(git ls-files -z)
     # Cargo compiles the workspace again if this setting differs.
