@@ -35,7 +35,9 @@ use quorate_storage::STATE_KEY_BYTES_MAX;
 use smallvec::SmallVec;
 
 /// The key of one row. A usual one needs no allocation.
-pub type Key = SmallVec<[u8; 96]>;
+pub type Key = SmallVec<[u8; INLINE_BYTES]>;
+
+const INLINE_BYTES: usize = 96;
 
 pub const META: &[u8] = b"m";
 pub const LISTS: &[u8] = b"v";
@@ -77,7 +79,12 @@ pub fn generation(group: GroupId) -> Vec<u8> {
 }
 
 pub fn join(parts: &[&[u8]]) -> Key {
-    let mut key = Key::from_elem(0, parts.iter().map(|part| part.len()).sum());
+    let bytes = parts.iter().map(|part| part.len()).sum();
+    // `Key::from_elem` would write the zeros one by one.
+    let mut key = match bytes <= INLINE_BYTES {
+        true => Key::from_buf_and_len([0; INLINE_BYTES], bytes),
+        false => Key::from_vec(vec![0; bytes]),
+    };
     parts.iter().fold(key.as_mut_slice(), |rest, part| {
         let (place, rest) = rest.split_at_mut(part.len());
         place.copy_from_slice(part);

@@ -19,7 +19,10 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{cell::RefCell, io, ops::Range};
-use zstd::bulk::{Compressor, Decompressor};
+use zstd::{
+    bulk::{Compressor, Decompressor},
+    zstd_safe::compress_bound,
+};
 
 /// A block is closed when it has this many bytes; a single pair may make it larger.
 pub(super) const BLOCK_BYTES: usize = 32 << 10;
@@ -45,6 +48,9 @@ thread_local! {
 pub(super) struct Builder {
     offsets: Vec<u32>,
     pairs: Vec<u8>,
+    /// The last finished block, and its compressed pairs. The next block uses both buffers again.
+    block: Vec<u8>,
+    frame: Vec<u8>,
 }
 
 impl Builder {
@@ -73,28 +79,39 @@ impl Builder {
     }
 
     /// Returns the bytes of a block at `offset` in the file of run `run`, and clears the builder.
-    pub fn finish(&mut self, run: u64, offset: u64) -> Vec<u8> {
+    pub fn finish(&mut self, run: u64, offset: u64) -> &[u8] {
         let start = FIXED + 4 * self.offsets.len();
-        let mut block = Vec::with_capacity(start + self.pairs.len());
+        let block = &mut self.block;
+        block.clear();
+        block.reserve(start + self.pairs.len());
         block.extend_from_slice(&[0; 4]);
         block.extend_from_slice(&(self.offsets.len() as u32).to_le_bytes());
         for offset in self.offsets.drain(..) {
             block.extend_from_slice(&(start as u32 + offset).to_le_bytes());
         }
         block.append(&mut self.pairs);
-        seal(run, offset, block)
+        self.sealed(run, offset)
     }
 
     /// Like [`Builder::finish`], but compresses the block if that saves at least an eighth of it.
-    pub fn finish_compressed(&mut self, run: u64, offset: u64, compressor: &mut Compressor<'_>) -> io::Result<Vec<u8>> {
-        let frame = compressor.compress(&self.pairs)?;
-        if COMPRESSED_FIXED + frame.len() > self.plain_bytes() / 8 * 7 {
+    pub fn finish_compressed(&mut self, run: u64, offset: u64, compressor: &mut Compressor<'_>) -> io::Result<&[u8]> {
+        self.frame.clear();
+        self.frame.reserve(compress_bound(self.pairs.len()));
+        compressor.compress_to_buffer(&self.pairs, &mut self.frame)?;
+        if COMPRESSED_FIXED + self.frame.len() > self.plain_bytes() / 8 * 7 {
             return Ok(self.finish(run, offset));
         }
         let head = [0, self.offsets.len() as u32 | COMPRESSED, self.pairs.len() as u32].map(u32::to_le_bytes);
         self.offsets.clear();
         self.pairs.clear();
-        Ok(seal(run, offset, [head.as_flattened(), frame.as_slice()].concat()))
+        head.as_flattened().clone_into(&mut self.block);
+        self.block.extend_from_slice(&self.frame);
+        Ok(self.sealed(run, offset))
+    }
+
+    fn sealed(&mut self, run: u64, offset: u64) -> &[u8] {
+        self.block = seal(run, offset, std::mem::take(&mut self.block));
+        &self.block
     }
 }
 
@@ -228,7 +245,7 @@ mod tests {
         builder.push(b"b", None);
         builder.push(b"d", Some(b""));
         assert_eq!(builder.first(), b"a");
-        let bytes = builder.finish(7, 3);
+        let bytes = builder.finish(7, 3).to_vec();
         assert_eq!(builder.first(), b"");
         let open = |offset, bytes: &[u8]| Block::open(7, offset, Bytes::copy_from_slice(bytes));
         let block = open(3, &bytes).unwrap();
@@ -248,7 +265,7 @@ mod tests {
     fn compressed(pairs: &[(&[u8], Option<&[u8]>)]) -> Vec<u8> {
         let mut builder = Builder::default();
         pairs.iter().for_each(|(key, value)| builder.push(key, *value));
-        builder.finish_compressed(7, 0, &mut Compressor::new(1).unwrap()).unwrap()
+        builder.finish_compressed(7, 0, &mut Compressor::new(1).unwrap()).unwrap().to_vec()
     }
 
     #[test]

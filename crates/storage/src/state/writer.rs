@@ -102,7 +102,7 @@ impl<'a> Writer<'a> {
             Some(compressor) if level == 0 => builder.finish_compressed(self.id, offset, compressor)?,
             _ => builder.finish(self.id, offset),
         };
-        self.file.write_all(&block)?;
+        self.file.write_all(block)?;
         self.last = Place { offset, bytes: block.len() as u32 };
         if self.last.end() - self.synced >= SYNC_BYTES {
             self.flushed()?.sync_data()?;
