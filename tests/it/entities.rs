@@ -6,6 +6,7 @@ mod dead_ends;
 mod deploys;
 mod large_events;
 mod latch;
+mod lost_placement;
 mod nodes;
 mod panics;
 mod slow_code;

@@ -249,7 +249,10 @@ impl<E: Entity> EntityRef<E> {
         let mut state = guard("default", E::TYPE, E::State::default).map_err(|_| self.failed())?;
         if version > 0 {
             let timeout = self.cluster.node().config().shard.command_timeout;
-            let history = History { router, key: &self.key()?, consistency, timeout };
+            let key = self.key()?;
+            // A list can have an entity whose `placement` panics in this build. That is no fault of the request.
+            router.group_of(&key).map_err(|_| self.failed())?;
+            let history = History { router, key: &key, consistency, timeout };
             let mut evolve = |event: &Versioned| decode_event::<E>(event).map(|event| E::evolve(&mut state, &event));
             history.fold(version, &mut evolve).await?;
         }
