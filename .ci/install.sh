@@ -55,7 +55,7 @@ install_programs() {
     cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt
     cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
     need cc:build-essential make:make curl:curl git:git nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy \
-        chromium:chromium npm:npm faketime:faketime rsync:rsync valgrind:valgrind
+        chromium:chromium npm:npm faketime:faketime rsync:rsync valgrind:valgrind jq:jq
     python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3 python3-venv
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql
     need_prometheus

@@ -5,6 +5,7 @@ use std::{env, process::Command};
 pub const CHROMIUM: Program = Program { name: "chromium", package: "chromium" };
 pub const CURL: Program = Program { name: "curl", package: "curl" };
 pub const GIT: Program = Program { name: "git", package: "git" };
+pub const JQ: Program = Program { name: "jq", package: "jq" };
 pub const MOUNT: Program = Program { name: "mount", package: "mount" };
 pub const NSENTER: Program = Program { name: "nsenter", package: "util-linux" };
 pub const PROMTOOL: Program = Program { name: "promtool", package: "prometheus" };

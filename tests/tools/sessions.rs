@@ -1,9 +1,9 @@
 //! Runs the `curl` sessions of the manual and of tests/sessions against a node, and checks the documented output.
 
 use crate::{
-    documented::{self, SHOP, Step},
+    documented::{self, Output, SHOP, Step},
     harness::PATIENCE,
-    programs::CURL,
+    programs::{CURL, JQ},
 };
 use quorate::{Builder, Cluster};
 use serde_json::Value;
@@ -41,12 +41,17 @@ fn bare_request(method: &str, path: &str, operation: &Value) -> Step {
         "curl -s -X {method} http://127.0.0.1:8080{path} -o answer -w '%{{http_code}}\\n' | grep -vx{described}\n\
          grep -o '\"code\":\"route-not-found\"' answer"
     );
-    (script, String::new())
+    (script, Output::Text(String::new()))
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_tasks_in_the_documentation_is_true() {
     run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/tasks.md")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_session_about_documents_in_the_documentation_is_true() {
+    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/documents.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,6 +67,7 @@ async fn the_session_about_tables_in_the_documentation_is_true() {
 /// Runs a session against one node, and compares what it prints.
 async fn run(node: Builder, steps: &[Step]) {
     CURL.require();
+    JQ.require();
     let cluster = quorate::shop::register(node).start().await.expect("a cluster in memory starts");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
@@ -81,8 +87,9 @@ async fn run(node: Builder, steps: &[Step]) {
     let output = tokio::time::timeout(PATIENCE, shell.output()).await.expect("the session ends").expect("sh");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(said.matches(SEPARATOR).count(), steps.len(), "{said}");
-    for ((script, expected), got) in steps.iter().zip(said.split(SEPARATOR)) {
-        assert_eq!(got.trim(), expected, "after:\n{script}\n{}", String::from_utf8_lossy(&output.stderr));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    for ((script, shown), printed) in steps.iter().zip(said.split(SEPARATOR)) {
+        assert!(shown.matches(printed), "{script}\nprinted: {printed}\nshown: {shown:?}\n{errors}");
     }
     stop.send(()).expect("still serving");
     serving.await.expect("no panic").expect("drained");

@@ -1,11 +1,30 @@
 //! Reads the shell sessions of the manual and of tests/sessions.
 
+use serde_json::Value;
 use std::path::Path;
 
 /// A shell block, and what it prints.
-pub type Step = (String, String);
+pub type Step = (String, Output);
 
-/// A Markdown file whose `sh` blocks run in one shell. The `text` block after each is its output.
+/// The block that follows a shell block.
+#[derive(Debug, Clone)]
+pub enum Output {
+    /// A `text` block has the exact output.
+    Text(String),
+    /// A `json` block has each printed value. It may leave out fields, and end a text early with "…".
+    Json(Vec<Value>),
+}
+
+impl Output {
+    pub fn matches(&self, printed: &str) -> bool {
+        match self {
+            Self::Text(text) => printed.trim() == text,
+            Self::Json(shown) => json_values(printed).is_ok_and(|printed| all_match(shown, &printed)),
+        }
+    }
+}
+
+/// A Markdown file whose `sh` blocks run in one shell. The `text` or `json` block after each is its output.
 pub struct Session {
     file: &'static str,
     steps_min: usize,
@@ -45,12 +64,48 @@ fn read(document: &str) -> String {
 fn steps_of(session: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     // Text and code alternate between fences. A code block starts with its language.
+    let mut follows_script = false;
     for block in session.split("```").skip(1).step_by(2) {
-        match (block.split_once('\n').expect("a language, then the block"), steps.last_mut()) {
-            (("sh", script), _) => steps.push((script.to_owned(), String::new())),
-            (("text", printed), Some((_, expected))) => *expected = printed.trim().to_owned(),
+        let (language, body) = block.split_once('\n').expect("a language, then the block");
+        match (language, steps.last_mut().filter(|_| follows_script)) {
+            ("sh", _) => steps.push((body.to_owned(), Output::Text(String::new()))),
+            ("text", Some((_, output))) => *output = Output::Text(body.trim().to_owned()),
+            ("json", Some((_, output))) => *output = Output::Json(json_values(body).expect(body)),
             _ => {}
         }
+        follows_script = language == "sh";
     }
     steps
+}
+
+fn json_values(text: &str) -> serde_json::Result<Vec<Value>> {
+    serde_json::Deserializer::from_str(text).into_iter().collect()
+}
+
+fn all_match(shown: &[Value], printed: &[Value]) -> bool {
+    shown.len() == printed.len() && shown.iter().zip(printed).all(|(shown, printed)| value_matches(shown, printed))
+}
+
+fn value_matches(shown: &Value, printed: &Value) -> bool {
+    match (shown, printed) {
+        (Value::Object(shown), Value::Object(printed)) => {
+            shown.iter().all(|(name, shown)| printed.get(name).is_some_and(|printed| value_matches(shown, printed)))
+        }
+        (Value::Array(shown), Value::Array(printed)) => all_match(shown, printed),
+        (Value::String(shown), Value::String(printed)) => {
+            shown.strip_suffix('…').map_or(shown == printed, |start| printed.starts_with(start))
+        }
+        _ => shown == printed,
+    }
+}
+
+#[test]
+fn json_block_may_leave_out_only_fields_and_the_end_of_a_text() {
+    let steps = steps_of("```sh\ncurl\n```\n```json\n{\"id\": \"tsk_…\", \"tags\": [1]}\n```");
+    let shown = &steps[0].1;
+    assert!(shown.matches(r#"{"id":"tsk_7","tags":[1],"more":true}"#));
+    for wrong in [r#"{"id":"ord_7","tags":[1]}"#, r#"{"id":"tsk_7","tags":[1,2]}"#, r#"{"id":"tsk_7"}"#, "", "502 Bad"]
+    {
+        assert!(!shown.matches(wrong), "{wrong}");
+    }
 }

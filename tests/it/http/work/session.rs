@@ -1,4 +1,4 @@
-//! docs/tasks.md and docs/runs.md have a `curl` example of every route. `tests/tools/sessions.rs` runs the examples.
+//! The pages about tasks, documents and runs have a `curl` example of every route. `tests/tools/sessions.rs` runs the examples.
 
 use super::super::{documented, session::not_run};
 
@@ -10,7 +10,7 @@ fn every_route_of_tasks_has_a_curl_that_is_run() {
         let methods = methods.as_object().expect("methods").keys();
         methods.map(move |method| format!("{} {path}", method.to_uppercase()))
     });
-    let steps = ["docs/tasks.md", "docs/runs.md"].map(documented::whole).concat();
+    let steps = ["docs/tasks.md", "docs/documents.md", "docs/runs.md"].map(documented::whole).concat();
     let missing = not_run(&steps, &routes.collect::<Vec<_>>());
     assert_eq!(missing, Vec::<String>::new(), "the manual runs no curl of these");
 }
