@@ -64,6 +64,8 @@ pub(super) enum Command {
     Backup(Backup),
     /// Restore a backup into a new cluster
     Restore(Restore),
+    /// Compare the payments of a period with Stripe's records, and record what Stripe has done
+    Reconcile(super::reconcile::Reconcile),
     /// Write a backup from the data directory of one stopped node, and say what may be missing
     Salvage(Salvage),
     /// Keep a copy of orders, payments, stock and documents in PostgreSQL, for queries in SQL

@@ -43,6 +43,7 @@ mod operator;
 mod otlp;
 mod output;
 mod queues;
+mod reconcile;
 mod replicas;
 mod serve;
 mod signals;
@@ -102,6 +103,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Erase(args) => block_on(&single_threaded()?, erase::run(&args)),
         Command::Backup(args) => block_on(&single_threaded()?, backup::backup(&args)),
         Command::Restore(args) => block_on(&single_threaded()?, backup::restore(&args)),
+        Command::Reconcile(args) => block_on(&single_threaded()?, reconcile::run(&args)),
         Command::Salvage(args) => backup::salvage(&args),
         #[cfg(feature = "mirror")]
         Command::Mirror(args) => block_on(&single_threaded()?, mirror::run(args)),

@@ -134,9 +134,10 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
         );
     }
     output::note(&format!(
-        "changes after {} are not in the backup: unless its cluster was held, compare the card gateway's records with \
-         the payments since then (docs/backup.md, \"After a restore\")",
-        summary.taken_at()
+        "changes after {taken_at} are not in the backup: unless its cluster was held, find the charges and refunds \
+         since then before clients come back. With Stripe, run `quorate reconcile --since {taken_at} --apply` \
+         (docs/backup.md, \"After a restore\")",
+        taken_at = summary.taken_at()
     ));
     Ok(())
 }
