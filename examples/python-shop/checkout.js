@@ -1,11 +1,13 @@
-// card ─▶ Stripe.js ─▶ id of a payment method ─▶ our server ─▶ Quorate ─▶ Stripe
+// Payment Element ─▶ confirmation token ─▶ our server ─▶ Quorate ─▶ Stripe
 //
 // The page keeps its purchase until the result is known. So it continues after a reload, a lost answer or a visit to the
 // bank's page, and the card is charged once.
 
 const PURCHASE = "purchase";
 const POLL_MS = 1000;
-const REASONS = { "payment-declined": "The card was declined.", "insufficient-stock": "We do not have that many in stock." };
+/** A bank debit or a voucher takes days, so the page stops asking after a minute. */
+const POLLS_MAX = 60;
+const REASONS = { "payment-declined": "The payment was declined.", "insufficient-stock": "We do not have that many in stock." };
 
 const form = document.querySelector("form");
 const payButton = form.querySelector("button");
@@ -37,25 +39,27 @@ function loadScript(src) {
   });
 }
 
-async function beginPurchase(stripe, card) {
+async function beginPurchase(stripe, elements) {
   const { sku, quantity, email } = form.elements;
-  const { paymentMethod, error } = await stripe.createPaymentMethod({ type: "card", card, billing_details: { email: email.value } });
+  const submitted = await elements.submit();
+  if (submitted.error) throw new Refused(submitted.error.message);
+  const params = { payment_method_data: { billing_details: { email: email.value } } };
+  const { confirmationToken, error } = await stripe.createConfirmationToken({ elements, params });
   if (error) throw new Refused(error.message);
-  keep({ body: { attempt: crypto.randomUUID(), sku: sku.value, quantity: Number(quantity.value), email: email.value, payment_method: paymentMethod.id } });
+  keep({ body: { attempt: crypto.randomUUID(), sku: sku.value, quantity: Number(quantity.value), email: email.value, confirmation_token: confirmationToken.id } });
 }
 
-/** Returns the order once it is paid or has failed. Only the server decides that, not the answer of Stripe.js. */
+/** Returns the order once it is paid or has failed, or after a minute. Only the server decides that, not the answer of Stripe.js. */
 async function finishPurchase(stripe) {
   const purchase = kept();
   let order = await (purchase.orderId ? request(`orders/${purchase.orderId}`) : request("orders", purchase.body));
   keep(Object.assign(purchase, { orderId: order.id }));
-  while (order.state === "open") {
+  for (let polls = 0; order.state === "open" && polls < POLLS_MAX; polls += 1) {
     if (order.next_action && !purchase.wasAsked) {
-      const { url, client_secret: clientSecret } = order.next_action;
-      // The bank's page leads back to the order's `return_url`, which is this page.
-      if (url) location.assign(url);
-      else await stripe.confirmCardPayment(clientSecret);
+      // Stripe.js shows a dialog or a voucher, or leaves for the bank's page. That page leads back to the order's
+      // `return_url`, which is this page, so the step is noted first.
       keep(Object.assign(purchase, { wasAsked: true }));
+      await stripe.handleNextAction({ clientSecret: order.next_action.client_secret });
     }
     say("Waiting for your bank …");
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -64,17 +68,18 @@ async function finishPurchase(stripe) {
   return order;
 }
 
-async function pay(stripe, card) {
+async function pay(stripe, elements) {
   payButton.disabled = true;
   form.querySelector("fieldset").disabled = true;
   say("Paying …");
   try {
-    if (kept() === null) await beginPurchase(stripe, card);
+    if (kept() === null) await beginPurchase(stripe, elements);
     const order = await finishPurchase(stripe);
     if (order.state === "failed") throw new Refused(REASONS[order.reason] ?? "The order could not be completed.");
     sessionStorage.removeItem(PURCHASE);
     form.hidden = true;
-    say(`Thank you. You paid ${dollars(order.total)} for order ${order.number}.`, "paid");
+    if (order.state === "paid") say(`Thank you. You paid ${dollars(order.total)} for order ${order.number}.`, "paid");
+    else say(`Thank you. We send order ${order.number} as soon as your payment of ${dollars(order.total)} has arrived.`);
   } catch (error) {
     if (error instanceof Refused) sessionStorage.removeItem(PURCHASE);
     say(kept() === null ? error.message : `${error.message} Press the button again: you are not charged twice.`, "failed");
@@ -88,22 +93,24 @@ async function start() {
   if (!key) throw new Error("Set STRIPE_PUBLISHABLE_KEY, as the README describes.");
   await loadScript(url);
   const stripe = window.Stripe(key);
-  const card = stripe.elements().create("card");
+  const elements = stripe.elements({ mode: "payment", currency: "usd", amount: products[0].price, captureMethod: "automatic" });
   const { sku, quantity } = form.elements;
   sku.append(...products.map((product) => new Option(`${product.name}, ${dollars(product.price)}`, product.sku)));
   for (const name of ["sku", "quantity", "email"]) form.elements[name].value = kept()?.body[name] ?? form.elements[name].value;
   const showTotal = () => {
-    payButton.textContent = `Pay ${dollars(products[sku.selectedIndex].price * quantity.value)}`;
+    const amount = products[sku.selectedIndex].price * quantity.value;
+    payButton.textContent = `Pay ${dollars(amount)}`;
+    if (Number.isInteger(amount) && amount > 0) elements.update({ amount });
   };
   showTotal();
   form.addEventListener("input", showTotal);
   form.addEventListener("submit", (event) => {
     event.preventDefault();
-    pay(stripe, card);
+    pay(stripe, elements);
   });
   form.hidden = false;
-  card.mount("#card");
-  if (kept() !== null) await pay(stripe, card);
+  elements.create("payment").mount("#payment");
+  if (kept() !== null) await pay(stripe, elements);
 }
 
 start().catch((error) => say(error.message, "failed"));

@@ -1,7 +1,7 @@
-"""A checkout page that takes cards with Stripe.js.
+"""A checkout page that takes payments with Stripe's Payment Element.
 
-The card's number goes from the browser to Stripe, and never to this server. The browser sends only the id of a payment
-method and the choice of goods: the prices are the server's.
+The card's number goes from the browser to Stripe, and never to this server. The browser sends only a confirmation
+token and the choice of goods: the prices are the server's.
 """
 
 import os
@@ -28,7 +28,7 @@ class Purchase(BaseModel):
     sku: Literal["mug", "shirt"]
     quantity: int = Field(ge=1, le=100)
     email: str
-    payment_method: str
+    confirmation_token: str
 
 
 @router.get("", include_in_schema=False)
@@ -60,7 +60,7 @@ async def buy(purchase: Purchase, request: Request) -> dict[str, Any]:
             email=purchase.email,
             items=[{"sku": sku, "name": NAMES[sku], "quantity": purchase.quantity, "unit_price": PRICES[sku]}],
             currency="USD",
-            payment_method=purchase.payment_method,
+            confirmation_token=purchase.confirmation_token,
             return_url=os.environ.get("CHECKOUT_RETURN_URL", str(request.url_for("page"))) or None,
             wait=10,
             idempotency_key=f"checkout-{purchase.attempt}",

@@ -103,7 +103,7 @@ def test_the_checkout_charges_the_servers_price_once(shop):
     assert (settings["publishable_key"], httpx.URL(settings["stripe_js_url"]).host) == ("pk_test_1", "127.0.0.1")
 
     def purchase(**changes):
-        usual = {"sku": "mug", "quantity": 2, "email": "ada@example.org", "payment_method": "pm_card_ok"}
+        usual = {"sku": "mug", "quantity": 2, "email": "ada@example.org", "confirmation_token": "ctoken_ok"}
         return {"attempt": str(uuid.uuid4()), **usual, **changes}
 
     def bought(body):
@@ -117,8 +117,8 @@ def test_the_checkout_charges_the_servers_price_once(shop):
     paid = bought(cheap)
     assert (paid["state"], paid["total"]) == ("paid", 3998)
     assert bought(cheap) == paid
-    assert bought(purchase(payment_method="pm_card_3ds"))["state"] == "paid"
-    assert bought(purchase(payment_method="pm_card_declined"))["reason"] == "payment-declined"
+    assert bought(purchase(confirmation_token="ctoken_3ds"))["state"] == "paid"
+    assert bought(purchase(confirmation_token="ctoken_declined"))["reason"] == "payment-declined"
     assert bought(purchase(quantity=100))["reason"] == "insufficient-stock"
     assert client.post("/checkout/orders", json=purchase(email="ada")).status_code == 422
     assert client.get("/checkout/orders/ord_none").status_code == 404
