@@ -69,6 +69,7 @@ RULES = {
         "adjustments",  # the total of an order with them
         "metadata",  # bytes, not characters
         "payment_method",  # may be left out if the total is 0
+        "confirmation_token",  # begins with `ctoken_`; not together with `payment_method` or `backorder`
         "ttl",  # 1s to 24h, in any of five units
         "amount.currency",  # the payment's own
         "enabled_events",

@@ -17,6 +17,7 @@ NEVER_SUCCEED = {
     # Nor does it leave an outcome unknown, and no event is signed; tests/it/http/stripe.rs covers these routes.
     "POST /admin/v1/payments/{id}/settle",
     "POST /v1/gateway/stripe",
+    "POST /admin/v1/reconcile",
     # The run needs all nodes; tests/faults/members.rs covers this route.
     "POST /admin/v1/members/{name}/leave",
     # The run needs its replicas; tests/faults/wrong_replicas.rs covers this route.

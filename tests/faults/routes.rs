@@ -81,6 +81,8 @@ const TABLE: &[Line] = &[
     // The event has no signature, and the outcome of the payment is known. `it/http/stripe.rs` covers the success cases.
     ("POST /v1/gateway/stripe", Of::Nothing, "{}", 400),
     ("POST /admin/v1/payments/{id}/settle", Of::Authorized, r#"{"outcome": "failed"}"#, 409),
+    // The gateway is not Stripe.
+    ("POST /admin/v1/reconcile", Of::Nothing, "{}", 409),
     ("POST /v1/inventory/import", Of::Nothing, r#"{"items": [{"sku": "mug", "on_hand": 1000000}]}"#, 200),
     ("PATCH /v1/inventory/{sku}", Of::Nothing, r#"{"backorder_limit": 5}"#, 200),
     ("PUT /v1/inventory/{sku}", Of::Nothing, r#"{"on_hand": 1000000}"#, 200),

@@ -39,7 +39,8 @@ async fn posts(shop: &Shop) -> Vec<String> {
         paths.filter(|(_, methods)| methods.get("post").is_some()).map(|(path, _)| path.clone()).collect();
     // Faults and their keys are local to a node. Leaving has separate tests. A backup changes nothing, and a restore is
     // identified by its file. Stripe's events have no keys, and only an unknown payment can be settled: stripe.rs repeats
-    // both. Leases and commits of runs store no answers: work/runs/workflows.rs repeats them.
+    // both. Leases and commits of runs store no answers: work/runs/workflows.rs repeats them. A reconciliation stores
+    // none either, and records nothing twice: stripe/reconcile.rs repeats it.
     let elsewhere = [
         "/admin/v1/faults",
         "/admin/v1/members/{name}/leave",
@@ -47,6 +48,7 @@ async fn posts(shop: &Shop) -> Vec<String> {
         "/admin/v1/restore",
         "/v1/gateway/stripe",
         "/admin/v1/payments/{id}/settle",
+        "/admin/v1/reconcile",
         "/v1/runs/lease",
         "/v1/runs/commit",
     ];

@@ -71,6 +71,7 @@ class BlockingOrders:
         self.events = blocking(orders.events)
         self.cancel = blocking(orders.cancel)
         self.fulfill = blocking(orders.fulfill)
+        self.correct_tracking = blocking(orders.correct_tracking)
         self.take_back = blocking(orders.take_back)
         self.refund = blocking(orders.refund)
         self.update = blocking(orders.update)
