@@ -16,6 +16,7 @@ pub fn all(gateway: &gateway::Options) -> Routes {
         .and(order::parcel_routes::routes())
         .and(payment::routes::routes().extension(AuthorizationValidity(gateway.authorization_validity)))
         .and(stripe::routes::routes(gateway))
+        .and(stripe::reconcile::routes().extension(AuthorizationValidity(gateway.authorization_validity)))
         .and(stock::routes::routes())
         .and(stock::import::routes())
         .and(reservation::routes::routes())

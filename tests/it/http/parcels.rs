@@ -170,3 +170,24 @@ async fn money_is_refunded_without_a_return_and_the_rest_of_an_order_is_cancelle
     shop.wait_until("/v1/inventory/mug", "two mugs were not sent", is_back).await;
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tracking_number_is_corrected_or_removed() {
+    let shop = Shop::start(1).await;
+    let order = format!("/v1/orders/{}", confirmed(&shop).await.text("id"));
+    let sent =
+        shop.send("POST", &format!("{order}/fulfillments")).json(&json!({"tracking": "1Z0"})).await_answer().await;
+    let parcel = format!("{order}/fulfillments/{}", sent.body["fulfillments"][0]["id"].as_str().expect("an id"));
+    for tracking in [json!("1Z9"), Value::Null] {
+        let changed = shop.send("PATCH", &parcel).json(&json!({"tracking": tracking})).await_answer().await.is(200);
+        assert_eq!((changed.text("status"), &changed.body["fulfillments"][0]["tracking"]), ("fulfilled", &tracking));
+    }
+    for wrong in [json!({}), json!({"tracking": ""}), json!({"tracking": "x".repeat(65)}), json!({"tracking": "a\nb"})]
+    {
+        shop.send("PATCH", &parcel).json(&wrong).await_answer().await.is(422);
+    }
+    for other in [format!("{parcel}0"), format!("{order}/fulfillments/ful_other_1")] {
+        shop.send("PATCH", &other).json(&json!({"tracking": "1Z9"})).await_answer().await.is(404);
+    }
+    shop.stop().await;
+}

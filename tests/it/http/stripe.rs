@@ -1,6 +1,8 @@
 //! Payments at a server like Stripe that replays a 500, forgets keys, loses answers, decides later and sends webhooks.
 //! `tests/stripe/run` tests against an independent server.
 
+mod methods;
+mod reconcile;
 mod server;
 
 use super::{Answer, Shop, order, paid_with};
@@ -15,7 +17,10 @@ use quorate_test_gateway::API_KEY;
 use ring::hmac;
 use serde_json::{Value, json};
 use server::{Fault, Stripe};
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 const SECRET: &str = "whsec_test";
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -25,13 +30,18 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A shop with a movable clock, and its gateway.
 struct Setup {
     shop: Shop,
-    stripe: Stripe,
+    stripe: Arc<Stripe>,
     clock: ClockHand,
 }
 
 impl Setup {
     async fn start(kind: Kind) -> Self {
-        let (stripe, (clock, hand)) = (Stripe::open().await, Clock::movable());
+        Self::start_at(kind, Arc::new(Stripe::open().await)).await
+    }
+
+    /// Starts a shop on an account that other shops can use, too.
+    async fn start_at(kind: Kind, stripe: Arc<Stripe>) -> Self {
+        let (clock, hand) = Clock::movable();
         let options = Options {
             kind,
             base_url: Some(stripe.url.clone()),
@@ -218,7 +228,7 @@ async fn processing_payments_and_pending_refunds_are_followed_by_their_ids() {
         let at = Setup::start(kind).await;
         at.stripe.books().decides_later = true;
         let path = at.create("/v1/payments", &payment(1999, "USD", "pm_ok")).await;
-        let pending = at.reaches(&path, "/version", if kind == Kind::Stripe { 3 } else { 2 }).await;
+        let pending = at.reaches(&path, "/version", if kind == Kind::Stripe { 4 } else { 2 }).await;
         assert_eq!(pending["status"], "authorizing");
         at.stripe.books().keys.clear();
         at.stripe.books().intents[0]["status"] = "succeeded".into();
@@ -282,14 +292,16 @@ async fn amounts_and_metadata_are_sent_in_stripes_form() {
     let mut body = payment(500, "ISK", "pm_ok");
     body["metadata"] = json!({"cart[7]": "a&b", "payment_id": "mine", "empty": ""});
     let path = at.paid(&body).await;
-    assert_eq!(at.stripe.books().intents[0]["metadata"], json!({"cart(7)": "a&b", "payment_id": &path[13..]}));
+    let shop = at.shop.cluster.status().cluster.expect("a founded cluster").to_string();
+    let metadata = json!({"cart(7)": "a&b", "payment_id": &path[13..], "quorate_shop": shop});
+    assert_eq!(at.stripe.books().intents[0]["metadata"], metadata);
     at.post(&path, "refunds", &json!({"amount": {"amount": 7, "currency": "ISK"}})).await.is(200);
     at.reaches(&path, "/refunded/amount", 7).await;
     assert_eq!(at.stripe.books().refunds[0]["amount"], 700);
     at.paid(&payment(500, "JPY", "pm_ok")).await;
     at.paid(&payment(50_000, "MGA", "pm_ok")).await;
     let fraction = at.create("/v1/payments", &payment(50_050, "MGA", "pm_ok")).await;
-    at.reaches(&fraction, "/status", "unknown").await;
+    at.reaches(&fraction, "/reason", "amount_not_supported").await;
     assert_eq!(at.stripe.books().charges(), [50_000, 500, 500]);
     at.shop.stop().await;
 }

@@ -155,6 +155,26 @@ async fn dialogs_announce_the_amount_that_is_refunded() {
 }
 
 #[tokio::test]
+async fn partly_shipped_order_takes_a_return_and_another_tracking_number() {
+    let _turn = turn().await;
+    let (cluster, mut browser) = shop().await;
+    let node = cluster.node(0);
+    let id = place(node, json!({})).await;
+    act(node, &id, "fulfillments", json!({"items": [{"sku": "mug", "quantity": 1}], "tracking": "1Z000"})).await;
+    browser.visit(&format!("orders/{id}")).await;
+    browser.press("Correct tracking").await;
+    browser.fill("Tracking number", "<b>1Z999</b>").await;
+    confirm(&mut browser, "Save").await;
+    browser.read_in("[data-key=Parcels]", "Tracking <b>1Z999</b>").await;
+
+    browser.press("Return and refund").await;
+    browser.read_in("dialog", "The customer gets €12.50 back. 1 item will be added to the stock.").await;
+    confirm(&mut browser, "Refund").await;
+    assert_eq!(amounts(node, &id, "returns").await, [1250]);
+    close(browser).await;
+}
+
+#[tokio::test]
 async fn repeated_lines_keep_their_values_when_the_page_refreshes() {
     let _turn = turn().await;
     let (cluster, mut browser) = shop().await;

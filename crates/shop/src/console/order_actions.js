@@ -2,10 +2,15 @@
 
 /* global button, checkbox, count, field, h, itemList, leftToReturn, leftToShip, money, OrderDialog, parseAmount */
 /* global typedAmount, unitsIn, withNames */
-/* exported orderActions */
+/* exported orderActions, trackingButton */
 
 const hasStatus = (...statuses) => (order) => statuses.includes(order.status);
-const isShippable = hasStatus("confirmed", "partially_fulfilled");
+/** True for an order that needs attention and is not being cancelled. */
+const isInterrupted = (order) => order.status === "needs_attention" && order.reason === undefined;
+const hasLostDispute = (order) => isInterrupted(order) && order.attention?.startsWith("the dispute is lost") === true;
+/** Trouble with a refund stops no shipment. */
+const isShippable = (order) => hasStatus("confirmed", "partially_fulfilled")(order)
+  || (isInterrupted(order) && owesMoney(order) && !hasLostDispute(order) && unitsIn(leftToShip(order)) > 0);
 const isPaid = hasStatus("confirmed", "partially_fulfilled", "fulfilled", "partially_returned", "returned");
 
 const SHIP = {
@@ -23,7 +28,7 @@ const SHIP = {
 const RETURN = {
   name: "Return and refund", title: "Return and refund", confirm: "Refund", done: "The return is recorded, and the refund has started.",
   route: "POST /v1/orders/{id}/returns", hasDryRun: true,
-  isPossible: hasStatus("fulfilled", "partially_returned"),
+  isPossible: (order) => (isPaid(order) || isInterrupted(order)) && unitsIn(leftToReturn(order)) > 0,
   fields: (order, form) => [
     quantities(leftToReturn(order), form),
     h("div", {}, checkbox("Put back into stock", "restock", { checked: true }), canRefundShipping(order) && checkbox("Refund shipping", "shipping")),
@@ -85,7 +90,7 @@ const CANCEL_REST = {
 const RETRY = {
   ...WITHOUT_INPUT,
   name: "Try again", isMain: true, title: "Try again?", confirm: "Try again", done: "The order is being tried again.",
-  isPossible: (order) => order.status === "needs_attention" && owesMoney(order),
+  isPossible: (order) => order.status === "needs_attention" && owesMoney(order) && !hasLostDispute(order),
   fields: (order) => h("p", {}, order.attention),
   describe: () => "The payment gateway is asked again to return the customer's money. No money is returned twice.",
 };
@@ -93,13 +98,37 @@ const RETRY = {
 const ACKNOWLEDGE = {
   ...WITHOUT_INPUT,
   name: "Acknowledge", isMain: true, title: "Acknowledge this?", confirm: "Acknowledge", done: "The order no longer needs attention.",
-  isPossible: (order) => order.status === "needs_attention" && !owesMoney(order),
+  isPossible: (order) => order.status === "needs_attention" && !owesMoney(order) && !hasLostDispute(order),
   fields: (order) => h("p", {}, order.attention),
   describe: () => "The order gets its previous status again. No money is moved.",
 };
 
+const CLOSE = {
+  ...WITHOUT_INPUT,
+  name: "Close order", isMain: true, title: "Close this order?", confirm: "Close order", isDanger: true, done: "The order is closed.",
+  isPossible: hasLostDispute,
+  describe: (order) => {
+    const left = leftToShip(order);
+    return `The customer's bank has taken the money back, so nothing is refunded.${left.length > 0 ? ` ${itemList(left)} will be available for other orders.` : ""}`;
+  },
+};
+
+function trackingButton(order, { id, tracking }) {
+  const name = tracking === undefined ? "Add tracking" : "Correct tracking";
+  const action = {
+    title: name, confirm: "Save", done: "The tracking number is saved.",
+    route: "PATCH /v1/orders/{id}/fulfillments/{fulfillment}", partId: id,
+    isPossible: ({ redacted_at }) => redacted_at === undefined,
+    fields: ({ fulfillments }, form) =>
+      field("Tracking number", "tracking", { maxlength: 64, value: form?.get("tracking") ?? fulfillments.find((parcel) => parcel.id === id).tracking ?? "" }),
+    bodyOf: (_, form) => ({ tracking: optional(form, "tracking") ?? null }),
+    describe: (_, body) => (body.tracking === null ? "The parcel will have no tracking number." : `The parcel will have the tracking number ${body.tracking}.`),
+  };
+  return action.isPossible(order) && button(name, () => new OrderDialog(order, action).open());
+}
+
 function orderActions(order) {
-  const possible = [SHIP, RETURN, REFUND, CANCEL_ITEMS, CANCEL_ORDER, CANCEL_REST, RETRY, ACKNOWLEDGE].filter((action) => action.isPossible(order));
+  const possible = [SHIP, RETURN, REFUND, CANCEL_ITEMS, CANCEL_ORDER, CANCEL_REST, RETRY, ACKNOWLEDGE, CLOSE].filter((action) => action.isPossible(order));
   // With a key, a button never turns into another action while somebody is about to press it.
   return possible.map((action) => {
     const element = button(action.name, () => new OrderDialog(order, action).open(), { style: action.isMain ? "main" : "" });

@@ -12,6 +12,7 @@ const ORDER_CHANGED = "The order has changed, so nothing was done. Check the new
 
 /**
  * `action` has the `title`, `confirm` and `isDanger` of the dialog, the `route`, the text for when it is `done`, and:
+ * - `partId`, if the route has a second id;
  * - `isPossible(order)`;
  * - `fields(order, form)`: the inputs, with the values of `form`, which is null at first;
  * - `bodyOf(order, form)`: the request. It throws if the input is wrong;
@@ -117,7 +118,7 @@ class OrderDialog {
     this.#sent = plan;
     this.#dialog.redraw(this.#fields());
     try {
-      await change(this.#action.route, { id, body: plan.body, headers: { prefer: "wait=5", "if-match": `"${version}"` } });
+      await change(this.#action.route, { id: [id, this.#action.partId], body: plan.body, headers: { prefer: "wait=5", "if-match": `"${version}"` } });
     } catch (error) {
       if (!isRefusal(error)) throw error;
       this.#sent = null;

@@ -1,7 +1,7 @@
 // One order: its customer, its lines and sums, and its parcels and refunds.
 
 /* global call, card, disputeText, disputeTone, facts, h, itemList, linesOf, link, money, orderActions, readTimeline */
-/* global reasonText, showTimeline, statusBadge, table, time, withNames, words */
+/* global reasonText, showTimeline, statusBadge, table, time, trackingButton, withNames, words */
 /* exported orderHead, readOrder, showOrder */
 
 async function readOrder(id) {
@@ -65,12 +65,15 @@ function lineTable(order) {
 function totals(order, payment) {
   const row = (name, amount, style = null) => h("div", { class: style }, h("dt", {}, name), h("dd", {}, money({ amount, currency: order.currency })));
   const [paid, refunded] = [payment?.captured?.amount ?? 0, payment?.refunded?.amount ?? 0];
+  const lost = payment?.dispute?.status === "lost" ? Math.min(paid - refunded, payment.dispute.amount?.amount ?? paid) : 0;
   return h("dl", { class: "totals" },
     order.adjustments.length > 0 && row("Subtotal", order.subtotal.amount),
     order.adjustments.map((line) => row(adjustmentName(order, line), line.type === "discount" ? 0 - line.amount : line.amount)),
     row("Total", order.total.amount, "sum"),
-    refunded > 0 && [row("Paid", paid), row("Refunded", -refunded)],
-    row("Net paid", paid - refunded, "sum"));
+    refunded + lost > 0 && row("Paid", paid),
+    refunded > 0 && row("Refunded", -refunded),
+    lost > 0 && row("Lost in a dispute", -lost),
+    row("Net paid", paid - refunded - lost, "sum"));
 }
 
 function adjustmentName(order, { type, name, sku, on }) {
@@ -81,7 +84,7 @@ function adjustmentName(order, { type, name, sku, on }) {
 function parcelCard(order) {
   return order.fulfillments.length > 0 && card("Parcels", table("Parcels", order.fulfillments, (parcel) => parcel.id, [
     ["Items", (parcel) => [itemList(withNames(order, parcel.items)), parcel.tracking && h("small", {}, `Tracking ${parcel.tracking}`)]],
-    ["Shipped", (parcel) => time(parcel.created_at), "number end"],
+    ["Shipped", (parcel) => [h("div", {}, time(parcel.created_at)), trackingButton(order, parcel)], "number end"],
   ]));
 }
 

@@ -40,6 +40,7 @@ const STEPS = {
   backorder_served: ["New stock reserved"],
   payment_authorized: ["Payment authorized"],
   payment_action_required: ["Customer must confirm the payment", "warn"],
+  payment_processing: ["Customer has confirmed; the bank has not decided yet"],
   payment_not_required: ["No payment needed"],
   payment_declined: ["Payment declined", "bad"],
   stock_committed: ["Stock taken"],
@@ -66,13 +67,20 @@ const STEPS = {
   refund_requested: ["Refund without a return"],
   reversal_failed: ["A refund failed after it was paid", "bad"],
   dispute_changed: ["The customer disputes the payment", "bad"],
+  dispute_lost: ["The dispute is lost: the bank has taken the money back", "bad"],
+  dispute_closed: ["Closed after the lost dispute"],
+  reversal_skipped: ["No refund, because the dispute is lost"],
+  refunded_at_gateway: ["Refunded at the payment gateway", "warn"],
+  refund_reduced: ["A failed refund was reduced"],
+  refund_total_changed: ["The refunds have changed at the payment gateway"],
+  tracking_corrected: ["Tracking number changed"],
   updated: ["Customer's details changed"],
   redacted: ["Personal data removed"],
 };
 
 function showTimeline(order, { events, owners }) {
   return h("ol", { class: "timeline" }, events.map((event, at) => {
-    const [name, tone = ""] = stepOf(event);
+    const [name, tone = ""] = stepOf(event, events[at - 1]);
     const node = ownerAt(owners, Date.parse(event.at));
     const since = at === 0 ? null : (Date.parse(event.at) - Date.parse(events[at - 1].at)) / 1000;
     return h("li", { class: tone, "data-key": event.id }, h("div", {}, name, eventDetail(order, event)),
@@ -80,7 +88,9 @@ function showTimeline(order, { events, owners }) {
   }));
 }
 
-function stepOf({ step, data }) {
+function stepOf({ step, data, at }, previous) {
+  // A shipment states the trouble with a refund again.
+  if (step.startsWith("refund_") && previous?.step === "fulfilled" && previous.at === at) return ["The refund still needs attention", "warn"];
   if (step === "dispute_changed" && !data.attention) return ["The dispute needs no more attention"];
   return STEPS[step] ?? [words(step)];
 }
@@ -90,7 +100,7 @@ function eventDetail(order, { data }) {
   const parts = [
     data.items && itemList(withNames(order, data.items)), data.tracking && `Tracking ${data.tracking}`, data.refund && `Refund ${money(data.refund)}`,
     data.refund_shipping && "With shipping", data.restock === false && "Not put back into stock", data.attention,
-    data.sku, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
+    data.sku, data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
   ].filter(Boolean);
   return parts.length > 0 && h("small", {}, parts.join(" · "));
 }

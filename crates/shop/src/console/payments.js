@@ -56,13 +56,14 @@ function showPayments({ data, has_more }, query) {
 
 function showPayment(payment) {
   const { captured, refunded, dispute, refunds } = payment;
+  const lost = dispute?.status === "lost" ? (dispute.amount?.amount ?? Infinity) : 0;
   return [
     dispute && h("p", { class: `notice ${disputeTone(dispute)}`, "data-key": "dispute" }, h("b", {}, "Dispute: "), disputeText(dispute)),
     card("Details", facts([
       payment.order_id && ["Order", orderLink(payment.order_id)],
       ["Captured", moneyIfAny(captured)],
       ["Refunded", moneyIfAny(refunded)],
-      ["Net paid", moneyIfAny(captured && { ...captured, amount: captured.amount - refunded.amount })],
+      ["Net paid", moneyIfAny(captured && { ...captured, amount: Math.max(0, captured.amount - refunded.amount - lost) })],
       ["Payment method", payment.payment_method],
       payment.gateway_reference && ["Payment at the gateway", payment.gateway_reference],
       payment.gateway_customer && ["Customer at the gateway", payment.gateway_customer],

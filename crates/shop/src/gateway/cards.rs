@@ -11,9 +11,11 @@
 //! | `pm_card_slow` | answers the authorization after [`SLOW_MS`], the rest at once |
 //! | `pm_card_flaky` | is unavailable for the first two attempts at every operation |
 //! | `pm_card_3ds` | requires the customer to confirm; the next query finds the payment confirmed |
+//! | `ctoken_ok`, `ctoken_declined`, … | a confirmation token that behaves like the card of that name |
 //! | anything else | declines the authorization: `unknown_payment_method` |
 
 use super::messages::{GatewayRequest, GatewayResponse, NextAction, Operation, operation_of};
+use std::borrow::Cow;
 
 /// The delay of `pm_card_slow`, in milliseconds.
 pub const SLOW_MS: u64 = 2000;
@@ -42,7 +44,7 @@ pub enum SandboxAnswer {
 pub fn answer(request: &GatewayRequest, attempt: u32) -> SandboxAnswer {
     let response = respond(request);
     let first_authorization = request.operation == Operation::Authorize;
-    match request.payment_method.as_str() {
+    match &*card_of(request) {
         _ if request.operation == Operation::Query => SandboxAnswer::Reply(response),
         "pm_card_timeout" if attempt <= 1 => SandboxAnswer::Lost,
         "pm_card_slow" if first_authorization => SandboxAnswer::Slow { ms: SLOW_MS, response },
@@ -52,12 +54,17 @@ pub fn answer(request: &GatewayRequest, attempt: u32) -> SandboxAnswer {
     }
 }
 
+fn card_of(request: &GatewayRequest) -> Cow<'_, str> {
+    let method = request.payment_method.as_str();
+    method.strip_prefix("ctoken_").map_or(method.into(), |name| format!("pm_card_{name}").into())
+}
+
 fn respond(request: &GatewayRequest) -> GatewayResponse {
     // A query returns what the operation of that key returns: the sandbox stores no charges.
     let Some(operation) = operation_of(&request.key) else {
         return GatewayResponse::NotFound;
     };
-    let decline = match request.payment_method.as_str() {
+    let decline = match &*card_of(request) {
         _ if operation != Operation::Authorize => None,
         "pm_card_ok" | "pm_card_timeout" | "pm_card_slow" | "pm_card_flaky" | "pm_card_3ds" => None,
         "pm_card_declined" => Some("card_declined"),
@@ -138,6 +145,7 @@ mod tests {
         let declined = |reason: &str| GatewayResponse::Declined { reason: reason.into() };
         assert!(matches!(first("pm_card_ok"), SandboxAnswer::Reply(GatewayResponse::Approved { .. })));
         assert_eq!(first("pm_card_declined"), SandboxAnswer::Reply(declined("card_declined")));
+        assert_eq!([first("ctoken_ok"), first("ctoken_declined")], [first("pm_card_ok"), first("pm_card_declined")]);
         assert_eq!(first("pm_nobody"), SandboxAnswer::Reply(declined("unknown_payment_method")));
         assert_eq!(first("pm_card_timeout"), SandboxAnswer::Lost);
         assert!(matches!(first("pm_card_slow"), SandboxAnswer::Slow { ms: SLOW_MS, .. }));

@@ -40,7 +40,7 @@ pub struct GatewayRequest {
     pub operation: Operation,
     /// The idempotency key. For a query, the key of the operation in question.
     pub key: String,
-    /// The gateway's id of the card.
+    /// The gateway's id of the card, or a confirmation token (`ctoken_…`).
     pub payment_method: String,
     /// The amount of this operation. It can be a part of the payment's amount.
     pub amount: Money,
@@ -96,6 +96,16 @@ pub enum GatewayResponse {
     },
 }
 
+/// The result of a payment's job.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum JobResult {
+    /// The bytes of the response, which every format reads.
+    Plain(GatewayResponse),
+    /// The response, and the id of the shop under which the request was sent. It also tells the payment that every member
+    /// reads format 4.
+    Format4(GatewayResponse, Option<String>),
+}
+
 /// The data that a customer needs to confirm a payment, for example with 3-D Secure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NextAction {
@@ -140,6 +150,27 @@ impl GatewayResponse {
     /// Decodes the result of the job.
     pub fn decode(result: &[u8]) -> Result<Self, codec::Error> {
         wire::decode("gateway response", result)
+    }
+}
+
+impl JobResult {
+    /// The first byte of `Format4`. A plain response begins with the number of its variant.
+    const MARK: u8 = 0xf4;
+
+    pub fn encode(&self) -> Result<Vec<u8>, codec::Error> {
+        match self {
+            Self::Plain(response) => response.encode(),
+            Self::Format4(response, shop) => wire::encode("gateway response", &(Self::MARK, response, shop)),
+        }
+    }
+
+    pub fn decode(result: &[u8]) -> Result<Self, codec::Error> {
+        match result {
+            [Self::MARK, rest @ ..] => {
+                wire::decode("gateway response", rest).map(|(response, shop)| Self::Format4(response, shop))
+            }
+            _ => GatewayResponse::decode(result).map(Self::Plain),
+        }
     }
 }
 
@@ -207,7 +238,11 @@ mod tests {
         };
         assert_eq!(GatewayRequest::decode(&request.encode().expect("encodes")), Ok(request));
         let response = GatewayResponse::Declined { reason: "card_declined".into() };
-        assert_eq!(GatewayResponse::decode(&response.encode().expect("encodes")), Ok(response));
+        assert_eq!(GatewayResponse::decode(&response.encode().expect("encodes")), Ok(response.clone()));
+        assert_eq!(JobResult::Plain(response.clone()).encode(), response.encode());
+        for result in [JobResult::Plain(response.clone()), JobResult::Format4(response, Some("shop".into()))] {
+            assert_eq!(JobResult::decode(&result.encode().expect("encodes")), Ok(result));
+        }
         assert!(GatewayResponse::decode(&[9, 9, 9]).is_err());
     }
 }

@@ -13,8 +13,8 @@
 //!   [`StripeGateway`] calls Stripe. [`Options`] selects one of them for a node. An app with its own gateway
 //!   passes it to [`crate::register_with`].
 //!
-//! Invariants: ONE-KEY-PER-CHARGE (a request that could move money twice carries [`GatewayRequest::key`] and no key
-//! made here); NO-SECOND-CHARGE (it is sent again only while the gateway still knows that key); an unknown outcome is
+//! Invariants: ONE-KEY-PER-CHARGE (a request that could move money twice carries [`GatewayRequest::key`], after
+//! [`Progress::shop`] if there is one, and no key made here); NO-SECOND-CHARGE (it is sent again only while the gateway still knows that key); an unknown outcome is
 //! never reported as declined. This module keeps no state except idle connections.
 
 pub mod cards;
@@ -24,6 +24,7 @@ pub mod messages;
 mod options;
 mod progress;
 mod sandbox;
+mod shop_id;
 pub(crate) mod stripe;
 pub(crate) mod task;
 

@@ -24,6 +24,11 @@ pub struct Progress {
     /// The outcome of the authorization is unknown, and the order no longer wants it. A gateway that has not charged
     /// the card yet can answer `Abandoned`.
     pub is_unwanted: bool,
+    /// The id of this shop. Two shops on one account can have the same payment ids, so put it before the keys. It is `None`
+    /// for a payment that the gateway has prepared before format 4: the keys of that payment must not change.
+    pub shop: Option<String>,
+    /// The order has waited for stock, so its customer is not present.
+    pub is_off_session: bool,
 }
 
 impl Progress {

@@ -5,16 +5,20 @@
 
 use super::{
     Error, PaymentGateway, Progress,
-    messages::{GatewayRequest, GatewayResponse, HANDLER},
+    messages::{GatewayRequest, GatewayResponse, HANDLER, JobResult, Operation},
+    shop_id, stripe,
 };
-use crate::{format, payment::History};
+use crate::{Order, format, order, payment::History};
 use futures::future::BoxFuture;
 use quorate_runtime::{
     Builder,
-    cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError},
+    cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError, Unavailable},
 };
 use quorate_telemetry::names::GATEWAY_ERRORS;
 use std::sync::Arc;
+
+/// Events that are read to find out whether an order has waited. It has at most two for each line before its payment.
+const ORDER_EVENTS_MAX: usize = 3 * order::LINES_MAX;
 
 /// Wraps a gateway in a task handler that calls [`PaymentGateway::attempt`]. [`crate::register_with`] also serves
 /// gateways that need the [`Progress`] of an operation.
@@ -28,7 +32,7 @@ pub fn handler<G: PaymentGateway>(
             // A payload that cannot be read now cannot be read later either.
             let request = GatewayRequest::decode(&payload).map_err(fatal)?;
             let response = gateway.attempt(&request, context.attempt).await;
-            result(&request, response, false)
+            checked(&request, response, false)?.encode().map_err(fatal)
         })
     }
 }
@@ -42,6 +46,8 @@ pub(crate) fn register(builder: Builder, gateway: impl PaymentGateway) -> Builde
     }
     let gateway = Arc::new(gateway);
     builder.extend(move |extension| {
+        shop_id::register(extension);
+        stripe::share(extension, gateway.clone());
         let (gateway, node) = (gateway.clone(), extension.node());
         extension.task_handler(HANDLER, move |context, payload: Vec<u8>| {
             let (gateway, node) = (gateway.clone(), node.clone());
@@ -57,42 +63,64 @@ async fn attempt(
     payload: &[u8],
 ) -> Result<Vec<u8>, TaskError> {
     let request = GatewayRequest::decode(payload).map_err(fatal)?;
-    let (progress, takes_new_forms) = {
+    let (progress, has_format_3, has_format_4) = {
         let cluster = node.cluster().ok_or_else(|| TaskError::Retry("the node is not running".into()))?;
-        (progress(&cluster, context, &request.key).await?, format::is_reached(&cluster))
+        let progress = progress(&cluster, context, &request).await;
+        let progress = progress.map_err(|error| TaskError::Retry(format!("the payment cannot be read: {error}")))?;
+        // A payment that has used the shop's id must learn that, even if a member has just lost its link.
+        let has_format_4 =
+            format::is_4_reached(&cluster) || progress.as_ref().is_some_and(|known| known.shop.is_some());
+        (progress, format::is_reached(&cluster), has_format_4)
     };
     // The payment ignores any answer about an operation that has ended.
     let Some(progress) = progress else { return GatewayResponse::NotFound.encode().map_err(fatal) };
-    // The local replica may also lack the event that stored the authorization's id.
-    let progress = Progress { authorization: progress.authorization.or(request.authorization.clone()), ..progress };
-    let response = gateway.attempt_with(&request, &progress).await;
-    result(&request, response, takes_new_forms)
+    let response = checked(&request, gateway.attempt_with(&request, &progress).await, has_format_3)?;
+    let result = if has_format_4 { JobResult::Format4(response, progress.shop) } else { JobResult::Plain(response) };
+    result.encode().map_err(fatal)
 }
 
 /// `None` if the operation has ended.
-async fn progress(cluster: &Cluster, context: &TaskContext, key: &str) -> Result<Option<Progress>, TaskError> {
-    // The local replica may not have the event that began the operation yet.
+async fn progress(
+    cluster: &Cluster,
+    context: &TaskContext,
+    request: &GatewayRequest,
+) -> Result<Option<Progress>, Unavailable> {
+    // The local replica may lack the event that began the operation, or the one that stored the authorization's id.
     for consistency in [Consistency::Local, Consistency::Linearizable] {
-        let history = History::read(cluster, &context.entity_id, consistency).await;
-        let history = history.map_err(|error| TaskError::Retry(format!("the payment cannot be read: {error}")))?;
-        if let Some(progress) = history.progress(key, cluster.now_ms()) {
-            return Ok(Some(Progress { attempt: context.attempt, ..progress }));
+        let history = History::read(cluster, &context.entity_id, consistency).await?;
+        let is_current = |progress: &Progress| progress.authorization.is_some() || request.authorization.is_none();
+        let Some(mut progress) = history.progress(&request.key, cluster.now_ms()).filter(is_current) else { continue };
+        progress.attempt = context.attempt;
+        if progress.authorization.is_none() && format::is_4_reached(cluster) {
+            progress.shop = Some(shop_id::for_a_job(cluster).await?);
         }
+        if let (Operation::Authorize, Some(order_id)) = (request.operation, &history.state().order_id) {
+            progress.is_off_session = has_waited(cluster, order_id, consistency).await?;
+        }
+        return Ok(Some(progress));
     }
     Ok(None)
 }
 
+/// True if the order has waited for stock. It shares the log of its payment, and these events are before the payment's.
+async fn has_waited(cluster: &Cluster, order_id: &str, consistency: Consistency) -> Result<bool, Unavailable> {
+    let events = cluster.entity::<Order>(order_id).history(0, ORDER_EVENTS_MAX, consistency).await?;
+    Ok(events.iter().any(|recorded| {
+        matches!(recorded.event.fact, order::Fact::StockBackordered { .. } | order::Fact::BackorderServed { .. })
+    }))
+}
+
 /// `takes_new_forms` is false if some node may be unable to read a response that needs the [`Progress`].
-fn result(
+fn checked(
     request: &GatewayRequest,
     response: Result<GatewayResponse, Error>,
     takes_new_forms: bool,
-) -> Result<Vec<u8>, TaskError> {
+) -> Result<GatewayResponse, TaskError> {
     match response {
         Ok(response) if response.needs_progress() && !takes_new_forms => {
             Err(TaskError::Retry("at the gateway it is still pending".into()))
         }
-        Ok(response) => response.encode().map_err(fatal),
+        Ok(response) => Ok(response),
         Err(Error::Unanswered(why)) => Err(TaskError::Retry(why)),
         Err(Error::Fatal(why)) => {
             metrics::counter!(GATEWAY_ERRORS).increment(1);

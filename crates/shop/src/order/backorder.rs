@@ -13,7 +13,7 @@
 //! waits. A message about a leg that is already held is late and changes nothing.
 
 use super::{Command, Ending, Fact, Order, PaymentTrack, ReservationStatus, State, Status, StockTrack, saga::Saga};
-use crate::stock;
+use crate::{payment, stock};
 use quorate_entity::Effect;
 
 const DUE_TIMER: &str = "reservation";
@@ -44,10 +44,28 @@ impl Saga<'_> {
         }
     }
 
-    /// A customer who has to confirm the payment may never do so. All other payments end by themselves.
-    pub(super) fn limit_time_to_confirm(&mut self) {
+    /// A customer who has to confirm the payment may never do so, and a timer then sends `due`. All other payments end by
+    /// themselves.
+    pub(super) fn await_customer(&mut self, due: &Command) {
+        if self.draft.state.payment != PaymentTrack::Authorizing {
+            return;
+        }
+        self.emit(Fact::PaymentActionRequired);
         if let Some(at_ms) = self.draft.state.held_until_ms() {
-            self.draft.effect(Effect::schedule::<Order>(DUE_TIMER, at_ms, &Command::ReservationDue));
+            self.draft.effect(Effect::schedule::<Order>(DUE_TIMER, at_ms, due));
+        }
+    }
+
+    /// The payment answers with `ReservationDue` if the customer has not confirmed it.
+    pub(super) fn confirmation_due(&mut self) {
+        if self.draft.state.payment == PaymentTrack::RequiresAction {
+            self.tell_payment(&payment::Command::ConfirmationDue);
+        }
+    }
+
+    pub(super) fn payment_processing(&mut self) {
+        if self.draft.state.payment == PaymentTrack::RequiresAction {
+            self.emit(Fact::PaymentProcessing);
         }
     }
 

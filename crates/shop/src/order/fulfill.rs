@@ -1,8 +1,16 @@
 //! Fulfillment of an order, in one or several shipments.
 
-use super::{Action, FULFILLMENTS_MAX, Fact, Rejection, saga::Saga, shipping::fulfillment_id};
+use super::{
+    Action, FULFILLMENTS_MAX, Fact, Refund, Rejection,
+    redaction::NO_TRACKING,
+    saga::Saga,
+    shipping::{fulfillment_id, return_id},
+};
 use crate::stock::{self, Leg, Owner};
 use std::collections::BTreeMap;
+
+/// The rejection of a change to a shipment that the order does not have.
+pub(super) const NO_FULFILLMENT: &str = "the order has no fulfillment with this id";
 
 impl Saga<'_> {
     pub(super) fn fulfill(&mut self, items: Vec<Leg>, tracking: Option<String>) -> Result<(), Rejection> {
@@ -16,7 +24,34 @@ impl Saga<'_> {
         }
         self.clear_shelves(&fulfillment_id(self.context.id, count), &items);
         self.emit(Fact::Fulfilled { items, tracking });
+        self.keep_attention();
         Ok(())
+    }
+
+    pub(super) fn correct_tracking(&mut self, id: String, tracking: Option<String>) -> Result<(), Rejection> {
+        let state = &self.draft.state;
+        let mut parcels = state.shipping.fulfillments.iter().enumerate();
+        let found = parcels.find(|(at, _)| fulfillment_id(self.context.id, *at) == id);
+        let (_, parcel) = found.ok_or_else(|| Rejection::Invalid { detail: NO_FULFILLMENT.to_owned() })?;
+        if state.later.redacted_at_ms.is_some() {
+            return Err(Rejection::Invalid { detail: NO_TRACKING.to_owned() });
+        }
+        if parcel.tracking != tracking {
+            self.emit(Fact::TrackingCorrected { fulfillment_id: id, tracking });
+        }
+        Ok(())
+    }
+
+    /// `Fulfilled` sets the status from the shipments alone, and older nodes apply it so. A refund that needs attention
+    /// is therefore stated again.
+    fn keep_attention(&mut self) {
+        let Some(at) = self.return_at(|_, back| back.refund.is_stuck()) else { return };
+        let state = &self.draft.state;
+        let (return_id, reason) = (return_id(self.context.id, at), state.attention.clone().unwrap_or_default());
+        self.emit(match state.shipping.returns[at].refund {
+            Refund::Declined => Fact::RefundDeclined { return_id, reason },
+            _ => Fact::RefundUnresolved { return_id, reason },
+        });
     }
 
     /// Tells the stocks that these units no longer wait for a shipment.

@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Action, Contact, Details, Extras, NewOrder, State, Status};
+use super::{Action, Contact, Details, Extras, NewOrder, RefundChange, State, Status};
 use crate::{
     Money,
     stock::{Answer, Leg},
@@ -118,6 +118,31 @@ pub enum Command {
     Redact(Timeline),
     /// From the retention: delete the order. Units that it has not shipped count as shipped.
     Delete,
+    /// From payment: like `PaymentActionRequired`. At its deadline, the order asks the payment before it expires.
+    PaymentAwaitsCustomer,
+    /// From the timer: the customer's time to confirm the payment has ended.
+    ConfirmationDue,
+    /// From payment: the customer has confirmed the payment, and the gateway decides later.
+    PaymentProcessing,
+    /// From payment: a refund was made at the gateway, or has failed after it had succeeded.
+    RefundChanged {
+        /// The refund, and what has happened to it.
+        change: RefundChange,
+        /// The minor units that the payment has refunded after the change.
+        refunded: i64,
+    },
+    /// From payment: the customer's bank has taken the money back.
+    DisputeLost {
+        /// The minor units that the payment has refunded.
+        refunded: i64,
+    },
+    /// From a client: change the tracking number of a shipment.
+    CorrectTracking {
+        /// The id of the shipment.
+        fulfillment_id: String,
+        /// The new tracking number; `None` removes it.
+        tracking: Option<String>,
+    },
 }
 
 /// The choices of a return.
@@ -365,6 +390,40 @@ pub enum Fact {
         timeline: Timeline,
         /// The whole state. Must stay the last field.
         state: Box<State>,
+    },
+    /// The customer has confirmed the payment, and the gateway decides later.
+    PaymentProcessing,
+    /// The gateway has made a refund that the order did not request.
+    RefundedAtGateway {
+        /// The gateway's id of the refund.
+        reference: String,
+        /// The money that went back to the customer.
+        refund: Money,
+    },
+    /// A refund that has failed is no longer owed, or only a part of it is.
+    RefundReduced {
+        /// The id of the return, cancellation or refund.
+        return_id: String,
+        /// The amount that is still to be refunded.
+        refund: Money,
+    },
+    /// The sum of the refunds of an order that is unwound has changed at the gateway.
+    RefundTotalChanged {
+        /// The sum that the customer has received, in minor units.
+        refunded: i64,
+    },
+    /// The customer's bank has taken the money back, so nothing can be refunded.
+    DisputeLost,
+    /// Staff have closed the order after a lost dispute.
+    DisputeClosed,
+    /// The order is unwound without a refund, because the customer has got the money through a dispute.
+    ReversalSkipped,
+    /// The tracking number of a shipment was changed.
+    TrackingCorrected {
+        /// The id of the shipment.
+        fulfillment_id: String,
+        /// The new tracking number.
+        tracking: Option<String>,
     },
 }
 

@@ -21,16 +21,19 @@
 //!
 //! Invariants: the status changes only as [`Status::allowed`] permits; an order ends only when no stock
 //! is reserved and no money is held for it, or when all of both is taken; per SKU
-//! `returned ≤ fulfilled ≤ ordered`; the refunds never exceed the total.
+//! `returned ≤ fulfilled ≤ ordered`; the refunds that were made never exceed the total.
 
 mod amounts;
 mod backorder;
+mod body;
 mod contact;
+mod dispute;
 mod events;
 mod extras;
 mod fulfill;
 pub(crate) mod lists;
 mod messages;
+mod outside;
 mod parcel_requests;
 pub(crate) mod parcel_routes;
 mod plain;
@@ -55,6 +58,7 @@ pub use messages::{
     Command, Ending, Event, Fact, GivenBack, Reason, RefundOutcome, Refusal, Rejection, Reply, ReturnTerms, Reversal,
     Update,
 };
+pub use outside::RefundChange;
 pub use parcel_requests::{CancelForm, FulfillOrder, ParcelLine, ReturnForm};
 pub use plain::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder};
 pub use request::{

@@ -27,6 +27,18 @@ pub struct FulfillOrder {
     pub tracking: Option<String>,
 }
 
+/// Body of `PATCH /v1/orders/{id}/fulfillments/{fulfillment}`.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"tracking": "1Z999AA10123456784"}))]
+pub(crate) struct UpdateFulfillment {
+    /// The carrier's tracking number; `null` removes it.
+    // With `deserialize_with`, an absent field is an error and not `None`.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required = true, min_length = 1, max_length = 64, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
+    tracking: Option<String>,
+}
+
 /// Body of `POST /v1/orders/{id}/returns`; it may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -85,6 +97,14 @@ impl FulfillOrder {
         let items = check_items(&mut checks, self.items);
         let tracking = self.tracking.inspect(|tracking| checks.text("tracking", tracking, TRACKING_CHARS_MAX));
         checks.finish(Command::Fulfill { items, tracking })
+    }
+}
+
+impl UpdateFulfillment {
+    pub fn validate(self, fulfillment_id: String) -> Result<Command, Vec<FieldError>> {
+        let mut checks = Checks::default();
+        let tracking = self.tracking.inspect(|tracking| checks.text("tracking", tracking, TRACKING_CHARS_MAX));
+        checks.finish(Command::CorrectTracking { fulfillment_id, tracking })
     }
 }
 

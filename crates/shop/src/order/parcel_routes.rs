@@ -2,23 +2,31 @@
 
 use super::{
     ReturnForm,
+    parcel_requests::UpdateFulfillment,
     routes::{change, change_or_preview},
 };
 use crate::{
     FulfillOrder, OrderView,
     dry_run::DryRun,
-    openapi::{ProblemResponse, SettleHeaders},
+    openapi::{ProblemResponse, SettleHeaders, WriteHeaders},
 };
 use axum::{extract::Path, response::Response};
-use quorate_http::{Routes, change::OptionalChange, problem::Problem, routes};
+use quorate_http::{
+    Routes,
+    change::{Change, OptionalChange},
+    extract::entity_id,
+    problem::Problem,
+    routes,
+};
 
 pub fn routes() -> Routes {
-    routes![fulfill, take_back]
+    routes![fulfill, update_fulfillment, take_back]
 }
 
 /// Record a shipment: some of the ordered items, or everything that is left.
 ///
-/// The order must be `confirmed` or `partially_fulfilled`. Units of one SKU on several lines are counted together.
+/// The order must be `confirmed` or `partially_fulfilled`, or need attention only because of a refund.
+/// Units of one SKU on several lines are counted together.
 #[utoipa::path(
     post, operation_id = "fulfill_order", path = "/v1/orders/{id}/fulfillments", tag = "orders",
     params(("id" = String, Path), SettleHeaders),
@@ -41,9 +49,28 @@ pub async fn fulfill(
     change(id, order, FulfillOrder::validate).await
 }
 
+/// Correct the tracking number of a shipment.
+#[utoipa::path(
+    patch, operation_id = "update_fulfillment", path = "/v1/orders/{id}/fulfillments/{fulfillment}", tag = "orders",
+    params(("id" = String, Path), ("fulfillment" = String, Path, description = "The id of the shipment"), WriteHeaders),
+    request_body = UpdateFulfillment,
+    responses(
+        (status = 200, description = "The order after it", body = OrderView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub(crate) async fn update_fulfillment(
+    Path((id, fulfillment)): Path<(String, String)>,
+    update: Change<UpdateFulfillment>,
+) -> Result<Response, Problem> {
+    let fulfillment = entity_id("fulfillment", fulfillment)?;
+    change(id, update, |update| update.validate(fulfillment)).await
+}
+
 /// Record a return: its items are restocked, and what was paid for them is refunded.
 ///
-/// The order must have been fulfilled. With `Prefer: wait=5`, responds once the refund is made, or after
+/// The items must have been shipped; the rest of the order need not be.
+/// With `Prefer: wait=5`, responds once the refund is made, or after
 /// 5 s with the current state. If the gateway declines the refund, the order becomes `needs_attention`;
 /// cancel the order to retry the refund.
 #[utoipa::path(
@@ -54,7 +81,7 @@ pub async fn fulfill(
         example = json!({"items": [{"sku": "mug-blue", "quantity": 1}], "reason": "chipped"}),
     ),
     responses(
-        (status = 200, description = "The order, `partially_returned` or `returned`", body = OrderView, headers(
+        (status = 200, description = "The order, with the return as the last of its list", body = OrderView, headers(
             ("etag" = String, description = "Its version"),
             ("idempotent-replayed" = Option<String>, description = "`true` when this is the first answer again"),
             ("preference-applied" = Option<String>, description = "The wait that was applied"),

@@ -4,7 +4,7 @@
 use super::{
     Address, Adjustment, AdjustmentForm, CancelForm, Command, ItemForm, NewOrder, OrderForm, ParcelLine, ReturnForm,
 };
-use crate::fields::FieldError;
+use crate::fields::{Checks, FieldError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -94,7 +94,7 @@ impl PlaceOrder {
             gateway_customer: None,
             return_url: None,
         };
-        form.check().map(|(order, _)| order)
+        form.check(Checks::default()).map(|(order, _)| order)
     }
 }
 

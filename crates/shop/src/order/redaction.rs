@@ -19,6 +19,8 @@ use std::sync::Arc;
 
 /// The rejection of an update.
 pub(super) const NO_UPDATES: &str = "the order is redacted, and takes no contact or metadata";
+/// The rejection of a new tracking number.
+pub(super) const NO_TRACKING: &str = "the order is redacted, and takes no tracking numbers";
 /// The code of a cancellation by a client, and its text if the client gives none.
 const REQUESTED: &str = "requested";
 
@@ -100,7 +102,7 @@ impl State {
         self.attention.iter_mut().for_each(redact_reason);
         self.later.dispute.iter_mut().for_each(redact_reason);
         self.shipping.fulfillments.iter_mut().for_each(|parcel| parcel.tracking = None);
-        self.shipping.returns.iter_mut().for_each(|back| back.reason = None);
+        self.shipping.returns.iter_mut().filter(|back| !back.is_outside()).for_each(|back| back.reason = None);
         self.updated_at_ms = now_ms;
         self.later.redacted_at_ms = Some(now_ms);
     }
@@ -110,7 +112,7 @@ impl Fact {
     /// Drops the texts that clients send with a shipment, a return or a cancellation.
     pub(super) fn drop_client_texts(&mut self) {
         match self {
-            Self::Fulfilled { tracking, .. } => *tracking = None,
+            Self::Fulfilled { tracking, .. } | Self::TrackingCorrected { tracking, .. } => *tracking = None,
             Self::Returned(given)
             | Self::ReturnedWith(given, _)
             | Self::RestCancelled(given)
@@ -133,6 +135,7 @@ impl Fact {
                 metadata.clear();
             }
             Self::Fulfilled { .. }
+            | Self::TrackingCorrected { .. }
             | Self::Returned(_)
             | Self::ReturnedWith(..)
             | Self::RestCancelled(_)
@@ -165,6 +168,13 @@ impl Fact {
             | Self::PaymentNotRequired
             | Self::CommitRefused { .. }
             | Self::ReservationExpired { .. }
+            | Self::PaymentProcessing
+            | Self::RefundedAtGateway { .. }
+            | Self::RefundReduced { .. }
+            | Self::RefundTotalChanged { .. }
+            | Self::DisputeLost
+            | Self::DisputeClosed
+            | Self::ReversalSkipped
             | Self::Redacted { .. } => {}
         }
     }

@@ -8,7 +8,7 @@ use crate::{
     Currency, Money,
     fields::{Checks, FieldError, PAYMENT_METHOD_CHARS_MAX},
     money::AMOUNT_MAX,
-    openapi::{metadata, metadata_changes},
+    openapi::metadata_changes,
     payment::{Amount, Payer},
 };
 use serde::{Deserialize, Deserializer, Serialize};
@@ -26,44 +26,29 @@ pub const CUSTOMER_ID_CHARS_MAX: usize = 128;
 /// Time in which a customer must confirm the payment, if the gateway requires that, in milliseconds.
 pub const RESERVATION_TTL_MS: u64 = 15 * 60 * 1000;
 
-/// Body of `POST /v1/orders`.
+/// Body of `POST /v1/orders`, without `confirmation_token`. Give such a token as `payment_method`.
 // Numbers are signed so that a negative one is reported as an error of its field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = PlaceOrder, example = json!({
-    "customer_id": "cus_1", "currency": "USD", "payment_method": "pm_card_ok",
-    "items": [{"sku": "mug-blue", "quantity": 2, "unit_price": 1999}]
-}))]
 pub struct OrderForm {
     /// Your own id for the customer.
-    #[schema(min_length = 1, max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub customer_id: String,
     /// The lines of the order. A SKU may be on several of them.
-    #[schema(min_items = 1, max_items = 100)]
     pub items: Vec<ItemForm>,
     /// Shipping, tax and discounts: at most 20, and 200 more with a `sku`.
     #[serde(default)]
-    #[schema(max_items = 220)]
     pub adjustments: Vec<AdjustmentForm>,
     /// The currency of all amounts in the order.
-    #[schema(value_type = Currency)]
     pub currency: String,
     /// Required unless the total is 0. The sandbox gateway knows `pm_card_ok`, `pm_card_declined`,
     /// `pm_card_timeout`, `pm_card_slow`, `pm_card_flaky`, `pm_card_3ds`.
     #[serde(default)]
-    #[schema(min_length = 1, max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub payment_method: String,
     /// If there is not enough stock, wait for it, within the SKU's `backorder_limit`.
     #[serde(default)]
-    #[schema(default = false)]
     pub backorder: bool,
     /// The customer's e-mail address.
     #[serde(default)]
-    #[schema(
-        max_length = 254,
-        pattern = r"^([^@\u0000-\u0020\u007f-\u00a0]+@[^@\u0000-\u0020\u007f-\u00a0]+)?$",
-        example = "ada@example.com"
-    )]
     pub email: Option<String>,
     /// The address to send the items to.
     #[serde(default)]
@@ -73,15 +58,12 @@ pub struct OrderForm {
     pub billing_address: Option<Address>,
     /// At most 20 members, and 16 KiB of keys and values.
     #[serde(default)]
-    #[schema(schema_with = metadata)]
     pub metadata: BTreeMap<String, String>,
     /// The gateway's id of the customer who has saved `payment_method`.
     #[serde(default)]
-    #[schema(max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
     pub gateway_customer: Option<String>,
     /// The page to which the bank sends the customer after 3-D Secure.
     #[serde(default)]
-    #[schema(max_length = 2048)]
     pub return_url: Option<String>,
 }
 
@@ -184,15 +166,19 @@ pub struct Item {
 impl OrderForm {
     /// Reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
-        let (order, extras) = self.check()?;
+        self.command(Checks::default())
+    }
+
+    /// `checks` has the errors that the caller has found already.
+    pub(super) fn command(self, checks: Checks) -> Result<Command, Vec<FieldError>> {
+        let (order, extras) = self.check(checks)?;
         Ok(match extras.is_empty() {
             true => Command::Place(Box::new(order)),
             false => Command::PlaceWith(Box::new(order), Box::new(extras)),
         })
     }
 
-    pub(super) fn check(self) -> Result<(NewOrder, Extras), Vec<FieldError>> {
-        let mut checks = Checks::default();
+    pub(super) fn check(self, mut checks: Checks) -> Result<(NewOrder, Extras), Vec<FieldError>> {
         checks.text("customer_id", &self.customer_id, CUSTOMER_ID_CHARS_MAX);
         let currency = self.currency.trim().to_ascii_uppercase().parse::<Currency>();
         if let Err(unknown) = &currency {

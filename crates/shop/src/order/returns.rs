@@ -35,6 +35,11 @@ impl Saga<'_> {
         self.may(Action::Return)?;
         let left = self.draft.state.left_to_return();
         let items = self.choose(Action::Return, items, &left)?;
+        if items.is_empty() {
+            // All that was shipped so far has come back already.
+            let (from, allowed) = (self.draft.state.status, self.draft.state.next());
+            return Err(Rejection::IllegalTransition { action: Action::Return, from, allowed });
+        }
         self.check_count(is_all(&items, &left))?;
         terms.refund_shipping &= self.draft.state.later.shipping_refund.is_none();
         let (price, paid) = self.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
@@ -57,10 +62,15 @@ impl Saga<'_> {
         let (from, left) = (self.draft.state.status, self.draft.state.left_to_fulfill());
         let items = self.choose(Action::Cancel, items, &left)?;
         let is_last = is_all(&items, &left);
-        match from {
-            Status::NeedsAttention => return Err(Rejection::ItemsNotCancellable { from }),
+        match self.draft.state.goods_status() {
+            status if status == Status::NeedsAttention || items.is_empty() => {
+                return Err(Rejection::ItemsNotCancellable { from });
+            }
             Status::PartiallyFulfilled => {}
-            _ if is_last => return self.cancel(reason),
+            _ if is_last => {
+                self.unwind(reason);
+                return Ok(());
+            }
             Status::Confirmed => {}
             _ => return Err(Rejection::ItemsNotCancellable { from }),
         }
@@ -117,7 +127,7 @@ impl Saga<'_> {
         })
     }
 
-    fn money(&self, amount: i64) -> Result<Money, Rejection> {
+    pub(super) fn money(&self, amount: i64) -> Result<Money, Rejection> {
         let currency = self.details().ok_or(Rejection::NotFound)?.total.currency();
         Money::new(amount, currency).map_err(|error| Rejection::Invalid { detail: error.to_string() })
     }
@@ -149,8 +159,20 @@ impl Saga<'_> {
         let return_id = return_id(self.context.id, at);
         match (self.draft.state.shipping.returns[at].refund, outcome) {
             (Refund::Succeeded | Refund::Declined, _) | (Refund::Unresolved, RefundOutcome::Unresolved { .. }) => {}
-            (_, RefundOutcome::Succeeded) => self.emit(Fact::ReturnRefunded { return_id }),
-            (_, RefundOutcome::Declined { reason }) => self.emit(Fact::RefundDeclined { return_id, reason }),
+            (_, RefundOutcome::Succeeded) => {
+                let state = &self.draft.state;
+                let (is_final, refunded) =
+                    (state.has_lost_dispute(), state.refunded() + state.shipping.returns[at].amount);
+                self.emit(Fact::ReturnRefunded { return_id });
+                // No reversal follows that would correct the sum.
+                if is_final {
+                    self.follow_total(refunded, None);
+                }
+            }
+            (_, RefundOutcome::Declined { reason }) => {
+                self.emit(Fact::RefundDeclined { return_id, reason });
+                self.drop_needless_refunds();
+            }
             (_, RefundOutcome::Unresolved { reason }) => self.emit(Fact::RefundUnresolved { return_id, reason }),
         }
     }

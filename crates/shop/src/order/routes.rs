@@ -1,6 +1,14 @@
 //! `/v1/orders`.
 
-use super::{CancelForm, OrderForm, events::Events, redaction::NO_UPDATES, returns::OTHER_CURRENCY, stream};
+use super::{
+    CancelForm,
+    body::OrderBody,
+    events::Events,
+    fulfill::NO_FULFILLMENT,
+    redaction::{NO_TRACKING, NO_UPDATES},
+    returns::OTHER_CURRENCY,
+    stream,
+};
 use crate::{
     FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
     dry_run::{self, DryRun},
@@ -10,6 +18,7 @@ use crate::{
         WriteHeaders,
     },
     order::{Command, Rejection, Reply},
+    payment::is_confirmation_token,
     problem::invalid,
     stock::change::allow_skus,
 };
@@ -44,7 +53,7 @@ pub fn routes() -> Routes {
 #[utoipa::path(
     post, operation_id = "place_order", path = "/v1/orders", tag = "orders",
     params(CreateHeaders),
-    request_body = OrderForm,
+    request_body = OrderBody,
     responses(
         (status = 201, description = "The order", body = OrderView, headers(
             ("location" = String, description = "Path of the order"),
@@ -55,10 +64,10 @@ pub fn routes() -> Routes {
         (status = 409, response = ProblemResponse),
     )
 )]
-pub async fn place(order: Form<OrderForm>) -> Result<Response, Problem> {
+pub(crate) async fn place(order: Form<OrderBody>) -> Result<Response, Problem> {
     // The key determines the order's id, so a retry reaches the same order through any node.
     let id = identity::derived_id("ord_", ROUTE, order.conditions().required_key()?);
-    let mut response = write(&id, order.check(OrderForm::validate)?, StatusCode::CREATED).await?;
+    let mut response = write(&id, order.check(OrderBody::validate)?, StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
 }
@@ -66,7 +75,8 @@ pub async fn place(order: Form<OrderForm>) -> Result<Response, Problem> {
 /// Cancel an order, or what was not shipped of it: its stock and money are returned.
 ///
 /// With `items`, only these units of a paid order are cancelled. On an order that needs attention, a cancel without `items`
-/// retries the steps that could not finish, and acknowledges a dispute.
+/// retries the steps that could not finish, and acknowledges an open dispute. After a lost dispute, it closes the order
+/// without a refund.
 #[utoipa::path(
     post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),
@@ -180,7 +190,7 @@ async fn page_of_events(api: &Api, id: String, uri: &Uri) -> Result<List<history
 pub(super) async fn change<T>(
     id: String,
     change: Change<T>,
-    command: fn(T) -> Result<Command, Vec<FieldError>>,
+    command: impl FnOnce(T) -> Result<Command, Vec<FieldError>>,
 ) -> Result<Response, Problem> {
     let id = entity_id("order", id)?;
     write(&id, change.try_map(command).map_err(invalid)?, StatusCode::OK).await
@@ -210,6 +220,10 @@ pub(super) async fn change_or_preview<T>(
 
 async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<Response, Problem> {
     let cluster = &change.api.cluster.clone();
+    if matches!(&change.value, Command::Place(new) | Command::PlaceWith(new, _) if is_confirmation_token(&new.payment_method))
+    {
+        format::require_4(cluster, "`confirmation_token`")?;
+    }
     match &change.value {
         Command::Place(order) => allow_skus(cluster, order.items.iter().map(|item| item.sku.as_str()))?,
         Command::PlaceWith(..) => {
@@ -217,6 +231,7 @@ async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<
         }
         Command::ReturnWith { .. } => format::require(cluster, "a return with `restock` or `refund_shipping`")?,
         Command::CancelItems { .. } => format::require(cluster, "a cancel with `items`")?,
+        Command::CorrectTracking { .. } => format::require_4(cluster, "a change of a tracking number")?,
         _ => {}
     }
     let shown = |reply| match reply {
@@ -242,9 +257,10 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
         Rejection::Invalid { detail } if detail.starts_with(OTHER_CURRENCY) => {
             Problem::field(Code::ValidationFailed, "amount.currency", detail.as_str())
         }
-        Rejection::Invalid { detail } if detail == NO_UPDATES => {
-            Problem::new(Code::Conflict, NO_UPDATES).with("reason", json!("redacted"))
+        Rejection::Invalid { detail } if detail == NO_UPDATES || detail == NO_TRACKING => {
+            Problem::new(Code::Conflict, detail.as_str()).with("reason", json!("redacted"))
         }
+        Rejection::Invalid { detail } if detail == NO_FULFILLMENT => Problem::new(Code::NotFound, NO_FULFILLMENT),
         Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
         Rejection::NotInOrder { .. } => Problem::field(Code::ValidationFailed, "items", reason.to_string()),
         Rejection::MoreThanLeft { sku, left, .. } => conflict(reason).with("sku", json!(sku)).with("left", json!(left)),

@@ -6,7 +6,7 @@
 
 use super::{
     Action, Command, Details, Ending, Event, Extras, Fact, ID_BYTES_MAX, NewOrder, Order, PaymentTrack, Rejection,
-    Reply, ReturnTerms, State, Status, StockTrack, Update, payment_id, redaction,
+    Reply, ReturnTerms, Reversal, State, Status, StockTrack, Update, payment_id, redaction,
 };
 use crate::{
     fields::Checks,
@@ -29,6 +29,7 @@ pub(super) fn decide(state: &State, command: Command, context: &Context<'_>) -> 
             | Command::Return { .. }
             | Command::Refund { .. }
             | Command::Update(_)
+            | Command::CorrectTracking { .. }
     );
     if let Err(rejection) = saga.handle(command) {
         return Decision::Reject(rejection);
@@ -52,13 +53,20 @@ impl Saga<'_> {
             Command::Delete => return self.delete(),
             Command::Place(order) => return self.place(*order, None),
             Command::PlaceWith(order, extras) => return self.place(*order, Some(*extras)),
+            // A reconciliation records the payments of orders that a restore has undone.
+            Command::PaymentCaptured
+            | Command::PaymentDeclined { .. }
+            | Command::RefundChanged { .. }
+            | Command::DisputeChanged { .. }
+            | Command::DisputeLost { .. }
+                if self.draft.state.details.is_none() => {}
             _ if self.draft.state.details.is_none() => return Err(Rejection::NotFound),
             Command::CancelItems { items, reason } => return self.cancel_items(items, reason),
             Command::Cancel { reason } => return self.cancel(reason),
             Command::Stock(answer) => self.stock_answered(answer),
             Command::PaymentDeclined { reason } => self.payment_declined(reason),
             Command::PaymentCaptured => self.payment_captured(),
-            Command::PaymentReversed { outcome } => self.payment_reversed(Fact::PaymentReversed { outcome }),
+            Command::PaymentReversed { outcome } => self.payment_reversed(outcome),
             Command::PaymentUnresolved { reason } => self.payment_unresolved(reason),
             Command::ReservationDue => self.reservation_due(),
             Command::Fulfill { items, tracking } => return self.fulfill(items, tracking),
@@ -73,11 +81,14 @@ impl Saga<'_> {
             Command::DisputeChanged { needs_attention, reason } => {
                 self.dispute_changed(needs_attention.then_some(reason));
             }
-            Command::PaymentActionRequired => {
-                if self.draft.state.payment == PaymentTrack::Authorizing {
-                    self.emit(Fact::PaymentActionRequired);
-                    self.limit_time_to_confirm();
-                }
+            Command::PaymentActionRequired => self.await_customer(&Command::ReservationDue),
+            Command::PaymentAwaitsCustomer => self.await_customer(&Command::ConfirmationDue),
+            Command::ConfirmationDue => self.confirmation_due(),
+            Command::PaymentProcessing => self.payment_processing(),
+            Command::RefundChanged { change, refunded } => self.refund_changed(change, refunded),
+            Command::DisputeLost { refunded } => self.dispute_lost(refunded),
+            Command::CorrectTracking { fulfillment_id, tracking } => {
+                return self.correct_tracking(fulfillment_id, tracking);
             }
         }
         Ok(())
@@ -122,19 +133,46 @@ impl Saga<'_> {
         match self.draft.state.status {
             Status::PartiallyFulfilled => return self.cancel_items(Vec::new(), reason),
             Status::NeedsAttention if self.draft.state.ending.is_some() => self.emit(Fact::CompensationResumed),
+            Status::NeedsAttention if self.draft.state.has_lost_dispute() => {
+                // Nothing is paid any more, so nothing more is shipped.
+                if matches!(self.draft.state.goods_status(), Status::Confirmed | Status::PartiallyFulfilled) {
+                    self.cancel_items(Vec::new(), reason)?;
+                }
+                if self.draft.state.dispute_attention().is_some() {
+                    self.emit(Fact::DisputeClosed);
+                }
+            }
             Status::NeedsAttention => {
                 self.retry_refunds();
                 self.dispute_changed(None);
             }
-            _ => self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) }),
+            _ => self.unwind(reason),
         }
         Ok(())
+    }
+
+    /// Cancels the whole order at a client's request.
+    pub(super) fn unwind(&mut self, reason: String) {
+        self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) });
+        if self.draft.state.has_lost_dispute() {
+            self.emit(Fact::DisputeClosed);
+        }
+        // The reversal takes the place of the refunds that needed attention.
+        if self.draft.state.attention.is_some() {
+            self.emit(Fact::CompensationResumed);
+        }
     }
 
     /// Checks that a client can request `action` now.
     pub(super) fn may(&self, action: Action) -> Result<(), Rejection> {
         let state = &self.draft.state;
-        if action.allowed_in().contains(&state.status) {
+        // Trouble with a refund stops no goods. A dispute stops shipments, because they may not be paid.
+        let status = match action {
+            Action::Fulfill if state.dispute_attention().is_none() => state.goods_status(),
+            Action::Return => state.goods_status(),
+            _ => state.status,
+        };
+        if action.allowed_in().contains(&status) {
             return Ok(());
         }
         Err(Rejection::IllegalTransition { action, from: state.status, allowed: state.next() })
@@ -223,9 +261,16 @@ impl Saga<'_> {
         }
     }
 
-    fn payment_reversed(&mut self, reversed: Fact) {
-        match self.draft.state.payment {
+    pub(super) fn payment_reversed(&mut self, outcome: Reversal) {
+        let (state, reversed) = (&self.draft.state, Fact::PaymentReversed { outcome });
+        match state.payment {
             PaymentTrack::Reversing => self.emit(reversed),
+            // The order stopped waiting for its refund when the dispute was lost, and the gateway has made it after all.
+            PaymentTrack::Captured | PaymentTrack::PartiallyRefunded
+                if state.ending.is_some() && state.has_lost_dispute() =>
+            {
+                self.emit(reversed);
+            }
             // The payment has settled after it was reported as unresolved.
             PaymentTrack::Unknown if self.draft.state.ending.is_some() => {
                 self.emit(Fact::CompensationResumed);
@@ -273,16 +318,20 @@ impl Saga<'_> {
         if has_stock && !self.draft.state.is_restocking() {
             self.give_stock_back();
         }
+        if self.draft.state.status == Status::NeedsAttention && self.draft.state.has_lost_dispute() {
+            self.emit(Fact::CompensationResumed);
+        }
         let status = self.draft.state.status;
         if !matches!(status, Status::Pending | Status::Backordered | Status::Compensating) {
             return;
         }
         let payment = self.draft.state.payment;
-        if !payment.is_clear() && payment != PaymentTrack::Reversing && !self.draft.state.shipping.is_refunding() {
+        let is_paid_back = payment.is_clear() || self.skip_reversal();
+        if !is_paid_back && payment != PaymentTrack::Reversing && !self.draft.state.shipping.is_refunding() {
             self.emit(Fact::ReversalStarted);
             self.tell_payment(&payment::Command::Reverse { order_id: self.context.id.to_owned() });
         }
-        if self.draft.state.stock == StockTrack::Clear && self.draft.state.payment.is_clear() {
+        if self.draft.state.stock == StockTrack::Clear && is_paid_back {
             self.emit(Fact::Ended);
         }
     }

@@ -1,13 +1,13 @@
-//! What the gateway reports long after an order has settled: a refund that failed after all, and a dispute. Both make the
-//! order need attention, and a cancel takes it from there.
+//! A refund that fails after the gateway has confirmed it. The order then needs attention, and a cancel retries the refund.
 
-use super::{Command, Fact, Order, PaymentTrack, Refund, StockTrack, saga::Saga, shipping::return_id};
+use super::{Command, Fact, Order, PaymentTrack, Refund, saga::Saga, shipping::return_id};
 use quorate_entity::Effect;
 
 /// Wait before an order looks again at a report that came too early, in milliseconds.
 const WAIT_MS: u64 = 5_000;
 
 impl Saga<'_> {
+    /// Handles the report of format 3, which lacks the payment's sum of refunds.
     pub(super) fn refund_failed_late(&mut self, refund_id: Option<String>, reason: String) {
         let state = &self.draft.state;
         if state.payment == PaymentTrack::Reversing {
@@ -15,43 +15,37 @@ impl Saga<'_> {
             let timer = format!("refund-failed-{}", refund_id.as_deref().unwrap_or_default());
             return self.look_again(timer, &Command::RefundFailedLate { refund_id, reason });
         }
-        let sentence = format!("a refund failed after the gateway had confirmed it: {reason}");
         let refunded = state.refunded();
         let left = match refund_id {
             None => state.shipping.refunded(),
             Some(refund_id) => {
-                let found =
-                    self.return_at(|id, back| back.refund_id(id) == refund_id && back.refund != Refund::Declined);
-                let Some(at) = found else { return };
-                let back = &state.shipping.returns[at];
-                let lost = if back.refund == Refund::Succeeded { back.amount } else { 0 };
-                self.emit(Fact::RefundDeclined { return_id: return_id(self.context.id, at), reason: sentence.clone() });
+                let Some(lost) = self.own_refund_failed(&refund_id, &reason) else { return };
                 refunded - lost
             }
         };
         // A reversal that has not begun yet refunds this amount, too.
         let state = &self.draft.state;
         if state.ending.is_some() && matches!(state.payment, PaymentTrack::Refunded | PaymentTrack::Unknown) {
-            self.emit(Fact::ReversalFailed { refunded: left.min(refunded), reason: sentence });
+            self.emit(Fact::ReversalFailed { refunded: left.min(refunded), reason: failed_late(&reason) });
         }
     }
 
-    /// An order that has ended ships nothing and keeps no money, so only its payment shows a dispute.
-    pub(super) fn dispute_changed(&mut self, attention: Option<String>) {
-        let state = &self.draft.state;
-        match (&state.ending, state.stock) {
-            (Some(_), _) => {}
-            (None, StockTrack::Committed) if state.later.dispute == attention => {}
-            (None, StockTrack::Committed) => self.emit(Fact::DisputeChanged { attention }),
-            // The dispute has overtaken the report of the capture.
-            (None, _) => {
-                let (needs_attention, reason) = (attention.is_some(), attention.unwrap_or_default());
-                self.look_again("dispute".to_owned(), &Command::DisputeChanged { needs_attention, reason });
-            }
-        }
+    /// Marks a refund as declined, and returns the minor units that had counted as refunded. `None` if it is known to
+    /// have failed.
+    pub(super) fn own_refund_failed(&mut self, refund_id: &str, reason: &str) -> Option<i64> {
+        let at = self.return_at(|id, back| back.refund_id(id) == refund_id && back.refund != Refund::Declined)?;
+        let back = &self.draft.state.shipping.returns[at];
+        let lost = if back.refund == Refund::Succeeded { back.amount } else { 0 };
+        self.emit(Fact::RefundDeclined { return_id: return_id(self.context.id, at), reason: failed_late(reason) });
+        Some(lost)
     }
 
-    fn look_again(&mut self, timer: String, command: &Command) {
+    pub(super) fn look_again(&mut self, timer: String, command: &Command) {
         self.draft.effect(Effect::schedule::<Order>(timer, self.context.now_ms + WAIT_MS, command));
     }
+}
+
+/// The text that an order shows after a late failure.
+pub(super) fn failed_late(reason: &str) -> String {
+    format!("a refund failed after the gateway had confirmed it: {reason}")
 }

@@ -57,11 +57,12 @@ pub struct Return {
     pub amount: i64,
     /// The status of the latest refund attempt.
     pub refund: Refund,
-    /// The number of the refund attempt, from 1. A refund that was declined gets a new id.
+    /// The number of the refund attempt, from 1. A refund that was declined gets a new id. It is 0 for a refund
+    /// that was made at the gateway.
     pub tries: u16,
     /// True once its units are back in stock, or if it has none.
     pub restocked: bool,
-    /// The client's reason.
+    /// The client's reason, or the gateway's id of a refund that was made there.
     pub reason: Option<String>,
     /// When it was recorded, in milliseconds since the epoch.
     pub at_ms: u64,
@@ -181,7 +182,9 @@ impl State {
         if lines != Ok(total) {
             return Err(format!("the total is {total}, its lines add up to {lines:?}"));
         }
-        let refunds = self.shipping.refunds();
+        // A refund at the gateway can overtake one that the order has requested. That one is then declined, and reduced.
+        let is_overtaken = self.shipping.returns.iter().any(Return::is_outside);
+        let refunds = if is_overtaken { self.shipping.refunded() } else { self.shipping.refunds() };
         if !(0..=total).contains(&refunds) {
             return Err(format!("the total is {total}, the refunds are {refunds}"));
         }
@@ -210,7 +213,8 @@ impl State {
 
     /// The money that was paid and neither refunded nor is about to be, in minor units.
     pub(super) fn left_to_refund(&self) -> i64 {
-        self.details.as_ref().map_or(0, |details| details.total.amount() - self.shipping.refunds())
+        let details = self.details.as_ref().filter(|_| !self.has_lost_dispute());
+        details.map_or(0, |details| (details.total.amount() - self.shipping.refunds()).max(0))
     }
 
     /// The money that went back to the customer, in minor units. The reversal of an unwound order refunds all the rest.
@@ -255,10 +259,14 @@ impl State {
         self.look_after_refunds();
     }
 
+    pub(super) fn correct_tracking(&mut self, id: &str, tracking: Option<String>) {
+        if let Some(parcel) = index_of(id).and_then(|at| self.shipping.fulfillments.get_mut(at)) {
+            parcel.tracking = tracking;
+        }
+    }
+
     pub(super) fn change_return(&mut self, id: &str, change: impl FnOnce(&mut Return)) {
-        if let Some(at) = id.rsplit_once('_').and_then(|(_, place)| place.parse::<usize>().ok())
-            && let Some(back) = at.checked_sub(1).and_then(|at| self.shipping.returns.get_mut(at))
-        {
+        if let Some(back) = index_of(id).and_then(|at| self.shipping.returns.get_mut(at)) {
             change(back);
         }
     }
@@ -294,9 +302,17 @@ impl State {
             _ => PaymentTrack::PartiallyRefunded,
         };
         self.status =
-            if stuck || self.later.dispute.is_some() { Status::NeedsAttention } else { self.shipping_status() };
+            if stuck || self.dispute_attention().is_some() { Status::NeedsAttention } else { self.shipping_status() };
         if !stuck {
-            self.attention = self.later.dispute.clone();
+            self.attention = self.dispute_attention().map(str::to_owned);
+        }
+    }
+
+    /// The status, or the one that `needs_attention` has interrupted if the order is not being unwound.
+    pub(crate) fn goods_status(&self) -> Status {
+        match self.status {
+            Status::NeedsAttention if self.ending.is_none() => self.shipping_status(),
+            status => status,
         }
     }
 
@@ -320,6 +336,11 @@ impl State {
         };
         items.iter().filter_map(line).collect()
     }
+}
+
+/// The index of a fulfillment or a return in its list.
+fn index_of(id: &str) -> Option<usize> {
+    id.rsplit_once('_')?.1.parse::<usize>().ok()?.checked_sub(1)
 }
 
 fn units<'a>(lines: impl Iterator<Item = &'a Line>, leg: usize) -> u32 {

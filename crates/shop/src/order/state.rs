@@ -51,7 +51,7 @@ pub struct Later {
     pub shipping_refund: Option<usize>,
     /// The minor units that stay refunded after a refund of an unwound order has failed late.
     pub refunded: Option<i64>,
-    /// Why a dispute needs attention.
+    /// Why a dispute needs attention, or a code for a dispute that was lost.
     pub dispute: Option<String>,
     /// The time at which the personal data was dropped, in milliseconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -285,6 +285,19 @@ impl State {
                 expired.for_each(|leg| leg.status = ReservationStatus::Expired);
             }
             Fact::Redacted { state, .. } => *self = State::clone(state),
+            Fact::PaymentProcessing => self.payment = PaymentTrack::Authorizing,
+            Fact::RefundedAtGateway { reference, refund } => self.note_outside(reference, refund.amount(), event.at_ms),
+            Fact::RefundReduced { return_id, refund } => self.reduce_refund(return_id, refund.amount()),
+            Fact::RefundTotalChanged { refunded } => self.later.refunded = Some(*refunded),
+            Fact::DisputeLost => self.lose_dispute(),
+            Fact::DisputeClosed => self.close_dispute(),
+            Fact::ReversalSkipped => {
+                self.payment =
+                    if self.refunded() > 0 { PaymentTrack::PartiallyRefunded } else { PaymentTrack::Captured };
+            }
+            Fact::TrackingCorrected { fulfillment_id, tracking } => {
+                self.correct_tracking(fulfillment_id, tracking.clone())
+            }
         }
     }
 

@@ -81,7 +81,7 @@ impl Status {
             Reserved => &[Authorized, Compensating],
             Authorized => &[Confirmed, Compensating],
             Confirmed => &[PartiallyFulfilled, Fulfilled, Compensating, NeedsAttention],
-            PartiallyFulfilled => &[Fulfilled, NeedsAttention],
+            PartiallyFulfilled => &[Fulfilled, PartiallyReturned, Returned, NeedsAttention],
             Fulfilled => &[PartiallyReturned, Returned, NeedsAttention],
             PartiallyReturned => &[Returned, NeedsAttention],
             Returned => &[NeedsAttention],
@@ -127,7 +127,8 @@ impl Action {
     /// Every action, in the order of declaration.
     pub const ALL: [Action; 4] = [Self::Cancel, Self::Fulfill, Self::Return, Self::Refund];
 
-    /// The statuses in which a client can request this action.
+    /// The statuses in which a client can request this action. An order that needs attention can also be shipped and
+    /// returned, as far as the status that was interrupted allows it.
     pub fn allowed_in(self) -> &'static [Status] {
         use Status::*;
         match self {
@@ -135,7 +136,7 @@ impl Action {
                 &[Pending, Backordered, Reserved, Authorized, Confirmed, PartiallyFulfilled, NeedsAttention]
             }
             Self::Fulfill => &[Confirmed, PartiallyFulfilled],
-            Self::Return => &[Fulfilled, PartiallyReturned],
+            Self::Return => &[PartiallyFulfilled, Fulfilled, PartiallyReturned],
             Self::Refund => &[Confirmed, PartiallyFulfilled, Fulfilled, PartiallyReturned, Returned],
         }
     }

@@ -52,7 +52,7 @@ pub struct OrderView {
     pub total: Money,
     /// The money that went back to the customer, by refunds or because the order was cancelled.
     pub refunded: Money,
-    /// The money that was paid, and is neither refunded nor about to be.
+    /// The money that was paid, and is neither refunded nor about to be. It is 0 after a lost dispute.
     #[serde(default)]
     pub refundable: Option<Money>,
     /// Only in the answer to a dry run: the money that the request would give back.
@@ -66,7 +66,7 @@ pub struct OrderView {
     pub returns: Vec<ReturnView>,
     /// Items that will not be sent, because they were cancelled.
     pub cancellations: Vec<ReturnView>,
-    /// Refunds without a return, oldest first.
+    /// Refunds without a return, oldest first. They include those that were made at the gateway.
     pub refunds: Vec<RefundView>,
     /// Absent if there is no payment and never will be: the order is free, or it ended before its payment began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -219,7 +219,7 @@ pub struct RefundView {
     /// `declined` if the gateway refused it; `unresolved` if the outcome is unknown.
     #[schema(inline)]
     pub status: Refund,
-    /// The reason that the request gave.
+    /// The reason that the request gave, or `made at the gateway as` and the gateway's id of the refund.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// When the refund was requested.
@@ -233,7 +233,9 @@ impl OrderView {
         let details = state.details.as_deref()?;
         let money = |amount| Money::new(amount, details.total.currency()).ok();
         let returns = |kind| {
-            let of_kind = state.shipping.returns.iter().enumerate().filter(move |(_, back)| back.kind == kind);
+            // A refund that was made at the gateway and has failed is shown only by the payment.
+            let is_shown = move |back: &Return| back.kind == kind && !(back.is_outside() && back.amount == 0);
+            let of_kind = state.shipping.returns.iter().enumerate().filter(move |(_, back)| is_shown(back));
             of_kind.map(|(at, back)| ReturnView::of(id, at, back, state)).collect::<Option<Vec<_>>>()
         };
         let payer = state.later.extras.as_ref().map(|extras| &extras.payer);
@@ -364,7 +366,10 @@ impl ReturnView {
             restocked: back.restocked,
             restock: state.later.written_off.contains(&at).then_some(false),
             refund_shipping: (state.later.shipping_refund == Some(at)).then_some(true),
-            reason: back.reason.clone(),
+            reason: match &back.reason {
+                Some(reference) if back.is_outside() => Some(format!("made at the gateway as {reference}")),
+                reason => reason.clone(),
+            },
             created_at: rfc3339(back.at_ms),
         })
     }

@@ -1,4 +1,5 @@
 //! Disputes: the customer asks their bank for the money back. A dispute changes neither `captured` nor `refunded`.
+//! After a lost one, nothing can be refunded.
 
 use super::{Fact, State, Step};
 use crate::{Money, order};
@@ -41,6 +42,16 @@ impl State {
         self.tail.disputes.iter().rev().min_by_key(|dispute| dispute.status)
     }
 
+    /// True if the customer's bank has taken money back.
+    pub(crate) fn has_lost_dispute(&self) -> bool {
+        self.tail.disputes.iter().any(|dispute| dispute.status == DisputeStatus::Lost)
+    }
+
+    /// True if the payment has this status of the dispute, or a later one.
+    pub(crate) fn knows_dispute(&self, dispute: &Dispute) -> bool {
+        self.tail.disputes.iter().any(|known| known.id == dispute.id && known.status >= dispute.status)
+    }
+
     pub(super) fn note_dispute(&mut self, dispute: &Dispute) {
         let disputes = &mut self.tail.disputes;
         disputes.retain(|known| known.id != dispute.id);
@@ -53,11 +64,20 @@ impl State {
 
 impl Step<'_> {
     pub(super) fn disputed(&mut self, dispute: Dispute) {
-        let is_old = |known: &Dispute| known.id == dispute.id && known.status >= dispute.status;
-        if self.draft.state.tail.disputes.iter().any(is_old) {
-            return;
+        let is_new = !self.draft.state.knows_dispute(&dispute);
+        if is_new {
+            self.emit(Fact::DisputeChanged(dispute));
         }
-        self.emit(Fact::DisputeChanged(dispute));
+        if self.has_format_4 && self.draft.state.has_lost_dispute() {
+            // Also if it is not new: format 3 told the order only that it needs attention.
+            self.tell_order(order::Command::DisputeLost { refunded: self.draft.state.refunded });
+        } else if is_new {
+            self.tell_dispute();
+        }
+    }
+
+    /// Tells the order about the dispute that matters most, if there is one.
+    pub(super) fn tell_dispute(&mut self) {
         let Some(Dispute { id, status, reason, .. }) = self.draft.state.dispute() else { return };
         let happened = match status {
             DisputeStatus::Open => "is open",

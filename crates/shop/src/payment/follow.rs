@@ -10,7 +10,7 @@ const PENDING_WAIT_MIN_MS: u64 = 1_000;
 
 impl State {
     /// True if the gateway's last answer about this operation was `Pending`.
-    pub(super) fn is_pending_at_gateway(&self, in_flight: InFlight) -> bool {
+    pub(crate) fn is_pending_at_gateway(&self, in_flight: InFlight) -> bool {
         self.tail.pending.contains(&(in_flight.operation, in_flight.number))
     }
 
@@ -47,25 +47,35 @@ impl State {
 
 impl Step<'_> {
     /// Only the first id is stored, and only the stored authorization is ever confirmed.
-    pub(super) fn prepared(&mut self, reference: String, in_flight: InFlight) {
+    pub(super) fn prepared(&mut self, reference: String, shop: Option<String>, in_flight: InFlight) {
         if in_flight.operation != Operation::Authorize {
             return self.unanswered(format!("the {} is only prepared", in_flight.operation), in_flight);
         }
         if self.draft.state.authorization.is_none() {
+            if let Some(shop) = shop {
+                self.emit(Fact::KeysScoped { shop });
+            }
             self.emit(Fact::AuthorizationPrepared { reference });
             self.run_in_flight();
         }
     }
 
     pub(super) fn pending(&mut self, reference: String, in_flight: InFlight) {
-        let InFlight { operation, number, round } = in_flight;
+        let InFlight { operation, number, .. } = in_flight;
         if operation == Operation::Authorize && self.draft.state.status == Status::RequiresAction {
-            return self.ask_again_while_the_customer_acts();
+            if !self.has_format_4 {
+                return self.ask_again_while_the_customer_acts();
+            }
+            self.customer_confirmed();
         }
         if !self.draft.state.is_pending_at_gateway(in_flight) {
             self.emit(Fact::GatewayPending { operation, number, reference });
         }
-        let state = &self.draft.state;
+        self.ask_again_while_pending(in_flight);
+    }
+
+    pub(super) fn ask_again_while_pending(&mut self, in_flight: InFlight) {
+        let (state, InFlight { number, round, .. }) = (&self.draft.state, in_flight);
         let (timer, since_ms, due) = match state.refund_of(in_flight) {
             Some(refund) => (refund.timer(), refund.created_at_ms, Command::RefundQueryDue { number, round }),
             None => (QUERY_TIMER.to_owned(), state.updated_at_ms, Command::QueryDue { round }),

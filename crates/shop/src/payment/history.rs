@@ -22,6 +22,10 @@ pub(crate) struct History {
     state: State,
     /// By gateway key.
     operations: BTreeMap<String, Begun>,
+    /// The id of the shop, if the payment's keys begin with it.
+    shop: Option<String>,
+    /// The customer was given the data to confirm the payment.
+    has_asked_customer: bool,
 }
 
 struct Begun {
@@ -33,7 +37,21 @@ struct Begun {
 
 impl History {
     pub fn new(id: &str) -> Self {
-        Self { id: id.to_owned(), state: State::default(), operations: BTreeMap::new() }
+        Self {
+            id: id.to_owned(),
+            state: State::default(),
+            operations: BTreeMap::new(),
+            shop: None,
+            has_asked_customer: false,
+        }
+    }
+
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    pub fn state(&self) -> &State {
+        &self.state
     }
 
     pub async fn read(cluster: &Cluster, id: &str, consistency: Consistency) -> Result<Self, Unavailable> {
@@ -54,8 +72,14 @@ impl History {
         {
             begun.reference = Some(reference.to_owned());
         }
+        match &event.fact {
+            Fact::KeysScoped { shop } => self.shop = Some(shop.clone()),
+            Fact::ActionRequired { .. } => self.has_asked_customer = true,
+            _ => {}
+        }
         self.state.apply(event);
-        for operation in self.state.in_flight.into_iter().chain(self.state.refunds.last().map(Refund::in_flight)) {
+        let refund = self.state.refunds.last().filter(|refund| !refund.is_outside());
+        for operation in self.state.in_flight.into_iter().chain(refund.map(Refund::in_flight)) {
             let begun =
                 Begun { operation, at_ms: event.at_ms, amount: self.state.amount_of(operation), reference: None };
             self.operations.entry(self.key(operation)).or_insert(begun);
@@ -75,9 +99,21 @@ impl History {
             payer: state.tail.payer.clone(),
             authorization: state.authorization.clone(),
             reference: begun.reference.clone(),
-            awaits_customer: state.next_action.is_some(),
+            awaits_customer: self.has_asked_customer,
             is_unwanted: is_given_up && awaited.operation == Operation::Authorize,
+            shop: self.shop.clone(),
+            is_off_session: false,
         })
+    }
+
+    /// True if one of the payment's operations has this id at the gateway.
+    pub fn has_reference(&self, reference: &str) -> bool {
+        self.operations.values().any(|begun| begun.reference.as_deref() == Some(reference))
+    }
+
+    /// True if the payment has begun an operation with this key.
+    pub fn has_used(&self, key: &str) -> bool {
+        self.operations.contains_key(key)
     }
 
     /// The number of the refund that has this id at the gateway. A refund whose id is not known yet is found by its key

@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Action, Dispute, Notice, Payer, State, Status};
+use super::{Action, Dispute, FoundCharge, Notice, OutsideRefund, Payer, Report, State, Status};
 use crate::{
     Currency, Money,
     gateway::messages::{GatewayResponse, NextAction, Operation},
@@ -68,6 +68,28 @@ pub enum Command {
     Redact(Timeline),
     /// From the retention: delete the payment.
     Delete,
+    /// Like `GatewayAnswered`, once every member reads format 4.
+    GatewayResponded {
+        /// Names the operation, its attempt and its round.
+        tag: String,
+        /// The gateway's response.
+        response: GatewayResponse,
+        /// The id of the shop under which the request was sent.
+        shop: Option<String>,
+    },
+    /// Like `GatewayNotified`, once every member reads format 4.
+    GatewayReported {
+        /// The gateway's id of the authorization. The payment ignores a report about another one.
+        authorization: String,
+        /// The fact that the gateway reports.
+        report: Report,
+        /// The number of times that the payment has put this report off.
+        deferrals: u16,
+    },
+    /// From its order: the customer's time to confirm has ended. The payment asks the gateway whether they did.
+    ConfirmationDue,
+    /// From a reconciliation: the gateway has a charge for this payment, which the shop has forgotten.
+    Record(Box<FoundCharge>),
 }
 
 /// A client's request for a standalone payment.
@@ -280,6 +302,15 @@ pub enum Fact {
         /// The whole state. Must stay the last field.
         state: Box<State>,
     },
+    /// The payment's keys at the gateway begin with the id of the shop. Precedes `AuthorizationPrepared`.
+    KeysScoped {
+        /// The id of the shop.
+        shop: String,
+    },
+    /// The customer has confirmed the payment, and the gateway decides later.
+    CustomerConfirmed,
+    /// The gateway has a refund that this payment did not request, or such a refund has failed.
+    RefundRecorded(OutsideRefund),
 }
 
 /// Other entities get their answer from a payment as a separate command.
@@ -397,6 +428,10 @@ impl Command {
             Self::GatewayAnswered { .. }
             | Self::QueryDue { .. }
             | Self::GatewayNotified { .. }
+            | Self::GatewayResponded { .. }
+            | Self::GatewayReported { .. }
+            | Self::ConfirmationDue
+            | Self::Record(_)
             | Self::Ask(_)
             | Self::Redact(_)
             | Self::Delete

@@ -23,14 +23,16 @@
 //!
 //! Some customers must confirm a payment first, for example with 3-D Secure. The payment then waits in
 //! [`Status::RequiresAction`] and queries the gateway until the customer has confirmed, or until the
-//! payment is voided.
+//! payment is voided (`customer`).
 //!
 //! A gateway can report its id of an operation before the outcome, and the payment then follows that id (`follow`). It
-//! can also report facts by itself ([`Notice`]). An operator can settle an outcome that stays unknown.
+//! can also report facts by itself ([`Report`]), such as a refund that staff made there (`outside`). An operator can settle
+//! an outcome that stays unknown.
 //!
 //! Invariants: ONE-KEY-PER-CHARGE; `refunded + pending refunds ≤ captured ≤ authorized`.
 
 mod ask;
+mod customer;
 mod dispute;
 mod expiry;
 mod follow;
@@ -38,10 +40,12 @@ mod history;
 mod late_failure;
 mod messages;
 mod notice;
+mod outside;
 mod parts;
 mod payer;
 mod redaction;
 mod refund;
+mod report;
 mod request;
 pub(crate) mod routes;
 mod settle;
@@ -53,8 +57,11 @@ pub use dispute::{DISPUTES_MAX, Dispute, DisputeStatus};
 pub(crate) use history::History;
 pub use messages::{Ask, Charge, Command, Event, Fact, NewPayment, Rejection, Reply, Settlement};
 pub use notice::Notice;
+pub use outside::{FoundCharge, OutsideRefund};
 pub use payer::Payer;
+pub(crate) use payer::{is_confirmation_token, payment_source};
 pub use refund::{Refund, RefundStatus};
+pub use report::Report;
 pub use request::{Amount, CreatePayment, PartOfPayment, VoidPayment};
 pub(crate) use state::{AUTHORIZATION_EXPIRED, BY_AUTHORIZATION};
 pub use state::{Extra, InFlight, State};
@@ -64,7 +71,7 @@ pub use view::{PaymentView, RefundView};
 use super::{
     gateway::{
         messages as gateway,
-        messages::{GatewayRequest, GatewayResponse, NextAction, Operation},
+        messages::{GatewayRequest, GatewayResponse, JobResult, Operation},
     },
     order::{self, Order, Reversal},
 };
@@ -76,10 +83,6 @@ pub const QUERIES_BEFORE_NOTICE: u32 = 3;
 /// The wait before the first query. It doubles with each further one.
 const QUERY_WAIT_MIN_MS: u64 = 5_000;
 const QUERY_WAIT_MAX_MS: u64 = 600_000;
-/// Bounds of the wait between queries while a customer confirms the payment. The wait is a quarter of the
-/// payment's age.
-const ACTION_WAIT_MIN_MS: u64 = 2_000;
-const ACTION_WAIT_MAX_MS: u64 = 30_000;
 const QUERY_TIMER: &str = "query";
 /// Timeout of one gateway attempt, in milliseconds.
 pub const ATTEMPT_TIMEOUT_MS: u64 = 10_000;
@@ -117,7 +120,8 @@ impl Entity for Payment {
     }
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
-        let mut step = Step { draft: Draft::new(state), context };
+        let has_format_4 = matches!(command, Command::GatewayResponded { .. } | Command::GatewayReported { .. });
+        let mut step = Step { draft: Draft::new(state), context, has_format_4 };
         let own = |id: &str| !state.exists() || state.order_id.as_deref() == Some(id);
         if command.order_id().is_some_and(|id| !own(id)) {
             return Decision::reject(Rejection::OtherOrder);
@@ -127,7 +131,13 @@ impl Entity for Payment {
             Command::ChargeFor(charge, payer) => step.charge(charge, payer),
             Command::GatewayNotified { authorization, notice } => step.notified(authorization, notice),
             Command::Reverse { order_id } => step.reverse(order_id),
-            Command::GatewayAnswered { tag, result } => step.gateway_answered(&tag, result),
+            Command::GatewayAnswered { tag, result } => step.gateway_answered(&tag, result, None),
+            Command::GatewayResponded { tag, response, shop } => step.gateway_answered(&tag, Ok(response), shop),
+            Command::GatewayReported { authorization, report, deferrals } => {
+                step.reported(authorization, report, deferrals);
+            }
+            Command::ConfirmationDue => step.confirmation_due(),
+            Command::Record(found) => step.record_charge(*found),
             Command::QueryDue { round } => step.query_due(round),
             Command::RefundQueryDue { number, round } => step.refund_query_due(number, round),
             Command::RefundPart { order_id, refund_id, amount } => step.refund_part(order_id, refund_id, amount),
@@ -159,23 +169,28 @@ impl Entity for Payment {
     fn task_finished(outcome: TaskOutcome) -> Option<Command> {
         let answer = outcome.result.and_then(|bytes| {
             // An unreadable answer does not say whether the operation took place.
-            GatewayResponse::decode(&bytes).map_err(|e| format!("unreadable answer: {e}"))
+            JobResult::decode(&bytes).map_err(|e| format!("unreadable answer: {e}"))
         });
-        Some(Command::GatewayAnswered { tag: outcome.tag, result: answer })
+        let tag = outcome.tag;
+        Some(match answer {
+            Ok(JobResult::Format4(response, shop)) => Command::GatewayResponded { tag, response, shop },
+            Ok(JobResult::Plain(response)) => Command::GatewayAnswered { tag, result: Ok(response) },
+            Err(error) => Command::GatewayAnswered { tag, result: Err(error) },
+        })
     }
 }
 
 struct Step<'a> {
     draft: Draft<Payment>,
     context: &'a Context<'a>,
+    /// The command shows that every member reads format 4.
+    has_format_4: bool,
 }
 
 impl Step<'_> {
     fn charge(&mut self, charge: Charge, payer: Payer) {
-        // The payment already exists, or was reversed before this command arrived. The order has been or
-        // will be answered.
         if self.draft.state.exists() {
-            return;
+            return self.offer_recorded_charge(charge.amount);
         }
         self.begin(Fact::ChargeRequested(charge), payer);
     }
@@ -204,7 +219,10 @@ impl Step<'_> {
         }
     }
 
-    fn gateway_answered(&mut self, tag: &str, result: Result<GatewayResponse, String>) {
+    fn gateway_answered(&mut self, tag: &str, result: Result<GatewayResponse, String>, shop: Option<String>) {
+        if tag == customer::DEADLINE_TAG {
+            return self.deadline_answered(result);
+        }
         let Some((in_flight, round)) = self.draft.state.awaited(tag) else { return };
         // The gateway's text is stored and shown, so its length is limited.
         let result = match result {
@@ -218,7 +236,7 @@ impl Step<'_> {
             Ok(GatewayResponse::ActionRequired { reference, next_action }) => {
                 return self.action_required(reference, next_action, in_flight);
             }
-            Ok(GatewayResponse::Prepared { reference }) => return self.prepared(reference, in_flight),
+            Ok(GatewayResponse::Prepared { reference }) => return self.prepared(reference, shop, in_flight),
             Ok(GatewayResponse::Pending { reference }) => return self.pending(reference, in_flight),
             Ok(GatewayResponse::Abandoned { reference }) => return self.abandoned(reference, in_flight),
             // The gateway never received the operation, so sending it now under the same key cannot repeat it.
@@ -246,29 +264,6 @@ impl Step<'_> {
         }
     }
 
-    /// The customer must act before there is an authorization.
-    fn action_required(&mut self, reference: String, next_action: NextAction, in_flight: InFlight) {
-        if in_flight.operation != Operation::Authorize {
-            return self.unanswered(format!("the {} requires an action", in_flight.operation), in_flight);
-        }
-        if self.draft.state.status != Status::RequiresAction {
-            self.emit(Fact::ActionRequired { reference, next_action });
-            if self.draft.state.reverse_wanted {
-                return self.advance_reversal();
-            }
-            self.watch_expiry(0);
-            self.tell_order(order::Command::PaymentActionRequired);
-        }
-        self.ask_again_while_the_customer_acts();
-    }
-
-    fn ask_again_while_the_customer_acts(&mut self) {
-        let waited_ms = self.context.now_ms.saturating_sub(self.draft.state.created_at_ms);
-        let wait_ms = (waited_ms / 4).clamp(ACTION_WAIT_MIN_MS, ACTION_WAIT_MAX_MS);
-        let command = Command::QueryDue { round: InFlight::AUTHORIZATION.round };
-        self.draft.effect(Effect::schedule::<Payment>(QUERY_TIMER, self.context.now_ms + wait_ms, &command));
-    }
-
     fn query_due(&mut self, round: u32) {
         let Some(in_flight) = self.draft.state.awaiting_gateway() else { return };
         if in_flight.round == round {
@@ -277,9 +272,13 @@ impl Step<'_> {
     }
 
     fn outcome_unknown(&mut self, error: String) {
-        if self.draft.state.in_flight.is_none() {
+        let Some(awaited) = self.draft.state.in_flight else {
             // The authorization still waits for the customer, even if this query failed.
             return self.ask_again_while_the_customer_acts();
+        };
+        // A bank debit takes days. Its order must not give up because some of the queries in that time fail.
+        if awaited.operation == Operation::Authorize && self.draft.state.is_pending_at_gateway(awaited) {
+            return self.ask_again_while_pending(awaited);
         }
         self.emit(Fact::OutcomeUnknown { error: error.clone() });
         let Some(InFlight { round, operation, .. }) = self.draft.state.in_flight else { return };
@@ -356,6 +355,9 @@ impl Step<'_> {
                 self.emit(Fact::VoidRequested);
                 return self.run_in_flight();
             }
+            Status::Captured if state.refunded < state.captured && state.has_lost_dispute() => {
+                return self.tell_order(order::Command::PaymentUnresolved { reason: "charge_disputed".to_owned() });
+            }
             Status::Captured if state.refunded < state.captured => {
                 self.emit(Fact::RefundRequested);
                 return self.run_in_flight();
@@ -376,6 +378,10 @@ impl Step<'_> {
 
     /// Runs `operation` (the one in progress, or a query for it) under the key of the one in progress.
     fn run(&mut self, operation: Operation, in_flight: InFlight) {
+        self.run_as(operation, in_flight, in_flight.tag());
+    }
+
+    fn run_as(&mut self, operation: Operation, in_flight: InFlight, tag: String) {
         let state = &self.draft.state;
         let Some(amount) = state.amount_of(in_flight) else { return };
         let request = GatewayRequest {
@@ -387,7 +393,7 @@ impl Step<'_> {
             authorization: state.authorization.clone(),
             metadata: if operation == Operation::Authorize { told_to_gateway(state) } else { BTreeMap::new() },
         };
-        self.draft.effect(task(&request, in_flight.tag()));
+        self.draft.effect(task(&request, tag));
     }
 
     fn emit(&mut self, fact: Fact) {

@@ -4,6 +4,7 @@ use crate::fields::{Checks, PAYMENT_METHOD_CHARS_MAX};
 use serde::{Deserialize, Serialize};
 
 const RETURN_URL_CHARS_MAX: usize = 2048;
+const TOKEN_PREFIX: &str = "ctoken_";
 
 /// The data about the customer that the gateway needs, besides the payment method.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +31,24 @@ impl Payer {
         }
         Self { gateway_customer, return_url }
     }
+}
+
+/// True for a confirmation token of Stripe's Payment Element. Orders and payments store one as their payment method.
+pub(crate) fn is_confirmation_token(payment_method: &str) -> bool {
+    payment_method.starts_with(TOKEN_PREFIX)
+}
+
+/// The payment method of a request, or the confirmation token that it has in its place.
+pub(crate) fn payment_source(checks: &mut Checks, payment_method: String, token: Option<String>) -> String {
+    let Some(token) = checks.optional_text("confirmation_token", token, PAYMENT_METHOD_CHARS_MAX) else {
+        return payment_method;
+    };
+    if !payment_method.is_empty() {
+        checks.wrong("confirmation_token", "must not be given together with `payment_method`");
+    } else if !is_confirmation_token(&token) {
+        checks.wrong("confirmation_token", format!("must begin with `{TOKEN_PREFIX}`"));
+    }
+    token
 }
 
 /// Apps have schemes of their own, so any scheme is accepted. Their links need not have a valid host and port,

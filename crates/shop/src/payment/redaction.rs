@@ -95,6 +95,7 @@ impl Fact {
             Self::PayerNamed(payer) => *payer = Payer::default(),
             Self::ActionRequired { next_action, .. } => (next_action.url, next_action.client_secret) = (None, None),
             Self::DisputeChanged(dispute) => redact_reason(&mut dispute.reason),
+            Self::RefundRecorded(refund) => refund.failure.iter_mut().for_each(redact_reason),
             Self::Declined { reason }
             | Self::CaptureDeclined { reason }
             | Self::ReversalDeclined { reason }
@@ -119,6 +120,8 @@ impl Fact {
             | Self::AuthorizationPrepared { .. }
             | Self::GatewayPending { .. }
             | Self::CaptureDeferred
+            | Self::KeysScoped { .. }
+            | Self::CustomerConfirmed
             | Self::Redacted { .. } => {}
         }
     }

@@ -20,7 +20,7 @@ pub struct Refund {
     pub amount: i64,
     /// The outcome, as far as it is known.
     pub status: RefundStatus,
-    /// Part of its gateway key: `pay_1:refund-2` is number 2.
+    /// Part of its gateway key: `pay_1:refund-2` is number 2. It is 0 for a refund that the payment did not request.
     pub number: u16,
     /// Number of tasks that ended without an answer.
     pub round: u32,
@@ -71,8 +71,13 @@ impl State {
         self.refunds.iter().filter(|refund| refund.is_pending()).map(|refund| refund.amount).sum()
     }
 
-    /// Minor units that can still be refunded.
+    /// Minor units that can still be refunded. After a lost dispute there are none.
     pub fn refundable(&self) -> i64 {
+        if self.has_lost_dispute() { 0 } else { self.unrefunded() }
+    }
+
+    /// Minor units that were captured, and are neither refunded nor about to be.
+    pub(super) fn unrefunded(&self) -> i64 {
         self.captured - self.refunded - self.refunds_pending()
     }
 
@@ -84,7 +89,8 @@ impl State {
 
     /// The number for the next refund's gateway key. Each refund and each refused reversal has used one number.
     pub(super) fn next_reversal(&self) -> u16 {
-        let used = self.refunds.len().saturating_add(usize::from(self.reversals_declined));
+        let requested = self.refunds.iter().filter(|refund| !refund.is_outside()).count();
+        let used = requested.saturating_add(usize::from(self.reversals_declined));
         u16::try_from(used).unwrap_or(u16::MAX).saturating_add(1)
     }
 

@@ -1,6 +1,6 @@
 //! The bodies of the payment routes, and their validation.
 
-use super::{Ask, NewPayment, Payer, Settlement};
+use super::{Ask, NewPayment, Payer, Settlement, payment_source};
 use crate::{
     Currency, Money,
     fields::{Checks, FieldError, PAYMENT_METHOD_CHARS_MAX},
@@ -45,10 +45,15 @@ pub struct CreatePayment {
 }))]
 pub(crate) struct CreatePaymentBody {
     pub amount: Amount,
-    /// The gateway's id of the card. The sandbox gateway knows `pm_card_ok`, `pm_card_declined`,
-    /// `pm_card_timeout`, `pm_card_slow`, `pm_card_flaky`, `pm_card_3ds`.
+    /// The gateway's id of the card. Required unless `confirmation_token` is given. The sandbox gateway knows
+    /// `pm_card_ok`, `pm_card_declined`, `pm_card_timeout`, `pm_card_slow`, `pm_card_flaky`, `pm_card_3ds`.
+    #[serde(default)]
     #[schema(min_length = 1, max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]+$")]
     pub payment_method: String,
+    /// The `ctoken_…` of Stripe's Payment Element, in place of `payment_method`.
+    #[serde(default)]
+    #[schema(max_length = 128, pattern = r"^[^\u0000-\u001f\u007f-\u009f]*$")]
+    pub confirmation_token: Option<String>,
     /// Capture the whole amount as soon as it is authorized. Otherwise it waits to be captured or voided.
     #[serde(default)]
     #[schema(default = false)]
@@ -134,9 +139,11 @@ impl SettlePayment {
 impl CreatePaymentBody {
     /// Reports all wrong fields at once.
     pub fn validate(self, authorization_valid_ms: u64) -> Result<Ask, Vec<FieldError>> {
-        let Self { amount, payment_method, capture, metadata, gateway_customer, return_url } = self;
+        let Self { amount, payment_method, confirmation_token, capture, metadata, gateway_customer, return_url } = self;
+        let mut checks = Checks::default();
+        let payment_method = payment_source(&mut checks, payment_method, confirmation_token);
         let payment = CreatePayment { amount, payment_method, capture, metadata };
-        payment.validate_for(Payer { gateway_customer, return_url }, authorization_valid_ms)
+        payment.check(checks, Payer { gateway_customer, return_url }, authorization_valid_ms)
     }
 }
 
@@ -148,7 +155,10 @@ impl CreatePayment {
 
     /// Like [`Self::validate`], with what the gateway needs to know of the customer.
     pub fn validate_for(self, payer: Payer, authorization_valid_ms: u64) -> Result<Ask, Vec<FieldError>> {
-        let mut checks = Checks::default();
+        self.check(Checks::default(), payer, authorization_valid_ms)
+    }
+
+    fn check(self, mut checks: Checks, payer: Payer, authorization_valid_ms: u64) -> Result<Ask, Vec<FieldError>> {
         let amount = self.amount.check(&mut checks);
         checks.text("payment_method", &self.payment_method, PAYMENT_METHOD_CHARS_MAX);
         checks.metadata(&self.metadata);

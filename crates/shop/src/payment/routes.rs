@@ -7,7 +7,7 @@ use crate::{
     FieldError, Payment, PaymentView, format,
     openapi::{ConsistencyParam, CreateHeaders, ProblemResponse, SettleHeaders},
     payment::{
-        Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment,
+        Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment, is_confirmation_token,
         request::{CreatePaymentBody, SettlePayment},
     },
     problem::invalid,
@@ -63,6 +63,10 @@ pub(crate) async fn create(
     let payment = payment.check(|payment| payment.validate(valid_ms))?;
     if matches!(payment.value, Ask::CreateFor(..)) {
         format::require(&payment.api.cluster, "`gateway_customer` or `return_url`")?;
+    }
+    if matches!(&payment.value, Ask::Create(new) | Ask::CreateFor(new, _) if is_confirmation_token(&new.payment_method))
+    {
+        format::require_4(&payment.api.cluster, "`confirmation_token`")?;
     }
     let mut response = write(&id, payment.map(Command::Ask), StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);

@@ -34,7 +34,8 @@ pub struct State {
     /// The gateway operation whose outcome is awaited.
     pub in_flight: Option<InFlight>,
     /// Number of voids and refunds that the gateway refused, and of refunds of reversals that were followed by a late
-    /// failure. After each of them, the next attempt gets a new key.
+    /// failure. After each of them, the next attempt gets a new key. It also counts the keys of refunds that a restore
+    /// has undone.
     pub reversals_declined: u16,
     /// Why it was declined, or why its outcome is unknown.
     pub reason: Option<String>,
@@ -188,6 +189,13 @@ impl State {
             Fact::DisputeChanged(dispute) => self.note_dispute(dispute),
             Fact::CaptureDeferred => (self.capture_at_once, self.tail.is_capture_deferred) = (false, true),
             Fact::Redacted { state, .. } => *self = State::clone(state),
+            // Only the history needs it.
+            Fact::KeysScoped { .. } => {}
+            Fact::CustomerConfirmed => {
+                self.settle(Status::Authorizing);
+                self.start(Operation::Authorize, 1);
+            }
+            Fact::RefundRecorded(refund) => self.note_outside_refund(refund, event.at_ms),
         }
         self.prune_pending();
     }
@@ -247,7 +255,7 @@ impl State {
     }
 
     /// The operation that the gateway has not settled yet. Does not include partial refunds.
-    pub(super) fn awaiting_gateway(&self) -> Option<InFlight> {
+    pub(crate) fn awaiting_gateway(&self) -> Option<InFlight> {
         let unconfirmed = self.status == Status::RequiresAction;
         self.in_flight.or(unconfirmed.then_some(InFlight::AUTHORIZATION))
     }
@@ -263,7 +271,7 @@ impl State {
     }
 
     /// The operations that the gateway has not settled yet, including partial refunds.
-    pub(super) fn all_awaited(&self) -> impl Iterator<Item = InFlight> {
+    pub(crate) fn all_awaited(&self) -> impl Iterator<Item = InFlight> {
         let refunds = self.refunds.iter().filter(|refund| refund.is_pending()).map(Refund::in_flight);
         self.awaiting_gateway().into_iter().chain(refunds)
     }

@@ -64,7 +64,7 @@ impl Status {
         match self {
             Created => &[Authorizing, Voided],
             Authorizing => &[Authorized, Declined, RequiresAction, Unknown],
-            RequiresAction => &[Authorized, Declined, Voided, AuthorizationExpired, Unknown],
+            RequiresAction => &[Authorizing, Authorized, Declined, Voided, AuthorizationExpired, Unknown],
             Authorized => &[Capturing, Voided, AuthorizationExpired, Unknown],
             Capturing => &[Captured, Authorized, AuthorizationExpired, Unknown],
             Captured => &[Unknown],

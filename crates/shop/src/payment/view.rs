@@ -31,7 +31,7 @@ pub struct PaymentView {
     pub refunded: Option<Money>,
     /// Oldest first.
     pub refunds: Vec<RefundView>,
-    /// The gateway's id of the card.
+    /// The gateway's id of the card, or the confirmation token that was given in its place.
     #[schema(example = "pm_card_ok")]
     pub payment_method: String,
     /// The gateway's id of the customer who has saved the payment method.
@@ -81,7 +81,7 @@ pub struct PaymentView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = Refund)]
 pub struct RefundView {
-    /// Identifies the refund within its payment.
+    /// Identifies the refund within its payment. A refund that was made at the gateway has the gateway's id.
     #[schema(example = "re_01h2xcejqtf2nbrexx3vqjhp41_1")]
     pub id: String,
     /// The amount to pay back, in the payment's currency.

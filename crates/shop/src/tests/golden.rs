@@ -118,6 +118,14 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::CommitRefused { done: 1 },
         Fact::ReservationExpired { sku: "apple".into() },
         Fact::Redacted { timeline: timeline(), state: Box::default() },
+        Fact::PaymentProcessing,
+        Fact::RefundedAtGateway { reference: "re_1".into(), refund: money(500) },
+        Fact::RefundReduced { return_id: return_id(), refund: money(250) },
+        Fact::RefundTotalChanged { refunded: 500 },
+        Fact::DisputeLost,
+        Fact::DisputeClosed,
+        Fact::ReversalSkipped,
+        Fact::TrackingCorrected { fulfillment_id: "ful_1_1".into(), tracking: Some("1Z998".into()) },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -184,6 +192,14 @@ fn payment_events() -> Vec<payment::Event> {
         }),
         CaptureDeferred,
         Redacted { timeline: Timeline::default(), state: Box::default() },
+        KeysScoped { shop: "5a0f".into() },
+        CustomerConfirmed,
+        RefundRecorded(payment::OutsideRefund {
+            reference: "re_1".into(),
+            amount: money(500),
+            failure: Some(reason()),
+            key_number: Some(2),
+        }),
     ];
     facts.into_iter().map(|fact| payment::Event { at_ms: AT_MS, fact }).collect()
 }

@@ -28,7 +28,9 @@ pub fn check(state: &order::State) {
         assert!(back <= sent && sent_or_not <= leg.quantity, "{back} back, {sent} sent, {} ordered", leg.quantity);
     }
     let total = state.details.as_ref().map_or(0, |details| details.total.amount());
-    assert!(shipping.refunds() <= total, "{shipping:?}");
+    // A refund at the gateway can overtake one of the order's own, which is then declined.
+    let is_overtaken = shipping.returns.iter().any(|back| back.tries == 0);
+    assert!(state.refunded() <= total && (is_overtaken || shipping.refunds() <= total), "{shipping:?}");
     assert!(!shipping.has_begun() || state.ending.is_none(), "shipped, and compensated: {state:?}");
 }
 
@@ -122,7 +124,7 @@ fn what_is_asked_for_at_the_wrong_time_is_told_where_the_order_is() {
     world.settle(Mood::Approve);
     assert_eq!(take_back(&mut world, &[]).expect_err("not sent yet").code(), "illegal-transition");
     fulfill(&mut world, &[("apple", 1)]).expect("confirmed");
-    assert_eq!(take_back(&mut world, &[]).expect_err("not all sent yet").code(), "illegal-transition");
+    assert_eq!(take_back(&mut world, &[("apple", 2)]).expect_err("only one is sent").code(), "more-than-left");
     fulfill(&mut world, &[]).expect("the rest");
     let shipped = cancel(&mut world).expect_err("it has shipped");
     let Rejection::IllegalTransition { from, .. } = shipped else { panic!("{shipped:?}") };
@@ -297,7 +299,7 @@ fn a_refund_that_is_refused_needs_attention_and_is_tried_again_under_a_new_key()
     assert_eq!(order.attention.as_deref(), Some("account_closed"));
     assert_eq!(statuses(&world).2, FulfillmentStatus::PartiallyReturned, "goods do not wait for money");
     assert_eq!(world.levels("apple").returned, 1);
-    let more = take_back(&mut world, &[("apple", 1)]).expect_err("this one first");
+    let more = refund(&mut world, Some(1)).expect_err("this one first");
     let Rejection::IllegalTransition { from, allowed, .. } = more else { panic!("{more:?}") };
     assert_eq!(from, Status::NeedsAttention);
     assert_eq!(allowed, [Status::PartiallyReturned]);

@@ -1,5 +1,5 @@
 //! Any sequence of parcels, returns, cancellations and refunds, with messages in any order: order, payment, gateway and
-//! stocks agree, and no more is refunded than was paid.
+//! stocks agree, and no more is refunded than was paid. `random_books` adds what happens at the gateway.
 
 use super::{
     gateway::Mood,
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 const SKUS: [&str; 3] = ["book", "LAMP XL", "TEE-S/M"];
 
-fn orders() -> impl Strategy<Value = OrderForm> {
+pub fn orders() -> impl Strategy<Value = OrderForm> {
     let line = (prop::sample::select(&SKUS[..]), 1..4_u32, prop_oneof![1 => Just(0_i64), 6 => 1..5000_i64]);
     let adjustment =
         (prop::sample::select(&["shipping", "tax", "discount"][..]), 0..1500_i64, 0..4_usize, any::<Index>());
@@ -31,7 +31,7 @@ fn orders() -> impl Strategy<Value = OrderForm> {
     order.prop_filter("discounts must fit", |order| order.clone().validate().is_ok())
 }
 
-fn requests() -> impl Strategy<Value = (&'static str, Value)> {
+pub fn requests() -> impl Strategy<Value = (&'static str, Value)> {
     let some = (prop::sample::select(&SKUS[..]), 1..3_u32).prop_map(|(sku, n)| json!([{"sku": sku, "quantity": n}]));
     let items = prop_oneof![1 => Just(Value::Null), 4 => some];
     prop_oneof![

@@ -204,10 +204,17 @@ impl World {
     }
 }
 
-fn check_order(before: &order::State, _: &order::Event, after: &order::State) {
+fn check_order(before: &order::State, event: &order::Event, after: &order::State) {
+    use order::Fact::{AttentionNeeded, CompensationStarted, Fulfilled, ReversalFailed};
     let (from, to) = (before.status, after.status);
-    let failed_late = to == order::Status::NeedsAttention && after.later.refunded != before.later.refunded;
-    assert!(from == to || before.next().contains(&to) || failed_late, "no transition from {from} to {to}");
+    let is_allowed = match event.fact {
+        // The gateway can reopen an order that has ended.
+        ReversalFailed { .. } | AttentionNeeded { .. } => before.ending.is_some(),
+        // An order that needs attention can be shipped or cancelled.
+        Fulfilled { .. } | CompensationStarted { .. } => from.may_become(to),
+        _ => before.next().contains(&to),
+    };
+    assert!(from == to || is_allowed, "no transition from {from} to {to}");
     super::parcels::check(after);
     check_laws::<Order>(after);
 }

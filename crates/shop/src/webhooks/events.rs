@@ -41,6 +41,8 @@ pub fn apply<E: Announced>(state: &mut E::State, event: &E::Event) -> Option<&'s
 pub struct Mark {
     exists: bool,
     status: &'static str,
+    /// For an order: the status, or the one that `needs_attention` has interrupted.
+    goods: Option<order::Status>,
 }
 
 impl Mark {
@@ -58,6 +60,8 @@ pub const TEST: &str = "test";
 pub const TEST_TYPE: &str = "webhook.test";
 
 const CREATED: &str = "created";
+const RESUMED: &str = "resumed";
+const TRACKING_CORRECTED: &str = "tracking_corrected";
 const EXTENDED: &str = "extended";
 const REFUNDED: &str = "refunded";
 const REFUND_FAILED: &str = "refund_failed";
@@ -69,21 +73,31 @@ const DISPUTE_LOST: &str = "dispute_lost";
 impl Announced for Order {
     fn words() -> Vec<&'static str> {
         let statuses = order::Status::ALL.into_iter().filter(|status| *status != order::Status::Pending);
-        [CREATED].into_iter().chain(statuses.map(order::Status::name)).collect()
+        [CREATED].into_iter().chain(statuses.map(order::Status::name)).chain([RESUMED, TRACKING_CORRECTED]).collect()
     }
 
     fn mark(state: &order::State) -> Mark {
-        Mark { exists: state.details.is_some(), status: state.status.name() }
+        Mark { exists: state.details.is_some(), status: state.status.name(), goods: Some(state.goods_status()) }
     }
 
     fn word(before: Mark, event: &order::Event, after: Mark) -> Option<&'static str> {
-        match event.fact {
-            // Every shipment and every return is an event, even if the status stays the same.
-            order::Fact::Fulfilled { .. } | order::Fact::Returned(_) | order::Fact::ReturnedWith(..) => {
-                Some(after.status)
+        use order::{Fact, Status};
+        let status = match (&event.fact, after.goods) {
+            // Every shipment and every return is an event of its own kind, whatever the status is.
+            (Fact::Fulfilled { .. }, Some(Status::PartiallyFulfilled)) => Status::PartiallyFulfilled,
+            (Fact::Fulfilled { .. }, _) => Status::Fulfilled,
+            (Fact::Returned(_) | Fact::ReturnedWith(..), Some(Status::Returned)) => Status::Returned,
+            (Fact::Returned(_) | Fact::ReturnedWith(..), _) => Status::PartiallyReturned,
+            (Fact::RestCancelled(_), Some(Status::Returned)) => Status::Returned,
+            (Fact::RestCancelled(_), _) if before.goods != after.goods => Status::Fulfilled,
+            (Fact::TrackingCorrected { .. }, _) => return Some(TRACKING_CORRECTED),
+            // The status that comes back was announced before. Warehouses would ship again on a second `order.confirmed`.
+            (_, goods) if before.status == Status::NeedsAttention.name() && goods == before.goods => {
+                return before.change(after).map(|_| RESUMED);
             }
-            _ => before.change(after),
-        }
+            _ => return before.change(after),
+        };
+        Some(status.name())
     }
 
     fn view(id: &str, state: &order::State, version: u64) -> Option<Value> {
@@ -103,11 +117,14 @@ impl Announced for Payment {
     }
 
     fn mark(state: &payment::State) -> Mark {
-        Mark { exists: state.exists(), status: state.status.name() }
+        Mark { exists: state.exists(), status: state.status.name(), goods: None }
     }
 
     fn word(before: Mark, event: &payment::Event, after: Mark) -> Option<&'static str> {
         match event.fact {
+            payment::Fact::RefundRecorded(ref refund) => {
+                Some(if refund.failure.is_some() { REFUND_FAILED } else { REFUNDED })
+            }
             payment::Fact::Refunded { .. } | payment::Fact::RefundSucceeded { .. } => Some(REFUNDED),
             payment::Fact::RefundFailed { .. } | payment::Fact::RefundFailedLate { .. } => Some(REFUND_FAILED),
             payment::Fact::DisputeChanged(ref dispute) => Some(match dispute.status {
@@ -132,7 +149,7 @@ impl Announced for Reservation {
     }
 
     fn mark(state: &reservation::State) -> Mark {
-        Mark { exists: state.exists(), status: state.status.name() }
+        Mark { exists: state.exists(), status: state.status.name(), goods: None }
     }
 
     fn word(before: Mark, event: &reservation::Event, after: Mark) -> Option<&'static str> {
@@ -252,10 +269,10 @@ mod tests {
     #[test]
     fn an_event_is_announced_when_people_see_a_change() {
         let event = |fact| order::Event { at_ms: 1, fact };
-        let mark = |status: order::Status| Mark { exists: true, status: status.name() };
+        let mark = |status: order::Status| Mark { exists: true, status: status.name(), goods: Some(status) };
         let word = |before, fact, after| Order::word(before, &event(fact), after);
         use order::{Fact, Status};
-        let nowhere = Mark { exists: false, status: "pending" };
+        let nowhere = Mark { exists: false, ..mark(Status::Pending) };
         assert_eq!(word(nowhere, Fact::StockReserved, mark(Status::Pending)), Some("created"));
         assert_eq!(word(mark(Status::Pending), Fact::StockReserved, mark(Status::Reserved)), Some("reserved"));
         assert_eq!(word(mark(Status::Authorized), Fact::StockCommitted, mark(Status::Authorized)), None);

@@ -31,6 +31,7 @@ pub enum Fault {
 pub struct Books {
     pub intents: Vec<Value>,
     pub refunds: Vec<Value>,
+    pub disputes: Vec<Value>,
     /// The first answers by key.
     pub keys: BTreeMap<String, (u16, Value)>,
     /// By the end of the path.
@@ -105,9 +106,12 @@ impl Books {
         if self.lookups_fail {
             return error(503, "away");
         }
-        if request.path == "/v1/refunds" {
-            let own = self.refunds.iter().rev().filter(|refund| refund["payment_intent"] == request.intent());
-            let mut data: Vec<&Value> = own.collect();
+        let lists =
+            [("/v1/refunds", &self.refunds), ("/v1/payment_intents", &self.intents), ("/v1/disputes", &self.disputes)];
+        if let Some((_, objects)) = lists.iter().find(|(path, _)| request.path == *path) {
+            let is_meant =
+                |object: &&Value| request.intent().is_empty() || object["payment_intent"] == request.intent();
+            let mut data: Vec<&Value> = objects.iter().rev().filter(is_meant).collect();
             let after = data.iter().position(|refund| refund["id"] == request.text("starting_after"));
             data.drain(..after.map_or(0, |at| at + 1));
             let limit: usize = request.text("limit").parse().expect("a limit");
@@ -157,7 +161,8 @@ impl Books {
             return (200, object);
         }
         object["id"] = format!("pi_{}", self.intents.len() + 1).into();
-        object["status"] = "requires_confirmation".into();
+        object["status"] =
+            if object["payment_method"].is_null() { "requires_payment_method" } else { "requires_confirmation" }.into();
         // The generic gateway charges with its first request.
         let answer = if request.text("capture").is_empty() { (200, object.clone()) } else { self.confirm(&mut object) };
         self.intents.push(object);
@@ -171,6 +176,10 @@ impl Books {
         let answer = match (action, intent["status"].as_str().expect("a status")) {
             ("confirm", _) if may_redirect && request.text("return_url").is_empty() => error(400, "parameter_missing"),
             ("confirm", "requires_confirmation") => self.confirm(&mut intent),
+            ("confirm", "requires_payment_method") if !request.text("confirmation_token").is_empty() => {
+                intent["payment_method"] = request.text("confirmation_token").replace("ctoken_", "pm_").into();
+                self.confirm(&mut intent)
+            }
             ("capture", "requires_capture") => {
                 intent["amount_received"] = request.amount("amount_to_capture").into();
                 intent["status"] = "succeeded".into();
@@ -192,7 +201,16 @@ impl Books {
                 intent["status"] = "requires_payment_method".into();
                 return (402, json!({"error": {"type": "card_error", "decline_code": "insufficient_funds"}}));
             }
+            Some("pm_without_mandate") => {
+                return (400, json!({"error": {"type": "invalid_request_error", "message": "A mandate is required."}}));
+            }
             Some("pm_3ds") => "requires_action",
+            Some(method @ ("pm_voucher" | "pm_transfer")) => {
+                let kind =
+                    if method == "pm_voucher" { "oxxo_display_details" } else { "display_bank_transfer_instructions" };
+                intent["next_action"] = json!({"type": kind, kind: {"hosted_voucher_url": "https://pay.example/1"}});
+                "requires_action"
+            }
             _ if self.decides_later => "processing",
             _ if intent["capture_method"] == "manual" => "requires_capture",
             _ => "succeeded",

@@ -121,7 +121,9 @@ pub fn reason(error: &Value) -> Option<String> {
 pub fn next_action(body: &Value) -> NextAction {
     let action = &body["next_action"];
     let kind = word(&action["type"]).unwrap_or_else(|| "confirm".to_owned());
-    let url = [&action[&kind]["url"], &action["url"]].into_iter().find_map(|url| text(url, ACTION_CHARS_MAX));
+    let urls = ["url", "hosted_voucher_url", "hosted_instructions_url", "hosted_verification_url"]
+        .map(|name| &action[&kind][name]);
+    let url = urls.into_iter().chain([&action["url"]]).find_map(|url| text(url, ACTION_CHARS_MAX));
     NextAction { kind, url, client_secret: text(&body["client_secret"], ACTION_CHARS_MAX) }
 }
 

@@ -5,6 +5,7 @@
 //! | 408, 409, 425, 429, 5xx | unknown: try again |
 //! | 402, `card_error` | declined |
 //! | a code of [`REFUSALS`], or a fault of the payment method or the customer | declined, and logged |
+//! | any other 400 `invalid_request_error`, unless it is about our parameters or our key | declined, and logged |
 //! | any other | our request or our key is wrong: an operator must act |
 
 use super::StripeGateway;
@@ -64,8 +65,12 @@ impl Api {
 
     /// Reads an object or a list.
     pub async fn get(&self, path: String) -> Result<Value, Error> {
-        let call = Call { method: Method::GET, path, form: Form::default() };
-        self.send("", call).await?.map_err(|failure| failure.into_error())
+        self.try_get(path).await?.map_err(Failure::into_error)
+    }
+
+    /// Like [`Self::get`]. The outer error means that no response arrived.
+    pub async fn try_get(&self, path: String) -> Result<Result<Value, Failure>, Error> {
+        self.send("", Call { method: Method::GET, path, form: Form::default() }).await
     }
 
     /// The outer error means that no response arrived.
@@ -105,6 +110,15 @@ impl Failure {
         self.status == StatusCode::NOT_FOUND && self.text("code").is_empty()
     }
 
+    pub fn is_server_error(&self) -> bool {
+        self.status == StatusCode::INTERNAL_SERVER_ERROR
+    }
+
+    /// True if the account has no such object.
+    pub fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
+
     /// True if the server does not know this parameter.
     pub fn is_about_unknown(&self, parameter: &str) -> bool {
         let is_unknown = ["", "parameter_unknown"].contains(&self.text("code"));
@@ -114,10 +128,15 @@ impl Failure {
     /// A decline, if Stripe definitely refuses this payment. `inputs` are the parameters whose values come from the
     /// shop's client.
     pub fn into_answer(self, inputs: &[&str]) -> Result<GatewayResponse, Error> {
-        let is_refusal = REFUSALS.contains(&self.text("code")) || inputs.contains(&self.text("param"));
+        let is_invalid = self.status == StatusCode::BAD_REQUEST && self.text("type") == "invalid_request_error";
+        let is_refusal = is_invalid || REFUSALS.contains(&self.text("code")) || inputs.contains(&self.text("param"));
         let fallback = match (self.is_card_error(), is_refusal && !self.says_nothing()) {
             (true, _) => "card_declined".to_owned(),
-            (false, true) => format!("invalid_{}", self.text("param")),
+            (false, true) => match word(&self.error["param"]) {
+                Some(parameter) => format!("invalid_{parameter}"),
+                // Stripe has no code for many refusals, such as that of a debit without a mandate.
+                None => format!("invalid_request: {}", self.text("message").replace(char::is_control, " ")),
+            },
             (false, false) => return Err(self.into_error()),
         };
         Ok(GatewayResponse::Declined { reason: reason(&self.error).unwrap_or(fallback) })
@@ -134,7 +153,10 @@ impl Failure {
     fn says_nothing(&self) -> bool {
         // Only the message tells that a test key was used for a live object, or the reverse.
         let is_other_mode = self.text("message").contains("a similar object exists in");
-        is_temporary(self.status) || is_own_fault(self.status, &self.error) || is_other_mode
+        // Without a code, only the message tells that the server does not know a parameter. localstripe words it so.
+        let is_unknown =
+            ["Received unknown parameter", "Unexpected "].iter().any(|start| self.text("message").starts_with(start));
+        is_temporary(self.status) || is_own_fault(self.status, &self.error) || is_other_mode || is_unknown
     }
 
     fn summary(&self) -> String {
@@ -170,6 +192,9 @@ mod tests {
             (400, json!({"code": "amount_too_small", "param": "amount"}), "amount_too_small"),
             (400, json!({"code": "resource_missing", "param": "payment_method"}), "resource_missing"),
             (400, json!({"type": "invalid_request_error", "param": "payment_method"}), "invalid_payment_method"),
+            (400, json!({"type": "invalid_request_error", "param": "currency"}), "invalid_currency"),
+            (400, json!({"type": "invalid_request_error", "code": "a_code_of_next_year"}), "a_code_of_next_year"),
+            (400, json!({"type": "invalid_request_error", "message": "No\nmandate."}), "invalid_request: No mandate."),
         ] {
             assert_eq!(answer(status, error), Ok(GatewayResponse::Declined { reason: reason.into() }));
         }
@@ -183,7 +208,8 @@ mod tests {
             (400, json!({"code": "parameter_missing", "param": "payment_method"})),
             (400, json!({"type": "idempotency_error"})),
             (400, json!({"code": "resource_missing", "param": "payment_method", "message": other_mode})),
-            (400, json!({"code": "a_code_of_next_year"})),
+            (400, json!({"type": "invalid_request_error", "code": "parameter_unknown"})),
+            (400, json!({"type": "invalid_request_error", "message": "Unexpected return_url"})),
             (400, Value::Null),
             (401, json!({"code": "api_key_expired"})),
             (402, json!({"code": "testmode_charges_only"})),

@@ -1,14 +1,10 @@
 //! Reads an event of Stripe. It uses only members that all recent versions of the API have, because a webhook endpoint
 //! has a version of its own.
 
-use super::{amount::from_stripe, refund};
+use super::records::{self, Refund, money};
 use crate::{
-    Money,
-    gateway::{
-        http::answer::{reason, word},
-        messages::GatewayResponse,
-    },
-    payment::{Dispute, DisputeStatus, Notice},
+    gateway::http::answer::{reason, word},
+    payment::Notice,
 };
 use serde_json::Value;
 
@@ -24,13 +20,9 @@ pub struct Event {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Subject {
     Payment(Notice),
-    /// A refund has ended. `key` is our key from its metadata, and `outcome` holds the reason of a failure.
-    Refund {
-        id: String,
-        key: Option<String>,
-        amount: Option<Money>,
-        outcome: Result<(), String>,
-    },
+    Refund(Refund),
+    /// The charge has a new refund. The event does not say which one.
+    Refunds,
 }
 
 impl Event {
@@ -40,8 +32,9 @@ impl Event {
         let (family, happened) = event["type"].as_str()?.rsplit_once('.')?;
         let subject = match family {
             "payment_intent" => Subject::Payment(of_intent(happened, object)),
-            "refund" | "charge.refund" => of_refund(object)?,
-            "charge.dispute" => Subject::Payment(Notice::Disputed(dispute(object)?)),
+            "refund" | "charge.refund" => Subject::Refund(Refund::read(object)?),
+            "charge.dispute" => Subject::Payment(Notice::Disputed(records::dispute(object)?)),
+            "charge" if happened == "refunded" => Subject::Refunds,
             "charge" => Subject::Payment(Notice::Changed),
             _ => return None,
         };
@@ -50,7 +43,8 @@ impl Event {
     }
 }
 
-fn of_intent(happened: &str, intent: &Value) -> Notice {
+/// `happened` is the last word of the event's type, or the status of the intent.
+pub(super) fn of_intent(happened: &str, intent: &Value) -> Notice {
     match happened {
         "succeeded" => {
             let received = if intent["amount_received"].is_null() { "amount" } else { "amount_received" };
@@ -64,33 +58,10 @@ fn of_intent(happened: &str, intent: &Value) -> Notice {
     }
 }
 
-fn of_refund(object: &Value) -> Option<Subject> {
-    let outcome = match refund::outcome(object).ok()? {
-        GatewayResponse::Approved { .. } => Ok(()),
-        GatewayResponse::Declined { reason } => Err(reason),
-        _ => return Some(Subject::Payment(Notice::Changed)),
-    };
-    let key = word(&object["metadata"][refund::KEY]);
-    Some(Subject::Refund { id: word(&object["id"])?, key, amount: money(object, "amount"), outcome })
-}
-
-fn dispute(object: &Value) -> Option<Dispute> {
-    let status = match object["status"].as_str() {
-        Some("won" | "warning_closed") => DisputeStatus::Won,
-        Some("lost" | "prevented") => DisputeStatus::Lost,
-        _ => DisputeStatus::Open,
-    };
-    let reason = word(&object["reason"]).unwrap_or_else(|| "general".into());
-    Some(Dispute { id: word(&object["id"])?, status, reason, amount: money(object, "amount") })
-}
-
-fn money(object: &Value, member: &str) -> Option<Money> {
-    from_stripe(object[member].as_i64()?, object["currency"].as_str()?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Money;
     use serde_json::json;
 
     fn read(kind: &str, object: Value) -> Option<Event> {

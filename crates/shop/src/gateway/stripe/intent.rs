@@ -3,7 +3,11 @@
 //! Each of these is safe to repeat under any key: the intent's own status prevents a second effect. So every round has
 //! a key of its own, and a stored 500 holds up one round only.
 
-use super::{Attempt, api::id_of};
+use super::{
+    Attempt, SHOP,
+    amount::to_stripe,
+    api::{Failure, id_of},
+};
 use crate::{
     gateway::{
         Error,
@@ -13,15 +17,18 @@ use crate::{
         },
         messages::{GatewayResponse, Operation},
     },
-    payment::AUTHORIZATION_EXPIRED,
+    payment::{AUTHORIZATION_EXPIRED, is_confirmation_token},
 };
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-const INTENTS: &str = "/v1/payment_intents";
+pub(super) const INTENTS: &str = "/v1/payment_intents";
 const AUTOMATIC_METHODS: &str = "automatic_payment_methods";
 /// The parameters that name something of the customer's.
-const INPUTS: [&str; 2] = ["payment_method", "customer"];
+const INPUTS: [&str; 3] = ["payment_method", "confirmation_token", "customer"];
+const OFF_SESSION: &str = "off_session";
+/// Stripe waits for a bank transfer without a time limit, so its order would hold stock for ever.
+const BANK_TRANSFER: &str = "display_bank_transfer_instructions";
 
 impl Attempt<'_> {
     /// Creates the intent without confirming it. If its id gets lost, nobody ever confirms it.
@@ -31,6 +38,9 @@ impl Attempt<'_> {
         }
         if self.is_query() {
             return Ok(GatewayResponse::NotFound);
+        }
+        if to_stripe(self.request.amount).is_none() {
+            return Ok(GatewayResponse::Declined { reason: "amount_not_supported".into() });
         }
         let mut form = self.intent_form()?;
         if self.progress.payer.return_url.is_none() {
@@ -64,9 +74,8 @@ impl Attempt<'_> {
                 None => {}
             }
         }
-        let (action, form) = self.change()?;
-        let key = self.key(if self.operation == Operation::Authorize { ":confirm" } else { "" });
-        match self.api.post(format!("{path}/{action}"), form, &key).await? {
+        match self.send_change(&path).await? {
+            Ok(intent) if is_bank_transfer(&intent) => self.look_up(&path).await?.ok_or_else(|| unexpected(&intent)),
             Ok(intent) => self.outcome(&intent)?.ok_or_else(|| unexpected(&intent)),
             Err(failure) if failure.is_card_error() => failure.into_answer(&INPUTS),
             // An earlier attempt may have done it, and a 500 may have done it, too.
@@ -78,11 +87,27 @@ impl Attempt<'_> {
         }
     }
 
+    async fn send_change(&self, path: &str) -> Result<Result<Value, Failure>, Error> {
+        let (action, mut form) = self.change()?;
+        let (path, is_confirmation) = (format!("{path}/{action}"), self.operation == Operation::Authorize);
+        if is_confirmation && self.progress.is_off_session {
+            form.field(OFF_SESSION, "true");
+            let sent = self.api.post(path.clone(), form, &self.key(":confirm-off-session")).await?;
+            // localstripe takes this parameter only when it creates an intent.
+            if !sent.as_ref().is_err_and(|failure| failure.is_about_unknown(OFF_SESSION)) {
+                return Ok(sent);
+            }
+            form = self.change()?.1;
+        }
+        self.api.post(path, form, &self.key(if is_confirmation { ":confirm" } else { "" })).await
+    }
+
     /// Reads the outcome; `None` if the operation is still to be done. First cancels an intent that must not be paid.
     async fn look_up(&self, path: &str) -> Result<Option<GatewayResponse>, Error> {
         let intent = self.api.get(path.to_owned()).await?;
         let must_end = match status(&intent) {
-            "requires_confirmation" => self.progress.is_unwanted,
+            _ if self.is_unconfirmed(&intent) => self.progress.is_unwanted,
+            _ if is_bank_transfer(&intent) => true,
             // The customer could pay it with another card, by its client secret, after the order has ended.
             "requires_payment_method" => self.progress.awaits_customer,
             _ => false,
@@ -98,8 +123,20 @@ impl Attempt<'_> {
             },
         };
         // Cancelling clears the reason.
-        after["last_payment_error"] = intent["last_payment_error"].clone();
+        after["last_payment_error"] = match is_bank_transfer(&intent) {
+            true => serde_json::json!({"code": "payment_method_not_supported"}),
+            false => intent["last_payment_error"].clone(),
+        };
         self.outcome(&after)
+    }
+
+    /// True if nobody has tried to pay the intent. With a confirmation token, it has no payment method until then.
+    fn is_unconfirmed(&self, intent: &Value) -> bool {
+        let is_untried = intent["last_payment_error"].is_null() && !self.progress.awaits_customer;
+        match status(intent) {
+            "requires_payment_method" => is_untried && is_confirmation_token(&self.request.payment_method),
+            status => status == "requires_confirmation",
+        }
     }
 
     /// The meaning of an intent's status for the operation; `None` if the operation is still to be done.
@@ -109,7 +146,8 @@ impl Attempt<'_> {
         let reference = id_of(intent)?;
         let failed = reason(&intent["last_payment_error"]);
         Ok(Some(match (self.operation, status(intent)) {
-            (Authorize, "requires_confirmation") | (Capture, "requires_capture") => return Ok(None),
+            (Authorize, _) if self.is_unconfirmed(intent) => return Ok(None),
+            (Capture, "requires_capture") => return Ok(None),
             (Void, "requires_payment_method" | "requires_confirmation" | "requires_action" | "requires_capture") => {
                 return Ok(None);
             }
@@ -139,7 +177,9 @@ impl Attempt<'_> {
         let (request, mut form) = (self.request, Form::default());
         form.field("amount", &self.amount()?.to_string());
         form.field("currency", &request.amount.currency().code().to_ascii_lowercase());
-        form.field("payment_method", &request.payment_method);
+        if !is_confirmation_token(&request.payment_method) {
+            form.field("payment_method", &request.payment_method);
+        }
         form.field("capture_method", if request.capture { "automatic" } else { "manual" });
         if let Some(customer) = &self.progress.payer.gateway_customer {
             form.field("customer", customer);
@@ -149,6 +189,7 @@ impl Attempt<'_> {
         let mut metadata: BTreeMap<String, &str> =
             given.map(|(key, value)| (key.replace('[', "(").replace(']', ")"), value.as_str())).collect();
         metadata.insert("payment_id".into(), request.payment_id());
+        metadata.extend(self.progress.shop.as_deref().map(|shop| (SHOP.to_owned(), shop)));
         for (key, value) in metadata {
             form.field(&format!("metadata[{key}]"), value);
         }
@@ -160,6 +201,9 @@ impl Attempt<'_> {
         let mut form = Form::default();
         let action = match self.operation {
             Operation::Authorize => {
+                if is_confirmation_token(&self.request.payment_method) {
+                    form.field("confirmation_token", &self.request.payment_method);
+                }
                 if let Some(url) = &self.progress.payer.return_url {
                     form.field("return_url", url);
                 }
@@ -177,8 +221,8 @@ impl Attempt<'_> {
     /// The idempotency key of one call of this operation in this round.
     fn key(&self, call: &str) -> String {
         match self.progress.round {
-            0 => format!("{}{call}", self.request.key),
-            round => format!("{}{call}:round-{round}", self.request.key),
+            0 => format!("{}{call}", self.scoped_key()),
+            round => format!("{}{call}:round-{round}", self.scoped_key()),
         }
     }
 
@@ -186,6 +230,10 @@ impl Attempt<'_> {
     fn cancel_key(&self) -> String {
         self.key(&format!(":cancel-{}", self.progress.age.as_secs()))
     }
+}
+
+fn is_bank_transfer(intent: &Value) -> bool {
+    status(intent) == "requires_action" && intent["next_action"]["type"] == BANK_TRANSFER
 }
 
 fn status(intent: &Value) -> &str {

@@ -5,6 +5,7 @@
 //! capture, void ─▶ change the intent by its id
 //! refund ─▶ search the intent's refunds for our key ─▶ create the refund
 //! Stripe ─▶ POST /v1/gateway/stripe ─▶ signature ─▶ event ─▶ payment
+//! reconcile ─▶ Stripe's lists ─▶ differences ─▶ payments
 //! ```
 //!
 //! Stripe repeats the first answer to a key, also a 500, and forgets the key after a day. So NO-SECOND-CHARGE does not
@@ -13,8 +14,11 @@
 
 mod amount;
 mod api;
-mod event;
+pub(crate) mod event;
 mod intent;
+mod list;
+pub(crate) mod reconcile;
+pub(crate) mod records;
 mod refund;
 pub(crate) mod routes;
 mod signature;
@@ -25,11 +29,21 @@ use super::{
 };
 use api::Api;
 use quorate_client::outbound::Trust;
-use quorate_runtime::config::Invalid;
-use std::time::Duration;
+use quorate_runtime::{
+    cluster::{Cluster, Extension},
+    config::Invalid,
+};
+use std::{
+    any::Any,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 /// The address of Stripe's API.
 pub(super) const BASE_URL: &str = "https://api.stripe.com";
+
+/// The name of the shop's id in the metadata of an intent.
+const SHOP: &str = "quorate_shop";
 
 /// The client for one Stripe account. Pass it to [`crate::register_with`].
 pub struct StripeGateway {
@@ -72,6 +86,22 @@ impl PaymentGateway for StripeGateway {
     }
 }
 
+/// The node's gateway, for the routes that read from Stripe.
+#[derive(Default)]
+struct Shared(OnceLock<Arc<StripeGateway>>);
+
+/// Gives the gateway to the routes, if it is Stripe.
+pub(super) fn share(extension: &mut Extension<'_>, gateway: Arc<dyn Any + Send + Sync>) {
+    if let Ok(gateway) = gateway.downcast::<StripeGateway>() {
+        extension.service(async move |cluster: Cluster| _ = cluster.local::<Shared>().0.set(gateway));
+    }
+}
+
+/// `None` if the node has another gateway.
+fn shared(cluster: &Cluster) -> Option<Arc<StripeGateway>> {
+    cluster.local::<Shared>().0.get().cloned()
+}
+
 /// One attempt at an operation, or at a query about it.
 struct Attempt<'a> {
     api: &'a Api,
@@ -84,6 +114,14 @@ struct Attempt<'a> {
 impl Attempt<'_> {
     fn is_query(&self) -> bool {
         self.request.operation == Operation::Query
+    }
+
+    /// The idempotency key of the operation. Stripe's keys hold for the whole account, which other shops may use, too.
+    fn scoped_key(&self) -> String {
+        match &self.progress.shop {
+            Some(shop) => format!("{shop}:{}", self.request.key),
+            None => self.request.key.clone(),
+        }
     }
 
     /// The amount of the request in Stripe's unit.

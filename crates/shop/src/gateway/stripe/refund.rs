@@ -3,7 +3,7 @@
 //! Nothing at Stripe prevents a second refund except the idempotency key. So a refund has one key only, carries it in
 //! its metadata, and is searched for before it is sent.
 
-use super::{Attempt, api::id_of};
+use super::{Attempt, api::id_of, list::REFUNDS};
 use crate::gateway::{
     Error,
     http::{
@@ -17,13 +17,10 @@ use std::time::Duration;
 
 /// The name of our key in a refund's metadata.
 pub(super) const KEY: &str = "operation_key";
-const REFUNDS: &str = "/v1/refunds";
-/// Refunds in one page. The page must fit into [`quorate_client::outbound::ANSWER_BYTES_MAX`].
-const PAGE_SIZE: usize = 25;
-/// Maximum number of pages in one search.
-const PAGES_MAX: usize = 40;
 /// The reason of a refund that Stripe has not made in the lifetime of its key.
 const NOT_MADE: &str = "refund_not_made";
+/// The reason of a refund whose key belongs to another one, which a restore has undone in the shop. It was never sent.
+const KEY_TAKEN: &str = "key_of_another_refund";
 
 impl Attempt<'_> {
     pub(super) async fn refund(&self, intent: &str, key_lifetime: Duration) -> Result<GatewayResponse, Error> {
@@ -43,7 +40,7 @@ impl Attempt<'_> {
         if self.is_query() {
             return Ok(GatewayResponse::NotFound);
         }
-        match self.api.post(REFUNDS.into(), self.refund_form(intent)?, &self.request.key).await? {
+        match self.api.post(REFUNDS.into(), self.refund_form(intent)?, &self.scoped_key()).await? {
             Ok(refund) => outcome(&refund),
             // `charge_already_refunded` may be about this very refund, and a 500 may have made it.
             Err(failure) => self.find_refund(intent).await?.map_or_else(|| failure.into_answer(&["amount"]), Ok),
@@ -52,24 +49,14 @@ impl Attempt<'_> {
 
     /// Searches all refunds of the intent for the one with our key.
     async fn find_refund(&self, intent: &str) -> Result<Option<GatewayResponse>, Error> {
-        let first = format!("{REFUNDS}?payment_intent={}&limit={PAGE_SIZE}", escaped(intent));
-        let mut path = first.clone();
-        for _ in 0..PAGES_MAX {
-            let page = self.api.get(path).await?;
-            let unreadable = || Error::Unanswered("Stripe's list of refunds cannot be read".into());
-            let refunds = page["data"].as_array().ok_or_else(unreadable)?;
-            if let Some(own) = refunds.iter().find(|refund| refund["metadata"][KEY] == *self.request.key) {
-                return match own["amount"] == self.amount()? {
-                    true => outcome(own).map(Some),
-                    false => Err(Error::Fatal(format!("{} has this key at Stripe, and another amount", id_of(own)?))),
-                };
-            }
-            if page["has_more"] != true {
-                return Ok(None);
-            }
-            path = format!("{first}&starting_after={}", escaped(&id_of(refunds.last().ok_or_else(unreadable)?)?));
+        let refunds = self.api.refunds_of(intent).await?;
+        let Some(own) = refunds.iter().find(|refund| refund["metadata"][KEY] == *self.request.key) else {
+            return Ok(None);
+        };
+        match own["amount"] == self.amount()? {
+            true => outcome(own).map(Some),
+            false => Ok(Some(GatewayResponse::Declined { reason: KEY_TAKEN.into() })),
         }
-        Err(Error::Fatal(format!("{intent} has more than {} refunds at Stripe", PAGES_MAX * PAGE_SIZE)))
     }
 
     fn refund_form(&self, intent: &str) -> Result<Form, Error> {

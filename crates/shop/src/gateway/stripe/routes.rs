@@ -2,12 +2,13 @@
 
 use super::{
     event::{Event, Subject},
+    records::{Refund, Source},
     signature,
 };
 use crate::{
     Payment, format,
-    gateway::Options,
-    payment::{BY_AUTHORIZATION, Command, History, ID_BYTES_MAX, Notice},
+    gateway::{Error, Options},
+    payment::{BY_AUTHORIZATION, Command, DisputeStatus, History, ID_BYTES_MAX, Notice, Report},
 };
 use axum::{
     Extension, Json,
@@ -24,7 +25,7 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
-    cluster::{AskOptions, Cluster, Consistency, Listing, Unavailable},
+    cluster::{AskOptions, Cluster, Consistency, Listing, Receipt, Unavailable},
     config::Secret,
 };
 use serde::Serialize;
@@ -76,39 +77,84 @@ pub async fn receive(
 
     let ignored = || Json(Received { payment_id: None }).into_response();
     let Some(event) = Event::read(&parse::<Value>(&body)?) else { return Ok(ignored()) };
-    let Some(id) = payment_of(&api.cluster, &event).await? else { return Ok(ignored()) };
-    let Some(notice) = notice(&api.cluster, &id, event.subject).await? else { return Ok(ignored()) };
-    format::require(&api.cluster, "Stripe's webhooks")?;
-    let command = Command::GatewayNotified { authorization: event.intent, notice };
-    let asked = api.cluster.entity::<Payment>(id.as_str()).ask_with(command, AskOptions::default()).await;
-    let answer = asked.map_err(|error| Problem::of_ask(error, |why| Problem::new(Code::Internal, why.to_string())))?;
-    Ok(with_receipt(Json(Received { payment_id: Some(id) }).into_response(), answer.receipt))
+    let Some(id) = payment_of(&api.cluster, &event.intent, event.payment_id.as_deref()).await? else {
+        return Ok(ignored());
+    };
+    let mut receipt = None;
+    for report in reports(&api.cluster, &id, &event.intent, event.subject).await? {
+        receipt = send(&api.cluster, &id, command(&api.cluster, &event.intent, report)?).await?;
+    }
+    Ok(with_receipt(Json(Received { payment_id: Some(id) }).into_response(), receipt))
 }
 
-/// The id of the payment that has stored the event's intent.
-async fn payment_of(cluster: &Cluster, event: &Event) -> Result<Option<String>, Unavailable> {
+/// The id of the payment that has stored this intent. `hint` is the id in the metadata.
+pub(super) async fn payment_of(
+    cluster: &Cluster,
+    intent: &str,
+    hint: Option<&str>,
+) -> Result<Option<String>, Unavailable> {
     // The hint needs one shard, and the list needs all of them.
-    let is_id = |id: &&String| id.len() <= ID_BYTES_MAX && EntityKey::new("", id.as_str()).is_ok();
-    if let Some(id) = event.payment_id.as_ref().filter(is_id) {
-        let payment = cluster.entity::<Payment>(id.as_str()).state(Consistency::Linearizable).await?;
-        if payment.state.authorization.as_ref() == Some(&event.intent) {
-            return Ok(Some(id.clone()));
+    if let Some(id) = hint.filter(|id| is_id(id)) {
+        let payment = cluster.entity::<Payment>(id).state(Consistency::Linearizable).await?;
+        if payment.state.authorization.as_deref() == Some(intent) {
+            return Ok(Some(id.to_owned()));
         }
     }
-    let page = cluster.list::<Payment>(&Listing::of(BY_AUTHORIZATION, event.intent.as_str()).limit(1)).await?;
+    let page = cluster.list::<Payment>(&Listing::of(BY_AUTHORIZATION, intent).limit(1)).await?;
     Ok(page.data.into_iter().next().map(|found| found.place.id))
 }
 
-/// `None` for a refund that the payment did not make.
-async fn notice(cluster: &Cluster, payment_id: &str, subject: Subject) -> Result<Option<Notice>, Unavailable> {
-    let (id, key, amount, outcome) = match subject {
-        Subject::Payment(notice) => return Ok(Some(notice)),
-        Subject::Refund { id, key, amount, outcome } => (id, key, amount, outcome),
+/// True if a payment or an order can have this id.
+pub(super) fn is_id(id: &str) -> bool {
+    id.len() <= ID_BYTES_MAX && EntityKey::new("", id).is_ok()
+}
+
+/// Sends a command to a payment, which rejects none of the gateway's.
+pub(super) async fn send(cluster: &Cluster, id: &str, command: Command) -> Result<Option<Receipt>, Problem> {
+    let asked = cluster.entity::<Payment>(id).ask_with(command, AskOptions::default()).await;
+    Ok(asked.map_err(|error| Problem::of_ask(error, |why| Problem::new(Code::Internal, why.to_string())))?.receipt)
+}
+
+/// The problem of a request that has to read from Stripe, and cannot.
+pub(super) fn unreadable(error: Error) -> Problem {
+    match error {
+        Error::Unanswered(why) => {
+            Problem::new(Code::Overloaded, format!("Stripe's records cannot be read just now: {why}")).retry_after(1)
+        }
+        Error::Fatal(why) => {
+            Problem::new(Code::Conflict, format!("{why}; check `gateway.api_key` and its permissions"))
+                .with("reason", "gateway-refused".into())
+        }
+    }
+}
+
+async fn reports(cluster: &Cluster, payment_id: &str, intent: &str, subject: Subject) -> Result<Vec<Report>, Problem> {
+    let (refunds, source) = match (subject, super::shared(cluster)) {
+        (Subject::Payment(notice), _) => return Ok(vec![Report::Notice(notice)]),
+        (Subject::Refund(refund), _) => (vec![refund], Source::Webhook),
+        (Subject::Refunds, Some(stripe)) => {
+            (Refund::all_of(intent, &stripe.api.refunds_of(intent).await.map_err(unreadable)?), Source::Lookup)
+        }
+        (Subject::Refunds, None) => return Ok(Vec::new()),
     };
+    // Read it after the refunds: it then has every one of them that the payment has requested.
     let history = History::read(cluster, payment_id, Consistency::Linearizable).await?;
-    let Some(number) = history.refund_number(&id, key.as_deref(), amount) else {
-        tracing::warn!(payment = payment_id, refund = id, "Stripe reports a refund that this shop did not make");
-        return Ok(None);
-    };
-    Ok(Some(Notice::RefundEnded { number, outcome: outcome.map(|()| id) }))
+    Ok(refunds.iter().filter_map(|refund| refund.report(&history, source)).collect())
+}
+
+/// During an upgrade, a report that only format 4 can record is refused. Stripe sends its event again later.
+fn command(cluster: &Cluster, intent: &str, report: Report) -> Result<Command, Problem> {
+    let authorization = intent.to_owned();
+    let is_loss =
+        |notice: &Notice| matches!(notice, Notice::Disputed(dispute) if dispute.status == DisputeStatus::Lost);
+    match report {
+        Report::Notice(notice) if !format::is_4_reached(cluster) && !is_loss(&notice) => {
+            format::require(cluster, "Stripe's webhooks")?;
+            Ok(Command::GatewayNotified { authorization, notice })
+        }
+        report => {
+            format::require_4(cluster, "this event of Stripe")?;
+            Ok(Command::GatewayReported { authorization, report, deferrals: 0 })
+        }
+    }
 }

@@ -1,0 +1,86 @@
+//! Reads Stripe's lists, page by page.
+
+use super::api::{Api, id_of};
+use crate::gateway::{Error, http::call::escaped};
+use serde_json::Value;
+use std::time::Duration;
+
+pub(super) const REFUNDS: &str = "/v1/refunds";
+/// Objects in one page. The page must fit into [`quorate_client::outbound::ANSWER_BYTES_MAX`].
+const PAGE_SIZE: usize = 25;
+/// The page sizes of further tries: much metadata can make a page too large, and Stripe can be busy.
+const SMALLER_SIZES: [usize; 2] = [5, 1];
+const PAUSE: Duration = Duration::from_millis(250);
+/// Maximum number of pages of the refunds of one intent.
+const PAGES_MAX: usize = 40;
+
+#[derive(Default)]
+pub(super) struct Page {
+    pub objects: Vec<Value>,
+    /// The id after which the next page starts; `None` on the last page.
+    pub next: Option<String>,
+}
+
+impl Api {
+    /// All refunds of an intent, newest first.
+    pub async fn refunds_of(&self, intent: &str) -> Result<Vec<Value>, Error> {
+        let first = format!("{REFUNDS}?payment_intent={}&limit={PAGE_SIZE}", escaped(intent));
+        let (mut all, mut after) = (Vec::new(), None);
+        for _ in 0..PAGES_MAX {
+            let page = Page::of(self.get(starting_after(first.clone(), after.as_deref())).await?)?;
+            all.extend(page.objects);
+            after = page.next;
+            if after.is_none() {
+                return Ok(all);
+            }
+        }
+        Err(Error::Fatal(format!("{intent} has more than {} refunds at Stripe", PAGES_MAX * PAGE_SIZE)))
+    }
+
+    /// One page of the account's objects that were created at `since_s` or later. A server without this list, such as
+    /// localstripe for disputes, has no such objects.
+    pub async fn created_since(&self, list: &str, since_s: u64, after: Option<&str>) -> Result<Page, Error> {
+        let mut read = self.page_since(list, since_s, after, PAGE_SIZE).await;
+        for size in SMALLER_SIZES {
+            if matches!(read, Err(Error::Unanswered(_))) {
+                tokio::time::sleep(PAUSE).await;
+                read = self.page_since(list, since_s, after, size).await;
+            }
+        }
+        read
+    }
+
+    async fn page_since(&self, list: &str, since_s: u64, after: Option<&str>, size: usize) -> Result<Page, Error> {
+        let all = starting_after(format!("{list}?limit={size}"), after);
+        let mut page = match self.try_get(format!("{all}&created%5Bgte%5D={since_s}")).await? {
+            Ok(page) => Page::of(page)?,
+            // localstripe has no such filter, and answers it with a 400 or a 500. Its lists have no order either.
+            Err(failure) if failure.is_about_unknown("created") || failure.is_server_error() => {
+                Page::of(self.get(all).await?)?
+            }
+            Err(failure) if failure.is_not_found() && list.ends_with("disputes") => Page::default(),
+            Err(failure) => return Err(failure.into_error()),
+        };
+        page.objects.retain(|object| object["created"].as_u64().is_none_or(|created| created >= since_s));
+        Ok(page)
+    }
+}
+
+impl Page {
+    fn of(mut list: Value) -> Result<Self, Error> {
+        let unreadable = || Error::Unanswered("Stripe's list cannot be read".into());
+        let Value::Array(objects) = list["data"].take() else { return Err(unreadable()) };
+        let next = match list["has_more"] == true {
+            true => Some(id_of(objects.last().ok_or_else(unreadable)?)?),
+            false => None,
+        };
+        Ok(Self { objects, next })
+    }
+}
+
+fn starting_after(path: String, after: Option<&str>) -> String {
+    match after {
+        Some(id) => format!("{path}&starting_after={}", escaped(id)),
+        None => path,
+    }
+}
