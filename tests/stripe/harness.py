@@ -1,6 +1,8 @@
 """Clients of the nodes and of localstripe."""
 
 import json
+import os
+import subprocess
 import time
 import uuid
 from collections.abc import Callable
@@ -12,6 +14,7 @@ import requests
 
 Json = dict[str, Any]
 
+BINARY = os.environ["QUORATE_BIN"]
 NODES = [f"http://127.0.0.1:{port}" for port in (8080, 8081, 8082)]
 STRIPE = "http://127.0.0.1:8420"
 API_KEY = "sk_test_12345"
@@ -52,20 +55,21 @@ def refunded_at_stripe(intent: str) -> list[int]:
 
 @dataclass
 class Shop:
-    """Three nodes. A request is repeated under its key, on the next node, until one answers it."""
+    """A cluster. A request is repeated under its key, on the next node, until one answers it."""
 
     directory: Path
     pids: list[int]
+    nodes: list[str]
 
-    def send(self, method: str, path: str, body: Json | str | None = None) -> Json:
+    def send(self, method: str, path: str, body: Json | str | None = None, key: str | None = None) -> Json:
         kind = "text/csv" if isinstance(body, str) else "application/json"
-        headers = {"Idempotency-Key": str(uuid.uuid4()), "Content-Type": kind} if body is not None else {}
+        headers = {"Idempotency-Key": key or str(uuid.uuid4()), "Content-Type": kind} if body is not None else {}
         data = body.encode() if isinstance(body, str) else None if body is None else json.dumps(body).encode()
         first = uuid.uuid4().int
         turns = iter(range(first, first + 1_000_000))
 
         def once() -> list[requests.Response]:
-            url = NODES[next(turns) % len(NODES)] + path
+            url = self.nodes[next(turns) % len(self.nodes)] + path
             response = requests.request(method, url, data=data, headers=headers, timeout=15)
             return [] if response.status_code in (429, 503, 504) else [response]
 
@@ -93,6 +97,11 @@ class Shop:
     def pay(self, method: str, amount: int, **more: Any) -> str:
         body = {"amount": {"amount": amount, "currency": "EUR"}, "payment_method": method, **more}
         return f"/v1/payments/{self.send('POST', '/v1/payments', body)['id']}"
+
+    def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Runs a command of `quorate` against the first node."""
+        command = [BINARY, *arguments, "--url", self.nodes[0]]
+        return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
     def requests_to_stripe(self) -> list[Json]:
         return [json.loads(line) for line in (self.directory / "requests").read_text().splitlines()]

@@ -28,6 +28,7 @@ TYPES = {
     "POST /v1/payment_intents/ID/cancel": "PaymentIntentCancelParams",
     "POST /v1/refunds": "RefundCreateParams",
     "GET /v1/refunds": "RefundListParams",
+    "GET /v1/disputes": "DisputeListParams",
 }
 
 
@@ -43,6 +44,7 @@ def test_payment_is_captured_at_once_and_refunded_in_parts(shop: Shop) -> None:
     path = shop.pay("pm_card_visa", 10_000, capture=True, metadata={"cart[7]": "ö & ü"})
     intent = intent_of(shop.reaches(path, "captured"))
     assert (intent["status"], intent["amount"], intent["currency"]) == ("succeeded", 10_000, "eur")
+    assert len(intent["metadata"].pop("quorate_shop")) == 32
     assert intent["metadata"] == {"cart(7)": "ö & ü", "payment_id": path.rsplit("/")[-1]}
     # More than one page of refunds.
     for amount in range(1, 31):
@@ -99,6 +101,29 @@ def test_signed_webhook_reports_a_capture_at_stripe(shop: Shop) -> None:
     assert shop.reaches(path, "captured")["captured"]["amount"] == 900
 
 
+def test_backorder_is_charged_when_its_stock_arrives(shop: Shop) -> None:
+    shop.send("PUT", "/v1/inventory/mug", {"on_hand": 0, "backorder_limit": 1})
+    items = [{"sku": "mug", "quantity": 1, "unit_price": 2500}]
+    order = {"customer_id": "ada", "currency": "EUR", "payment_method": card(GOOD), "items": items, "backorder": True}
+    path = f"/v1/orders/{shop.send('POST', '/v1/orders', order)['id']}"
+    shop.reaches(path, "backordered")
+    shop.send("PUT", "/v1/inventory/mug", {"on_hand": 1})
+    shop.reaches(path, "confirmed")
+
+
+def test_reconcile_finds_no_difference_after_the_tests_above(shop: Shop) -> None:
+    done = shop.run("reconcile", "--since", "1h")
+    assert (done.returncode, "differences: 0" in done.stdout) == (0, True), done.stdout + done.stderr
+
+
+def test_confirmation_token_is_sent_with_the_confirmation(shop: Shop) -> None:
+    # localstripe does not know this parameter, so the payment gets no further.
+    path = f"/v1/payments/{shop.send('POST', '/v1/payments', {**euros(700), 'confirmation_token': 'ctoken_1'})['id']}"
+    confirm = f"/v1/payment_intents/{shop.reaches(path, 'unknown')['gateway_reference']}/confirm"
+    forms = [request["form"] for request in shop.requests_to_stripe() if request["path"] == confirm]
+    assert forms[0] == {"confirmation_token": "ctoken_1"}
+
+
 def test_refused_parameter_alerts_the_operator_and_declines_nothing(shop: Shop) -> None:
     # localstripe does not know `return_url`.
     path = shop.pay(card(GOOD), 700, return_url="https://shop.example/paid")
@@ -121,6 +146,7 @@ def test_every_parameter_has_its_type_in_the_official_package(shop: Shop) -> Non
         routes.add(route)
         names |= request["form"].keys()
     assert routes == TYPES.keys()
+    assert {"confirmation_token", "off_session", "created[gte]"} <= names
     assert {"customer", "return_url", "starting_after", "automatic_payment_methods[allow_redirects]"} <= names
 
 
