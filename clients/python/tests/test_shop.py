@@ -34,6 +34,20 @@ async def test_an_order_from_stock_to_return(app):
     assert (await app.orders.list(customer_id="alice", limit=1))["data"][0]["id"] == order["id"]
 
 
+async def test_a_confirmation_token_pays_and_a_tracking_number_is_corrected(app):
+    await app.inventory.put("jug", on_hand=1)
+    items = [{"sku": "jug", "quantity": 1, "unit_price": 900}]
+    order = await app.orders.place(
+        customer_id="cleo", currency="USD", confirmation_token="ctoken_ok", items=items, wait=10
+    )
+    [parcel] = (await app.orders.fulfill(order["id"], tracking="1Z0"))["fulfillments"]
+    for tracking in ("1Z9", None):
+        order = await app.orders.correct_tracking(order["id"], parcel["id"], tracking=tracking)
+        assert order["fulfillments"][0].get("tracking") == tracking
+    payment = await app.payments.create(amount=USD_20, confirmation_token="ctoken_declined", wait=10)
+    assert (payment["status"], payment["reason"]) == ("declined", "card_declined")
+
+
 async def test_orders_have_what_is_on_an_invoice(app):
     await app.inventory.put("bowl", on_hand=10)
     order = await app.orders.place(

@@ -43,6 +43,7 @@ class Orders:
         items: Sequence[OrderItem],
         currency: str,
         payment_method: str | None = None,
+        confirmation_token: str | None = None,
         adjustments: Sequence[Adjustment] = (),
         email: str | None = None,
         shipping_address: Address | None = None,
@@ -56,6 +57,7 @@ class Orders:
     ) -> Order:
         """Returns the order once it is durable. It is `pending` then, unless `wait` lets it get further.
 
+        `confirmation_token` comes from Stripe's Payment Element, and takes the place of `payment_method`.
         `gateway_customer` is the gateway's id of the customer who owns a saved payment method. The customer comes back
         to `return_url` after confirming the payment.
         """
@@ -64,6 +66,7 @@ class Orders:
             "items": list(items),
             "currency": currency,
             "payment_method": payment_method,
+            "confirmation_token": confirmation_token,
             "adjustments": list(adjustments),
             "email": email,
             "shipping_address": shipping_address,
@@ -135,6 +138,16 @@ class Orders:
         """Records what was sent: `items`, or all that is left."""
         return await self._change(order_id, "fulfillments", {"items": items, "tracking": tracking}, idempotency_key)
 
+    async def correct_tracking(
+        self, order_id: str, fulfillment_id: str, *, tracking: str | None, idempotency_key: str | None = None
+    ) -> Order:
+        """Changes the tracking number of one of the order's `fulfillments`. `None` removes it."""
+        path = f"/v1/orders/{quote(order_id, safe='')}/fulfillments/{quote(fulfillment_id, safe='')}"
+        response = await self._caller.send(
+            "PATCH", path, content=encode({"tracking": tracking}), headers=conditions(idempotency_key, None)
+        )
+        return cast(Order, response.json())
+
     async def take_back(
         self,
         order_id: str,
@@ -193,7 +206,8 @@ class Payments:
         self,
         *,
         amount: Money,
-        payment_method: str,
+        payment_method: str | None = None,
+        confirmation_token: str | None = None,
         capture: bool = False,
         metadata: Mapping[str, str] | None = None,
         gateway_customer: str | None = None,
@@ -201,10 +215,11 @@ class Payments:
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Payment:
-        """`gateway_customer` and `return_url` are those of `Orders.place`."""
+        """Give `payment_method` or `confirmation_token`. See `Orders.place` for the gateway's fields."""
         body = {
             "amount": amount,
             "payment_method": payment_method,
+            "confirmation_token": confirmation_token,
             "capture": capture,
             "metadata": metadata,
             "gateway_customer": gateway_customer,
