@@ -126,6 +126,8 @@ RULES = {
 }
 # Page parameters that a stream does not accept.
 NOT_OF_A_STREAM = {"limit", "consistency"}
+# Only a table has columns, and the generated imports are JSON.
+NOT_OF_JSON = {f"column.{field}" for field in ("sku", "on_hand", "counted", "location", "backorder_limit")}
 USUAL_LIMIT = 20
 UNAVAILABLE = {503: {"no-quorum"}, 504: {"outcome-unknown"}, 429: {"overloaded"}}
 
@@ -275,6 +277,8 @@ def _is_by_rule(case, response):
     allowed = set(RULES.get(problem.get("code"), ()))
     if _wants_stream(case) and problem.get("code") == "invalid-parameter":
         allowed |= NOT_OF_A_STREAM
+    if problem.get("code") == "invalid-parameter":
+        allowed |= NOT_OF_JSON
     return fields <= allowed
 
 

@@ -145,6 +145,13 @@ def test_a_table_is_imported_after_its_dry_run(app):
     assert app.sync.inventory.get("Krug grün")["on_hand"] == 7
 
 
+def test_the_caller_names_the_columns_of_a_table(app):
+    table, columns = b"Part,Left & right\nhinge,4\n", {"sku": "Part", "counted": "Left & right"}
+    assert app.sync.inventory.import_table(table, columns=columns, dry_run=True)["columns"] == columns
+    assert app.sync.inventory.import_table(table, columns=columns)["headers"] == ["Part", "Left & right"]
+    assert app.sync.inventory.get("hinge")["on_hand"] == 4
+
+
 def test_payments_and_reservations_without_an_event_loop(app):
     payment = app.sync.payments.create(amount=USD_20, payment_method="pm_card_ok", wait=10, idempotency_key="pay-1")
     assert (

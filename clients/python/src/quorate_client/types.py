@@ -240,6 +240,7 @@ class ImportedStock(TypedDict):
     skipped: ImportedRows
     unshipped: ImportedRows
     warnings: ImportedRows
+    headers: NotRequired[list[str]]
 
 
 class Reservation(TypedDict):

@@ -286,13 +286,24 @@ class Inventory:
         return await self._caller.write(Stock, "PATCH", stock_path(sku), body)
 
     async def import_table(
-        self, table: bytes, *, media_type: str = "text/csv", dry_run: bool = False, idempotency_key: str | None = None
+        self,
+        table: bytes,
+        *,
+        media_type: str = "text/csv",
+        columns: Mapping[str, str] | None = None,
+        dry_run: bool = False,
+        idempotency_key: str | None = None,
     ) -> ImportedStock:
-        """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/tables.md."""
+        """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/tables.md.
+
+        `columns` names the header for a field, as in `{"sku": "Part", "counted": "Shelf"}`. The other fields are
+        `on_hand`, `location` and `backorder_limit`.
+        """
+        named = {f"column.{field}": header for field, header in (columns or {}).items()}
         response = await self._caller.send(
             "POST",
             "/v1/inventory/import",
-            params={"dry_run": True} if dry_run else None,
+            params={**named, "dry_run": True} if dry_run else named,
             content=table,
             headers={"content-type": media_type, **conditions(idempotency_key)},
             wait=IMPORT_TIMEOUT,
