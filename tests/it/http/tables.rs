@@ -1,5 +1,8 @@
 //! Imports of stock files as people and other shops write them, and exports for spreadsheets.
 
+mod named_columns;
+mod other_shops;
+
 use super::{Answer, Shop, Value, json, order};
 use axum::body::Body;
 
@@ -59,6 +62,7 @@ async fn exports_of_other_shops_import_and_name_what_they_skip() {
         ("sku,qty,location\nx,5,A\nx,6,B\nx,11,Total\n", "x=11", "x=total", "x=locations"),
         ("sku,qty,location\nx,5,All locations\nx,5,A\nx,5,A total\n", "x=5", "x=total x=total", ""),
         ("sku,qty,\n#1042,1,checked\n#A-7,2,\n", "#1042=1 #A-7=2", "", ""),
+        ("name,sku,qty\nMug,11,2\nCup,12,3\nTotal,23,5\n", "11=2 12=3", "23=total", ""),
         (woo, "mug=0", "song=not-tracked tee=not-tracked", "mug=negative"),
         ("sku,on_hand\nmug,5\nAll total,5\ncup\nSumme,9\n", "mug=5", "cup=no-quantity All total=total Summe=total", ""),
     ] {
@@ -198,6 +202,34 @@ async fn a_key_belongs_to_one_file() {
     let first = import("sku,on_hand\nmug,1").await.is(200);
     assert_eq!(import("sku,on_hand\nmug,1").await.text, first.text);
     assert_eq!(import("sku,on_hand\nmug,2").await.text("code"), "idempotency-key-reused");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_creates_no_sku_that_a_route_shadows_and_sets_one_that_exists() {
+    let shop = Shop::start(1).await;
+    let file = "sku,on_hand\nexport,5\nimport,5\n.,5\n..,5\nExport,5\nadjustments,5\n";
+    for query in ["?dry_run=true", ""] {
+        let done = send(&shop, query, "text/csv", file).await.is(200).body;
+        assert_eq!(rows(&done["created"]["rows"], "on_hand"), "Export=5 adjustments=5");
+        let refused = ".=reserved-name ..=reserved-name export=reserved-name import=reserved-name";
+        assert_eq!(rows(&done["refused"], "reason"), refused);
+    }
+    let routes = super::routes_table::routes();
+    let segments = routes.iter().filter_map(|route| route.split_once(" /v1/inventory/")?.1.split('/').next());
+    let fixed: Vec<_> = segments.filter(|segment| *segment != "{sku}").collect();
+    assert_eq!(fixed, ["export", "import"], "`needs_escaped_path` and the clients must know each of these names");
+    for (sku, escaped) in [("export", "%65xport"), ("import", "%69mport")] {
+        let put = shop.send("PUT", &format!("/v1/inventory/{sku}")).json(&json!({"on_hand": 1}));
+        put.await_answer().await.is(405);
+        shop.get(&format!("/v1/inventory/{escaped}")).await_answer().await.is(404);
+        shop.stock(escaped, 1).await;
+        let done = send(&shop, "", "text/csv", format!("sku,on_hand\n{sku},7\n")).await.is(200).body;
+        assert_eq!(rows(&done["changed"]["rows"], "on_hand"), format!("{sku}=7"));
+        let adjust = shop.send("POST", &format!("/v1/inventory/{sku}/adjustments"));
+        adjust.json(&json!({"delta": -1, "reason": "broken"})).await_answer().await.is(200);
+        assert_eq!(shop.get(&format!("/v1/inventory/{escaped}")).await_answer().await.is(200).body["on_hand"], 6);
+    }
     shop.stop().await;
 }
 

@@ -47,6 +47,12 @@ pub fn check(sku: &str) -> Result<(), String> {
     EntityKey::check_id(&entity_id(sku)).map_err(|_| format!("must have at most {} such characters", CHARS_MAX - 1))
 }
 
+/// True if `/v1/inventory/{sku}` reaches this SKU only with a percent-encoded letter, as in `%65xport`. Its plain path
+/// is that of another route, or clients resolve it before they send it.
+pub(crate) fn needs_escaped_path(sku: &str) -> bool {
+    matches!(sku, "export" | "import" | "." | "..")
+}
+
 /// True if the SKU is its own entity id. Format 2 has no other SKUs.
 pub fn is_plain(sku: &str) -> bool {
     sku.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/')

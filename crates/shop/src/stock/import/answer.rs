@@ -11,11 +11,25 @@ use utoipa::ToSchema;
 const LISTED_MAX: usize = 1000;
 
 /// The result of an import.
+// Programs build `ImportedStock`, so it gets no new field. Generated clients know the response by that name.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = ImportedStock)]
+pub struct Report {
+    #[serde(flatten)]
+    #[schema(inline)]
+    pub stock: ImportedStock,
+    /// The headers of a table, which the parameters `column.sku` and so on can name. Absent for JSON.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub headers: Vec<String>,
+}
+
+/// The result of an import.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ImportedStock {
     /// Number of SKUs that were created, changed, or already as the file says.
     pub imported: usize,
-    /// Rows that the stock refused: for example, because more units are reserved than the row has.
+    /// SKUs that were not imported: for example, because more units are reserved than the row has, or because two
+    /// products in another shop's export share the SKU.
     pub refused: Vec<RefusedRow>,
     /// True if nothing changed, and the answer says what would.
     pub dry_run: bool,
@@ -36,7 +50,7 @@ pub struct ImportedStock {
     pub warnings: NotedRows,
 }
 
-/// A row of an import that the stock refused.
+/// A SKU that an import has refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RefusedRow {
     /// The SKU of the row.
@@ -108,6 +122,10 @@ impl ImportedRows {
 }
 
 impl NotedRows {
+    pub(super) fn remove(&mut self, is_obsolete: impl Fn(&NotedRow) -> bool) {
+        self.count -= self.rows.extract_if(.., |row| is_obsolete(row)).count();
+    }
+
     pub(super) fn note(&mut self, line: usize, sku: &str, reason: &'static str, detail: &str) {
         self.count += 1;
         if self.rows.len() < LISTED_MAX {

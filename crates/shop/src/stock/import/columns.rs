@@ -1,141 +1,168 @@
-//! Finds the columns of a stock table in its header. Names are compared as [`column_key`] writes them.
+//! Finds the columns of a stock table in its header: those that the caller has named, and the others by their names.
 
-use super::labels::Label;
+use super::{
+    flags::Flags,
+    keys::Keys,
+    named::{NamedColumns, columns_named},
+    source::{self, ODOO_SKU, Source},
+    units::Units,
+};
 use quorate_http::{
     problem::Problem,
-    table::{Errors, Position, Record, column_key, excerpt},
+    table::{Errors, Position, Record, Records, excerpt},
 };
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
-// Each text lists names. A later text counts only if the header has no name of an earlier one.
-const SKU: [&str; 3] = [
-    "sku skus variantsku productsku itemsku sellersku skucode skuid skuno skunumber stockkeepingunit ugs",
-    "artikelnummer artikelnr artnr articlenumber articleno itemnumber itemno itemcode productcode productnumber \
-     partnumber partno stockcode reference referencia codigo codice cod artikelcode",
-    "barcode ean gtin upc isbn code item article artikel product",
-];
-const UNITS: [&str; 2] = [
-    "onhand onhandcurrent quantityonhand qtyonhand onhandquantity onhandqty stockonhand unitsonhand quantity qty stock \
-     stockquantity stockqty stocklevel currentstock inventory inventoryquantity inventoryqty variantinventoryqty \
-     bestand lagerbestand menge anzahl quantite cantidad existencias inventario quantita giacenza voorraad aantal \
-     quantidade estoque",
-    "instock unitsinstock available availablequantity quantityavailable units onhandnew verfugbar disponible",
-];
-const COUNTS: &str = "counted count countedquantity countedqty stockcount physicalcount shelfcount onshelf gezahlt \
-                      istbestand inventurbestand zahlmenge compte contado geteld";
+const SKU: &str = "sku skus variantsku productsku itemsku sellersku skucode skuid skuno skunumber stockkeepingunit ugs";
+const ITEM_NUMBER: &str = "artikelnummer artikelnr artnr articlenumber articleno itemnumber itemno itemcode \
+                           productcode productnumber partnumber partno stockcode reference referencia codigo codice \
+                           cod artikelcode";
+const BARCODE: &str = "barcode ean gtin upc isbn";
+const ITEM: &str = "code item article artikel product";
 const BACKORDER_LIMIT: &str = "backorderlimit";
 const LOCATION: &str = "location locationname warehouse lagerort standort emplacement ubicacion";
-/// Ends of names that do not change their meaning, as in `Quantity (pcs)`.
-const SUFFIXES: [&str; 7] = ["noteditable", "pcs", "pieces", "units", "stk", "stuck", "ea"];
-
-/// The program that wrote a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
-    /// Our own export.
-    Export,
-    /// Shopify or WooCommerce, whose stock can be negative.
-    OtherShop,
-    Unknown,
-}
+/// Number of rows that show whether a column has Odoo's names of products.
+const SAMPLE_ROWS: usize = 100;
 
 /// The indexes of the columns that an import reads.
 #[derive(Debug)]
 pub struct Columns {
     pub source: Source,
     pub sku: usize,
-    /// One column, or one for each location.
-    pub units: Vec<usize>,
-    /// Totals and other data among the columns of locations.
-    pub left_out: Vec<usize>,
-    /// The first of these that is a total.
-    pub total: Option<usize>,
-    /// Shopify's `On hand (new)`. It replaces the units where it is filled.
-    pub new_units: Option<usize>,
-    pub is_count: bool,
+    /// True if the SKU is in brackets before the product's name, as in `[MUG-1] Mug`.
+    pub is_sku_in_name: bool,
+    /// True if the SKUs are barcodes only because no other header is a known name of a SKU.
+    is_sku_guessed: bool,
+    pub units: Units,
     pub backorder_limit: Option<usize>,
-    /// The location, and the bin within it.
+    /// The location, and the bin or lot within it.
     pub location: Vec<usize>,
-    /// Empty for a product whose stock Shopify does not track.
-    pub tracker: Option<usize>,
+    pub flags: Flags,
 }
 
-struct Keys(Vec<String>);
+/// A row that may be the header.
+pub struct Header<'a> {
+    pub row: &'a Record<'a>,
+    pub named: &'a NamedColumns,
+    pub source: Source,
+    /// The keys of all columns.
+    pub keys: Keys,
+    /// The keys of the columns that the caller has not named.
+    pub free: Keys,
+}
 
-impl Columns {
-    /// True if the row names a column of SKUs and one of units.
-    pub fn is_header(row: &Record<'_>) -> bool {
+impl<'a> Header<'a> {
+    pub fn of(row: &'a Record<'a>, named: &'a NamedColumns) -> Self {
         let keys = Keys::of(row);
-        let may_be_location = |at: &usize| matches!(Label::of_header(row.cell(*at)), Label::Location | Label::Unclear);
-        let has_units = !keys.units().is_empty() || keys.location_columns().iter().any(may_be_location);
-        has_units && !keys.best(&SKU).is_empty()
+        let free = keys.without(named.given().flat_map(|(_, name)| columns_named(row, name)));
+        Self { row, named, source: Source::of(row, &keys), keys, free }
     }
 
-    /// The columns of a row that [`Columns::is_header`] accepts. Two candidates for one column are an error.
-    pub fn of(header: &Record<'_>) -> Result<Self, Problem> {
-        let keys = Keys::of(header);
-        let only = |field: &str, found: Vec<usize>| match found[..] {
-            [first, second, ..] => {
-                let (first, name) = (excerpt(header.cell(first)), Some(header.cell(second)));
-                let what = format!("and `{first}` can both be the {field}; remove or rename one of these columns");
-                Err(Errors::only("items", Position { line: Some(header.line), column: name, value: name }, &what))
+    /// True if the row has all named columns, a column of SKUs and one of units.
+    pub fn is_complete(&self) -> bool {
+        self.missing().next().is_none() && !self.sku_columns().is_empty() && Units::exist(self)
+    }
+
+    /// The parameters whose columns are not in the row, with their values.
+    pub fn missing(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.named.given().filter(|(_, name)| columns_named(self.row, name).is_empty())
+    }
+
+    pub fn sku_columns(&self) -> Vec<usize> {
+        let weak = format!("{BARCODE} {ITEM}");
+        self.candidates(self.named.sku.as_deref(), &[SKU, ITEM_NUMBER, ODOO_SKU, self.source.sku_names(), &weak])
+    }
+
+    /// The columns with the header that the caller has named, or else those of the first list that has any.
+    fn candidates(&self, named: Option<&str>, lists: &[&str]) -> Vec<usize> {
+        named.map_or_else(|| self.free.best(lists), |name| columns_named(self.row, name))
+    }
+
+    /// The column of a field. Two candidates are an error.
+    pub fn only(&self, field: &str, found: &[usize]) -> Result<Option<usize>, Problem> {
+        let [first, second, ..] = *found else { return Ok(found.first().copied()) };
+        let first = excerpt(self.row.cell(first));
+        let what =
+            format!("and `{first}` can both be the {field}; choose one, or remove or rename one of these columns");
+        Err(self.error("items", second, &what))
+    }
+
+    pub fn error(&self, field: &str, column: usize, what: &str) -> Problem {
+        let name = Some(self.row.cell(column));
+        Errors::only(field, Position { line: Some(self.row.line), column: name, value: name }, what)
+    }
+
+    /// Refuses one column for two fields.
+    fn check_named(&self) -> Result<(), Problem> {
+        let mut taken = BTreeMap::new();
+        for (parameter, name) in self.named.given() {
+            let Some(column) = self.only("named column", &columns_named(self.row, name))? else { continue };
+            if let Some(other) = taken.insert(column, parameter) {
+                return Err(self.error(parameter, column, &format!("is named by both `{other}` and `{parameter}`")));
             }
-            _ => Ok(found.first().copied()),
-        };
-        let (source, units) = (keys.source(), only("quantity", keys.units())?);
-        // Only our own spelling means the units that are not sold. Elsewhere "On hand" is what is on the shelf.
-        let is_count = units.is_some_and(|at| {
-            let is_ours =
-                source == Source::Export || keys.0[at] == "onhand" && !header.cell(at).contains(char::is_whitespace);
-            is_among(&keys.0[at], COUNTS) || keys.0[at].contains("onhand") && !is_ours
-        });
-        let label = |at: &usize| Label::of_header(header.cell(*at));
-        let (mut locations, mut left_out): (Vec<_>, Vec<_>) =
-            keys.location_columns().into_iter().partition(|at| matches!(label(at), Label::Location | Label::Unclear));
-        let mut location = keys.all(LOCATION).first().map(|at| [vec![*at], keys.all("binname")].concat());
-        if let Some(units) = units {
-            // In `COO,Berlin,Stock`, the last column can be the quantity or one more location.
-            locations.retain(|at| label(at) == Label::Location && !keys.is_quantity(*at));
-            let other = locations.first().copied().filter(|_| location.is_none());
-            only("quantity", other.into_iter().chain([units]).collect())?;
-            (locations, left_out) = (vec![units], Vec::new());
-        } else {
-            check_locations(header, &locations)?;
-            // Here `Warehouse` is the name of one location.
-            location = None;
         }
+        Ok(())
+    }
+
+    /// The column of the location, and those that divide it.
+    pub fn location(&self) -> Vec<usize> {
+        let mut found = self.candidates(self.named.location.as_deref(), &[LOCATION, self.source.location_names()]);
+        if self.named.location.is_none() && !Units::have_known_name(self) {
+            // Among Shopify's columns of locations, `Warehouse` is the name of one location.
+            let of_locations = Units::location_columns(self);
+            found.retain(|at| of_locations.binary_search(at).is_err());
+        }
+        found.first().map(|at| [vec![*at], self.free.all(self.source.bin_names())].concat()).unwrap_or_default()
+    }
+}
+
+impl Columns {
+    /// The columns of a header that [is complete](Header::is_complete). `rows` are the rows below it.
+    pub fn of(mut header: Header<'_>, rows: Records<'_>) -> Result<Self, Problem> {
+        header.check_named()?;
+        let sku = header.only("SKU", &header.sku_columns())?.unwrap_or_default();
+        let is_sku_in_name =
+            ![SKU, ITEM_NUMBER, ODOO_SKU].iter().any(|names| header.keys.is(sku, names)) && has_references(rows, sku);
+        if is_sku_in_name {
+            header.source = Source::Odoo;
+        }
+        let limit = header.candidates(header.named.backorder_limit.as_deref(), &[BACKORDER_LIMIT]);
         Ok(Self {
-            source,
-            sku: only("SKU", keys.best(&SKU))?.unwrap_or_default(),
-            units: locations,
-            total: left_out.iter().copied().find(|at| label(at) == Label::Total),
-            left_out,
-            new_units: only("quantity", keys.all("onhandnew"))?.filter(|at| Some(*at) != units),
-            is_count,
-            backorder_limit: only("backorder limit", keys.all(BACKORDER_LIMIT))?,
-            location: location.unwrap_or_default(),
-            tracker: keys.all("variantinventorytracker inventorytracker").first().copied(),
+            source: header.source,
+            sku,
+            is_sku_in_name,
+            is_sku_guessed: header.free.is(sku, BARCODE)
+                && header.keys.0.iter().filter(|key| !key.is_empty()).count() > 2,
+            units: Units::of(&header)?,
+            backorder_limit: header.only("backorder limit", &limit)?,
+            location: header.location(),
+            flags: Flags::of(header.source, &header.free),
         })
     }
 
-    /// The field that the units set.
-    pub fn units_field(&self) -> &'static str {
-        if self.is_count { "counted" } else { "on_hand" }
-    }
-
-    /// Says which columns are added up and which are left out, if there is a choice.
-    pub fn warning(&self, header: &Record<'_>) -> Option<String> {
-        let added = format!("these columns were added up as locations: {}", names(header, &self.units));
-        match self.left_out[..] {
-            [] => (self.units.len() > 1).then_some(added),
-            _ => Some(format!("{added}; these were left out: {}", names(header, &self.left_out))),
-        }
+    /// The reason and the text of each warning about the choice of the columns.
+    pub fn warnings(&self, header: &Record<'_>) -> impl Iterator<Item = (&'static str, String)> + use<> {
+        let barcode = self.is_sku_guessed.then(|| {
+            let name = excerpt(header.cell(self.sku));
+            (
+                "barcode",
+                format!("the barcodes in `{name}` were read as SKUs; if another column has the SKUs, choose it"),
+            )
+        });
+        let current: Vec<_> = self.units.columns.iter().map(|column| column.current).collect();
+        let added = format!("these columns were added up as locations: {}", names(header, &current));
+        let locations = match self.units.left_out[..] {
+            [] => (current.len() > 1).then_some(added),
+            _ => Some(format!("{added}; these were left out: {}", names(header, &self.units.left_out))),
+        };
+        barcode.into_iter().chain(locations.map(|detail| ("locations", detail)))
     }
 
     /// The headers that are read, by field.
-    pub fn named(&self, header: &Record<'_>) -> BTreeMap<&'static str, String> {
+    pub fn by_field(&self, header: &Record<'_>) -> BTreeMap<&'static str, String> {
         let fields = [
             ("sku", vec![self.sku]),
-            (self.units_field(), self.new_units.iter().chain(&self.units).copied().collect()),
+            (self.units.field(), self.units.all().collect()),
             ("backorder_limit", self.backorder_limit.into_iter().collect()),
             ("location", self.location.clone()),
         ];
@@ -144,72 +171,12 @@ impl Columns {
     }
 }
 
+/// True if most of the first rows have a reference in this column, as Odoo writes it before a product's name.
+fn has_references(rows: Records<'_>, column: usize) -> bool {
+    let sample = rows.take(SAMPLE_ROWS).map_while(Result::ok).filter(|row| !row.cell(column).is_empty());
+    sample.map(|row| if source::reference_in(row.cell(column)).is_some() { 1 } else { -1 }).sum::<i32>() > 0
+}
+
 fn names(header: &Record<'_>, columns: &[usize]) -> String {
     columns.iter().map(|at| excerpt(header.cell(*at))).collect::<Vec<_>>().join(", ")
-}
-
-/// Refuses a column that may not be a location of its own.
-fn check_locations(header: &Record<'_>, columns: &[usize]) -> Result<(), Problem> {
-    let mut seen = HashSet::new();
-    for name in columns.iter().map(|at| header.cell(*at)) {
-        let what = match Label::of_header(name) {
-            Label::Unclear => "may not be a location; remove the column, or rename it if it is one",
-            _ if !seen.insert(name.to_lowercase()) => "is in the header twice; remove or rename one of these columns",
-            _ => continue,
-        };
-        let at = Position { line: Some(header.line), column: Some(name), value: Some(name) };
-        return Err(Errors::only("items", at, what));
-    }
-    Ok(())
-}
-
-impl Keys {
-    fn of(header: &Record<'_>) -> Self {
-        // WooCommerce's `In stock?` holds yes or no.
-        let key = |name: &str| if name.ends_with('?') { "?".to_owned() } else { column_key(name) };
-        Self(header.cells.iter().map(|name| key(name)).collect())
-    }
-
-    fn all(&self, names: &str) -> Vec<usize> {
-        (0..self.0.len()).filter(|at| is_among(&self.0[*at], names)).collect()
-    }
-
-    fn has(&self, names: &str) -> bool {
-        !self.all(names).is_empty()
-    }
-
-    fn best(&self, ranks: &[&str]) -> Vec<usize> {
-        ranks.iter().map(|names| self.all(names)).find(|found| !found.is_empty()).unwrap_or_default()
-    }
-
-    fn units(&self) -> Vec<usize> {
-        self.best(&[&format!("{} {COUNTS}", UNITS[0]), "onhandnew", UNITS[1]])
-    }
-
-    fn is_quantity(&self, at: usize) -> bool {
-        UNITS.iter().chain([&COUNTS]).any(|names| is_among(&self.0[at], names))
-    }
-
-    /// Shopify's export of available units has a column for each location, after `COO`. Its other export has a row
-    /// for each, and the column `Location`.
-    fn location_columns(&self) -> Vec<usize> {
-        let origin =
-            self.all("coo").first().copied().filter(|_| self.has("handle") && !self.has("location locationname"));
-        origin.map(|at| (at + 1..self.0.len()).filter(|at| !self.0[*at].is_empty()).collect()).unwrap_or_default()
-    }
-
-    fn source(&self) -> Source {
-        if self.has(BACKORDER_LIMIT) && self.has("reserved") {
-            Source::Export
-        } else if self.has("handle urlhandle variantsku onhandcurrent") || self.has("?") && self.has("id type") {
-            Source::OtherShop
-        } else {
-            Source::Unknown
-        }
-    }
-}
-
-fn is_among(key: &str, names: &str) -> bool {
-    let is_name = |name: &str| key.strip_prefix(name).is_some_and(|rest| rest.is_empty() || SUFFIXES.contains(&rest));
-    names.split(' ').any(is_name)
 }

@@ -4,13 +4,22 @@
 //! Upload ─▶ table (columns) or json ─▶ Plan ─▶ stock entities ─▶ ImportedStock
 //!                                       └─ any error: 422, and nothing changes
 //! ```
+//!
+//! The export of another shop is the exception: an error in a cell refuses only its SKU. Such a shop allows rows that
+//! we do not, and they would be in each of its exports again.
 
 mod answer;
 mod columns;
+mod flags;
 mod json;
+mod keys;
 mod labels;
+mod named;
 mod plan;
+mod source;
 mod table;
+mod units;
+mod unknown;
 
 pub use answer::{ImportedStock, RefusedRow};
 
@@ -20,12 +29,14 @@ use super::{
     sku,
 };
 use crate::openapi::{ImportParams, KeyHeader, ProblemResponse};
+use answer::Report;
 use axum::{
     extract::State,
     http::Uri,
     response::{IntoResponse, Response},
 };
 use futures::{StreamExt, stream};
+use named::NamedColumns;
 use plan::{Plan, Row};
 use quorate_entity::Condition;
 use quorate_http::{
@@ -53,14 +64,15 @@ pub fn routes() -> Routes {
 /// Set the units of many SKUs.
 ///
 /// New SKUs are created, and a `backorder_limit` that is absent stays. The body is JSON, JSON Lines (`application/jsonl`), or
-/// a table with a header, such as an export of this API, of Shopify or of WooCommerce. If a row is wrong or ambiguous, none
-/// is imported. Each SKU changes by itself: send the request again after 429 or 5xx.
+/// a table with a header, such as an export of this API, Shopify, WooCommerce, Odoo, Square, Loyverse or Magento. If a
+/// row is wrong or ambiguous, none is imported. In the export of another shop, only that row's SKU is refused. Each SKU
+/// changes by itself: send the request again after 429 or 5xx.
 #[utoipa::path(
     post, operation_id = "import_stock", path = "/v1/inventory/import", tag = "inventory",
-    params(KeyHeader, ImportParams),
+    params(KeyHeader, ImportParams, NamedColumns),
     request_body = json::Body,
     responses(
-        (status = 200, description = "What was imported", body = ImportedStock),
+        (status = 200, description = "What was imported", body = Report),
         (status = 409, response = ProblemResponse),
     )
 )]
@@ -72,28 +84,32 @@ pub async fn import(
 ) -> Result<Response, Problem> {
     let mut params = Params::of(&uri)?;
     let dry_run = params.flag("dry_run")?;
+    let named = NamedColumns::of(&mut params)?;
     params.finish()?;
     conditions.refuse_version("several stock items have no common version")?;
     // The upload goes with the thread, so that the import counts as in progress even if its client has gone.
-    let reading = tokio::task::spawn_blocking(move || read(&upload).map(|plan| (plan, upload.identity(), upload)));
+    let reading = tokio::task::spawn_blocking(move || {
+        read(&upload, &named).map(|plan| (plan, named.identity(upload.identity()), upload))
+    });
     let (mut plan, identity, _in_progress) =
         reading.await.map_err(|_| Problem::new(Code::Internal, "the file could not be read"))??;
     skip_totals(&api.cluster, &mut plan).await?;
     plan.rows.iter().try_for_each(|row| change::allow(&api.cluster, &row.sku, &row.setting()))?;
     let options = (!dry_run).then(|| conditions.ask_options(&identity, &api.options));
+    let headers = std::mem::take(&mut plan.headers);
     let (answer, replayed) = apply(&api.cluster, plan, options).await?;
-    let mut response = axum::Json(ImportedStock { dry_run, ..answer }).into_response();
+    let mut response = axum::Json(Report { stock: ImportedStock { dry_run, ..answer }, headers }).into_response();
     if replayed {
         reply::mark_replayed(&mut response);
     }
     Ok(response)
 }
 
-fn read(upload: &Upload) -> Result<Plan, Problem> {
+fn read(upload: &Upload, named: &NamedColumns) -> Result<Plan, Problem> {
     match upload.decode()? {
-        (decoded, Syntax::Delimited) => table::read(&decoded),
-        (decoded, Syntax::Json) => json::read_object(&decoded),
-        (decoded, Syntax::JsonLines) => json::read_lines(&decoded),
+        (decoded, Syntax::Delimited) => table::read(&decoded, named),
+        (decoded, Syntax::Json) => named.refuse_for_json().and_then(|()| json::read_object(&decoded)),
+        (decoded, Syntax::JsonLines) => named.refuse_for_json().and_then(|()| json::read_lines(&decoded)),
     }
 }
 
@@ -133,12 +149,12 @@ async fn apply(cluster: &Cluster, plan: Plan, options: Option<AskOptions>) -> Re
             }
             // Nothing changed, so it makes no difference whether it was refused before.
             Err(AskError::Rejected(reason) | AskError::RejectedBefore(reason)) => {
-                answer.refused.push(RefusedRow { sku: row.sku, reason: reason.code(), detail: reason.to_string() });
+                answer.refused.push(refusal(row.sku, &reason));
             }
             Err(error) => return Err(interrupted(error, if options.is_some() { answer.imported } else { 0 })),
         }
     }
-    answer.refused.sort_unstable_by(|one, other| one.sku.cmp(&other.sku));
+    answer.refused.sort_unstable_by(|one, other| (&one.sku, &one.detail).cmp(&(&other.sku, &other.detail)));
     Ok((answer, replayed))
 }
 
@@ -164,6 +180,14 @@ async fn set(
         }
         tokio::time::sleep(RETRY_PAUSE * attempt).await;
     }
+}
+
+fn refusal(sku: String, rejection: &Rejection) -> RefusedRow {
+    if matches!(rejection, Rejection::NotFound) && sku::needs_escaped_path(&sku) {
+        let detail = format!("`/v1/inventory/{sku}` is another path, so an import does not create this SKU; rename it");
+        return RefusedRow { sku, reason: "reserved-name", detail };
+    }
+    RefusedRow { sku, reason: rejection.code(), detail: rejection.to_string() }
 }
 
 fn interrupted(error: AskError<Rejection>, imported: usize) -> Problem {

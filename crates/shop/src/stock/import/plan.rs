@@ -1,10 +1,10 @@
 //! The checked rows of a file, one per SKU. The readers of tables and of JSON share these rules.
 
-use super::ImportedStock;
+use super::{ImportedStock, RefusedRow};
 use crate::stock::{ON_HAND_MAX, Setting, Units, sku};
 use quorate_http::{
     problem::Problem,
-    table::{Errors, Position},
+    table::{Errors, Position, excerpt},
 };
 use std::collections::HashMap;
 
@@ -20,6 +20,8 @@ pub struct Plan {
     pub totals: Vec<Row>,
     /// What is known before the stocks answer.
     pub answer: ImportedStock,
+    /// The headers of a table.
+    pub headers: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -45,13 +47,18 @@ pub struct Planner {
     locations: HashMap<[u8; 32], usize>,
     /// The line of each further location of a SKU.
     further: HashMap<(usize, usize), usize>,
+    /// The SKU of the current row, if its errors do not refuse the whole file.
+    confined_to: Option<String>,
+    /// The first such error of each SKU.
+    refused: HashMap<String, RefusedRow>,
 }
 
 impl Row {
     pub fn setting(&self) -> Setting {
         let kind = if self.is_count { Units::Counted } else { Units::OnHand };
         let units = self.units.map(|units| kind(units.max(0).unsigned_abs()));
-        Setting { units, backorder_limit: self.backorder_limit.map(i64::unsigned_abs), create: units.is_some() }
+        let create = units.is_some() && !sku::needs_escaped_path(&self.sku);
+        Setting { units, backorder_limit: self.backorder_limit.map(i64::unsigned_abs), create }
     }
 }
 
@@ -64,11 +71,31 @@ impl Planner {
     /// Begins the next row. Beyond a limit, the rest of the file is not read.
     pub fn begin_row(&mut self) -> Result<(), Problem> {
         self.begun += 1;
+        self.confined_to = None;
         self.check_size()
+    }
+
+    /// From now on, an error of the current row refuses only this SKU. The refusal includes the SKU's other rows,
+    /// because their sum would lack this one.
+    pub fn confine_errors_to(&mut self, text: &str) {
+        self.confined_to = Some(sku::normal(text));
     }
 
     /// Adds an error of the current row, or of one of its fields.
     pub fn wrong(&mut self, field: &str, at: Position<'_>, what: &str) {
+        self.refuse("invalid-row", field, at, what);
+    }
+
+    fn refuse(&mut self, reason: &'static str, field: &str, at: Position<'_>, what: &str) {
+        let Some(sku) = &self.confined_to else { return self.refuse_file(field, at, what) };
+        self.refused.entry(sku.clone()).or_insert_with(|| {
+            let detail = Errors::only(field, at, what).errors.into_iter().map(|error| error.detail).collect();
+            RefusedRow { sku: excerpt(sku), reason, detail }
+        });
+    }
+
+    /// Adds an error of the current row that is never confined to its SKU.
+    pub fn refuse_file(&mut self, field: &str, at: Position<'_>, what: &str) {
         let dot = if field.is_empty() { "" } else { "." };
         self.errors.add(format!("items[{}]{dot}{field}", self.begun - 1), at, what);
     }
@@ -119,7 +146,7 @@ impl Planner {
             false => self.further.insert((index, location), row.line),
         };
         if let Some(line) = earlier {
-            return self.wrong("sku", at, &format!("is in the table twice: also on line {line}"));
+            return self.refuse("duplicate-sku", "sku", at, &format!("is in the table twice: also on line {line}"));
         }
         first.units = [first.units, row.units].into_iter().flatten().reduce(i64::saturating_add);
         first.backorder_limit = first.backorder_limit.or(row.backorder_limit);
@@ -133,6 +160,10 @@ impl Planner {
         }
         self.check_size()?;
         self.errors.finish()?;
+        self.plan.rows.retain(|row| !self.refused.contains_key(&row.sku));
+        self.plan.totals.retain(|row| !self.refused.contains_key(&row.sku));
+        self.plan.answer.warnings.remove(|row| !row.sku.is_empty() && self.refused.contains_key(&row.sku));
+        self.plan.answer.refused = self.refused.into_values().collect();
         for row in self.plan.rows.iter().filter(|row| row.units.is_some_and(|units| units < 0)) {
             let detail = format!("the stock of {} was imported as 0", row.units.unwrap_or_default());
             self.plan.answer.warnings.note(row.line, &row.sku, "negative", &detail);
@@ -141,7 +172,9 @@ impl Planner {
     }
 
     fn check_size(&self) -> Result<(), Problem> {
-        if self.plan.rows.len() <= SKUS_MAX && self.plan.totals.len() <= SKUS_MAX && self.begun <= ROWS_MAX {
+        if self.plan.rows.len().max(self.plan.totals.len()).max(self.refused.len()) <= SKUS_MAX
+            && self.begun <= ROWS_MAX
+        {
             return Ok(());
         }
         let what = format!("an import has at most {SKUS_MAX} SKUs in at most {ROWS_MAX} rows; split the file");

@@ -1,17 +1,20 @@
 //! Reads the rows of a table with a header.
 
 use super::{
-    columns::{Columns, Source},
+    columns::{Columns, Header},
     labels::{self, Label},
+    named::NamedColumns,
     plan::{Plan, Planner, Row},
+    source::{self, Source},
+    unknown,
 };
 use quorate_http::{
     problem::Problem,
-    table::{Decoded, Errors, Position, Record, SEPARATORS, Table, text, whole_number},
+    table::{Decoded, Position, Record, SEPARATORS, Table, text},
 };
 
-/// Quantities of products without a stock of their own, in Shopify and in WooCommerce.
-const NOT_TRACKED: [&str; 2] = ["not stocked", "parent"];
+/// The reason for a skipped row, and its text.
+type Note = (&'static str, &'static str);
 
 struct Reader<'a> {
     header: Record<'a>,
@@ -21,12 +24,22 @@ struct Reader<'a> {
     sums: [i64; 2],
 }
 
-pub fn read(file: &Decoded<'_>) -> Result<Plan, Problem> {
-    let Table { header, records } = Table::find(&file.text, Columns::is_header).ok_or_else(|| no_header(&file.text))?;
-    let (columns, mut planner) = (Columns::of(&header)?, Planner::new(file.is_guessed));
-    planner.plan.answer.columns = columns.named(&header);
-    if let Some(detail) = columns.warning(&header) {
-        planner.plan.answer.warnings.note(header.line, "", "locations", &detail);
+/// The plan and its errors both have the headers of the table, so that the caller can name other columns.
+pub fn read(file: &Decoded<'_>, named: &NamedColumns) -> Result<Plan, Problem> {
+    let table = Table::find(&file.text, |row| Header::of(row, named).is_complete());
+    let table = table.ok_or_else(|| unknown::no_header(&file.text, named))?;
+    let headers = unknown::headers(&table.header);
+    match read_rows(table, named, file.is_guessed) {
+        Ok(plan) => Ok(Plan { headers, ..plan }),
+        Err(problem) => Err(problem.with("headers", headers.into())),
+    }
+}
+
+fn read_rows(Table { header, records }: Table<'_>, named: &NamedColumns, is_guessed: bool) -> Result<Plan, Problem> {
+    let (columns, mut planner) = (Columns::of(Header::of(&header, named), records.clone())?, Planner::new(is_guessed));
+    planner.plan.answer.columns = columns.by_field(&header);
+    for (reason, detail) in columns.warnings(&header) {
+        planner.plan.answer.warnings.note(header.line, "", reason, &detail);
     }
     let mut reader = Reader { header, columns, planner, sums: [0; 2] };
     for record in records {
@@ -47,54 +60,70 @@ impl Reader<'_> {
         }
         self.check_width(record)?;
         self.check_split_numbers(record)?;
-        let Self { header, columns, planner, .. } = self;
-        let at = |column| position(header, record, column);
-        let cell = record.cell(columns.sku);
-        let is_tracked = columns.tracker.is_none_or(|column| !record.cell(column).is_empty());
-        let new_units = columns.new_units.filter(|column| !record.cell(*column).is_empty());
-        let mut filled = new_units.map_or_else(|| columns.units.clone(), |column| vec![column]);
-        filled.retain(|column| !record.cell(*column).is_empty());
-        let is_blank = filled.is_empty();
-        filled.retain(|column| !NOT_TRACKED.iter().any(|word| record.cell(*column).eq_ignore_ascii_case(word)));
-        let limit = columns.backorder_limit.filter(|column| !record.cell(*column).is_empty());
-        let skip = match (cell.is_empty(), !is_tracked || filled.is_empty() && limit.is_none()) {
-            (true, _) => Some(("no-sku", "the row has no SKU")),
-            (_, true) if is_blank && columns.source != Source::OtherShop => {
-                Some(("no-quantity", "the row has no quantity"))
+        let cell = record.cell(self.columns.sku);
+        let cell = if self.columns.is_sku_in_name { source::reference_in(cell).unwrap_or_default() } else { cell };
+        let (units, limit) = match self.filled_columns(record, cell) {
+            Ok(filled) => filled,
+            Err((reason, detail)) => {
+                self.planner.plan.answer.skipped.note(record.line, cell, reason, detail);
+                return None;
             }
-            (_, true) => Some(("not-tracked", "the product has no stock of its own here")),
-            _ => None,
         };
-        if let Some((reason, detail)) = skip {
-            planner.plan.answer.skipped.note(record.line, cell, reason, detail);
-            return None;
+        if self.columns.source.is_other_shop() {
+            self.planner.confine_errors_to(text::unescape(cell).unwrap_or(cell));
         }
-
-        let sku = sku(planner, cell, at(columns.sku));
-        let mut number = |field, column, is_signed| {
-            let cell = record.cell(column);
-            planner.number(field, whole_number(text::unescape(cell).unwrap_or(cell)), is_signed, at(column))
-        };
-        let is_signed = columns.source == Source::OtherShop;
-        let units: Vec<_> = filled.iter().map(|column| number(columns.units_field(), *column, is_signed)).collect();
+        let sku = sku(&mut self.planner, cell, position(&self.header, record, self.columns.sku));
+        let units = self.units(record, &units);
         let backorder_limit = match limit {
-            Some(column) => Some(number("backorder_limit", column, false)?),
+            Some(column) => Some(self.number(record, "backorder_limit", column, false)?),
             None => None,
         };
-        let units = units.into_iter().collect::<Option<Vec<_>>>()?.into_iter().reduce(i64::saturating_add);
-        let is_wrong = |total: &str| !total.is_empty() && whole_number(total).ok() != units;
-        if let Some(column) = columns.total.filter(|column| is_wrong(record.cell(*column))) {
-            let what = "is not the sum of the locations; correct the row, or remove this column";
-            planner.wrong(columns.units_field(), at(column), what);
-            return None;
-        }
-        let row = Row { line: record.line, sku: sku?, units, is_count: columns.is_count, backorder_limit };
-        self.add(row, record);
+        let is_count = self.columns.units.is_count;
+        self.add(Row { line: record.line, sku: sku?, units: units?, is_count, backorder_limit }, record);
         Some(())
     }
 
+    /// The columns in which the row has units and a backorder limit, or the reason for which it is skipped.
+    fn filled_columns(&self, record: &Record<'_>, sku: &str) -> Result<(Vec<usize>, Option<usize>), Note> {
+        let Columns { source, units, backorder_limit, flags, .. } = &self.columns;
+        let is_filled = |column: &usize| !record.cell(*column).is_empty();
+        let newest = units.columns.iter().map(|column| column.new.filter(is_filled).unwrap_or(column.current));
+        let mut filled: Vec<_> = newest.filter(is_filled).collect();
+        let is_blank = filled.is_empty();
+        filled.retain(|column| !source.is_not_tracked(record.cell(*column)));
+        let limit = backorder_limit.filter(is_filled);
+        match (sku.is_empty(), !flags.is_tracked(record) || filled.is_empty() && limit.is_none()) {
+            (true, _) => Err(("no-sku", "the row has no SKU")),
+            (_, true) if is_blank && !source.is_other_shop() => Err(("no-quantity", "the row has no quantity")),
+            (_, true) => Err(("not-tracked", "the row has no stock of its own")),
+            _ => Ok((filled, limit)),
+        }
+    }
+
+    /// The sum of these columns, if there are any. The outer `None` follows an error.
+    fn units(&mut self, record: &Record<'_>, columns: &[usize]) -> Option<Option<i64>> {
+        let (field, source) = (self.columns.units.field(), self.columns.source);
+        let each: Vec<_> = columns.iter().map(|at| self.number(record, field, *at, source.is_other_shop())).collect();
+        let units = each.into_iter().collect::<Option<Vec<_>>>()?.into_iter().reduce(i64::saturating_add);
+        let is_wrong = |at: &usize| {
+            !record.cell(*at).is_empty() && source.number(self.header.cell(*at), record.cell(*at)).ok() != units
+        };
+        if let Some(column) = self.columns.units.total.filter(is_wrong) {
+            let what = "is not the sum of the locations; correct the row, or remove this column";
+            // No shop writes this column, and it can show that the wrong columns are added up.
+            self.planner.refuse_file(field, position(&self.header, record, column), what);
+            return None;
+        }
+        Some(units)
+    }
+
+    fn number(&mut self, record: &Record<'_>, field: &str, column: usize, is_signed: bool) -> Option<i64> {
+        let number = self.columns.source.number(self.header.cell(column), record.cell(column));
+        self.planner.number(field, number, is_signed, position(&self.header, record, column))
+    }
+
     fn add(&mut self, row: Row, record: &Record<'_>) {
-        if self.is_total(&row) {
+        if self.is_total(&row, record) {
             self.sums[1] = 0;
             return self.planner.plan.totals.push(row);
         }
@@ -102,6 +131,9 @@ impl Reader<'_> {
             return;
         }
         self.sums = self.sums.map(|sum| sum.saturating_add(row.units.unwrap_or_default()));
+        for (reason, detail) in self.columns.flags.warnings(record).filter(|_| row.units > Some(0)) {
+            self.planner.plan.answer.warnings.note(row.line, &row.sku, reason, detail);
+        }
         let location: Vec<_> = self.columns.location.iter().map(|column| record.cell(*column)).collect();
         self.planner.add(row, &location.join("\n"), position(&self.header, record, self.columns.sku));
     }
@@ -130,15 +162,17 @@ impl Reader<'_> {
     }
 
     /// A row `Total` is a total. A row such as `Total mugs`, or any row of our own export, must also hold the sum.
-    fn is_total(&self, row: &Row) -> bool {
+    /// So must a row with `Total` before the column of SKUs, where a spreadsheet may have added up numeric SKUs.
+    fn is_total(&self, row: &Row, record: &Record<'_>) -> bool {
         let is_sum = row.units.is_some_and(|units| units != 0 && self.sums.contains(&units));
-        is_sum && row.sku.split(' ').any(labels::is_total)
+        let has_label = || labels::is_total(record.cell(0)) && self.planner.units_of(&row.sku).is_none();
+        is_sum && (row.sku.split(' ').any(labels::is_total) || has_label())
             || (is_sum || self.columns.source != Source::Export) && labels::is_total(&row.sku)
     }
 
     fn repeats_header(&self, record: &Record<'_>) -> bool {
-        let repeats = |column: &usize| record.cell(*column).eq_ignore_ascii_case(self.header.cell(*column));
-        repeats(&self.columns.sku) && self.columns.units.iter().all(repeats)
+        let repeats = |column: usize| record.cell(column).eq_ignore_ascii_case(self.header.cell(column));
+        repeats(self.columns.sku) && self.columns.units.columns.iter().all(|column| repeats(column.current))
     }
 
     /// Refuses a number such as `1,234` whose rest is in a column without a name.
@@ -150,7 +184,7 @@ impl Reader<'_> {
                 && record.cell(*column).ends_with(|c: char| c.is_ascii_digit())
                 && record.cell(column + 1).splitn(2, '.').all(is_digits)
         };
-        let mut numbers = columns.units.iter().copied().chain(columns.new_units).chain(columns.backorder_limit);
+        let mut numbers = columns.units.all().chain(columns.backorder_limit);
         let Some(column) = numbers.find(is_split) else { return Some(()) };
         let at = Position { value: Some(record.cell(column + 1)), ..position(header, record, column) };
         let what = "follows in a column without a name and can be the rest of the number; write the number without a \
@@ -188,12 +222,4 @@ fn sku(planner: &mut Planner, cell: &str, at: Position<'_>) -> Option<String> {
 
 fn position<'a>(header: &'a Record<'_>, record: &'a Record<'_>, column: usize) -> Position<'a> {
     Position { line: Some(record.line), column: Some(header.cell(column)), value: Some(record.cell(column)) }
-}
-
-fn no_header(text: &str) -> Problem {
-    let Some((at, first)) = text.split_inclusive('\n').enumerate().find(|(_, line)| !line.trim().is_empty()) else {
-        return Errors::only("items", Position::default(), "the file is empty");
-    };
-    let what = "is no header, and none follows; name one column `sku`, and one `on_hand` or `counted`";
-    Errors::only("items", Position { value: Some(first.trim()), ..Position::line(at + 1) }, what)
 }
