@@ -99,6 +99,39 @@ async fn a_file_is_imported_after_its_preview() {
 }
 
 #[tokio::test]
+async fn columns_are_chosen_in_the_preview() {
+    let _turn = turn().await;
+    let cluster = Cluster::start(1).await;
+    let node = cluster.node(0);
+    node.put("/v1/inventory/%65xport", &json!({"on_hand": 1})).await;
+    let file = cluster.dir().join("parts.csv");
+    fs::write(&file, "Teil;Soll & Haben;<b>Regal</b>\nexport;4;6\n").expect("writing a file");
+
+    let mut browser = Browser::open(&node.url).await;
+    browser.visit("stock").await;
+    browser.press("Import").await;
+    browser.choose_file(&file).await;
+    browser.read_in("dialog", "has no known column of SKUs or units").await;
+    browser.fill("SKU", "Teil").await;
+    browser.fill("Units not sold", "<b>Regal</b>").await;
+    browser.read_in("dialog", "\"<b>Regal</b>\" is read as the units that are not sold").await;
+    browser.fill("Count of the shelf", "Soll & Haben").await;
+    browser.read_in("dialog", "\"Soll & Haben\" is read as the count on the shelf").await;
+    browser.wait("document.querySelector('[name=on_hand]').value === ''").await;
+    browser.press("Import").await;
+    browser.read_in(LEVELS, "export Low 4").await;
+
+    // The path of this SKU is that of the export.
+    browser.press("Correct export").await;
+    browser.fill("Units on hand, as counted", "3").await;
+    browser.fill("Reason", "count").await;
+    browser.press("Correct").await;
+    browser.read_in(LEVELS, "export Low 3").await;
+    assert_eq!(browser.errors, Vec::<String>::new());
+    browser.close().await;
+}
+
+#[tokio::test]
 async fn exports_are_downloaded_with_the_token() {
     const TOKEN: &str = "a-token-that-reads-the-shop-0123456789";
     let _turn = turn().await;

@@ -8,6 +8,8 @@ const LOW = "quorate-low-stock";
 const LOW_DEFAULT = 10;
 const STOCK_PAGE = 100;
 const UNITS_MAX = 1e12;
+/** The paths of these SKUs are those of other routes. */
+const ROUTE_NAMES = ["export", "import"];
 const lowLimit = () => Number(localStorage.getItem(LOW) ?? LOW_DEFAULT);
 
 addPage({
@@ -80,6 +82,7 @@ function askForSku() {
     act: async (form) => {
       const sku = form.get("sku").trim();
       if (sku === "") throw new Error("Enter a SKU.");
+      if (ROUTE_NAMES.includes(sku)) throw new Error(`The name "${sku}" is reserved. Choose another SKU.`);
       const body = { on_hand: Number(form.get("on_hand")) };
       // Only if it is not there yet.
       await change("PUT /v1/inventory/{sku}", { id: sku, body, headers: { "if-match": '"0"' } }).catch((error) => {
@@ -111,7 +114,7 @@ async function askToCorrect(shown) {
     title: `Correct ${sku}`, confirm: "Correct", content: fields(),
     preview: (form) => (form.get("counted") === "" ? "Enter the count." : describeCorrection(stock, deltaOf(form))),
     act: async (form) => {
-      const [expected, present] = [onShelf(stock), await call("GET /v1/inventory/{sku}", { id: sku })];
+      const [expected, present] = [onShelf(stock), await readStock(sku)];
       if (present.unshipped === undefined) throw new Error("The unshipped units are not known yet. Try again later.");
       stock = present;
       dialog.redraw(fields());
@@ -122,6 +125,13 @@ async function askToCorrect(shown) {
       return notify(`${sku}: ${signed(delta)} units.`);
     },
   });
+}
+
+/** An earlier release or a program may have created a SKU with the name of a route. The list has its stock. */
+async function readStock(sku) {
+  if (!ROUTE_NAMES.includes(sku)) return call("GET /v1/inventory/{sku}", { id: sku });
+  const { data } = await call("GET /v1/inventory", { query: { search: sku, starting_after: sku.slice(0, -1), limit: STOCK_PAGE } });
+  return data.find((stock) => stock.sku === sku);
 }
 
 function describeCorrection(stock, delta) {

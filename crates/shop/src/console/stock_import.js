@@ -1,6 +1,6 @@
 // Imports a stock file, after a preview of what it changes.
 
-/* global ask, call, count, field, h, isRefusal, notify, onShelf, randomKey, table, unitsText */
+/* global ask, call, choice, count, field, h, isRefusal, notify, onShelf, randomKey, table, unitsText */
 /* exported askToImport */
 
 const IMPORT = "POST /v1/inventory/import";
@@ -8,32 +8,45 @@ const MEDIA_TYPES = { json: "application/json", jsonl: "application/jsonl", ndjs
 const COLUMN_MEANINGS = {
   sku: "the SKU", on_hand: "the units that are not sold", counted: "the count on the shelf", backorder_limit: "the backorder limit", location: "the location",
 };
+const COLUMN_LABELS = {
+  sku: "SKU", on_hand: "Units not sold", counted: "Count of the shelf", location: "Location", backorder_limit: "Backorder limit",
+};
+/** A file has only one of these two columns. */
+const OTHER_UNITS = { on_hand: "counted", counted: "on_hand" };
 /** Rows of each kind that a dialog lists. */
 const ROWS_SHOWN = 100;
 
 function askToImport() {
-  /** The chosen file: `{key}`, and after its dry run `body` and `report`, or `error`. */
+  /** The chosen file: `{body, headers, named, key}`, and after its dry run `report` or `error`. */
   let chosen = null;
-  const choose = async ({ target: { files: [file] } }) => {
-    const current = file === undefined ? null : { key: randomKey() };
+  const check = async (file, named) => {
+    // The same file with other columns is another request, so it needs another key.
+    const current = file && { body: file.body, headers: file.headers, named, key: randomKey() };
     chosen = current;
-    dialog.redraw();
-    if (current !== null) Object.assign(current, await previewImport(file).catch((error) => ({ error })));
-    dialog.redraw();
+    dialog.redraw(fields());
+    if (current !== null) Object.assign(current, await previewImport(current));
+    dialog.redraw(fields());
   };
+  const chooseFile = ({ target: { files: [file] } }) => check(file === undefined ? null : { body: bytesOf(file), headers: [] }, {});
+  const chooseColumn = ({ target: { name, value } }) =>
+    check(chosen, { ...chosen.named, ...(value !== "" && name in OTHER_UNITS && { [OTHER_UNITS[name]]: "" }), [name]: value });
+  const fields = () => [
+    field("File", "file", { type: "file", required: true, onchange: chooseFile },
+      "CSV or JSON Lines, with a column of SKUs and one of units. Exports of Shopify, WooCommerce, Odoo, Square, Loyverse and Magento need no changes."),
+    chosen?.headers.length > 0 && columnChoices(chosen, chooseColumn),
+  ];
   const dialog = ask({
-    title: "Import stock", confirm: "Import", isWide: true,
-    content: field("File", "file", { type: "file", required: true, onchange: choose },
-      "CSV or JSON Lines, with a column of SKUs and one of units. Name that column \"Counted\" if you counted the shelf."),
+    title: "Import stock", confirm: "Import", isWide: true, content: fields(),
     preview: () => {
       if (chosen === null) return "Choose a file. Nothing changes until you confirm the preview.";
       if (chosen.error !== undefined) return importErrors(chosen.error);
       return chosen.report === undefined ? "Checking the file …" : importReport(chosen.report);
     },
     act: async () => {
-      if (chosen.error !== undefined) throw new Error("Nothing was imported. Correct the file, and choose it again.");
+      if (chosen.error !== undefined) throw new Error("Nothing was imported. Choose other columns, or correct the file and choose it again.");
       if (chosen.report === undefined) throw new Error("Nothing was imported yet. Check the preview, then confirm again.");
-      const report = await call(IMPORT, { body: chosen.body, headers: { "idempotency-key": chosen.key } }).catch((error) => {
+      const headers = { "idempotency-key": chosen.key };
+      const report = await call(IMPORT, { query: columnQuery(chosen.named), headers, body: await chosen.body }).catch((error) => {
         if (!isRefusal(error)) error.message += " A part may have been imported. You can safely try again.";
         throw error;
       });
@@ -45,10 +58,28 @@ function askToImport() {
 }
 
 /** Copies the file's bytes, so the import sends what the preview has checked. The server detects their encoding. */
-async function previewImport(file) {
+async function bytesOf(file) {
   const extension = /\.(json|jsonl|ndjson)$/i.exec(file.name)?.[1].toLowerCase();
-  const body = new Blob([await file.arrayBuffer()], { type: MEDIA_TYPES[extension] ?? "text/csv" });
-  return { body, report: await call(IMPORT, { body, query: { dry_run: true } }) };
+  return new Blob([await file.arrayBuffer()], { type: MEDIA_TYPES[extension] ?? "text/csv" });
+}
+
+/** The result of a dry run. The headers come with the report, and also with the errors of a table. */
+async function previewImport({ body, headers, named }) {
+  try {
+    const report = await call(IMPORT, { body: await body, query: { dry_run: true, ...columnQuery(named) } });
+    return { report, headers: report.headers ?? headers };
+  } catch (error) {
+    return { error, headers: error.problem?.headers ?? headers };
+  }
+}
+
+const columnQuery = (named) => Object.fromEntries(Object.entries(named).map(([name, header]) => [`column.${name}`, header]));
+
+function columnChoices({ headers, named }, onchange) {
+  const options = [["", "Automatic"], ...[...new Set(headers)].map((header) => [header, header])];
+  return h("div", { class: "field", role: "group", "aria-label": "Columns", "data-key": "columns", onchange },
+    h("span", {}, "Columns"),
+    h("div", { class: "filters" }, Object.entries(COLUMN_LABELS).map(([name, label]) => choice(label, name, options, named[name] ?? ""))));
 }
 
 function showRefused(report) {
@@ -76,7 +107,7 @@ function importReport(report) {
     h("p", {}, h("b", {}, `${count(created.count, "SKU")} will be added, ${changed.count.toLocaleString()} changed, and ${unchanged.toLocaleString()} left unchanged.`)),
     h("p", {}, Object.entries(columns).map(([name, header]) => `"${header}" is read as ${COLUMN_MEANINGS[name] ?? name}.`).join(" ")),
     unshipped.count > 0 && h("p", { class: "notice warn" },
-      `Sold units of ${count(unshipped.count, "SKU")} are still on the shelf. If the file counts them, they will be sold twice: name its column "Counted" instead.`),
+      `Sold units of ${count(unshipped.count, "SKU")} are still on the shelf. If the file counts them, they will be sold twice: choose its column as "${COLUMN_LABELS.counted}" instead.`),
     refusedRows(report),
     rowGroup("With unshipped units", unshipped, levels, "warn"),
     rowGroup("Warnings", warnings, notes, "warn"),
