@@ -50,12 +50,26 @@ need_kubernetes() {
         etcd kubernetes-server=1.34 kubernetes-client=1.34
 }
 
+# The oldest and the newest PostgreSQL that docs/sql.md names. Debian has only one version. They are outside of the
+# checkout, because the tests of root run the server as `nobody`, who may be unable to enter it.
+need_postgresql_versions() {
+    local version prefix
+    for version in 10 18; do
+        prefix=/opt/quorate-ci/postgresql-$version
+        [[ ! -x $prefix/bin/initdb ]] || continue
+        has micromamba || { echo "error: install micromamba, or PostgreSQL $version in $prefix" >&2; return 1; }
+        as_root "$(command -v micromamba)" create --yes --quiet --prefix "$prefix" --channel conda-forge \
+            "postgresql=$version"
+    done
+}
+
 install_programs() {
     has cargo || { echo "error: no cargo; install Rust from https://rustup.rs" >&2; return 1; }
     cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt
     cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
     need cc:build-essential make:make curl:curl git:git nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy \
-        chromium:chromium npm:npm faketime:faketime rsync:rsync valgrind:valgrind jq:jq
+        chromium:chromium npm:npm faketime:faketime rsync:rsync valgrind:valgrind jq:jq \
+        pgbouncer:pgbouncer openssl:openssl
     python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3 python3-venv
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql
     need_prometheus
