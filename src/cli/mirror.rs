@@ -13,10 +13,11 @@ use std::time::Duration;
   quorate mirror --to postgresql://quorate@db.example/shop          PGPASSWORD may hold the password
   psql shop -c 'SELECT status, count(*) FROM quorate.orders GROUP BY status'
 Loads everything, and then follows the feed. It waits while PostgreSQL or the cluster is down, and may be killed at any
-time. Of several mirrors with the same schema, the last one writes and the others stand by."
+time. Of several mirrors with the same schema, the last one writes and the others stand by. It reads the variables
+(PGHOST, PGSSLMODE, ...), the password file and the service files of psql."
 )]
 pub(super) struct Mirror {
-    /// The database, as postgresql://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=verify-full
+    /// The database, as psql takes it: postgresql://USER:PASSWORD@HOST:PORT/DATABASE?sslmode=verify-full
     #[arg(long, value_name = "URL", env = "QUORATE_MIRROR_TO", hide_env_values = true, value_parser = secret)]
     to: Secret,
     /// Schema for the tables and views
@@ -41,9 +42,8 @@ pub(super) struct Mirror {
 pub(super) async fn run(args: Mirror) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let Mirror { to, schema, events, rebuild, once, wait, target } = args;
-    let password = std::env::var("PGPASSWORD").ok();
     let options = Options {
-        to: Destination::parse(to.expose(), password.as_deref()).map_err(failure)?,
+        to: Destination::parse(to.expose(), None).map_err(failure)?,
         nodes: Box::new(move || {
             let timeout = target.timeout.saturating_add(WAIT);
             let clients = target.url.split(',').map(|url| target.credentials.client(url.trim(), timeout));

@@ -3,14 +3,14 @@
 #![allow(clippy::print_stderr, reason = "a failing test shows the output of its mirrors")]
 
 use crate::{
-    harness::{Cluster, Node, PATIENCE, quorate, run, wait_until},
+    harness::{Cluster, Node, PATIENCE, quorate, wait_until},
     postgres::Postgres,
 };
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
     fs,
-    process::{Child, Output, Stdio},
+    process::{Child, Command, Output, Stdio},
     time::Instant,
 };
 use tempfile::NamedTempFile;
@@ -25,10 +25,15 @@ pub async fn publish(node: &Node, types: &[&str]) {
 
 /// Runs `quorate mirror --once` to its end.
 pub async fn try_once(cluster: &Cluster, to: &str, flags: &[&str]) -> Output {
-    let urls = urls(cluster);
-    let mut arguments = vec!["mirror", "--once", "--url", urls.as_str(), "--to", to];
-    arguments.extend(flags);
-    run(&arguments).await
+    try_once_with(cluster, to, flags, &[]).await
+}
+
+/// Like [`try_once`], with these environment variables.
+pub async fn try_once_with(cluster: &Cluster, to: &str, flags: &[&str], variables: &[(&str, &str)]) -> Output {
+    let mut command = tokio::process::Command::from(command(cluster, to, flags));
+    command.arg("--once").envs(variables.iter().copied()).kill_on_drop(true);
+    let ended = tokio::time::timeout(PATIENCE, command.output()).await;
+    ended.expect("the mirror ends by itself").expect("starting the mirror")
 }
 
 /// Like [`try_once`], but asserts success. Returns the lines about the progress.
@@ -47,9 +52,13 @@ pub struct Mirror {
 
 impl Mirror {
     pub fn start(cluster: &Cluster, postgres: &Postgres, flags: &[&str]) -> Self {
+        Self::start_to(cluster, &postgres.url(), flags)
+    }
+
+    pub fn start_to(cluster: &Cluster, to: &str, flags: &[&str]) -> Self {
         let log = NamedTempFile::new().expect("a temporary file");
-        let mut command = quorate(&["mirror", "--url", urls(cluster).as_str(), "--to", postgres.url().as_str()]);
-        command.args(flags).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log.reopen().expect("the log"));
+        let mut command = command(cluster, to, flags);
+        command.stdout(Stdio::null()).stderr(log.reopen().expect("the log"));
         Self { process: command.spawn().expect("starting the mirror"), log }
     }
 
@@ -115,6 +124,13 @@ async fn listed(node: &Node, route: &str, key: &str) -> Vec<Value> {
             return all;
         }
     }
+}
+
+/// The mirror gets none of the variables and files in which the user has settings for PostgreSQL.
+fn command(cluster: &Cluster, to: &str, flags: &[&str]) -> Command {
+    let mut command = quorate(&["mirror", "--url", urls(cluster).as_str(), "--to", to]);
+    command.args(flags).env_clear().env("HOME", cluster.dir()).env("PGSYSCONFDIR", cluster.dir()).stdin(Stdio::null());
+    command
 }
 
 fn urls(cluster: &Cluster) -> String {

@@ -1,5 +1,11 @@
 //! `quorate mirror` against a real PostgreSQL server.
 
+mod certificates;
+mod connections;
+mod hosted;
+mod indexes;
+mod set_aside;
+
 use crate::{
     certified,
     harness::{Cluster, Node, assert_one_line},
@@ -12,11 +18,22 @@ use serde_json::json;
 const DOCUMENT_IDS: &str = "SELECT string_agg(id, ' ' ORDER BY id) FROM quorate.documents";
 
 async fn start() -> (Cluster, Postgres) {
+    start_with(Postgres::start()).await
+}
+
+async fn start_with(postgres: impl Future<Output = Postgres>) -> (Cluster, Postgres) {
     let cluster = Cluster::plan(1, &["--set", "cluster.shards=3"]);
     cluster.node(0).restart();
-    let postgres = Postgres::start().await;
+    let postgres = postgres.await;
     cluster.wait_ready("after the start").await;
     (cluster, postgres)
+}
+
+/// The blocks of SQL in a section of docs/sql.md.
+fn sql_of_the_manual(heading: &str) -> Vec<String> {
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/sql.md")).expect("the page");
+    let section = manual.split("\n## ").find(|section| section.starts_with(heading)).expect("the section");
+    section.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next()).map(String::from).collect()
 }
 
 /// Stores a document of the collection `notes`, or deletes it.

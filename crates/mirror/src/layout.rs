@@ -6,6 +6,7 @@ pub(crate) const EVENTS: &str = "events";
 /// The views need the tables of these types, published or not.
 pub(crate) const BUILT_IN_TYPES: [&str; 4] = ["document", "order", "payment", "stock"];
 
+/// [`crate::indexes::view`] fills in `{order}` and `{payment}`.
 pub(crate) const VIEWS: [(&str, &str); 6] = [
     ("orders", include_str!("views/orders.sql")),
     ("order_items", include_str!("views/order_items.sql")),
@@ -16,7 +17,8 @@ pub(crate) const VIEWS: [(&str, &str); 6] = [
 ];
 
 /// `_mirror` has one row. `writer` counts the sessions, and only the last one may write. `relations` are the tables
-/// and views that mirrors have created; all others in the schema belong to somebody else.
+/// and views that mirrors have created; all others in the schema belong to somebody else. `writer_pid` is null if
+/// the writer is behind a pool, and 0 if it has ended.
 pub(crate) const CREATE_BOOKKEEPING: &str = "
     CREATE TABLE IF NOT EXISTS _mirror (
         writer bigint NOT NULL, writer_pid int, written_at timestamptz,
@@ -24,7 +26,10 @@ pub(crate) const CREATE_BOOKKEEPING: &str = "
     INSERT INTO _mirror SELECT 0, NULL, NULL, false, '{}', '{}' WHERE NOT EXISTS (SELECT FROM _mirror);
     CREATE TABLE IF NOT EXISTS _cursors (
         part int PRIMARY KEY, cursor text NOT NULL, behind_ms bigint,
-        in_snapshot boolean NOT NULL, updated_at timestamptz NOT NULL)";
+        in_snapshot boolean NOT NULL, updated_at timestamptz NOT NULL);
+    CREATE TABLE IF NOT EXISTS _set_aside (
+        table_name text, type text, id text, sequence bigint, reason text NOT NULL, has_old_data boolean NOT NULL,
+        at timestamptz NOT NULL, PRIMARY KEY (table_name, type, id, sequence))";
 
 const STATE_COLUMNS: &str = "id, part, version, updated_at, data";
 const STATE_DEFINITION: &str = "id text PRIMARY KEY, part int NOT NULL, version bigint NOT NULL, updated_at timestamptz NOT NULL, data jsonb NOT NULL";
@@ -57,6 +62,10 @@ impl Table {
 
     pub fn all(types: &BTreeSet<String>, with_events: bool) -> Vec<Self> {
         types.iter().map(|name| Self::of_type(name)).chain(with_events.then(Self::events)).collect()
+    }
+
+    pub fn has_events(&self) -> bool {
+        self.columns == EVENT_COLUMNS
     }
 
     pub fn twin(&self) -> Self {

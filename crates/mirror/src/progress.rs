@@ -1,8 +1,13 @@
 //! The lines that tell the operator how far the copy is, and what the mirror waits for.
 
-use crate::{error::Error, reader::Delivery, run::Options};
+use crate::{
+    error::{Error, Setback},
+    reader::Delivery,
+    run::Options,
+};
 use std::{
     collections::BTreeMap,
+    pin::pin,
     time::{Duration, Instant},
 };
 
@@ -10,6 +15,8 @@ use std::{
 const CATCHING_UP_EVERY: Duration = Duration::from_secs(2);
 /// The interval of the lines about the lag, and about a server that is down.
 const FOLLOWING_EVERY: Duration = Duration::from_secs(10);
+/// A response that takes longer is reported. Before that, the next host gets its turn if one does not respond.
+const RESPONSE_EXPECTED: Duration = Duration::from_secs(6);
 
 pub(crate) struct Progress<'a> {
     options: &'a Options,
@@ -17,6 +24,8 @@ pub(crate) struct Progress<'a> {
     /// The changes that this session has copied.
     changes: usize,
     changes_reported: usize,
+    /// The number of rows in `_set_aside`.
+    pub set_aside: i64,
     reported_at: Instant,
     written_at: Instant,
     complained_at: Option<Instant>,
@@ -38,6 +47,7 @@ impl<'a> Progress<'a> {
             parts: BTreeMap::new(),
             changes: 0,
             changes_reported: 0,
+            set_aside: 0,
             reported_at: now,
             written_at: now,
             complained_at: None,
@@ -74,7 +84,7 @@ impl<'a> Progress<'a> {
         let (parts, changes) = (self.parts.len(), self.changes);
         let loaded = self.parts.values().filter(|part| !part.in_snapshot).count();
         let behind_ms = self.parts.values().map(|part| part.behind_ms).max().unwrap_or(0);
-        (self.options.note)(&if loaded < parts {
+        let state = if loaded < parts {
             format!("loading: {changes} rows copied, {loaded} of {parts} parts done")
         } else if self.has_caught_up() {
             format!("caught up: {changes} changes copied, {behind_ms} ms behind")
@@ -82,8 +92,32 @@ impl<'a> Progress<'a> {
             format!("catching up from the stored cursors of {parts} parts")
         } else {
             format!("catching up: {changes} changes copied, {behind_ms} ms behind")
-        });
+        };
+        match self.set_aside {
+            0 => self.note(&state),
+            1 => self.note(&format!("{state}; 1 row is set aside in _set_aside")),
+            rows => self.note(&format!("{state}; {rows} rows are set aside in _set_aside")),
+        }
         (self.changes_reported, self.reported_at) = (changes, Instant::now());
+    }
+
+    pub fn note(&self, line: &str) {
+        (self.options.note)(line);
+    }
+
+    /// Waits for a response of PostgreSQL that needs no lock, and reports a long wait. A pool accepts requests while
+    /// its server is down, and holds them back.
+    pub async fn wait_for<T, E: Into<Setback>>(
+        &mut self,
+        response: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, Setback> {
+        let mut response = pin!(response);
+        loop {
+            match tokio::time::timeout(RESPONSE_EXPECTED, &mut response).await {
+                Ok(result) => return result.map_err(Into::into),
+                Err(_) => self.waiting("PostgreSQL does not respond").map_err(Setback::Fatal)?,
+            }
+        }
     }
 
     /// Reports that a server is down.

@@ -80,9 +80,9 @@ impl Mirror<'_> {
     async fn session(&mut self) -> Result<(), Setback> {
         let options = self.options;
         let mut feed = Feed::new(&options.nodes, 0)?;
-        let client = options.to.connect().await?;
+        let connection = self.progress.wait_for(Box::pin(options.to.connect())).await?;
         if self.is_fenced {
-            database::stand_by(&client, &options.schema).await?;
+            database::stand_by(&connection, &options.schema, &mut self.progress).await?;
             self.is_fenced = false;
         }
         let description = feed.describe().await?;
@@ -90,16 +90,12 @@ impl Mirror<'_> {
             let text = r#"feed-off: the feed is off; turn it on with PUT /admin/v1/feed {"types": ["order", "payment", "stock", "document"]}"#;
             return Err(if self.has_begun { Setback::Down(text.into()) } else { Setback::refused(text.into()) });
         }
+        let name = connection.name.clone();
         let (database, positions) =
-            Database::take_over(client, &options.schema, &description, options.events, self.rebuild).await?;
+            Database::take_over(connection, options, &description, self.rebuild, &mut self.progress).await?;
         (self.rebuild, self.has_begun) = (false, true);
         let verb = if database.is_rebuilding { "rebuilding" } else { "copying" };
-        (options.note)(&format!(
-            "{verb} {} in schema {} of {}",
-            description.types.join(", "),
-            options.schema,
-            options.to
-        ));
+        (options.note)(&format!("{verb} {} in schema {} of {name}", description.types.join(", "), options.schema,));
         session::follow(options, database, positions, &mut self.progress).await
     }
 }

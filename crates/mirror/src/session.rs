@@ -26,6 +26,7 @@ pub(crate) async fn follow(
     positions: Vec<Position>,
     progress: &mut Progress<'_>,
 ) -> Result<(), Setback> {
+    database.upgrade_if_due(progress).await?;
     progress.begin(positions.iter().map(|position| (position.part, position.in_snapshot)));
     let (to, mut inbox) = mpsc::channel(TRANSACTION_PAGES_MAX);
     let backlog = Arc::new(Semaphore::new(BACKLOG_PAGES_MAX));
@@ -43,18 +44,19 @@ pub(crate) async fn follow(
             error = first_panic(&mut readers) => return Err(Setback::Down(format!("a reader of the feed has ended: {error}"))),
         };
         let was_behind = !progress.has_caught_up();
-        database.write(&deliveries).await?;
+        database.write(&deliveries, progress).await?;
         progress.written(&deliveries);
         if was_behind && progress.has_caught_up() {
             if database.is_rebuilding {
                 (options.note)("switching to the rebuilt copy");
-                database.switch().await?;
+                database.switch(progress).await?;
             }
             progress.report();
             if options.once.is_some() {
-                return Ok(());
+                return database.finish(progress).await;
             }
         }
+        database.upgrade_if_due(progress).await?;
     }
 }
 

@@ -1,16 +1,16 @@
 SELECT id,
        data->>'order_id' AS order_id,
        data->>'status' AS status,
-       data->'amount'->>'currency' AS currency,
+       _currency AS currency,
        (data->'amount'->>'amount')::bigint AS amount,
-       (data->'captured'->>'amount')::bigint AS captured,
-       (data->'refunded'->>'amount')::bigint AS refunded,
+       _captured AS captured,
+       _refunded AS refunded,
        data->>'payment_method' AS payment_method,
        data->>'gateway_reference' AS gateway_reference,
        data->>'reason' AS reason,
        data->'metadata' AS metadata,
-       (data->>'created_at')::timestamptz AS created_at,
+       _created_at AS created_at,
        (data->>'updated_at')::timestamptz AS updated_at,
        version,
        data
-FROM payment
+FROM {payment} AS p

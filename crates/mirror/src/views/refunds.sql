@@ -11,4 +11,5 @@ SELECT refund.data->>'id' AS id,
         WHERE o.id = p.data->>'order_id' AND asked.data->>'id' = split_part(refund.data->>'id', '-', 1)) AS reason,
        refund.data->>'reason' AS error,
        (refund.data->>'created_at')::timestamptz AS created_at
-FROM payment AS p, jsonb_array_elements(p.data->'refunds') AS refund (data)
+FROM {payment} AS p, jsonb_array_elements(p.data->'refunds') AS refund (data)
+WHERE p._has_refunds

@@ -1,0 +1,98 @@
+//! The files that say which servers are trusted: certificate authorities, and their revocation lists.
+
+use crate::{destination::settings::Settings, error::Error};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, pem::PemObject};
+
+/// The value of `sslrootcert` that names the authorities of this system.
+pub(super) const SYSTEM: &str = "system";
+
+pub(super) struct Trust {
+    /// `None` for the authorities of this system.
+    roots: Option<PathBuf>,
+    list: Option<PathBuf>,
+    list_directory: Option<PathBuf>,
+}
+
+#[derive(Debug)]
+pub(super) struct Authorities {
+    pub roots: Vec<CertificateDer<'static>>,
+    /// Revocation is checked only if there are lists.
+    pub lists: Vec<CertificateRevocationListDer<'static>>,
+}
+
+impl Trust {
+    /// Returns `None` if no authority is set or needed. libpq ignores a named file that is missing; this refuses it.
+    pub fn new(settings: &Settings, is_needed: bool) -> Result<Option<Self>, Error> {
+        let default = |file| settings.in_home(file).filter(|file| file.exists());
+        let roots = settings.path("sslrootcert").or_else(|| default(".postgresql/root.crt"));
+        if roots.is_none() && !is_needed {
+            return match ["sslcrl", "sslcrldir"].into_iter().find(|name| settings.path(name).is_some()) {
+                Some(name) => Err(settings.refuse(name, "no certificate is checked; set sslrootcert, too")),
+                None => Ok(None),
+            };
+        }
+        let (roots, list_directory) = (roots.filter(|file| file != Path::new(SYSTEM)), settings.path("sslcrldir"));
+        let default_list = default(".postgresql/root.crl").filter(|_| roots.is_some() && list_directory.is_none());
+        let trust = Self { roots, list: settings.path("sslcrl").or(default_list), list_directory };
+        trust.load().map_err(Error::Usage)?;
+        Ok(Some(trust))
+    }
+
+    pub fn is_system(&self) -> bool {
+        self.roots.is_none()
+    }
+
+    pub fn load(&self) -> Result<Authorities, String> {
+        let roots = match &self.roots {
+            Some(file) => objects("sslrootcert", file)?,
+            None => rustls_native_certs::load_native_certs().certs,
+        };
+        if roots.is_empty() {
+            return Err("this system has no certificate authorities; name the server's in sslrootcert".into());
+        }
+        let mut lists = self.list.as_ref().map(|file| objects("sslcrl", file)).transpose()?.unwrap_or_default();
+        if let Some(directory) = &self.list_directory {
+            for file in hashed_lists(directory)? {
+                lists.extend(objects("sslcrldir", &file)?);
+            }
+        }
+        Ok(Authorities { roots, lists })
+    }
+}
+
+pub(super) fn unusable(parameter: &str, file: &Path, reason: impl std::fmt::Display) -> String {
+    format!("{} cannot be used as {parameter}: {reason}", file.display())
+}
+
+/// The content of a file, without the byte order mark that an editor may have added.
+pub(super) fn read(parameter: &str, file: &Path) -> Result<Vec<u8>, String> {
+    let bytes = fs::read(file).map_err(|error| unusable(parameter, file, error))?;
+    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+}
+
+/// The certificates or the lists of a file in PEM or DER. There is at least one.
+pub(super) fn objects<T: PemObject + From<Vec<u8>>>(parameter: &str, file: &Path) -> Result<Vec<T>, String> {
+    let bytes = read(parameter, file)?;
+    // DER begins with the tag of a sequence and a long length, which is no text.
+    if let [0x30, 0x81..=0x84, ..] = bytes[..] {
+        return Ok(vec![bytes.into()]);
+    }
+    let objects: Result<Vec<T>, _> = T::pem_slice_iter(&bytes).collect();
+    let objects = objects.map_err(|_| unusable(parameter, file, "it is not valid PEM"))?;
+    if objects.is_empty() { Err(unusable(parameter, file, "it has no PEM section of that kind")) } else { Ok(objects) }
+}
+
+/// The lists that `openssl rehash` has linked, with names such as `1a2b3c4d.r0`. There is at least one.
+fn hashed_lists(directory: &Path) -> Result<Vec<PathBuf>, String> {
+    let entries = fs::read_dir(directory).map_err(|error| unusable("sslcrldir", directory, error))?;
+    let number = |file: &Path| file.extension()?.to_str()?.strip_prefix('r')?.parse::<u32>().ok();
+    let files: Vec<_> = entries.flatten().map(|entry| entry.path()).filter(|file| number(file).is_some()).collect();
+    if files.is_empty() {
+        return Err(unusable("sslcrldir", directory, "it has no revocation list that `openssl rehash` has linked"));
+    }
+    Ok(files)
+}

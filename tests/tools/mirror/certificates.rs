@@ -1,0 +1,208 @@
+//! The mirror accepts the certificates that `psql` accepts, and refuses the others. They are made as
+//! PostgreSQL's manual shows it.
+
+use super::connections::Clients;
+use crate::postgres::{OLDEST, PASSWORD, programs_of, succeed};
+use std::{fs, process::Command};
+
+const RSA: &str = "rsa:2048";
+/// These keys are generated much faster.
+const CURVE: &str = "ec -pkeyopt ec_paramgen_curve:prime256v1";
+const AUTHORITY: &str = "basicConstraints=critical,CA:TRUE";
+
+impl Clients {
+    fn openssl(&self, words: &str) -> String {
+        let done = succeed(Command::new("openssl").current_dir(self.home()).args(words.split(' ')));
+        done.unwrap_or_else(|error| panic!("this test needs `openssl {words}`: {error}"))
+    }
+
+    fn self_sign(&self, file: &str, key: &str, name: &str) {
+        self.openssl(&format!(
+            "req -new -x509 -days 2 -nodes -text -newkey {key} -out {file}.crt -keyout {file}.key -subj /CN={name}"
+        ));
+    }
+
+    /// Without extensions, the certificate has version 1. OpenSSL 3.2 no longer makes those, so an older one signs.
+    fn sign(&self, file: &str, name: &str, issuer: &str, extensions: &str) {
+        self.openssl(&format!("req -new -nodes -newkey {CURVE} -out {file}.csr -keyout {file}.key -subj /CN={name}"));
+        let words = format!(
+            "x509 -req -in {file}.csr -text -days 2 -CA {issuer}.crt -CAkey {issuer}.key -CAcreateserial -out {file}.crt"
+        );
+        let mut old = Command::new(programs_of(OLDEST).join("openssl"));
+        old.current_dir(self.home()).args(words.split(' '));
+        if !extensions.is_empty() {
+            old.args(["-extfile", &self.write("extensions", 0o600, extensions)]);
+        }
+        succeed(&mut old).expect("signing");
+    }
+
+    /// Lets the server show these certificates, with the key of the first.
+    async fn serve(&self, chain: &[&str]) {
+        let bundle: Vec<u8> = chain.iter().flat_map(|file| self.read(&format!("{file}.crt"))).collect();
+        let bundle = self.write("bundle", 0o600, bundle);
+        self.postgres.require_tls(bundle.as_ref(), &self.home().join(format!("{}.key", chain[0]))).await;
+    }
+
+    fn read(&self, file: &str) -> Vec<u8> {
+        fs::read(self.home().join(file)).expect("the file")
+    }
+
+    /// The server under the name `db.example`. `~` in the parameters stands for the home directory.
+    fn to(&self, parameters: &str) -> String {
+        let (port, parameters) = (self.postgres.port, parameters.replace('~', &self.home().display().to_string()));
+        format!("password={PASSWORD} host=db.example hostaddr=127.0.0.1 port={port} user=shop {parameters}")
+    }
+
+    /// Each case has parameters, and words of the mirror's error unless both clients connect.
+    async fn check(&self, cases: &[(&str, Option<&str>)]) {
+        for (parameters, refusal) in cases {
+            match refusal {
+                None => self.connect(&self.to(parameters), &[]).await,
+                Some(words) => self.are_refused(&self.to(parameters), &[], words).await,
+            }
+        }
+    }
+}
+
+const FULL: &str = "sslmode=verify-full sslrootcert=~/root.crt";
+const UNSIGNED: Option<&str> = Some("no valid certificate authority");
+
+#[tokio::test]
+async fn a_self_signed_certificate_works_in_each_mode() {
+    let clients = Clients::start().await;
+    clients.self_sign("root", RSA, "db.example");
+    clients.self_sign("other", CURVE, "db.example");
+    clients.serve(&["root"]).await;
+    let cases = [
+        ("", None),
+        ("sslmode=allow", None),
+        ("sslmode=disable", Some("no encryption")),
+        ("sslmode=require sslnegotiation=direct channel_binding=require", None),
+        ("sslmode=require sslrootcert=~/other.crt", UNSIGNED),
+        ("sslmode=verify-ca sslrootcert=~/root.crt host=other.example", None),
+        ("sslmode=verify-full sslrootcert=~/root.crt host=other.example", Some("not for the host other.example")),
+        ("sslmode=verify-full sslrootcert=~/root.crt host=''", Some("hostaddr")),
+        (FULL, None),
+    ];
+    clients.check(&cases).await;
+
+    clients.postgres.reconfigure(&["ssl_max_protocol_version = 'TLSv1.2'"], "hostssl all all all scram-sha-256").await;
+    clients.check(&[(FULL, None), ("sslmode=require ssl_min_protocol_version=TLSv1.3", Some("TLS"))]).await;
+    fs::create_dir(clients.home().join(".postgresql")).expect("a directory");
+    clients.write(".postgresql/root.crt", 0o644, clients.read("other.crt"));
+    clients.check(&[("sslmode=require", UNSIGNED)]).await;
+    clients.postgres.reconfigure(&[], "hostnossl all all all scram-sha-256").await;
+    clients.check(&[("", None), ("sslrootcert=~/root.crt", None)]).await;
+}
+
+#[tokio::test]
+async fn a_chain_needs_authorities_valid_dates_and_the_right_name() {
+    let clients = Clients::start().await;
+    clients.self_sign("root", RSA, "root");
+    clients.sign("middle", "middle", "root", AUTHORITY);
+    clients.sign("first", "db.example", "middle", "");
+    assert!(clients.openssl("x509 -in first.crt -noout -text").contains("Version: 1"));
+    clients.serve(&["first", "middle"]).await;
+    let old_tls = format!("{FULL} ssl_max_protocol_version=TLSv1.2 channel_binding=require");
+    clients.check(&[("", None), (FULL, None), (&old_tls, None)]).await;
+
+    clients.sign("named", "db.example", "root", "subjectAltName=DNS:*.shop.example,IP:127.0.0.1");
+    clients.serve(&["named"]).await;
+    let [wildcard, address] = ["db.shop.example", "127.0.0.1"].map(|host| format!("{FULL} host={host}"));
+    clients.check(&[(&wildcard, None), (&address, None), (FULL, Some("not for the host"))]).await;
+
+    clients.sign("plain", "plain", "root", "");
+    clients.sign("by-plain", "db.example", "plain", "");
+    clients.sign("for-clients", "db.example", "root", "extendedKeyUsage=clientAuth");
+    clients.sign("last", "last", "root", &format!("{AUTHORITY},pathlen:0"));
+    clients.sign("too-deep", "too-deep", "last", AUTHORITY);
+    clients.sign("by-too-deep", "db.example", "too-deep", "");
+    clients.sign("limited", "limited", "root", &format!("{AUTHORITY}\nnameConstraints=permitted;DNS:other.example"));
+    clients.sign("by-limited", "db.example", "limited", "");
+    clients.sign("expired", "db.example", "root", "");
+    let expire = "x509 -req -in expired.csr -days -1 -CA root.crt -CAkey root.key -out expired.crt";
+    succeed(Command::new(programs_of(OLDEST).join("openssl")).current_dir(clients.home()).args(expire.split(' ')))
+        .expect("signing");
+    for (chain, refusal) in [
+        (&["by-plain", "plain"][..], UNSIGNED),
+        (&["for-clients"], Some("not meant for a server")),
+        (&["by-too-deep", "too-deep", "last"], UNSIGNED),
+        (&["by-limited", "limited"], Some("certificate")),
+        (&["expired"], Some("expired")),
+    ] {
+        clients.serve(chain).await;
+        clients.check(&[(FULL, refusal)]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_revoked_certificate_is_refused() {
+    let clients = Clients::start().await;
+    clients.self_sign("root", CURVE, "root");
+    clients.self_sign("other", CURVE, "root");
+    clients.sign("server", "db.example", "root", "");
+    clients.serve(&["server"]).await;
+    clients.write(
+        "ca.cnf",
+        0o600,
+        "[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=2\n",
+    );
+    clients.write("index", 0o600, "");
+    let ca = |issuer: &str, words: &str| {
+        clients.openssl(&format!("ca -config ca.cnf -cert {issuer}.crt -keyfile {issuer}.key {words}"));
+    };
+    ca("root", "-gencrl -out empty.crl");
+    ca("other", "-gencrl -out forged.crl");
+    ca("root", "-revoke server.crt");
+    fs::create_dir(clients.home().join("lists")).expect("a directory");
+    ca("root", "-gencrl -out lists/revoked.crl");
+    clients.openssl("rehash lists");
+    for (list, refusal) in [
+        ("sslcrl=~/empty.crl", None),
+        ("sslcrl=~/forged.crl", Some("no current and complete revocation list")),
+        ("sslcrl=~/lists/revoked.crl", Some("as revoked")),
+        ("sslcrldir=~/lists", Some("as revoked")),
+    ] {
+        clients.check(&[(&format!("{FULL} {list}"), refusal)]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_client_certificate_logs_in() {
+    let clients = Clients::start().await;
+    clients.self_sign("root", CURVE, "root");
+    clients.sign("server", "db.example", "root", "");
+    clients.sign("middle", "middle", "root", AUTHORITY);
+    clients.sign("client", "shop", "root", "");
+    clients.sign("lower", "shop", "middle", "");
+    clients.serve(&["server"]).await;
+    clients.postgres.install(&clients.home().join("root.crt"), "root.crt");
+    clients.postgres.reconfigure(&["ssl_ca_file = 'root.crt'"], "hostssl all all all cert").await;
+    clients.write("chain.crt", 0o644, [clients.read("lower.crt"), clients.read("middle.crt")].concat());
+    clients.write("open.key", 0o644, clients.read("client.key"));
+    clients.openssl("pkcs8 -topk8 -in client.key -v2 aes256 -passout pass:phrase -out aes.key");
+    clients.openssl("pkcs8 -topk8 -in client.key -v2 des3 -passout pass:phrase -out des.key");
+    clients.openssl("pkey -in client.key -outform DER -out der.key");
+    let cases = [
+        ("sslmode=require", Some("client certificate")),
+        ("sslcert=~/absent.crt", Some("absent.crt")),
+        ("sslcert=~/client.crt sslkey=~/client.key sslcertmode=require", None),
+        ("sslcert=~/client.crt sslkey=~/client.key sslcertmode=disable", Some("client certificate")),
+        ("sslcert=~/chain.crt sslkey=~/lower.key ssl_max_protocol_version=TLSv1.2", None),
+        ("sslcert=~/client.crt sslkey=~/der.key", None),
+        ("sslcert=~/client.crt sslkey=~/aes.key sslpassword=phrase", None),
+        ("sslcert=~/client.crt sslkey=~/des.key sslpassword=phrase", None),
+        ("sslcert=~/client.crt sslkey=~/aes.key sslpassword=wrong", Some("sslpassword")),
+        ("sslcert=~/client.crt sslkey=~/open.key", Some("chmod 600")),
+        ("sslcert=~/client.crt sslkey=~/lower.key", Some("does not belong")),
+    ];
+    clients.check(&cases).await;
+
+    fs::create_dir(clients.home().join(".postgresql")).expect("a directory");
+    for (file, default) in
+        [("root.crt", "root.crt"), ("client.crt", "postgresql.crt"), ("client.key", "postgresql.key")]
+    {
+        clients.write(&format!(".postgresql/{default}"), 0o600, clients.read(file));
+    }
+    clients.check(&[("sslmode=verify-full", None)]).await;
+}
