@@ -58,6 +58,8 @@ pub(super) enum Command {
     Replicas(Operator),
     /// Replace the rows of one node's replica by the owner's, when replicas differ and no majority agrees
     Refill(Refill),
+    /// Import the documents of a file into a collection, or export them
+    Documents(super::documents::Documents),
     /// Remove a person from orders, payments, documents, tasks, workflows and actors; amounts stay
     Erase(super::erase::Erase),
     /// Write a consistent backup of the whole cluster to a file

@@ -30,6 +30,7 @@ mod chaos;
 mod config;
 mod credentials;
 mod dev;
+mod documents;
 mod erase;
 mod failure;
 mod hold;
@@ -100,6 +101,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Replicas(args) => block_on(&single_threaded()?, replicas::show(&args)),
         Command::Refill(args) => block_on(&single_threaded()?, replicas::refill(&args)),
         Command::Hold(args) => block_on(&single_threaded()?, hold::run(&args)),
+        Command::Documents(args) => block_on(&single_threaded()?, documents::run(&args)),
         Command::Erase(args) => block_on(&single_threaded()?, erase::run(&args)),
         Command::Backup(args) => block_on(&single_threaded()?, backup::backup(&args)),
         Command::Restore(args) => block_on(&single_threaded()?, backup::restore(&args)),

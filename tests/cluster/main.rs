@@ -9,6 +9,7 @@ mod certs;
 mod chaos;
 mod cli;
 mod dev;
+mod documents;
 mod duplicates;
 mod engines;
 mod events;
