@@ -13,7 +13,7 @@ await send_receipt.delay("ord_1")
 from ._moved import *  # noqa: F403 - the module paths of releases
 from .actors.actor import Actor
 from .actors.reference import ActorRef
-from .api.collection import Collection
+from .api.collection import Collection, Prefix
 from .api.feed import Change, CursorGoneError, FeedPage
 from .app import Quorate
 from .current.running import RunningTask, current_task
@@ -80,6 +80,7 @@ __all__ = [
     "OutcomeUnknownError",
     "OutputItem",
     "Question",
+    "Prefix",
     "Quorate",
     "QuorateError",
     "Reject",

@@ -135,6 +135,8 @@ class BlockingDocuments:
         self.get = blocking(documents.get)
         self.get_with_version = blocking(documents.get_with_version)
         self.put = blocking(documents.put)
+        self.put_many = blocking(documents.put_many)
         self.patch = blocking(documents.patch)
+        self.json_patch = blocking(documents.json_patch)
         self.delete = blocking(documents.delete)
         self.list = blocking(documents.list)
