@@ -57,6 +57,9 @@ pub use crate::{
     },
     replication::RowSum,
 };
+// The included app for documents uses these.
+#[doc(hidden)]
+pub use crate::{owner::services::IndexReader, replica::lists::IndexRow};
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, Settling};
 pub use extension::{Extension, NodeHandle};

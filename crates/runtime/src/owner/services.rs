@@ -10,6 +10,7 @@
 mod indexes;
 mod supervisor;
 
+pub use indexes::IndexReader;
 pub use supervisor::{OpenServices, Services};
 
 use super::{

@@ -1,16 +1,19 @@
 //! A service's access to the declared indexes of its shard.
 
-use super::{OwnedShard, unreadable};
+use super::{OwnedShard, key_of, unreadable};
 use crate::{
     replica::{
+        applied::AppliedState,
         entry::Item,
-        lists::{IndexSet, IndexStep, IndexWalk},
+        lists::{IndexRow, IndexSet, IndexStep, IndexWalk},
     },
     request::Unavailable,
 };
 use quorate_entity::Entity;
 use std::{
+    marker::PhantomData,
     ops::{ControlFlow, Range},
+    sync::Arc,
     time::Duration,
 };
 use tokio::time::Instant;
@@ -19,6 +22,34 @@ use tokio::time::Instant;
 const CHECKPOINTS_WAITING: u64 = 8;
 /// Pause after the other replicas have not confirmed this owner.
 const CONFIRM_PAUSE: Duration = Duration::from_millis(20);
+
+/// An index and its entities at one moment: see [`OwnedShard::read_index`].
+pub struct IndexReader<'a, E> {
+    state: &'a AppliedState,
+    index: (&'a str, &'a str, &'a str),
+    entity: PhantomData<E>,
+}
+
+impl<E: Entity> IndexReader<'_, E> {
+    /// Up to `limit` rows; `None` unless the index is ready. It reads no entity.
+    ///
+    /// # Errors
+    /// The index cannot be read.
+    pub fn rows(&self, positions: Range<&[u8]>, limit: usize) -> Result<Option<Vec<IndexRow>>, Unavailable> {
+        self.state.index_rows(self.index, positions, limit).map_err(unreadable)
+    }
+
+    /// The version and the state of a row's entity.
+    ///
+    /// # Errors
+    /// The entity cannot be read.
+    pub fn entity(&self, row: &IndexRow) -> Result<(u64, E::State), Unavailable> {
+        let key = key_of::<E>(&row.id)?;
+        let found = self.state.with_state(&key, |state| state.downcast_ref::<E::State>().cloned());
+        let found = found.map_err(unreadable)?.and_then(|(version, state)| Some((version, state?)));
+        found.ok_or_else(|| Unavailable::closed(&key, false))
+    }
+}
 
 #[doc(hidden)]
 impl OwnedShard {
@@ -110,6 +141,28 @@ impl OwnedShard {
             })
         });
         walked.map_err(unreadable)
+    }
+
+    /// Lets `read` see several ranges of an index at one moment. Keep it short: the shard applies nothing meanwhile.
+    pub fn read_index<E: Entity, R>(
+        &self,
+        (scope, definition): (&str, &str),
+        read: impl FnOnce(&IndexReader<'_, E>) -> R,
+    ) -> R {
+        let index = (E::TYPE, scope, definition);
+        self.0.machine.look(|state| read(&IndexReader { state, index, entity: PhantomData }))
+    }
+
+    /// The ids of the entities of type `E` with a timer that is due, but has not fired yet. `None` if the shard has more
+    /// than `limit` such timers, of all types.
+    ///
+    /// # Errors
+    /// The timers cannot be read.
+    pub fn with_due_timers<E: Entity>(&self, limit: usize) -> Result<Option<Vec<Arc<str>>>, Unavailable> {
+        let due = self.0.machine.due_timers(self.now_ms(), limit + 1).map_err(unreadable)?;
+        let is_complete = due.len() <= limit;
+        let entities = due.into_iter().map(|(_, _, timer)| timer.entity);
+        Ok(is_complete.then(|| entities.filter(|key| &*key.entity_type == E::TYPE).map(|key| key.id).collect()))
     }
 
     async fn propose_index_step(&self, step: IndexStep) -> Result<(), Unavailable> {

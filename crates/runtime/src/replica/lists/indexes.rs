@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{ControlFlow, Range},
+    sync::Arc,
 };
 
 /// The first bytes of the keys of scopes, and of the keys of their rows.
@@ -81,6 +82,16 @@ pub enum IndexWalk {
     End,
     /// The rows from this position on were not read.
     Rest(Vec<u8>),
+}
+
+/// A row of an index.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct IndexRow {
+    /// The key of the row, followed by the id of its entity.
+    pub position: Vec<u8>,
+    /// The id of the entity.
+    pub id: Arc<str>,
 }
 
 impl Indexes {
@@ -169,6 +180,20 @@ impl AppliedState {
         let (start, end) = ([prefix.as_slice(), positions.start].concat(), [prefix.as_slice(), positions.end].concat());
         let rows = self.overlay.scan(&start, &end, limit)?.into_iter();
         Ok(Some(rows.map(|(row, value)| (row[prefix.len()..].to_vec(), value)).collect()))
+    }
+
+    /// Like [`AppliedState::scan_index`], with the id of each row's entity.
+    pub(crate) fn index_rows(
+        &self,
+        index: (&str, &str, &str),
+        positions: Range<&[u8]>,
+        limit: usize,
+    ) -> Result<Option<Vec<IndexRow>>, Error> {
+        let row = |(position, value): (Vec<u8>, Bytes)| {
+            let id = entity_of(index.0, &position, &value)?.id;
+            Ok(IndexRow { position, id })
+        };
+        self.scan_index(index, positions, limit)?.map(|rows| rows.into_iter().map(row).collect()).transpose()
     }
 
     /// Reads up to `limit` rows of an index. `visit` gets the first of them of each entity: its position, and the id, the
