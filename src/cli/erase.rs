@@ -10,7 +10,7 @@ use super::{
 use hyper::Method;
 use quorate_client::node::{Client, segment};
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 const ERASURES: &str = "/admin/v1/erasures";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -21,6 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
     after_help = "Examples:
   quorate erase --customer alice --document carts/alice --dry-run    list what would go
   quorate erase --customer alice --document carts/alice              this cannot be undone
+  quorate erase --email alice@example.org --dry-run                  the orders with this address, of any customer
   quorate erase --show era_…                                         the progress of an erasure
 Waits until the erasure is done, or until only orders in progress are left. It finishes those by itself."
 )]
@@ -28,6 +29,9 @@ pub(super) struct Erase {
     /// Redact the orders with this customer_id, and their payments
     #[arg(long, group = "what", value_name = "ID")]
     customer: Option<String>,
+    /// Redact the orders with this e-mail address in any letter case, and their payments
+    #[arg(long, group = "what", value_name = "ADDRESS")]
+    email: Option<String>,
     /// Delete this document; can be repeated
     #[arg(long = "document", group = "what", value_parser = pair, value_name = "COLLECTION/ID")]
     documents: Vec<(String, String)>,
@@ -48,7 +52,7 @@ pub(super) struct Erase {
     dry_run: bool,
     /// Show an erasure that was requested before
     #[arg(long, group = "what", value_name = "ID")]
-    #[arg(conflicts_with_all = ["customer", "documents", "tasks", "workflows", "actors", "entities", "dry_run"])]
+    #[arg(conflicts_with_all = ["customer", "email", "documents", "tasks", "workflows", "actors", "entities", "dry_run"])]
     show: Option<String>,
     #[command(flatten)]
     operator: Operator,
@@ -107,6 +111,10 @@ fn body(args: &Erase) -> String {
     for (name, items) in lists.into_iter().filter(|(_, items)| !items.is_empty()) {
         body[name] = Value::Array(items);
     }
+    // A node of an earlier release does not know this field.
+    if let Some(email) = &args.email {
+        body["email"] = json!(email);
+    }
     body.to_string()
 }
 
@@ -139,6 +147,14 @@ fn render_dry_run(answer: &Value) -> String {
     for entity in list(answer) {
         table.row(["action", "type", "id", "reason"].map(|field| text(&entity[field])).to_vec());
     }
-    let more = if answer["has_more"] == true { "the customer has more orders; " } else { "" };
-    format!("{}{more}nothing was changed", table.render())
+    let customers: BTreeSet<&str> = list(answer).iter().filter_map(|entity| entity["customer_id"].as_str()).collect();
+    let customers = match customers.is_empty() {
+        true => String::new(),
+        false => format!(
+            "the address was found with the customers {}; --customer also reaches their orders without it\n",
+            json!(customers)
+        ),
+    };
+    let more = if answer["has_more"] == true { "the person has more orders; " } else { "" };
+    format!("{}{customers}{more}nothing was changed", table.render())
 }

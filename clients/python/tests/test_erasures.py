@@ -26,6 +26,8 @@ async def test_erasure_redacts_the_order_and_deletes_the_document(app):
     subject = {"customer_id": "erased-ada", "documents": [("carts", "erased-ada")]}
     listed = await app.erasures.create(dry_run=True, **subject)
     assert [entity["type"] for entity in listed["data"]] == ["document", "order", "payment"]
+    by_email = await app.erasures.create(email="ADA@example.org", dry_run=True)
+    assert {"type": "order", "id": order["id"], "action": "redact", "customer_id": "erased-ada"} in by_email["data"]
 
     erasure = await app.erasures.create(**subject)
     deadline = time.monotonic() + 20

@@ -1,8 +1,9 @@
 //! The entity of one erasure. It has one job or one timer at a time.
 //!
-//! Each event is the whole state, and replaces the history. So the customer's id is gone when the search has ended.
+//! Each event is the whole state, and replaces the history. So the customer's id and the e-mail address are gone when
+//! the search has ended.
 
-use crate::kind::Cursor;
+use crate::kind::{Cursor, Person};
 use quorate_entity::{Context, Decision, Effect, Entity, EntityKey, Row, TaskOutcome, newest_first};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -38,11 +39,15 @@ pub struct State {
     pub erased: u64,
 }
 
-/// The search for a customer's entities.
+/// The search for a person's entities: first by the customer's id, and then by the e-mail address.
+///
+/// RELEASED-IS-FOREVER: without an address, it has the bytes of format 3.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
-    pub customer_id: String,
+    pub customer_id: Option<String>,
     pub after: Option<Cursor>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub email: Option<String>,
 }
 
 /// An entity that cannot be changed yet.
@@ -70,16 +75,14 @@ pub enum Command {
         customer_id: Option<String>,
         entities: Vec<EntityKey>,
         checksum: u16,
+        /// Needs protocol 4: an older owner would ignore it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        email: Option<String>,
     },
     /// A job has ended after this number of pauses. It has no report if it was given up.
-    Reported {
-        pauses: u64,
-        report: Option<Report>,
-    },
+    Reported { pauses: u64, report: Option<Report> },
     /// From the timer.
-    Resume {
-        pauses: u64,
-    },
+    Resume { pauses: u64 },
 }
 
 /// The work of one job.
@@ -118,8 +121,8 @@ impl Entity for Erasure {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         match command {
-            Command::Begin { customer_id, entities, checksum } if state.created_at_ms.is_none() => {
-                let search = customer_id.map(|customer_id| Search { customer_id, after: None });
+            Command::Begin { customer_id, entities, checksum, email } if state.created_at_ms.is_none() => {
+                let search = Search::of(customer_id, email);
                 let created_at_ms = Some(context.now_ms);
                 let begun = State { created_at_ms, checksum, search, pending: entities, ..State::default() };
                 go_on(state, begun, 0, context)
@@ -144,6 +147,27 @@ impl Entity for Erasure {
     fn task_finished(outcome: TaskOutcome) -> Option<Command> {
         let pauses = outcome.tag.parse().unwrap_or_default();
         Some(Command::Reported { pauses, report: outcome.read().ok() })
+    }
+}
+
+impl Search {
+    /// `None` if there is nothing to search for.
+    pub fn of(customer_id: Option<String>, email: Option<String>) -> Option<Self> {
+        (customer_id.is_some() || email.is_some()).then_some(Self { customer_id, after: None, email })
+    }
+
+    /// The value that the next step searches for.
+    pub fn person(&self) -> Person<'_> {
+        let by_email = || Person::Email(self.email.as_deref().unwrap_or_default());
+        self.customer_id.as_deref().map_or_else(by_email, Person::Customer)
+    }
+
+    /// The search after a step that has left this rest; `None` at its end.
+    pub fn continued(self, rest: Option<Cursor>) -> Option<Self> {
+        match rest {
+            Some(_) => Some(Self { after: rest, ..self }),
+            None => self.customer_id.and(Self::of(None, self.email)),
+        }
     }
 }
 
@@ -179,7 +203,7 @@ impl State {
         match report {
             Report::Found { entities, rest } => {
                 next.pending.extend(entities);
-                next.search = next.search.zip(rest).map(|(search, rest)| Search { after: Some(rest), ..search });
+                next.search = next.search.and_then(|search| search.continued(rest));
             }
             Report::Handled { entities, waiting, redacted, erased } => {
                 next.parts += u64::from(!next.pending.is_empty());
@@ -238,7 +262,7 @@ mod tests {
 
     #[test]
     fn search_pauses_at_the_limit_and_each_waiting_entity_gets_its_turn() {
-        let search = Some(Search { customer_id: "ada".into(), after: None });
+        let search = Search::of(Some("ada".into()), None);
         let rest = Some(("order".to_owned(), Place { order: 1, id: "a".into() }));
         let mut state = State { search, ..State::default() }.after(Report::Found { entities: keys(WAITING_MAX), rest });
         while state.status() == Status::Running {

@@ -2,7 +2,7 @@
 
 use crate::{
     Kinds, Mode, Outcome, Record, Recorder,
-    entity::{Report, Search, Step, Waiting},
+    entity::{Report, Step, Waiting},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_entity::{EntityKey, Retry};
@@ -27,7 +27,7 @@ pub struct Eraser {
     pub recorder: Option<Recorder>,
 }
 
-/// The attempts last for months. A dead letter would keep the customer's id.
+/// The attempts last for months. A dead letter would keep the customer's id or the e-mail address.
 pub fn queue() -> TaskQueue {
     let retry =
         Retry { attempts_max: 1_000_000, backoff_min_ms: 200, backoff_max_ms: 30_000, attempt_timeout_ms: 300_000 };
@@ -56,10 +56,10 @@ impl Eraser {
     pub async fn run(&self, node: &NodeHandle, erasure: &str, step: Step) -> Result<Report, TaskError> {
         let cluster = node.cluster().ok_or_else(|| TaskError::Retry("the node is not running".into()))?;
         match step {
-            Step::Search(Search { customer_id, after }) => {
-                let (entities, rest) =
-                    self.kinds.search(&cluster, &customer_id, after.as_ref()).await.map_err(again)?;
-                Ok(Report::Found { entities, rest })
+            Step::Search(search) => {
+                let (found, rest) =
+                    self.kinds.search(&cluster, search.person(), search.after.as_ref()).await.map_err(again)?;
+                Ok(Report::Found { entities: found.into_iter().map(|(key, _)| key).collect(), rest })
             }
             Step::Erase { entities, part } => self.erase(&cluster, erasure, entities, part).await,
         }

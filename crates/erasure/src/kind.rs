@@ -40,6 +40,17 @@ pub trait Kind: Send + Sync + 'static {
         Box::pin(async { Ok(Page { data: Vec::new(), has_more: false }) })
     }
 
+    /// A page of at most 100 entities that have this e-mail address, after `after`. Each comes with the id of its
+    /// customer. `email` is in lower case.
+    fn of_email<'a>(
+        &'a self,
+        _cluster: &'a Cluster,
+        _email: &'a str,
+        _after: Option<Place>,
+    ) -> BoxFuture<'a, Result<Page<(Place, String)>, Problem>> {
+        Box::pin(async { Ok(Page { data: Vec::new(), has_more: false }) })
+    }
+
     /// Other entities that go with this one, such as the payment of an order. They need not exist.
     fn parts(&self, _id: &str) -> Vec<EntityKey> {
         Vec::new()
@@ -100,6 +111,36 @@ pub struct Kinds(Arc<BTreeMap<&'static str, Arc<dyn Kind>>>);
 /// The position of a search: an entity type, and the last entry that was read of it.
 pub(crate) type Cursor = (String, Place);
 
+/// The value by which a search finds a person's entities.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Person<'a> {
+    Customer(&'a str),
+    Email(&'a str),
+}
+
+/// An entity that a search has found. A search by e-mail address also gives the id of its customer.
+pub(crate) type Match = (EntityKey, Option<String>);
+
+impl Person<'_> {
+    async fn page(
+        self,
+        kind: &dyn Kind,
+        cluster: &Cluster,
+        after: Option<Place>,
+    ) -> Result<Page<(Place, Option<String>)>, Problem> {
+        Ok(match self {
+            Self::Customer(id) => {
+                let Page { data, has_more } = kind.of_customer(cluster, id, after).await?;
+                Page { data: data.into_iter().map(|place| (place, None)).collect(), has_more }
+            }
+            Self::Email(email) => {
+                let Page { data, has_more } = kind.of_email(cluster, email, after).await?;
+                Page { data: data.into_iter().map(|(place, customer)| (place, Some(customer))).collect(), has_more }
+            }
+        })
+    }
+}
+
 impl Outcome {
     pub(crate) fn children(&self) -> &[EntityKey] {
         match self {
@@ -147,13 +188,13 @@ impl Kinds {
             .collect()
     }
 
-    /// The next entities of a customer, and the position for the rest. `None`: the search has ended.
+    /// The next entities of a person, and the position for the rest. `None`: the search has ended.
     pub(crate) async fn search(
         &self,
         cluster: &Cluster,
-        customer_id: &str,
+        person: Person<'_>,
         after: Option<&Cursor>,
-    ) -> Result<(Vec<EntityKey>, Option<Cursor>), Problem> {
+    ) -> Result<(Vec<Match>, Option<Cursor>), Problem> {
         let mut found = Vec::new();
         for entity_type in self.types() {
             let place = match after {
@@ -161,9 +202,11 @@ impl Kinds {
                 Some((begun, place)) if entity_type == begun.as_str() => Some(place.clone()),
                 _ => None,
             };
-            let page = self.known(entity_type)?.of_customer(cluster, customer_id, place).await?;
-            found.extend(page.data.iter().filter_map(|place| EntityKey::new(entity_type, place.id.as_str()).ok()));
-            if let Some(last) = page.data.last().filter(|_| page.has_more) {
+            let page = person.page(self.known(entity_type)?, cluster, place).await?;
+            found.extend(page.data.iter().filter_map(|(place, customer_id)| {
+                Some((EntityKey::new(entity_type, place.id.as_str()).ok()?, customer_id.clone()))
+            }));
+            if let Some((last, _)) = page.data.last().filter(|_| page.has_more) {
                 return Ok((found, Some((entity_type.to_owned(), last.clone()))));
             }
         }

@@ -10,8 +10,8 @@
 //! An app makes an entity type erasable with a [`Kind`]. The erasure stores the keys of a batch before a job changes
 //! them, so a repeated job finds them again, also if they have left the customer's list.
 //!
-//! An erasure is never deleted. It keeps the customer's id only until the search has ended. docs/erasure.md says what an
-//! erasure does not reach.
+//! An erasure is never deleted. It keeps the customer's id and the e-mail address only until the search has ended.
+//! docs/erasure.md says what an erasure does not reach.
 
 #![warn(missing_docs)]
 

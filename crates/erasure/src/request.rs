@@ -20,8 +20,9 @@ use utoipa::{
 /// Maximum number of entities that one request names.
 pub const NAMED_MAX: usize = 1000;
 const CUSTOMER_ID_CHARS_MAX: usize = 255;
+const EMAIL_CHARS_MAX: usize = 254;
 
-/// Says what to erase. It must name a customer or at least one entity, and at most 1,000 entities.
+/// Says what to erase. It must name a customer, an e-mail address or at least one entity, and at most 1,000 entities.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(example = json!({"customer_id": "alice"}))]
@@ -30,6 +31,10 @@ pub struct CreateErasure {
     #[serde(default)]
     #[schema(min_length = 1, max_length = 255)]
     customer_id: Option<String>,
+    /// Redact the orders that have this e-mail address in any letter case, and their payments.
+    #[serde(default)]
+    #[schema(min_length = 3, max_length = 254)]
+    email: Option<String>,
     /// Entities of any erasable type, such as a payment without an order.
     #[serde(default)]
     #[schema(max_items = 1000)]
@@ -55,6 +60,8 @@ pub struct ErasedEntity {
 /// A request that was checked.
 pub struct Request {
     pub customer_id: Option<String>,
+    /// In lower case.
+    pub email: Option<String>,
     /// Sorted, and each one once.
     pub entities: Vec<EntityKey>,
     pub is_dry_run: bool,
@@ -64,7 +71,8 @@ impl Request {
     pub fn read(mut body: Map<String, Value>, kinds: &Kinds) -> Result<Self, Problem> {
         refuse_unknown_fields(&body, kinds)?;
         let mut keys = take_fields(&mut body, kinds)?;
-        let CreateErasure { customer_id, entities, dry_run } = parse(Value::Object(body).to_string().as_bytes())?;
+        let CreateErasure { customer_id, email, entities, dry_run } =
+            parse(Value::Object(body).to_string().as_bytes())?;
         for (at, ErasedEntity { entity_type, id }) in entities.into_iter().enumerate() {
             if kinds.get(&entity_type).is_none() {
                 let detail = format!("must be one of: {}", kinds.types().join(", "));
@@ -75,13 +83,14 @@ impl Request {
         if customer_id.as_ref().is_some_and(|id| !(1..=CUSTOMER_ID_CHARS_MAX).contains(&id.chars().count())) {
             return Err(wrong("customer_id", format!("must have 1 to {CUSTOMER_ID_CHARS_MAX} characters")));
         }
-        if customer_id.is_none() && keys.is_empty() {
-            return Err(wrong("body", "must have a `customer_id`, or name at least one entity"));
+        let email = email.as_deref().map(address).transpose()?;
+        if customer_id.is_none() && email.is_none() && keys.is_empty() {
+            return Err(wrong("body", "must have a `customer_id` or an `email`, or name at least one entity"));
         }
         if keys.len() > NAMED_MAX {
             return Err(wrong("body", format!("names {} entities; the limit is {NAMED_MAX}", keys.len())));
         }
-        Ok(Self { customer_id, entities: keys.into_iter().collect(), is_dry_run: dry_run })
+        Ok(Self { customer_id, email, entities: keys.into_iter().collect(), is_dry_run: dry_run })
     }
 }
 
@@ -95,9 +104,23 @@ pub fn describe_fields(description: &mut OpenApi, kinds: &Kinds) {
     }
 }
 
+/// The address as orders are listed under it. A text such as `Ada <ada@example.org>` is refused: it would find nothing.
+fn address(given: &str) -> Result<String, Problem> {
+    let email = given.trim();
+    let is_part = |part: &str| !part.is_empty() && !part.contains(|c: char| "@ \u{a0}".contains(c) || c.is_control());
+    let is_address = email.split_once('@').is_some_and(|(name, host)| is_part(name) && is_part(host));
+    if !is_address || given.chars().count() > EMAIL_CHARS_MAX {
+        return Err(wrong(
+            "email",
+            format!("must be one e-mail address of at most {EMAIL_CHARS_MAX} characters, without a name"),
+        ));
+    }
+    Ok(email.to_lowercase())
+}
+
 /// serde's own error would leave out the fields of the kinds.
 fn refuse_unknown_fields(body: &Map<String, Value>, kinds: &Kinds) -> Result<(), Problem> {
-    let mut known = vec!["customer_id", "entities", "dry_run"];
+    let mut known = vec!["customer_id", "email", "entities", "dry_run"];
     for (_, field) in kinds.fields() {
         known.push(field.name);
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     Delays, Kinds, Mode,
-    entity::{self, Command, Erasure, LIST, Rejection, Status},
+    entity::{self, Command, Erasure, LIST, Rejection, Search, Status},
     job,
     request::{CreateErasure, NAMED_MAX, Request},
     view::{AcceptedErasure, AffectedEntity, ErasureView},
@@ -35,6 +35,8 @@ use std::collections::BTreeMap;
 const ROUTE: &str = "/admin/v1/erasures";
 /// Nodes with this protocol version read erasures and redacted entities.
 const PROTOCOL: u16 = 3;
+/// Nodes with this protocol version search by e-mail address.
+const EMAIL_PROTOCOL: u16 = 4;
 const RETRY_SECONDS: u32 = 5;
 
 /// The fields of a request depend on the kinds.
@@ -47,7 +49,7 @@ pub fn routes() -> Routes {
 /// Erase a person.
 ///
 /// Orders and payments are redacted: their amounts stay. All other entities are deleted. An order that is in progress is
-/// redacted when it has settled. A dry run lists the named entities, and up to 1,000 of the customer's with their payments.
+/// redacted when it has settled. A dry run lists the named entities, and up to 1,000 of the person's with their payments.
 #[utoipa::path(
     post, operation_id = "create_erasure", path = "/admin/v1/erasures", tag = "administration",
     params(KeyHeader),
@@ -62,6 +64,9 @@ pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) ->
     change.conditions.refuse_version("a new erasure has no version")?;
     let options = AskOptions { if_version: None, ..change.ask_options() };
     let (cluster, request) = (&change.api.cluster, Request::read(change.value, &kinds)?);
+    if request.email.is_some() {
+        require_protocol(cluster, "erasures by `email`", EMAIL_PROTOCOL)?;
+    }
     if request.is_dry_run {
         return Ok(Json(Box::pin(dry_run(cluster, &kinds, request)).await?).into_response());
     }
@@ -74,7 +79,8 @@ pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) ->
         }
         None => (identity::random_id("era_"), 0),
     };
-    let begin = Command::Begin { customer_id: request.customer_id, entities: request.entities, checksum };
+    let Request { customer_id, email, entities, .. } = request;
+    let begin = Command::Begin { customer_id, entities, checksum, email };
     let asked = cluster.entity::<Erasure>(id.as_str()).ask_with(begin, options).await;
     let answer = asked.map_err(|error| Problem::of_ask(error, |_: Rejection| Problem::key_reused()))?;
     let mut response = (StatusCode::ACCEPTED, Json(AcceptedErasure { id, status: Status::Running })).into_response();
@@ -136,31 +142,31 @@ pub async fn list(
 }
 
 async fn dry_run(cluster: &Cluster, kinds: &Kinds, request: Request) -> Result<List<AffectedEntity>, Problem> {
-    let (mut entities, mut rest) = (request.entities, None);
-    if let Some(customer_id) = &request.customer_id {
-        let limit = entities.len() + NAMED_MAX;
-        loop {
-            let (found, next) = kinds.search(cluster, customer_id, rest.as_ref()).await?;
-            entities.extend(found);
-            rest = next;
-            if rest.is_none() || entities.len() >= limit {
-                break;
-            }
-        }
+    let mut customers: BTreeMap<_, _> = request.entities.into_iter().map(|key| (key, None)).collect();
+    let (mut search, limit) = (Search::of(request.customer_id, request.email), customers.len() + NAMED_MAX);
+    while let Some(step) = search.take_if(|_| customers.len() < limit) {
+        let (found, rest) = kinds.search(cluster, step.person(), step.after.as_ref()).await?;
+        customers.extend(found);
+        search = step.continued(rest);
     }
+    let entities: Vec<_> = customers.keys().cloned().collect();
     let groups = job::outcomes(kinds, cluster, &entities, Mode::DryRun).await?;
     let outcomes: BTreeMap<_, _> = groups.into_iter().flatten().collect();
-    let data = outcomes.into_iter().filter_map(|(key, outcome)| AffectedEntity::of(&key, outcome)).collect();
-    Ok(List { data, has_more: rest.is_some() })
+    let view = |(key, outcome)| AffectedEntity::of(&key, outcome, customers.remove(&key).flatten());
+    Ok(List { data: outcomes.into_iter().filter_map(view).collect(), has_more: search.is_some() })
 }
 
 /// RELEASED-IS-FOREVER: an older member could not read a redacted order.
 fn require_upgrade(cluster: &Cluster) -> Result<(), Problem> {
-    if cluster.common_protocol() >= PROTOCOL {
+    require_protocol(cluster, "erasures", PROTOCOL)
+}
+
+fn require_protocol(cluster: &Cluster, what: &str, needed: u16) -> Result<(), Problem> {
+    if cluster.common_protocol() >= needed {
         return Ok(());
     }
-    let behind = cluster.members().into_iter().filter(|member| member.protocol.is_none_or(|own| own < PROTOCOL));
+    let behind = cluster.members().into_iter().filter(|member| member.protocol.is_none_or(|own| own < needed));
     let names: Vec<_> = behind.map(|member| member.name).collect();
-    let detail = format!("erasures need the new version on all nodes; not known to run it: {}", names.join(", "));
+    let detail = format!("{what} need the new version on all nodes; not known to run it: {}", names.join(", "));
     Err(Problem::new(Code::Upgrading, detail).retry_after(RETRY_SECONDS))
 }

@@ -71,6 +71,9 @@ pub struct AffectedEntity {
     /// Why it must wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
+    /// The customer of an order that was found by `email`. That customer's other orders stay, unless they are listed, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    customer_id: Option<String>,
 }
 
 impl ErasureView {
@@ -101,13 +104,14 @@ impl ErasureView {
 
 impl AffectedEntity {
     /// `None` for an entity that does not exist.
-    pub fn of(key: &EntityKey, outcome: Outcome) -> Option<Self> {
+    pub fn of(key: &EntityKey, outcome: Outcome, customer_id: Option<String>) -> Option<Self> {
         let (action, reason) = match outcome {
             Outcome::Absent => return None,
             Outcome::Redacted => ("redact", None),
             Outcome::Erased { .. } => ("erase", None),
             Outcome::Waiting(reason) => ("wait", Some(reason)),
         };
-        Some(Self { entity_type: key.entity_type.to_string(), id: key.id.to_string(), action: action.into(), reason })
+        let (entity_type, id) = (key.entity_type.to_string(), key.id.to_string());
+        Some(Self { entity_type, id, action: action.into(), reason, customer_id })
     }
 }

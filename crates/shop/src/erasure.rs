@@ -73,6 +73,15 @@ impl Kind for Orders {
         Box::pin(orders_of(cluster, customer_id, after))
     }
 
+    fn of_email<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        email: &'a str,
+        after: Option<Place>,
+    ) -> BoxFuture<'a, Result<Page<(Place, String)>, Problem>> {
+        Box::pin(orders_with_email(cluster, email, after))
+    }
+
     fn parts(&self, id: &str) -> Vec<EntityKey> {
         Vec::from_iter(EntityKey::new(Payment::TYPE, payment_id(id)))
     }
@@ -157,6 +166,19 @@ pub(crate) async fn redact_replay<E: Personal>(cluster: &Cluster, id: &str, resp
 async fn orders_of(cluster: &Cluster, customer_id: &str, after: Option<Place>) -> Result<Page<Place>, Problem> {
     let page = cluster.list::<Order>(&Listing::of(lists::CUSTOMER, customer_id).after(after).limit(PAGE)).await?;
     Ok(Page { data: page.data.into_iter().map(|order| order.place).collect(), has_more: page.has_more })
+}
+
+async fn orders_with_email(
+    cluster: &Cluster,
+    email: &str,
+    after: Option<Place>,
+) -> Result<Page<(Place, String)>, Problem> {
+    let page = cluster.list::<Order>(&Listing::of(lists::EMAIL, email).after(after).limit(PAGE)).await?;
+    let data = page
+        .data
+        .into_iter()
+        .map(|order| (order.place, order.state.details.map(|details| details.customer_id.clone()).unwrap_or_default()));
+    Ok(Page { data: data.collect(), has_more: page.has_more })
 }
 
 async fn timeline<E: Personal>(entity: &EntityRef<E>) -> Result<Timeline, Unavailable> {

@@ -291,7 +291,48 @@ async fn erasure_reaches_the_orders_of_all_pages() {
     futures::future::join_all(keys.iter().map(|key| post(&shop, "/v1/orders", key, &order))).await;
     let listed = post(&shop, ROUTE, "dry", &json!({"customer_id": MARK, "dry_run": true})).await;
     assert_eq!((column(&listed, "id").len(), &listed["has_more"]), (130, &json!(false)));
+    let both = json!({"customer_id": MARK, "email": order["email"], "dry_run": true});
+    assert_eq!(column(&post(&shop, ROUTE, "both", &both).await, "customer_id"), vec![json!(MARK); 130]);
     assert_eq!(counts(&erase(&shop, json!({"customer_id": MARK})).await), (130, 0));
+    let keys: Vec<String> = keys.iter().map(|key| format!("later-{key}")).collect();
+    futures::future::join_all(keys.iter().map(|key| post(&shop, "/v1/orders", key, &order))).await;
+    assert_eq!(counts(&erase(&shop, json!({"email": order["email"]})).await), (130, 0));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasure_by_email_finds_every_guest_and_spares_others_with_the_same_customer_id() {
+    let shop = Shop::start(1).await;
+    shop.stock("mug", 10).await;
+    let mut orders = Vec::new();
+    for (key, customer_id, email) in [
+        ("1", "guest", json!("Zoë.Zq7@Example.org")),
+        ("2", "guest_2", json!("zoë.zq7@example.org")),
+        ("3", "guest", json!("bob@example.org")),
+        ("4", "member", Value::Null),
+    ] {
+        let mut order = order("mug", 1);
+        (order["customer_id"], order["email"]) = (customer_id.into(), email);
+        orders.push(post(&shop, "/v1/orders", key, &order).await);
+    }
+    let email = " ZOË.ZQ7@EXAMPLE.ORG\n";
+    let listed = post(&shop, ROUTE, "dry", &json!({"email": email, "dry_run": true})).await;
+    assert_eq!(json!(column(&listed, "type")), json!(["order", "order", "payment", "payment"]));
+    for order in &orders[..2] {
+        let entry =
+            json!({"type": "order", "id": order["id"], "action": "redact", "customer_id": order["customer_id"]});
+        assert!(listed["data"].as_array().expect("a list").contains(&entry), "{listed}");
+    }
+
+    let erasure = erase(&shop, json!({"email": email, "customer_id": "member"})).await;
+    assert_eq!(counts(&erasure), (6, 0));
+    for (order, customer_id) in orders.iter().zip(["redacted", "redacted", "guest", "redacted"]) {
+        assert_eq!(read(&shop, &paths(order).0).await["customer_id"], customer_id);
+    }
+    for shown in ["/v1/orders".to_owned(), format!("/admin/v1/entities/quorate_erasure/{}", id_of(&erasure))] {
+        let text = read(&shop, &shown).await.to_string();
+        assert!(!text.to_lowercase().contains("zq7"), "{text}");
+    }
     shop.stop().await;
 }
 
@@ -304,6 +345,8 @@ async fn bad_erasure_is_refused_with_its_field() {
         (json!({"documents": too_many}), "body"),
         (json!({"customer_id": ""}), "customer_id"),
         (json!({"customer": "ada"}), "customer"),
+        (json!({"email": "ada"}), "email"),
+        (json!({"email": "Ada <ada@example.org>"}), "email"),
         (json!({"documents": "carts/ada"}), "documents"),
         (json!({"documents": [{"collection": "carts"}]}), "documents[0]"),
         (json!({"documents": [{"collection": "carts", "id": "a/b"}]}), "documents[0]"),

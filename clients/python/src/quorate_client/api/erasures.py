@@ -30,6 +30,8 @@ class Subject(TypedDict, total=False):
 
     customer_id: str
     """Redacts the orders of this customer, and their payments."""
+    email: str
+    """Redacts the orders that have this e-mail address in any letter case, and their payments."""
     documents: Iterable[tuple[str, str]]
     """Each is a collection and an id."""
     tasks: Iterable[str]
@@ -57,6 +59,8 @@ class AffectedEntity(TypedDict):
     id: str
     action: Literal["redact", "erase", "wait"]
     reason: NotRequired[str]
+    customer_id: NotRequired[str]
+    """The customer of an order that was found by `email`."""
 
 
 class Erasure(TypedDict):
