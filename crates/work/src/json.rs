@@ -1,5 +1,9 @@
 //! [`JsonText`]: JSON of clients, passed on exactly as it was sent.
 
+// The command line shares it.
+#[doc(hidden)]
+pub mod raw;
+
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{Error as _, MapAccess, Visitor, value::MapAccessDeserializer},
@@ -9,7 +13,7 @@ use serde_json::value::RawValue;
 use std::{fmt, marker::PhantomData, sync::Arc};
 
 /// Maximum nesting of arrays and objects. Most JSON libraries accept more, so every client can read what it gets.
-const DEPTH_MAX: usize = 128;
+pub(crate) const DEPTH_MAX: usize = 128;
 
 /// Well-formed JSON. It keeps all digits of numbers and the order of members. In JSON it is the value itself, in binary
 /// formats its text. Cheap to clone.
@@ -124,7 +128,7 @@ pub mod text {
 }
 
 /// The deepest nesting in well-formed JSON.
-fn depth(json: &str) -> usize {
+pub(crate) fn depth(json: &str) -> usize {
     let (mut depth, mut deepest, mut in_string, mut escaped) = (0_usize, 0, false, false);
     for byte in json.bytes() {
         match byte {

@@ -127,8 +127,8 @@ async fn enqueue_all(
     Ok(done)
 }
 
-/// Splits tasks into parts that fit into a message between nodes. `json_bytes` is the size of a task's JSON.
-fn parts<T>(tasks: Vec<T>, json_bytes: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+/// Splits tasks or documents into parts that fit into a message between nodes. `json_bytes` is the size of one's JSON.
+pub fn parts<T>(tasks: Vec<T>, json_bytes: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let (mut parts, mut part_bytes) = (Vec::<Vec<T>>::new(), 0);
     for task in tasks {
         let bytes = json_bytes(&task) + 512;

@@ -1,7 +1,10 @@
 //! `/v1/documents`. The body of a document's route is the document itself.
 
+mod batch;
 mod find;
 mod indexes;
+mod parameters;
+mod patch;
 
 use super::openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders};
 use super::upgrade;
@@ -34,9 +37,11 @@ use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
 
 pub fn routes() -> Routes {
-    routes![put, read, patch, delete, list, list_collections].and(indexes::routes())
+    routes![put, read, delete, list, list_collections].and(patch::routes()).and(batch::routes()).and(indexes::routes())
 }
 
+/// Members with this protocol version take JSON Patches, batches, counts, and queries with several ranges.
+const DOCUMENTS_PROTOCOL: u16 = 4;
 /// The longest `ttl`.
 const TTL_MAX: HumanDuration = HumanDuration::of_s(10 * 366 * 24 * 3600);
 
@@ -79,6 +84,21 @@ pub struct CollectionView {
     pub name: String,
     /// Number of its documents. An expired one counts until it is deleted.
     pub documents: u64,
+}
+
+/// The response to `count=true`.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct DocumentCount {
+    /// Number of documents on all pages.
+    pub count: u64,
+}
+
+/// A page of documents, or their number with `count=true`.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub enum FoundDocuments {
+    Page(List<DocumentView>),
+    Count(DocumentCount),
 }
 
 /// The path of a document.
@@ -200,33 +220,6 @@ pub async fn read(Path(path): Path<(String, String)>, get: Get) -> Result<Respon
     Ok(get.respond(json.ok_or_else(|| name.not_found())?, found.version, found.applied_index))
 }
 
-/// Change a part of a document.
-///
-/// The body is a merge patch (RFC 7396): its members replace those of the document, and `null` removes one. The expiry
-/// stays.
-#[utoipa::path(
-    patch, operation_id = "patch_document", path = "/v1/documents/{collection}/{id}", tag = "documents",
-    params(("collection" = String, Path, example = "users"), ("id" = String, Path, example = "ada"), WriteHeaders),
-    request_body(content = Value, content_type = "application/merge-patch+json", example = json!({"name": null})),
-    responses((status = 200, description = "The whole document after the change", body = Value)),
-)]
-pub async fn patch(
-    State(api): State<Api>,
-    Path(path): Path<(String, String)>,
-    uri: Uri,
-    conditions: Conditions,
-    AnyJson(Json { value, bytes }): AnyJson<JsonText>,
-) -> Result<Response, Problem> {
-    Params::none(&uri)?;
-    let name = Name::of(path)?;
-    check_size(&value)?;
-    let answer = write(&api, &name, Command::Patch { patch: value }, &conditions, &bytes).await?;
-    match &answer.reply {
-        Reply::Patched(json) => Ok(respond(StatusCode::OK, json, &answer)),
-        _ => Err(Problem::new(Code::Internal, "the document gave no answer")),
-    }
-}
-
 /// Delete a document.
 #[utoipa::path(
     delete, operation_id = "delete_document", path = "/v1/documents/{collection}/{id}", tag = "documents",
@@ -249,13 +242,14 @@ pub async fn delete(
 /// List the documents of a collection by id, or find some by an index.
 ///
 /// A query has a parameter `eq.<field>=<value>` for each leading field of an index, such as `eq.status=open`. A value is
-/// JSON if it parses as JSON, and otherwise text. `order` and the bounds apply to the last field of the index. The owners
-/// of all shards must answer a query, whatever `consistency` is.
+/// JSON if it parses as JSON, and otherwise text. In its place, `in.<field>` takes a JSON array of up to 100 values, such
+/// as `in.status=["open","paid"]`. `order`, `prefix` and the bounds apply to the last field of the index. The owners of all
+/// shards must answer a query or a count, whatever `consistency` is.
 #[utoipa::path(
     get, operation_id = "list_documents", path = "/v1/documents/{collection}", tag = "documents",
-    params(("collection" = String, Path, example = "users"), find::QueryParams, PageParams, ConsistencyParam),
+    params(("collection" = String, Path, example = "users"), parameters::QueryParams, PageParams, ConsistencyParam),
     responses(
-        (status = 200, description = "A page of documents", body = List<DocumentView>),
+        (status = 200, description = "A page of documents, or their number", body = FoundDocuments),
         (status = 409, response = ProblemResponse),
         (status = 422, response = ProblemResponse),
     )
@@ -264,22 +258,38 @@ pub async fn list(
     State(api): State<Api>,
     Path(collection): Path<String>,
     uri: Uri,
-) -> Result<JsonBody<List<DocumentView>>, Problem> {
+) -> Result<JsonBody<FoundDocuments>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let query = find::query(&mut params)?;
+    let (query, projection) = (parameters::query(&mut params)?, parameters::projection(&mut params)?);
+    let is_count = params.flag("count")?;
     params.finish()?;
     let collection = checked("collection", collection)?;
-    if let Some(query) = query {
-        return Box::pin(find::page(&api, &collection, &query, &asked)).await.map(JsonBody);
+    if is_count {
+        if asked.starting_after.is_some() {
+            return Err(invalid("starting_after", "cannot be combined with `count`, which counts all pages"));
+        }
+        let count = Box::pin(find::count(&api, &collection, query.as_ref())).await?;
+        return Ok(JsonBody(FoundDocuments::Count(DocumentCount { count })));
     }
+    let mut page = match query {
+        Some(query) => Box::pin(find::page(&api, &collection, &query, &asked)).await?,
+        None => by_id(&api, collection, &asked).await?,
+    };
+    if let Some(projection) = projection {
+        page.data.iter_mut().for_each(|view| view.document = projection.apply(&view.document));
+    }
+    Ok(JsonBody(FoundDocuments::Page(page)))
+}
+
+async fn by_id(api: &Api, collection: String, asked: &Asked) -> Result<List<DocumentView>, Problem> {
     let after = asked.starting_after.as_ref().map(|id| format!("{collection}:{id}"));
     if after.as_ref().is_some_and(|id| EntityKey::check_id(id).is_err()) {
         return Err(no_place(asked.starting_after.as_deref().unwrap_or_default(), "document"));
     }
     // The list is sorted by name, so any name marks a position, even without a document.
     let listing = Listing::of(COLLECTION, collection).after(after.map(|id| Place { order: 0, id }));
-    page::<Document>(&api, &asked, listing).await
+    Ok(page::<Document>(api, asked, listing).await?.0)
 }
 
 /// List the collections that have documents, sorted by name.

@@ -17,6 +17,8 @@ use utoipa::{IntoParams, OpenApi};
             An acknowledged write is durable on a quorum. Errors are RFC 9457 problems; their codes are in docs/errors.md.",
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
     ),
+    // Only a list inside of another schema has it, and utoipa does not collect it from there.
+    components(schemas(super::documents::DocumentView)),
     tags(
         (name = "tasks", description = "Work for programs in any language, in queues"),
         (name = "workers", description = "How these programs get their work, and report it"),

@@ -1,17 +1,16 @@
-// Documents: the collections, the documents of one collection, and one document.
+// Documents: the collections, the documents of one collection with a query on its indexes, and one document.
 
-/* global addPage, ask, button, call, callExactly, card, change, empty, field, filters, h, json, link, PAGE, pager */
-/* global table, time */
+/* global addPage, ask, attempt, button, call, callExactly, card, change, choice, empty, field, filters, h, json, link */
+/* global PAGE, pager, problem, table, time */
 
 /** Maximum number of characters of a document in a list. */
 const EXCERPT_MAX = 200;
 
 addPage({
   path: "documents", group: "Work", name: "Documents", icon: "M9 2H4.5a1 1 0 0 0-1 1v10a1 1 0 0 0 1 1h7a1 1 0 0 0 1-1V5.5L9 2ZM9 2v3.5h3.5M6 8.5h4M6 11h4",
-  load: async ([collection, id], { after }) => {
-    const query = { limit: PAGE, starting_after: after };
-    if (collection === undefined) return call("GET /v1/documents", { query });
-    if (id === undefined) return callExactly("GET /v1/documents/{collection}", { id: collection, query });
+  load: async ([collection, id], query) => {
+    if (collection === undefined) return call("GET /v1/documents", { query: { limit: PAGE, starting_after: query.after } });
+    if (id === undefined) return findDocuments(collection, query);
     // A document can be `null`, which the frame takes for missing data.
     return { value: await callExactly("GET /v1/documents/{collection}/{id}", { id: [collection, id] }) };
   },
@@ -25,6 +24,30 @@ addPage({
   },
 });
 
+/** A page of documents with their number, and the indexes of the collection. A refused query leaves its form in place. */
+async function findDocuments(id, query) {
+  const declared = await attempt(call("GET /v1/collections/{collection}", { id }));
+  const indexes = (declared.value?.indexes ?? []).map((index) => index.fields);
+  const index = indexes.find((fields) => fields.join(", ") === query.index) ?? [];
+  const conditions = conditionsOf(index, query);
+  const find = (more) => attempt(callExactly("GET /v1/documents/{collection}", { id, query: { ...conditions, ...more } }));
+  const [page, counted] = await Promise.all([find({ limit: PAGE, starting_after: query.after, fields: query.fields }), find({ count: true })]);
+  if (page.error && ![400, 409, 422].includes(page.error.status)) throw page.error;
+  return { data: [], ...page.value, refusal: page.error, count: counted.value?.count, indexes, index };
+}
+
+/** The parameters for the form's values. A value in brackets is a list of values. */
+function conditionsOf(index, query) {
+  const given = index.filter((name) => query[`is.${name}`]);
+  const conditions = Object.fromEntries(given.map((name) => {
+    const value = query[`is.${name}`];
+    return [`${value.startsWith("[") ? "in" : "eq"}.${name}`, value];
+  }));
+  const { prefix, gte, lte } = query;
+  const isLastOpen = given.length === index.length - 1 && !given.includes(index.at(-1));
+  return { ...conditions, ...(index.length > 0 && { prefix, gte, lte }), order: isLastOpen ? index.at(-1) : null };
+}
+
 function showCollections({ data, has_more }, query) {
   return [
     h("div", { "data-key": "collections" }, data.length === 0
@@ -37,19 +60,29 @@ function showCollections({ data, has_more }, query) {
   ];
 }
 
-function showDocuments(collection, { data, has_more }, query) {
-  const open = ({ id }) => {
-    if (id !== "") location.hash = link(["documents", collection, id]);
+function showDocuments(collection, { data, has_more, refusal, count, indexes, index }, query) {
+  const find = ({ id, ...asked }) => {
+    const kept = (asked.index ?? "") === (query.index ?? "") ? asked : { index: asked.index, fields: asked.fields };
+    location.hash = id === "" ? link(["documents", collection], kept) : link(["documents", collection, id]);
   };
+  const input = (label, name, placeholder = "") => field(label, name, { value: query[name] ?? "", placeholder, size: 16 });
+  const choices = [["", "None"], ...indexes.map((fields) => [fields.join(", "), fields.join(", ")])];
+  const last = index.at(-1);
   return [
-    filters(open, field("Id", "id", { type: "search", placeholder: "Open the document with this id" })),
-    h("div", { "data-key": "documents" }, data.length === 0 ? empty("No documents.") : table("Documents", data, (one) => one.id, [
+    filters(find, field("Id", "id", { type: "search", placeholder: "Open the document with this id" }),
+      input("Only fields", "fields", "name,to.email"),
+      indexes.length > 0 && choice("Index", "index", choices, index.join(", ")),
+      index.map((name) => input(`${name} is`, `is.${name}`, 'a, or ["a","b"]')),
+      last && [input(`${last} begins with`, "prefix"), input(`${last} from`, "gte"), input(`${last} to`, "lte")]),
+    refusal ? h("div", { "data-key": "refusal" }, problem(refusal))
+      : count > 0 && h("p", { "data-key": "count", class: "quiet" }, `${count.toLocaleString()} ${count === 1 ? "document" : "documents"}`),
+    !refusal && h("div", { "data-key": "documents" }, data.length === 0 ? empty("No documents.") : table("Documents", data, (one) => one.id, [
       ["Id", (one) => h("a", { href: link(["documents", collection, one.id]) }, h("span", { class: "line" }, one.id)), "lead"],
       ["Document", (one) => h("span", { class: "line code" }, JSON.stringify(one.document).slice(0, EXCERPT_MAX)), "wide"],
       ["Changed", (one) => time(one.updated_at), "number labelled"],
       ["Expires", (one) => time(one.expires_at), "number labelled"],
     ], "linked")),
-    pager(["documents", collection], query, has_more && data.at(-1).id, ["First documents", "More documents"]),
+    pager(["documents", collection], query, has_more && (data.at(-1).cursor ?? data.at(-1).id), ["First documents", "More documents"]),
   ];
 }
 

@@ -5,13 +5,16 @@
 //! ```
 
 pub mod builder;
+pub mod counter;
 pub mod declaration;
 pub mod finder;
 pub mod index;
 pub mod query;
+mod simple;
+pub mod texts;
 pub mod value;
 
-use super::Document;
+use super::{Document, batch::BatchWriter};
 use quorate_runtime::{
     Builder,
     cluster::{Cluster, OwnedShard, OwnerService, Unavailable},
@@ -27,6 +30,11 @@ pub fn register(app: Builder) -> Builder {
         node.owner_service(|shard| Arc::new(Collections(shard)));
         node.owner_service(|shard| Arc::new(finder::Positions(shard)));
         node.owner_service(|shard| Arc::new(finder::Finder(shard)));
+        node.owner_service(|shard| Arc::new(simple::SimplePositions(finder::Positions(shard))));
+        node.owner_service(|shard| Arc::new(simple::SimpleFinder(finder::Finder(shard))));
+        node.owner_service(|shard| Arc::new(counter::Counter(shard)));
+        let handle = node.node();
+        node.owner_service(move |_| Arc::new(BatchWriter(handle.clone())));
         node.owner_service(|shard| Arc::new(builder::Progress(shard)));
         node.owner_service(builder::IndexBuilder::open);
         let handle = node.node();

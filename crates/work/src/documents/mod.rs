@@ -3,13 +3,17 @@
 //! An event holds the whole document, so only the latest one is kept. A deleted document leaves nothing behind; if it is
 //! created again, its versions are higher than all before.
 
+pub(crate) mod batch;
 pub(crate) mod collections;
+pub(crate) mod operations;
 mod patch;
+pub(crate) mod projection;
 mod published;
 #[cfg(test)]
 mod tests;
 
 use crate::json::JsonText;
+use operations::Outcome;
 use patch::merge;
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
 use serde::{Deserialize, Serialize};
@@ -57,6 +61,21 @@ pub enum Command {
     Delete,
     /// Its time may be over.
     Expire,
+    /// Like `Put`, with the time of the expiry. Every member of the cluster must have protocol 4.
+    PutUntil {
+        /// The whole new content.
+        json: JsonText,
+        /// The time of its expiry, in milliseconds since the epoch.
+        expires_at_ms: u64,
+    },
+    /// A JSON Patch (RFC 6902). It keeps the expiry. Every member of the cluster must have protocol 4.
+    ///
+    /// The reply is `Patched`, with `{"applied": <the document>}`, or with `{"refused": <the reason>}` if the patch has
+    /// changed nothing. It is no [`Rejection`], because programs match all variants of that type.
+    JsonPatch {
+        /// The list of operations.
+        operations: JsonText,
+    },
 }
 
 /// The whole document after a change.
@@ -118,11 +137,9 @@ impl Entity for Document {
         let exists = state.exists_at(now_ms);
         match (command, &state.json) {
             (Command::Put { json, ttl_ms }, _) => {
-                let expires_at_ms = ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms));
-                let created_at_ms = if exists { state.created_at_ms } else { now_ms };
-                let reply = if exists { Reply::Changed } else { Reply::Created };
-                save(state, context, json, expires_at_ms, created_at_ms, reply)
+                put(state, context, json, ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms)))
             }
+            (Command::PutUntil { json, expires_at_ms }, _) => put(state, context, json, Some(expires_at_ms)),
             (Command::Patch { patch }, Some(json)) if exists => {
                 let merged = merge(Some(json.as_str()), patch.as_str());
                 if merged.len() > DOCUMENT_BYTES_MAX {
@@ -132,8 +149,20 @@ impl Entity for Document {
                 let reply = Reply::Patched(merged.clone());
                 save(state, context, merged, state.expires_at_ms, state.created_at_ms, reply)
             }
+            (Command::JsonPatch { operations }, Some(json)) if exists => {
+                let outcome = Outcome::of(json, &operations);
+                let reply = Reply::Patched(outcome.to_json());
+                match outcome {
+                    Outcome::Applied(json) => {
+                        save(state, context, json, state.expires_at_ms, state.created_at_ms, reply)
+                    }
+                    Outcome::Refused(_) => Decision::reply(reply),
+                }
+            }
             (Command::Delete, Some(_)) if exists => erase(),
-            (Command::Patch { .. } | Command::Delete, _) => Decision::reject(Rejection::NotFound),
+            (Command::Patch { .. } | Command::JsonPatch { .. } | Command::Delete, _) => {
+                Decision::reject(Rejection::NotFound)
+            }
             (Command::Expire, Some(_)) if !exists => erase(),
             (Command::Expire, _) => Decision::reply(Reply::Changed),
         }
@@ -169,6 +198,13 @@ impl State {
     /// True if there is a document. One that has expired is gone, even before its timer fires.
     pub fn exists_at(&self, now_ms: u64) -> bool {
         self.json.is_some() && self.expires_at_ms.is_none_or(|expires_at_ms| now_ms < expires_at_ms)
+    }
+}
+
+fn put(state: &State, context: &Context<'_>, json: JsonText, expires_at_ms: Option<u64>) -> Decision<Document> {
+    match state.exists_at(context.now_ms) {
+        true => save(state, context, json, expires_at_ms, state.created_at_ms, Reply::Changed),
+        false => save(state, context, json, expires_at_ms, context.now_ms, Reply::Created),
     }
 }
 

@@ -1,6 +1,9 @@
 //! `/v1/documents`.
 
+mod batches;
+mod everyday;
 mod find;
+mod json_patch;
 mod model;
 
 use super::*;

@@ -1,4 +1,4 @@
-//! Answers a query: each shard reads its range of the index, and the node that was asked merges the parts.
+//! Answers a query: each shard reads its ranges of the index, and the node that was asked merges the parts.
 //!
 //! In a large collection, each document costs a block from the disk. So a first request finds the end of the page from
 //! the keys alone, and the shards then read only the documents before it.
@@ -6,18 +6,15 @@
 use super::{
     index::{self, Section},
     query::Plan,
+    simple::{SimpleFinder, SimplePositions, SimpleSearch},
 };
 use crate::{
     documents::{Document, State},
     json::JsonText,
 };
-use quorate_runtime::cluster::{Cluster, Consistency, IndexWalk, OwnedShard, OwnerService, Unavailable};
+use quorate_runtime::cluster::{Cluster, Consistency, IndexReader, IndexRow, OwnedShard, OwnerService, Unavailable};
 use serde::{Deserialize, Serialize};
-use std::{
-    ops::{ControlFlow, Range},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// A page ends when its documents have this size, in bytes.
@@ -28,11 +25,14 @@ const PART_BYTES_MAX: usize = 256 << 10;
 const SKIP_STEP: usize = 128;
 /// Maximum number of steps for one part.
 const STEPS_MAX: usize = 16;
-/// Maximum time for which a query skips expired documents, and further entries of documents with arrays.
+/// Maximum time for which a query skips rows: those of expired documents, further entries of documents with
+/// arrays, and candidates that are outside a range of texts.
 const SKIP_TIME_MAX: Duration = Duration::from_secs(5);
 /// Maximum number and size of the documents of one shard in the [`Section::Oversized`] of an index.
 pub const OVERSIZED_MAX: usize = 1000;
 pub const OVERSIZED_BYTES_MAX: usize = 4 << 20;
+
+type Reader<'a> = IndexReader<'a, Document>;
 
 /// Reads the keys of one shard's indexes.
 pub struct Positions(pub OwnedShard);
@@ -93,14 +93,20 @@ pub async fn find(cluster: &Cluster, mut search: Search, timeout: Duration) -> R
     // One more document shows whether the result goes on.
     search.limit = limit + 1;
     if limit > 1 {
-        let positions = cluster.ask_owners::<Positions>(&search, timeout).await?;
+        let positions = match SimpleSearch::of(&search) {
+            Some(simple) => cluster.ask_owners::<SimplePositions>(&simple, timeout).await?,
+            None => cluster.ask_owners::<Positions>(&search, timeout).await?,
+        };
         let mut positions = positions.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
         positions.sort_unstable();
         search.until = positions.into_iter().nth(search.limit);
     }
     let mut page = Part::default();
     loop {
-        let parts = cluster.ask_owners::<Finder>(&search, timeout).await?;
+        let parts = match SimpleSearch::of(&search) {
+            Some(simple) => cluster.ask_owners::<SimpleFinder>(&simple, timeout).await?,
+            None => cluster.ask_owners::<Finder>(&search, timeout).await?,
+        };
         let Part { mut found, rest } = Part::merge(parts.into_iter().collect::<Result<_, _>>()?);
         // A document can move between two rounds.
         found.retain(|new| page.found.iter().all(|old| old.id != new.id));
@@ -109,7 +115,7 @@ pub async fn find(cluster: &Cluster, mut search: Search, timeout: Duration) -> R
         let (is_full, is_late) = (page.cut(limit, PAGE_BYTES_MAX), Instant::now() >= deadline);
         match &page.rest {
             Some(_) if is_late && page.found.is_empty() => {
-                let limit = "the time that a query has to skip expired documents".into();
+                let limit = "the time that a query has to skip documents that are not in its result".into();
                 return Err(Unavailable::Overloaded { limit }.into());
             }
             Some(rest) if !is_full && !is_late => (search.from, search.until) = (rest.clone(), None),
@@ -119,41 +125,74 @@ pub async fn find(cluster: &Cluster, mut search: Search, timeout: Duration) -> R
 }
 
 impl Search {
-    /// The positions that the shards read.
-    fn positions(&self) -> Range<Vec<u8>> {
-        let Range { start, end } = self.plan.positions();
-        start.max(self.from.clone())..self.until.clone().unwrap_or(end)
+    /// The first `limit` rows from the position `from` on, merged from all ranges. `None` unless the index is ready.
+    fn rows(&self, index: &Reader<'_>, from: &[u8], limit: usize) -> Result<Option<Vec<IndexRow>>, Unavailable> {
+        let (first_prefix, prefixes) = (self.plan.prefix(), self.plan.prefixes());
+        let suffix = |position: &[u8]| position.get(first_prefix.len()..).unwrap_or_default().to_vec();
+        let (from, mut until, mut merged) = (suffix(from), self.until.as_deref().map(suffix), BTreeSet::new());
+        for (range, prefix) in self.plan.ranges.iter().flat_map(|range| prefixes.iter().map(move |at| (range, at))) {
+            let end = until.as_ref().map_or(&range.end, |until| until.min(&range.end));
+            let [start, end] = [(&from).max(&range.start), end].map(|suffix| [&prefix[..], suffix].concat());
+            let Some(rows) = index.rows(start.as_slice()..end.as_slice(), limit)? else { return Ok(None) };
+            for mut row in rows {
+                row.position.splice(..prefix.len(), first_prefix.iter().copied());
+                merged.insert(row);
+            }
+            while merged.len() > limit {
+                merged.pop_last();
+            }
+            if merged.len() == limit {
+                // Only rows before the last one can still be among the first.
+                until = merged.last().map(|row| suffix(&row.position));
+            }
+        }
+        Ok(Some(merged.into_iter().collect()))
+    }
+
+    fn read<R>(&self, shard: &OwnedShard, read: impl FnOnce(&Reader<'_>) -> R) -> R {
+        shard.read_index((&self.collection, &index::definition(&self.plan.fields)), read)
     }
 }
 
 impl OwnerService for Positions {
-    const NAME: &'static str = "quorate:index-positions";
+    const NAME: &'static str = "quorate:query-positions";
     type Request = Search;
     type Reply = Result<Vec<Vec<u8>>, Unavailable>;
 
     async fn answer(self: Arc<Self>, search: Search) -> Self::Reply {
-        let (Range { start, end }, definition) = (search.positions(), index::definition(&search.plan.fields));
-        let index = (search.collection.as_str(), definition.as_str());
-        self.0.index_positions::<Document>(index, start.as_slice()..end.as_slice(), search.limit + 1)
+        self.read(&search)
+    }
+}
+
+impl Positions {
+    pub(super) fn read(&self, search: &Search) -> Result<Vec<Vec<u8>>, Unavailable> {
+        let rows = search.read(&self.0, |index| search.rows(index, &search.from, search.limit + 1))?;
+        Ok(rows.into_iter().flatten().map(|row| row.position).collect())
     }
 }
 
 impl OwnerService for Finder {
-    const NAME: &'static str = "quorate:finder";
+    const NAME: &'static str = "quorate:query-documents";
     type Request = Search;
     type Reply = Result<Part, Refused>;
 
     async fn answer(self: Arc<Self>, search: Search) -> Self::Reply {
+        self.part(&search).await
+    }
+}
+
+impl Finder {
+    pub(super) async fn part(&self, search: &Search) -> Result<Part, Refused> {
         if search.consistency == Consistency::Linearizable {
             self.0.until_indexes_are_current().await?;
         }
-        let Range { start, end } = search.positions();
-        let mut part = Part { found: Vec::new(), rest: Some(start) };
+        let mut part = Part { found: Vec::new(), rest: Some(search.from.clone()) };
         for step in 0..STEPS_MAX {
             let Some(from) = part.rest.take() else { break };
-            let rows = if step == 0 { search.limit } else { SKIP_STEP };
-            let Part { mut found, rest } = self.read(&search, from.as_slice()..end.as_slice(), rows, PART_BYTES_MAX)?;
-            found.retain(|found| self.position(&search.plan, found).is_some_and(|first| first == found.position));
+            let limit = if step == 0 { search.limit } else { SKIP_STEP };
+            let candidates = search
+                .read(&self.0, |index| documents(index, search.rows(index, &from, limit)?, limit, PART_BYTES_MAX))?;
+            let Part { found, rest } = self.matching(&search.plan, candidates, &from);
             part.found.extend(found);
             part.rest = rest;
             if part.rest.is_none() || part.found.len() >= search.limit || part.bytes() >= PART_BYTES_MAX {
@@ -162,48 +201,50 @@ impl OwnerService for Finder {
             tokio::task::yield_now().await;
         }
         part.rest = part.rest.or_else(|| search.until.clone());
-        let mut part = Part::merge(vec![part, self.oversized(&search)?]);
+        let oversized = self.matching(&search.plan, search.read(&self.0, oversized)?, &search.from);
+        let mut part = Part::merge(vec![part, oversized]);
         part.cut(search.limit, PART_BYTES_MAX);
         Ok(part)
     }
+
+    /// Keeps the documents whose place in the result is between `from` and the rest.
+    fn matching(&self, plan: &Plan, Part { found, rest }: Part, from: &[u8]) -> Part {
+        let placed = |found: Found| {
+            let json = found.state.json.as_ref().filter(|_| found.state.exists_at(self.0.now_ms()))?;
+            Some(Found { position: plan.position(&found.id, json.as_str())?, ..found })
+        };
+        let is_inside =
+            |found: &Found| *found.position >= *from && rest.as_ref().is_none_or(|rest| found.position < *rest);
+        Part { found: found.into_iter().filter_map(placed).filter(is_inside).collect(), rest }
+    }
 }
 
-impl Finder {
-    /// The documents of up to `rows` rows, at one moment. It ends when they have `bytes_max` bytes.
-    fn read(&self, search: &Search, positions: Range<&[u8]>, rows: usize, bytes_max: usize) -> Result<Part, Refused> {
-        let (mut found, mut bytes) = (Vec::new(), 0);
-        let definition = index::definition(&search.plan.fields);
-        let index = (search.collection.as_str(), definition.as_str());
-        let walked = self.0.walk_index::<Document>(index, positions, rows, |position, id, version, state| {
-            let next = Found { position: position.to_vec(), id: id.to_owned(), version, state: state.clone() };
+/// All documents that have too many entries for rows of their own.
+pub(super) fn oversized(index: &Reader<'_>) -> Result<Part, Refused> {
+    let (start, end) = ([Section::Oversized as u8], [Section::Oversized as u8 + 1]);
+    let rows = index.rows(start.as_slice()..end.as_slice(), OVERSIZED_MAX + 1)?;
+    let all = documents(index, rows, OVERSIZED_MAX + 1, OVERSIZED_BYTES_MAX)?;
+    match (all.found.first(), &all.rest) {
+        (Some(first), Some(_)) => Err(Refused::Oversized(first.id.clone())),
+        _ => Ok(all),
+    }
+}
+
+/// The documents of rows that were read with this `limit`, each once. It ends when they have `bytes_max` bytes.
+fn documents(index: &Reader<'_>, rows: Option<Vec<IndexRow>>, limit: usize, bytes_max: usize) -> Result<Part, Refused> {
+    let (mut found, mut seen, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+    for (number, row) in (1..).zip(rows.ok_or(Refused::Building)?) {
+        if seen.insert(row.id.clone()) {
+            let (version, state) = index.entity(&row)?;
+            let next = Found { position: row.position.clone(), id: row.id.to_string(), version, state };
             bytes += next.bytes();
             found.push(next);
-            if bytes < bytes_max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        match walked {
-            IndexWalk::NotReady => Err(Refused::Building),
-            IndexWalk::End => Ok(Part { found, rest: None }),
-            IndexWalk::Rest(rest) => Ok(Part { found, rest: Some(rest) }),
+        }
+        if number == limit || bytes >= bytes_max {
+            return Ok(Part { found, rest: Some([row.position, vec![0]].concat()) });
         }
     }
-
-    /// The matching documents that have too many entries for rows of their own.
-    fn oversized(&self, search: &Search) -> Result<Part, Refused> {
-        let (start, end) = ([Section::Oversized as u8], [Section::Oversized as u8 + 1]);
-        let all = self.read(search, start.as_slice()..end.as_slice(), OVERSIZED_MAX + 1, OVERSIZED_BYTES_MAX)?;
-        if let (Some(first), Some(_)) = (all.found.first(), &all.rest) {
-            return Err(Refused::Oversized(first.id.clone()));
-        }
-        let placed = |found: Found| Some(Found { position: self.position(&search.plan, &found)?, ..found });
-        let found = all.found.into_iter().filter_map(placed).filter(|found| found.position >= search.from);
-        Ok(Part { found: found.collect(), rest: None })
-    }
-
-    /// `None` if the document does not match, or has expired.
-    fn position(&self, plan: &Plan, found: &Found) -> Option<Vec<u8>> {
-        let json = found.state.json.as_ref().filter(|_| found.state.exists_at(self.0.now_ms()))?;
-        plan.position(&found.id, json.as_str())
-    }
+    Ok(Part { found, rest: None })
 }
 
 impl Found {
@@ -220,7 +261,9 @@ impl Part {
         let mut found: Vec<Found> =
             all.filter(|found| rest.as_ref().is_none_or(|rest| found.position < *rest)).collect();
         found.sort_unstable_by(|one, other| one.position.cmp(&other.position));
-        found.dedup_by(|one, other| one.id == other.id);
+        // A document can move between two steps.
+        let mut seen = BTreeSet::new();
+        found.retain(|found| seen.insert(found.id.clone()));
         Self { found, rest }
     }
 

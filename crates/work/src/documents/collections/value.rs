@@ -3,16 +3,18 @@
 //! A value is its [`Kind`] in one byte, and a payload. No value begins with another one, so values can be concatenated.
 //! The encoding is stored in the rows of indexes: never change it.
 
-use crate::json::Unescaped;
+use crate::json::{Unescaped, raw};
 use jiff::civil::{DateTime, date};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// Of a longer text or number, an index keeps this many bytes and a hash.
-const SORTED_BYTES_MAX: usize = 96;
+pub const SORTED_BYTES_MAX: usize = 96;
+/// Follows those bytes, where a shorter text has 0.
+const LONG_MARK: u8 = 1;
 const HASH_BYTES: usize = 16;
-const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
+pub const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 
 /// The kinds of values, in their order in both directions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,14 +44,27 @@ impl Value {
 
     /// The different values of a field, sorted; at least one. Dots name nested fields. Each element of an array counts.
     pub fn all_at(document: &str, field: &str) -> Vec<Self> {
-        let mut found = vec![document.trim()];
-        for name in field.split('.') {
-            found = found.into_iter().filter_map(|json| member(json, name)).flat_map(elements).collect();
-        }
-        let mut values: Vec<Self> = found.into_iter().filter_map(Self::of_json).collect();
+        let mut values: Vec<Self> = json_at(document, field).into_iter().filter_map(Self::of_json).collect();
         values.sort_unstable();
         values.dedup();
         if values.is_empty() { vec![Self::new(Kind::Missing, &[])] } else { values }
+    }
+
+    /// The text with these bytes, also if it has the format of a time.
+    pub fn text(text: &[u8]) -> Self {
+        Self::new(Kind::Text, &terminated(text))
+    }
+
+    /// A bound above all texts that an index sorts by the same first bytes as this long one.
+    pub fn above_long_text(text: &[u8]) -> Self {
+        let mut bytes = terminated(&text[..SORTED_BYTES_MAX]);
+        bytes[SORTED_BYTES_MAX] = LONG_MARK + 1;
+        Self::new(Kind::Text, &bytes)
+    }
+
+    /// The time that is this many nanoseconds after the epoch.
+    pub fn time(ns: i128) -> Self {
+        Self::new(Kind::Time, &(ns ^ i128::MIN).to_be_bytes())
     }
 
     pub fn is(&self, kind: Kind) -> bool {
@@ -69,7 +84,8 @@ impl Value {
         Self([&[kind as u8][..], payload].concat())
     }
 
-    fn of_json(json: &str) -> Option<Self> {
+    /// `None` for an object or an array.
+    pub fn of_json(json: &str) -> Option<Self> {
         match json.as_bytes().first()? {
             b'{' | b'[' => None,
             b'"' => serde_json::from_str::<Unescaped>(json).ok().map(|text| Self::of_text(&text.0)),
@@ -80,11 +96,17 @@ impl Value {
     }
 
     fn of_text(text: &[u8]) -> Self {
-        match std::str::from_utf8(text).ok().and_then(time_ns) {
-            Some(ns) => Self::new(Kind::Time, &(ns ^ i128::MIN).to_be_bytes()),
-            None => Self::new(Kind::Text, &terminated(text)),
-        }
+        std::str::from_utf8(text).ok().and_then(time_ns).map_or_else(|| Self::text(text), Self::time)
     }
+}
+
+/// The JSON of each value of a field. Dots name nested fields. Each element of an array counts.
+pub fn json_at<'a>(document: &'a str, field: &str) -> Vec<&'a str> {
+    let mut found = vec![document.trim()];
+    for name in field.split('.') {
+        found = found.into_iter().filter_map(|json| member(json, name)).flat_map(elements).collect();
+    }
+    found
 }
 
 fn member<'a>(json: &'a str, name: &str) -> Option<&'a str> {
@@ -97,7 +119,7 @@ fn elements(json: &str) -> Vec<&str> {
     if !json.starts_with('[') {
         return vec![json];
     }
-    serde_json::from_str::<Vec<&RawValue>>(json).unwrap_or_default().into_iter().map(RawValue::get).collect()
+    raw::elements(json).unwrap_or_default()
 }
 
 /// Encodes a JSON number without rounding: its sign, the position of its decimal point, and its significant digits.
@@ -158,7 +180,7 @@ fn time_ns(text: &str) -> Option<i128> {
 fn terminated(text: &[u8]) -> Vec<u8> {
     let mut bytes: Vec<u8> = text.iter().take(SORTED_BYTES_MAX).map(|byte| byte.saturating_add(2)).collect();
     if text.len() > SORTED_BYTES_MAX {
-        bytes.push(1);
+        bytes.push(LONG_MARK);
         bytes.extend_from_slice(&blake3::hash(text).as_bytes()[..HASH_BYTES]);
     } else {
         bytes.push(0);

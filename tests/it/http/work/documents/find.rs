@@ -41,7 +41,13 @@ pub(super) async fn all_pages(shop: &Shop, query: &str, from: &str) -> Vec<Strin
     }
 }
 
-async fn found(shop: &Shop, query: &str) -> Vec<String> {
+pub(super) async fn count(shop: &Shop, query: &str) -> usize {
+    let answer = shop.get(&format!("/v1/documents/c?count=true&{query}")).await_answer().await.is(200);
+    assert_eq!(answer.body.as_object().map(|fields| fields.len()), Some(1), "{}", answer.text);
+    answer.body["count"].as_u64().expect("a number") as usize
+}
+
+pub(super) async fn found(shop: &Shop, query: &str) -> Vec<String> {
     all_pages(shop, query, "cursor").await
 }
 
@@ -58,7 +64,7 @@ fn ids(numbers: impl Iterator<Item = usize>) -> Vec<String> {
     numbers.map(|number| number.to_string()).collect()
 }
 
-fn with_shards(builder: Builder, shards: u16) -> Builder {
+pub(super) fn with_shards(builder: Builder, shards: u16) -> Builder {
     builder.configure(move |config| config.cluster.shards = shards)
 }
 
@@ -112,13 +118,33 @@ async fn wrong_declarations_and_queries_name_their_fault() {
     let page = shop.get("/v1/documents/c?eq.a=1&order=b").await_answer().await.is(200).body;
     let other_direction =
         format!("eq.a=1&order=-b&starting_after={}", page["data"][0]["cursor"].as_str().expect("text"));
+    let values = |count: u8| json!((0..count).collect::<Vec<_>>());
+    let too_many_values = format!("in.a={}", values(101));
+    let too_many_combinations = format!("in.a={}&in.b={}", values(100), values(11));
+    let too_many_fields = format!("fields={}", vec!["a"; 101].join(","));
     for (query, status, field) in [
         ("eq.a=1&eq.a=2", 400, "eq.a"),
         ("eq.a=%5B1%5D", 400, "eq.a"),
         ("eq.=1", 400, "eq."),
         ("a=1", 400, "a"),
         ("eq.a=1&gte=1", 400, "order"),
-        ("eq.a=1&order=b&gte=soon", 400, "gte"),
+        ("eq.a=1&order=b&gte=true", 400, "gte"),
+        ("eq.a=1&order=b&gte=", 400, "gte"),
+        ("eq.a=1&order=b&gte=2026-01-01T00:00:00+02:00", 400, "gte"),
+        ("eq.a=1&order=b&gt=1&lt=z", 400, "lt"),
+        ("eq.a=1&order=b&gt=a&prefix=a", 400, "gt"),
+        ("eq.a=1&prefix=a", 400, "order"),
+        ("in.a=1,2", 400, "in.a"),
+        ("in.a=[[1]]", 400, "in.a"),
+        ("eq.a=1&in.a=[1]", 400, "in.a"),
+        (too_many_values.as_str(), 400, "in.a"),
+        (too_many_combinations.as_str(), 400, "in.b"),
+        ("fields=a,,b", 400, "fields"),
+        (too_many_fields.as_str(), 400, "fields"),
+        ("count=true&starting_after=x", 400, "starting_after"),
+        ("in.b=[1,2]", 422, ""),
+        ("prefix=a", 422, ""),
+        ("eq.b=2&count=true", 422, ""),
         ("eq.a=1&order=b&gt=1&gte=1", 400, "gt"),
         ("eq.a=1&order=b&gt=1&lt=2026-01-01T00:00:00Z", 400, "lt"),
         ("eq.a=1&order=b&starting_after=gone", 400, "starting_after"),
@@ -147,6 +173,7 @@ async fn cursor_outlasts_its_document_and_expired_documents_are_skipped() {
     hand.advance(Duration::from_secs(7200));
     let rest = format!("order=n&starting_after={}", page["data"][1]["cursor"].as_str().expect("a cursor"));
     assert_eq!(found(&shop, &rest).await, ["2", "4"]);
+    assert_eq!((count(&shop, "order=n").await, count(&shop, "").await), (3, 3));
     shop.stop().await;
 }
 
@@ -177,10 +204,12 @@ async fn query_is_refused_while_its_index_is_being_built() {
     shop.cluster.hold(Duration::ZERO).await.expect("it is held");
     let refused = shop.get("/v1/documents/c?order=n").await_answer().await.is(409);
     assert_eq!((refused.text("code"), &refused.body["index"]), ("index-building", &json!(["n"])));
+    assert_eq!(shop.get("/v1/documents/c?order=n&count=true").problem().await.1, "index-building");
     shop.cluster.end_hold().await.expect("the hold ends");
     declare(&shop, json!([["n"]])).await;
     until_ready(&shop).await;
     assert_eq!(found(&shop, "gte=1400&limit=100").await, ids(1400..1500));
+    assert_eq!(count(&shop, "gte=100").await, 1400, "more rows than one step reads");
     shop.stop().await;
 }
 

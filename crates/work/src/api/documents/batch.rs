@@ -1,0 +1,176 @@
+//! `PATCH /v1/documents/{collection}`: many documents in one request.
+
+use super::DOCUMENTS_PROTOCOL;
+use crate::{
+    api::{
+        batches::parts,
+        openapi::{KeyHeader, ProblemResponse},
+        upgrade,
+    },
+    documents::{
+        Command, DOCUMENT_BYTES_MAX,
+        batch::{BATCH_TIME_MAX, Batch, BatchWriter, Failed, Tally},
+    },
+    json::{self, JsonText},
+    tasks::id::checked,
+};
+use axum::{
+    Json,
+    extract::Path,
+    response::{IntoResponse, Response},
+};
+use futures::future::join_all;
+use quorate_entity::{EntityKey, ShardId};
+use quorate_http::{
+    Routes,
+    change::Change,
+    problem::{Code, Problem},
+    reply, routes,
+    time::parse_rfc3339,
+};
+use quorate_runtime::cluster::{Cluster, Idempotency};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, time::Duration};
+use utoipa::ToSchema;
+
+/// Maximum number of documents in one request.
+const DOCUMENTS_MAX: usize = 1000;
+/// Time for the way to an owner and back.
+const MARGIN: Duration = Duration::from_secs(1);
+
+pub fn routes() -> Routes {
+    routes![put_many]
+}
+
+/// Documents of one collection.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(example = json!({"documents": [{"id": "grace", "document": {"name": "Grace"}}]}))]
+pub struct PutDocuments {
+    #[schema(value_type = Vec<PutDocument>, min_items = 1, max_items = 1000)]
+    documents: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Entry(#[serde(deserialize_with = "json::object")] PutDocument);
+
+/// A document with its id.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PutDocument {
+    #[schema(min_length = 1, max_length = 253, pattern = "^[!-.0-~]+$", example = "grace")]
+    id: String,
+    /// Any JSON up to 256 KiB.
+    #[schema(value_type = Value)]
+    document: JsonText,
+    /// The time at which the document expires. Without it, the document stays.
+    #[serde(default)]
+    #[schema(format = DateTime)]
+    expires_at: Option<String>,
+}
+
+/// The numbers of the stored documents.
+#[derive(Serialize, ToSchema)]
+pub struct StoredDocuments {
+    /// The collection had no document with their id.
+    created: usize,
+    /// They took the place of a document, which may be an earlier one of the same request.
+    replaced: usize,
+}
+
+/// Store up to 1,000 documents.
+///
+/// Each one is stored as by `PUT`, and the other documents of the collection stay. If an id is repeated, its last document
+/// counts. If one document is invalid, none is stored. They are not one transaction: after any other error, some may be
+/// stored, and the same request stores the rest.
+#[utoipa::path(
+    patch, operation_id = "put_documents", path = "/v1/documents/{collection}", tag = "documents",
+    params(("collection" = String, Path, example = "users"), KeyHeader),
+    request_body = PutDocuments,
+    responses(
+        (status = 200, description = "All documents are stored", body = StoredDocuments),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub async fn put_many(Path(collection): Path<String>, change: Change<PutDocuments>) -> Result<Response, Problem> {
+    change.conditions.refuse_version("several documents have no common version")?;
+    let (collection, idempotency) = (checked("collection", collection)?, change.ask_options().idempotency);
+    let Change { api, value: PutDocuments { documents }, .. } = change;
+    let given = documents.len();
+    let puts = commands(&collection, documents)?;
+    upgrade::require_protocol(&api, "a batch of documents", DOCUMENTS_PROTOCOL)?;
+    let Tally { created, replayed } = store(&api.cluster, puts, idempotency).await.map_err(problem)?;
+    let mut response = Json(StoredDocuments { created, replaced: given - created }).into_response();
+    if replayed > 0 {
+        reply::mark_replayed(&mut response);
+    }
+    Ok(response)
+}
+
+/// The command for each entity.
+fn commands(collection: &str, documents: Vec<Entry>) -> Result<BTreeMap<String, Command>, Problem> {
+    if !(1..=DOCUMENTS_MAX).contains(&documents.len()) {
+        let detail = format!("must have 1 to {DOCUMENTS_MAX} entries, has {}", documents.len());
+        return Err(Problem::field(Code::ValidationFailed, "documents", detail));
+    }
+    let mut puts = BTreeMap::new();
+    for (number, Entry(PutDocument { id, document: json, expires_at })) in documents.into_iter().enumerate() {
+        let wrong =
+            |code, field: &str, detail: String| Problem::field(code, format!("documents[{number}].{field}"), detail);
+        let key = format!("{collection}:{id}");
+        let is_valid = EntityKey::check_id(&id).and(EntityKey::check_id(&key));
+        is_valid.map_err(|error| wrong(Code::ValidationFailed, "id", error.to_string()))?;
+        if json.len() > DOCUMENT_BYTES_MAX {
+            let detail = format!("takes {} bytes; the limit is {DOCUMENT_BYTES_MAX}", json.len());
+            return Err(wrong(Code::PayloadTooLarge, "document", detail));
+        }
+        let command = match expires_at.as_deref().map(parse_rfc3339) {
+            None => Command::Put { json, ttl_ms: None },
+            Some(Some(expires_at_ms)) => Command::PutUntil { json, expires_at_ms },
+            Some(None) => return Err(wrong(Code::ValidationFailed, "expires_at", "must be an RFC 3339 time".into())),
+        };
+        puts.insert(key, command);
+    }
+    Ok(puts)
+}
+
+/// Sends each owner its documents.
+async fn store(
+    cluster: &Cluster,
+    puts: BTreeMap<String, Command>,
+    idempotency: Option<Idempotency>,
+) -> Result<Tally, Failed> {
+    // With a wrong number, an owner would only have to pass documents on.
+    let shards = u16::try_from(cluster.shards().len()).unwrap_or(u16::MAX);
+    let mut by_shard = BTreeMap::<ShardId, Vec<(String, Command)>>::new();
+    for (id, command) in puts {
+        by_shard.entry(ShardId::of(&id, shards)).or_default().push((id, command));
+    }
+    let json_bytes = |(_, command): &(String, Command)| match command {
+        Command::Put { json, .. } | Command::PutUntil { json, .. } => json.len(),
+        _ => 0,
+    };
+    let batches = by_shard.into_values().flat_map(|puts| parts(puts, json_bytes));
+    let sent: Vec<_> = batches.map(|puts| send(cluster, Batch { puts, idempotency: idempotency.clone() })).collect();
+    let mut tally = Tally::default();
+    for stored in join_all(sent).await {
+        tally += stored?;
+    }
+    Ok(tally)
+}
+
+async fn send(cluster: &Cluster, batch: Batch) -> Result<Tally, Failed> {
+    let placement = batch.puts.first().map_or("", |(id, _)| id);
+    cluster.ask_owner::<BatchWriter>(placement, &batch, BATCH_TIME_MAX + MARGIN).await.map_err(Failed::Unavailable)?
+}
+
+fn problem(failed: Failed) -> Problem {
+    match failed {
+        Failed::KeyReused => Problem::key_reused(),
+        Failed::Unavailable(unavailable) => {
+            let problem = Problem::from(unavailable);
+            Problem { detail: problem.detail.replace("nothing happened", "some documents may be stored"), ..problem }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Stores many documents at the owner of their shard.
+//!
+//! The documents cross the network in one message, and reach the shard together, so they share log entries.
+
+use super::{Command, Document, Reply};
+use futures::{StreamExt as _, stream};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, NodeHandle, OwnerService, Unavailable};
+use serde::{Deserialize, Serialize};
+use std::{ops::AddAssign, sync::Arc, time::Duration};
+use tokio::time::Instant;
+
+/// Maximum time for the documents of one message.
+pub const BATCH_TIME_MAX: Duration = Duration::from_secs(7);
+/// Maximum number of documents of one message that are in progress. Other clients need room in the shard, too.
+const IN_PROGRESS_MAX: usize = 512;
+/// Pause before a document is offered again to a shard that is at a limit.
+const OVERLOAD_PAUSE: Duration = Duration::from_millis(50);
+
+/// Takes batches at the owner of one shard.
+pub struct BatchWriter(pub NodeHandle);
+
+/// Documents of one shard.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Batch {
+    /// The ids of the entities, each once, with their commands.
+    pub puts: Vec<(String, Command)>,
+    /// Each document keeps the key.
+    pub idempotency: Option<Idempotency>,
+}
+
+/// Numbers of stored documents.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Tally {
+    /// Those that have replaced no document.
+    pub created: usize,
+    /// Those that an earlier request with the same key has stored.
+    pub replayed: usize,
+}
+
+/// The reason why a document was not stored. Others of its batch may be.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Failed {
+    KeyReused,
+    Unavailable(Unavailable),
+}
+
+impl AddAssign for Tally {
+    fn add_assign(&mut self, other: Self) {
+        self.created += other.created;
+        self.replayed += other.replayed;
+    }
+}
+
+impl OwnerService for BatchWriter {
+    const NAME: &'static str = "quorate:document-batches";
+    type Request = Batch;
+    type Reply = Result<Tally, Failed>;
+
+    async fn answer(self: Arc<Self>, Batch { puts, idempotency }: Batch) -> Self::Reply {
+        let cluster = self.0.cluster().ok_or(Failed::Unavailable(Unavailable::ShuttingDown))?;
+        let deadline = Instant::now() + BATCH_TIME_MAX;
+        let stored = stream::iter(puts).map(|(id, command)| put(&cluster, id, command, idempotency.clone(), deadline));
+        let mut stored = stored.buffer_unordered(IN_PROGRESS_MAX);
+        let (mut tally, mut failed) = (Tally::default(), None);
+        // It waits for all, also after a failure, so that no write of this batch can follow the client's next one.
+        while let Some(result) = stored.next().await {
+            match result {
+                Ok(one) => tally += one,
+                Err(reason) => failed = failed.or(Some(reason)),
+            }
+        }
+        failed.map_or(Ok(tally), Err)
+    }
+}
+
+async fn put(
+    cluster: &Cluster,
+    id: String,
+    command: Command,
+    idempotency: Option<Idempotency>,
+    deadline: Instant,
+) -> Result<Tally, Failed> {
+    let document = cluster.entity::<Document>(id);
+    loop {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let options = AskOptions { idempotency: idempotency.clone(), if_version: None, timeout: Some(left) };
+        match document.ask_with(command.clone(), options).await {
+            Ok(answer) => {
+                let created = usize::from(answer.reply == Reply::Created);
+                return Ok(Tally { created, replayed: usize::from(answer.replayed) });
+            }
+            Err(AskError::Unavailable(Unavailable::Overloaded { .. })) if left > BATCH_TIME_MAX / 2 => {
+                tokio::time::sleep(OVERLOAD_PAUSE).await;
+            }
+            Err(AskError::Unavailable(unavailable)) => return Err(Failed::Unavailable(unavailable)),
+            Err(AskError::IdempotencyKeyReused) => return Err(Failed::KeyReused),
+            Err(_) => return Err(Failed::Unavailable(Unavailable::unexpected_reply())),
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! `quorate documents import` and `quorate documents export`
+//!
+//! ```text
+//! file ─▶ records ─▶ line, extended ─▶ import ─▶ batches ─▶ a node ─▶ pages ─▶ export ─▶ line ─▶ stdout
+//! ```
+
+mod export;
+mod extended;
+mod import;
+mod line;
+mod records;
+
+use super::{
+    Failure,
+    args::Operator,
+    operator::{client, failure, refusal},
+    output,
+};
+use hyper::Method;
+use quorate_client::node::{Client, Error, Response, segment};
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+/// A request is repeated for this long while the cluster is busy, or has no quorum.
+const RETRY_TIME: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// Time between two reports of the progress on a terminal, and in a log.
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+const NOTE_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Documents {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Store the documents of a file from mongoexport or from `quorate documents export`
+    Import(Import),
+    /// Write the documents of a collection to stdout, one on each line
+    Export(Export),
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  quorate documents import users users.jsonl
+  mongoexport --db shop --collection users | quorate documents import users -
+  quorate documents import products products.json --id-field sku
+A document replaces the one with the same id, so you can run an interrupted import again.
+Bad lines are named and left out. The exit code is then 1.")]
+struct Import {
+    /// The collection that gets the documents
+    collection: String,
+    /// JSON Lines, or one JSON array of objects; - is stdin
+    file: PathBuf,
+    /// The field that has each document's id; dots name a nested field
+    #[arg(long, default_value = line::ID, value_name = "NAME")]
+    id_field: String,
+    #[command(flatten)]
+    operator: Operator,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:
+  quorate documents export users > users.jsonl
+The documents are sorted by id, which is in the field _id. Writes go on meanwhile, so an export is no snapshot.")]
+struct Export {
+    /// The collection to read
+    collection: String,
+    #[command(flatten)]
+    operator: Operator,
+}
+
+/// One connection for the documents of a collection.
+struct Collection {
+    client: Client,
+    path: String,
+}
+
+/// Shows the number of documents so far on stderr.
+struct Progress {
+    verb: &'static str,
+    began: Instant,
+    shown: Instant,
+}
+
+pub(super) async fn run(args: &Documents) -> Result<(), Failure> {
+    match &args.command {
+        Command::Import(args) => import::run(args).await,
+        Command::Export(args) => export::run(args).await,
+    }
+}
+
+impl Collection {
+    fn new(name: &str, operator: &Operator) -> Result<Self, Failure> {
+        Ok(Self { client: client(&operator.target)?, path: format!("/v1/documents/{}", segment(name)) })
+    }
+
+    /// Fails at once if the address, the token or the name is wrong.
+    async fn check(&self) -> Result<(), Failure> {
+        let response = self.client.get(&format!("{}?limit=1", self.path)).await.map_err(|error| failure(&error))?;
+        if response.is_success() { Ok(()) } else { Err(self.refusal(&response)) }
+    }
+
+    /// Repeats the request for `patience` if its error may pass soon.
+    async fn send(
+        &self,
+        method: Method,
+        query: &str,
+        body: Option<String>,
+        patience: Duration,
+    ) -> Result<Response, Failure> {
+        let (path, deadline) = (format!("{}{query}", self.path), Instant::now() + patience);
+        loop {
+            let sent = self.client.send(method.clone(), &path, &[], body.clone()).await;
+            let may_pass = match &sent {
+                Ok(response) => matches!(response.status, 429 | 502..=504) && response.json()["code"] != "upgrading",
+                Err(error) => !matches!(error, Error::BadUrl { .. } | Error::BadRequest(_)),
+            };
+            if !may_pass || Instant::now() >= deadline {
+                return sent.map_err(|error| failure(&error));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn refusal(&self, response: &Response) -> Failure {
+        refusal(&self.client.url(), &self.path, response)
+    }
+}
+
+impl Progress {
+    fn new(verb: &'static str) -> Self {
+        Self { verb, began: Instant::now(), shown: Instant::now() }
+    }
+
+    fn show(&mut self, documents: u64) {
+        let (interval, write): (_, fn(&str)) = match output::is_terminal() {
+            true => (REDRAW_INTERVAL, output::redraw),
+            false => (NOTE_INTERVAL, output::note),
+        };
+        if self.shown.elapsed() >= interval {
+            self.shown = Instant::now();
+            let rate = documents as f64 / self.began.elapsed().as_secs_f64();
+            write(&format!("{} {} so far, {rate:.0} per second", self.verb, counted(documents)));
+        }
+    }
+}
+
+fn counted(documents: u64) -> String {
+    format!("{documents} document{}", if documents == 1 { "" } else { "s" })
+}
