@@ -5,7 +5,7 @@ from decimal import Decimal
 
 import pytest
 
-from quorate_client import InvalidRequestError
+from quorate_client import ConflictError, InvalidRequestError, Prefix
 
 
 def ids(page):
@@ -50,3 +50,30 @@ def test_declaration_keeps_the_indexes_of_other_programs_unless_it_drops_them(ap
     assert declared("a") == [["a"]]
     assert declared("b") == [["a"], ["b"]]
     assert declared("b", drop_others=True) == [["b"]]
+
+
+def test_lists_prefixes_text_bounds_fields_and_counts(app):
+    people = app.sync.collection("people", indexes=[["status", "name"], ["name"], ["prefix"]])
+    named = {"Ada": "open", "Adam & Eve": "paid", "Adele": "void", "true": "open", "10": "paid"}
+    people.put_many({f"p{at}": {"name": name, "status": named[name], "prefix": at} for at, name in enumerate(named)})
+    assert ids(people.find(status=["open", "paid"], name=Prefix("Ad"), order="-name")) == ["p1", "p0"]
+    assert ids(people.find(order="name", gt="Adam & Eve", lte="true")) == ["p2", "p3"]
+    assert ids(people.find(order="name", lte='"10"')) == ["p4"]
+    assert people.only("name").find_one(prefix=2)["document"] == {"name": "Adele"}
+    assert (people.count(), people.count(status={"open", "void"}), people.count(name=Prefix("Ada"))) == (5, 3, 2)
+    with pytest.raises(TypeError, match="prefix of `name`"):
+        people.find(name=Prefix("Ad"), order="status")
+
+
+async def test_json_patch_changes_one_element_or_nothing(app):
+    carts = app.collection("patched")
+    await carts.put("ada", {"lines": [1, 2]})
+    operations = [{"op": "test", "path": "/lines/1", "value": 2}, {"op": "replace", "path": "/lines/1", "value": 3}]
+    assert await carts.json_patch("ada", operations) == {"lines": [1, 3]}
+    with pytest.raises(ConflictError, match="test has failed"):
+        await carts.json_patch("ada", operations)
+
+
+def test_put_many_splits_more_bytes_than_one_request_takes(app):
+    app.sync.documents.put_many("large", {str(number): "x" * 200_000 for number in range(7)})
+    assert app.sync.collection("large").count() == 7

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, cast
 from urllib.parse import quote
 
@@ -13,6 +13,10 @@ from ..errors import VersionMismatchError
 from ..transport.http import Caller, conditions, encode
 from ..types import DocumentInfo, Json, Page, QueueInfo, ScheduleInfo, TaskInfo, TaskStatus
 from ..values.spans import Span, span_text
+
+BATCH_DOCUMENTS = 500
+BATCH_BYTES = 512 << 10
+"""A request of `put_many` ends when it has so many documents, or so many bytes."""
 
 
 class Tasks:
@@ -178,6 +182,33 @@ class Documents:
         headers = {"content-type": "application/merge-patch+json", **conditions(if_version=if_version)}
         path = self._path(collection, document_id)
         return (await self._caller.send("PATCH", path, content=encode(changes), headers=headers)).json()
+
+    async def json_patch(
+        self,
+        collection: str,
+        document_id: str,
+        operations: Sequence[Mapping[str, Json]],
+        *,
+        if_version: int | None = None,
+    ) -> Json:
+        """Applies all operations (RFC 6902) or none, and returns the whole document.
+
+        A failed `test` or a missing path raises `ConflictError`.
+        """
+        headers = {"content-type": "application/json-patch+json", **conditions(if_version=if_version)}
+        path = self._path(collection, document_id)
+        return (await self._caller.send("PATCH", path, content=encode(operations), headers=headers)).json()
+
+    async def put_many(self, collection: str, documents: Mapping[str, Json]) -> None:
+        """Creates or replaces documents by their ids, in few requests. After an error, some of them may be stored."""
+        path, entries, size = f"/v1/documents/{quote(collection, safe='')}", [], 0
+        for number, (document_id, document) in enumerate(documents.items(), 1):
+            entries.append(encode({"id": document_id, "document": document}))
+            size += len(entries[-1])
+            if len(entries) == BATCH_DOCUMENTS or size >= BATCH_BYTES or number == len(documents):
+                content = b'{"documents":[%s]}' % b",".join(entries)
+                await self._caller.send("PATCH", path, content=content, headers=conditions())
+                entries, size = [], 0
 
     async def delete(self, collection: str, document_id: str, *, if_version: int | None = None) -> None:
         await self._caller.write(object, "DELETE", self._path(collection, document_id), if_version=if_version)
