@@ -117,6 +117,7 @@ async fn schedules_are_run_and_documents_are_read() {
     let schedule = json!({"every": "24h", "task": {"queue": "reports", "payload": {"task": "shop.report"}}});
     assert_eq!(node.put("/v1/schedules/daily", &schedule).await.status, 201);
     assert_eq!(node.put("/v1/documents/users/ada%3F", &json!({"name": MARKUP})).await.status, 201);
+    assert_eq!(node.put("/v1/collections/users", &json!({"indexes": [["name"]]})).await.status, 200);
 
     let mut browser = Browser::open(&node.url).await;
     browser.visit("schedules").await;
@@ -129,6 +130,11 @@ async fn schedules_are_run_and_documents_are_read() {
 
     browser.press("Documents").await;
     browser.press("users").await;
+    browser.fill("Index", "name").await;
+    browser.fill("name begins with", "nobody").await;
+    browser.read("No documents.").await;
+    browser.fill("name begins with", &MARKUP[..2]).await;
+    browser.read_in("[data-key=count]", "1 document").await;
     browser.press("ada?").await;
     browser.read_in("[data-key=Document]", MARKUP).await;
     confirm(&mut browser, "Delete", "Delete").await;
