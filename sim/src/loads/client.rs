@@ -270,9 +270,11 @@ impl Request {
     fn to_http(&self) -> http::Request<Body> {
         let builder = http::Request::builder().method(self.method).uri(&self.path);
         let builder = self.headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, value));
+        let is_json_patch = self.method == "PATCH" && self.body.is_array();
+        let content_type = if is_json_patch { "application/json-patch+json" } else { "application/json" };
         let request = match &self.body {
             Value::Null => builder.body(Body::empty()),
-            body => builder.header("content-type", "application/json").body(body.to_string().into()),
+            body => builder.header("content-type", content_type).body(body.to_string().into()),
         };
         request.expect("a load makes valid requests")
     }

@@ -32,7 +32,9 @@ const UNKNOWN: &str = "documents: a write stays unknown";
 const RACE: &str = "documents: a conditional write loses a race";
 const BUILT: &str = "documents: an index is built during writes";
 const BUILT_IN_STEPS: &str = "documents: an index is built in several steps";
-pub const COUNTERS: &[&str] = &[REFUSED, UNKNOWN, RACE, BUILT, BUILT_IN_STEPS];
+const BATCH: &str = "documents: one request stores several";
+const JSON_PATCH: &str = "documents: a JSON Patch appends to an array";
+pub const COUNTERS: &[&str] = &[REFUSED, UNKNOWN, RACE, BUILT, BUILT_IN_STEPS, BATCH, JSON_PATCH];
 
 #[derive(Default)]
 pub struct Documents {
@@ -59,10 +61,14 @@ impl Documents {
         let list = client.keep(&format!("{NOTES}?limit=100")).await;
         self.compare(client, "the list", &list, since, |_| true);
         for group in GROUPS {
-            client.until(&query(group), |found| found != "index-building").await;
-            let found = client.keep(&query(group)).await;
+            client.until(&query(&[group]), |found| found != "index-building").await;
+            let found = client.keep(&query(&[group])).await;
             let mut scan: Vec<_> = items(&list).iter().filter(|entry| entry["document"]["group"] == group).collect();
             scan.sort_by_key(|entry| place(entry));
+            let counted = client.keep(&format!("{NOTES}?eq.group={group}&count=true")).await;
+            client.expect(counted["count"] == scan.len(), || {
+                format!("a scan finds {} documents in group {group}, and a count {counted}", scan.len())
+            });
             let shown = |entry: &Value| json!([entry["id"], entry["version"]]);
             let (scan, found): (Value, Value) =
                 (scan.into_iter().map(shown).collect(), items(&found).iter().map(shown).collect());
@@ -87,6 +93,10 @@ impl Documents {
         for number in 0.. {
             if !client.pause(NEW_PAUSE_MS).await {
                 return;
+            }
+            if client.one_in(20) {
+                self.create_several(client, number).await;
+                continue;
             }
             let words = if client.one_in(10) { client.draw(large.clone()) } else { 1 };
             let words: String = (0..words).map(|_| format!("{:x}", client.draw(0..=u64::MAX))).collect();
@@ -113,6 +123,18 @@ impl Documents {
         }
     }
 
+    /// A request that fails may have stored some of its documents, so it is repeated until it has stored all.
+    async fn create_several(&self, client: &Client, number: u64) {
+        let entries = (0..client.draw(2..=5))
+            .map(|at| json!({"id": format!("n{number}-{at}"), "document": {"group": client.draw(GROUPS), "rank": at}}));
+        let entries: Vec<Value> = entries.collect();
+        entries.iter().for_each(|entry| self.begin(text(&entry["id"]), &entry["document"]));
+        let response = client.write(client.request("PATCH", NOTES, json!({"documents": entries})), &[200]).await;
+        client.expect(response.body["created"] == entries.len(), || format!("new documents get {response}"));
+        entries.iter().for_each(|entry| self.acknowledge(text(&entry["id"])));
+        counters::count(BATCH);
+    }
+
     /// Changes one document again and again, and predicts each response. Its rank stays, so no query may miss it
     /// between two pages.
     async fn change(&self, client: &Client, rank: u64) {
@@ -122,7 +144,7 @@ impl Documents {
         while client.pause(HOT_PAUSE_MS).await {
             let (exists, last) = (!document.is_null(), versions[versions.len() - 1]);
             let (group, value) = (client.draw(GROUPS), client.draw(0..=999_999));
-            let (method, body, next, status) = match client.draw(0..=7) {
+            let (method, body, next, status) = match client.draw(0..=8) {
                 0 => {
                     let old = versions[client.draw(0..=versions.len().saturating_sub(2) as u64) as usize];
                     let stale = client.request("PUT", &path, json!("stale")).with("if-match", format!("\"{old}\""));
@@ -142,8 +164,15 @@ impl Documents {
                     (next["group"], next[&field]) = (group.into(), value.into());
                     ("PATCH", json!({"group": group, field: value}), next, 200)
                 }
+                // A repetition that took effect would append a second element.
+                6 if exists => {
+                    counters::count(JSON_PATCH);
+                    let mut next = document.clone();
+                    next["log"] = [items(&document["log"]), &[json!(value)]].concat().into();
+                    ("PATCH", json!([{"op": "add", "path": "/log/-", "value": value}]), next, 200)
+                }
                 _ => {
-                    let next = json!({"group": group, "rank": rank, "value": value});
+                    let next = json!({"group": group, "rank": rank, "value": value, "log": []});
                     ("PUT", next.clone(), next, if exists { 200 } else { 201 })
                 }
             };
@@ -215,12 +244,14 @@ impl Documents {
 
     /// Checks a query while the writes go on. Returns `false` if the index is not declared.
     async fn query(&self, client: &Client) -> bool {
-        let (group, since) = (client.draw(GROUPS), Instant::now());
-        let found = client.read(&query(group)).await;
+        let groups: Vec<u64> = (0..client.draw(1..=2)).map(|_| client.draw(GROUPS)).collect();
+        let (matches, since) =
+            (|document: &Value| groups.iter().any(|group| document["group"] == *group), Instant::now());
+        let found = client.read(&query(&groups)).await;
         match text(&found) {
             "no-index" => return false,
             "index-building" => {}
-            _ => self.compare(client, "a query", &found, since, |document| document["group"] == group),
+            _ => self.compare(client, "a query", &found, since, matches),
         }
         client.expect(items(&found).is_sorted_by_key(place), || format!("a query is not sorted: {found}"));
         true
@@ -267,8 +298,11 @@ async fn declare(client: &Client, indexes: Value) {
     client.write(client.request("PUT", "/v1/collections/notes", json!({"indexes": indexes})), &[200]).await;
 }
 
-fn query(group: u64) -> String {
-    format!("{NOTES}?eq.group={group}&order=rank&limit=40")
+fn query(groups: &[u64]) -> String {
+    match groups {
+        [group] => format!("{NOTES}?eq.group={group}&order=rank&limit=40"),
+        several => format!("{NOTES}?in.group={}&order=rank&limit=40", json!(several)),
+    }
 }
 
 /// The position of a list's entry in the result of a query.

@@ -111,10 +111,13 @@ async fn create(client: &Client, person: &str) -> (Value, Vec<String>) {
         counters::count(STORED);
     }
     let run = json!([{"kind": "people", "key": person}]);
-    let request = json!({
-        "customer_id": customer, "documents": [{"collection": "people", "id": person}], "tasks": [task_id],
-        "workflows": run, "actors": run,
+    let mut request = json!({
+        "documents": [{"collection": "people", "id": person}], "tasks": [task_id], "workflows": run, "actors": run,
     });
+    match client.one_in(2) {
+        true => request["customer_id"] = customer.into(),
+        false => request["email"] = format!("{customer}@EXAMPLE.org").into(),
+    }
     let (events, payment) = (format!("{order}/events?limit=100"), order.replace("orders/ord_", "payments/pay_"));
     (request, vec![document, workflow, actor, task, order, events, payment])
 }
