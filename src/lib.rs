@@ -127,6 +127,26 @@ pub use deprecated::root::{commerce, gateway, webhooks};
 #[doc = include_str!("../docs/library.md")]
 struct Guide;
 
+/// Compiles the Rust blocks of the page about entities.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/entities.md")]
+struct EntitiesGuide;
+
+/// Compiles the Rust blocks of the page about effects.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/effects.md")]
+struct EffectsGuide;
+
+/// Compiles the Rust blocks of the page about versions.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/versions.md")]
+struct VersionsGuide;
+
+/// Compiles the Rust blocks of the page about HTTP routes.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/embedding-http.md")]
+struct HttpGuide;
+
 /// Compiles the Rust blocks of the page about tests.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/testing-entities.md")]
