@@ -7,11 +7,11 @@ import pytest
 
 from quorate_client import Quorate, WorkflowFailedError
 
-GUIDE = Path(__file__).parents[3] / "docs/python.md"
+[GUIDE] = (Path(__file__).parents[3] / "docs").rglob("celery.md")
 
 
 def blocks():
-    section = GUIDE.read_text().split("### Chain, group and chord\n")[1].split("\n#")[0]
+    section = GUIDE.read_text().split("## Chain, group and chord\n")[1].split("\n#")[0]
     return re.findall(r"```python\n(.*?)```", section, re.DOTALL)
 
 
