@@ -1,4 +1,4 @@
-//! Runs the sessions that kill a node against `quorate dev` and checks the documented output.
+//! Runs a session that kills a node of `quorate dev`, and checks its output. `tests/tutorials/run` follows the README.
 
 use crate::{
     documented,
@@ -8,11 +8,6 @@ use crate::{
 use std::process::Command;
 
 const SEPARATOR: &str = "----8<----";
-
-#[tokio::test]
-async fn the_session_in_the_readme_is_true() {
-    run("README.md", 2).await;
-}
 
 #[tokio::test]
 async fn any_node_of_dev_replays_and_reads_an_order() {
