@@ -18,25 +18,27 @@ const KEY_LIFETIME_MIN: Duration = Duration::from_secs(120);
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// `sandbox` is embedded and moves no money. `stripe` is Stripe. `http` is a generic gateway at `base_url`.
+    /// The gateway that charges cards. `sandbox` is built in, and moves no money. `http` is a generic gateway at
+    /// `base_url`. `stripe` is Stripe: see docs/stripe.md.
     pub kind: Kind,
-    /// The address of the gateway, as `https://host` or `http://host:port`, with or without a path before `/v1`.
-    /// Optional for Stripe.
+    /// The address of the gateway, as `https://host` or `http://host:port`. It may end with a path, to which the node
+    /// appends `/v1`. The kind `http` requires it. For `stripe`, the default is `https://api.stripe.com`.
     pub base_url: Option<String>,
-    /// The API key, sent as `Authorization: Bearer …`.
+    /// The API key, which the node sends as `Authorization: Bearer …`. The kinds `stripe` and `http` require it.
     pub api_key: Option<Secret>,
-    /// Timeout for opening a connection, including name lookup and TLS.
+    /// The time limit for connecting to the gateway, including the lookup of its name and the TLS handshake.
     #[serde(with = "humantime_serde")]
     pub connect_timeout: Duration,
-    /// Timeout for one whole request, including the connection.
+    /// The time limit for one whole request, including the connection. It must be less than 10 s, because the node
+    /// gives up each attempt after that time.
     #[serde(with = "humantime_serde")]
     pub request_timeout: Duration,
-    /// Time after its creation in which a standalone payment can be captured. At most as long as the
-    /// gateway holds an authorization. After this time, the authorization is voided.
+    /// The time for which a new payment without an order can be captured, from `1m` to `366days`. After this time, its
+    /// authorization is voided. Choose no more than the time for which the gateway holds an authorization.
     #[serde(with = "humantime_serde")]
     pub authorization_validity: Duration,
-    /// Time for which the gateway remembers an idempotency key. After it, an operation with an unknown outcome is not
-    /// sent again.
+    /// The time for which the gateway remembers an idempotency key, at least `2m`. The node repeats an operation with
+    /// an unknown outcome only within the first nine tenths of this time.
     #[serde(with = "humantime_serde")]
     pub key_lifetime: Duration,
     /// The signing secret of Stripe's webhooks, `whsec_…`. Without it, `POST /v1/gateway/stripe` refuses every event.

@@ -11,7 +11,8 @@ const SNAPSHOT_EVERY_MIN: u64 = 10;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// The time for which data is kept.
+    /// The time for which the shop keeps its data. An age counts from the creation of the order, payment or
+    /// reservation. See docs/erasure.md#retention.
     pub retention: Retention,
 }
 
@@ -19,13 +20,14 @@ pub struct Options {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Retention {
-    /// Orders and payments lose their personal data at this age. `None`: never.
+    /// The age at which orders and payments lose their personal data, at least `1s`. If it is unset, they keep it.
     #[serde(with = "humantime_serde")]
     pub redact_after: Option<Duration>,
-    /// Orders, payments and reservations are deleted at this age. `None`: never.
+    /// The age at which orders, payments and reservations are deleted, at least `redact_after`. If it is unset, they
+    /// stay.
     #[serde(with = "humantime_serde")]
     pub delete_after: Option<Duration>,
-    /// A snapshot replaces the history of a stock when that has this many events.
+    /// When the history of a SKU's stock has this many events, a snapshot replaces it. The minimum is 10.
     pub stock_snapshot_every: u64,
 }
 
