@@ -75,7 +75,7 @@ pub(super) enum Command {
     Mirror(super::mirror::Mirror),
     /// Check a configuration file, or show the configuration in effect
     Config(Config),
-    /// Create certificates: an authority, one for the links of each node, and one for HTTPS
+    /// Create certificates: a certificate authority, one for the links of each node, and one for HTTPS
     Certs(Certs),
     /// Prove from receipts that no acknowledged write was lost
     Verify(Verify),
@@ -211,7 +211,7 @@ pub(super) struct Target {
     pub url: String,
     #[command(flatten)]
     pub credentials: Credentials,
-    /// How long to wait for an answer
+    /// How long to wait for a response
     #[arg(long, default_value = "10s", value_parser = duration, value_name = "DURATION")]
     pub timeout: Duration,
 }
@@ -226,7 +226,7 @@ pub(super) struct Target {
 pub(super) struct Operator {
     #[command(flatten)]
     pub target: Target,
-    /// Print the node's answer as JSON
+    /// Print the node's response as JSON
     #[arg(long)]
     pub json: bool,
 }
@@ -279,7 +279,7 @@ pub(super) struct Entity {
 
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("timeout", |timeout| timeout.default_value("30s").help("How long to wait for an answer, beyond --wait")),
+    mut_arg("timeout", |timeout| timeout.default_value("30s").help("How long to wait for a response, beyond --wait")),
     after_help = "\
   quorate hold                     writes get 503 `held`; timers, jobs, tells and leases of tasks wait
   quorate hold --off               the cluster goes on
@@ -365,11 +365,11 @@ pub(super) struct DeadLetters {
 pub(super) enum DeadLettersCommand {
     /// List the jobs, tasks and messages that were given up
     List(List),
-    /// Show one of them, with its payload
+    /// Show dead letters with their payloads
     Show(Letters),
-    /// Retry them, with a full number of attempts
+    /// Retry dead letters, each with its full number of attempts
     Retry(Letters),
-    /// Delete them permanently
+    /// Delete dead letters permanently
     Discard(Letters),
 }
 
@@ -492,6 +492,7 @@ pub(super) enum ConfigCommand {
     /// Check a file: prints one problem per line; exit code 2 if there is one
     #[command(after_help = "  quorate config check cluster-config/node-1.toml")]
     Check {
+        /// Configuration file (TOML)
         file: PathBuf,
         /// Print the problems as JSON
         #[arg(long)]
@@ -526,7 +527,7 @@ pub(super) struct Certs {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CertsCommand {
-    /// Create the cluster's authority: ca.crt for every node, and ca.key, which no node gets
+    /// Create the cluster's certificate authority: ca.crt for every node, and ca.key, which no node gets
     Init {
         #[command(flatten)]
         place: CertsPlace,
@@ -542,7 +543,7 @@ pub(super) enum CertsCommand {
         name: String,
         #[command(flatten)]
         place: CertsPlace,
-        /// Validity in days; ends with the authority's at the latest
+        /// Validity in days; the certificate never outlasts its certificate authority
         #[arg(long, default_value_t = 365, value_parser = days())]
         days: u32,
         /// Replace an existing certificate
@@ -559,7 +560,7 @@ Clients must trust the authority: --ca-file ca.crt of this program, --cacert ca.
         hosts: Vec<String>,
         #[command(flatten)]
         place: CertsPlace,
-        /// Validity in days; ends with the authority's at the latest
+        /// Validity in days; the certificate never outlasts its certificate authority
         #[arg(long, default_value_t = 365, value_parser = days())]
         days: u32,
         /// Replace an existing certificate
@@ -646,7 +647,7 @@ pub(super) struct Bench {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Every response to a write has the header `x-receipt`. Save the receipts, one per line: as plain text, as a JSON
-string, or as the member `receipt` of a JSON object. A write is proven if a majority of its shard's replicas has
+string, or as the field `receipt` of a JSON object. A write is proven if a majority of its shard's replicas has
 it. Receipts older than shard.receipts_kept cannot be checked.
   quorate bench --receipts r.jsonl && quorate verify r.jsonl
   quorate verify r.jsonl --urls http://10.0.0.1:8080,http://10.0.0.2:8080,http://10.0.0.3:8080
@@ -667,7 +668,7 @@ pub(super) struct Verify {
     pub urls: Vec<String>,
     #[command(flatten)]
     pub credentials: Credentials,
-    /// How long to wait for each answer
+    /// How long to wait for each response
     #[arg(long, default_value = "10s", value_parser = duration, value_name = "DURATION")]
     pub timeout: Duration,
     /// How long to wait for replicas that are behind or down

@@ -22,7 +22,7 @@ pub(super) struct Credentials {
     /// A file that holds the token
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// PEM file with the authority of the nodes' HTTPS certificates, if this system does not trust it
+    /// PEM file with the certificate authority of the nodes' HTTPS certificates, if this system does not trust it
     #[arg(long, value_name = "FILE", env = "QUORATE_CA_FILE")]
     ca_file: Option<PathBuf>,
     /// Read once, because the authorities of a system are some hundred files.

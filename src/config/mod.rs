@@ -49,36 +49,36 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// This node: its name, addresses, directory and seeds.
+    /// The name, the addresses and the data directory of this node. Most of these keys differ from node to node.
     pub node: Node,
-    /// Settings that are equal on every node of the cluster.
+    /// The properties of the whole cluster. Use the same values on every node.
     pub cluster: Cluster,
-    /// Node links.
+    /// The links between nodes. A link is the TCP connection from this node to another node, its peer.
     pub transport: quorate_net::transport::Options,
-    /// Gossip.
+    /// Gossip, the protocol with which nodes find each other and notice that a member is down.
     pub membership: quorate_net::membership::Options,
-    /// Journal and state store.
+    /// The files of this node. The journal holds the Raft logs of its shards, and the state store holds their data.
     pub storage: quorate_storage::Options,
-    /// Raft timing.
+    /// Raft, the protocol that copies each write to the replicas of its shard.
     pub replication: quorate_runtime::replication::Options,
-    /// Entity actors and their bounds.
+    /// The limits of each shard and of its entities. An entity is one stored object, such as a task or an order.
     pub shard: quorate_runtime::replica::options::Options,
-    /// The HTTP interface.
+    /// The HTTP API.
     #[cfg(feature = "http")]
     pub http: quorate_http::Options,
-    /// The card gateway behind payments.
+    /// The card gateway that the shop uses for payments. Use the same values on every node.
     #[cfg(feature = "shop")]
     pub gateway: quorate_shop::gateway::Options,
-    /// The retention of orders, payments and the histories of stocks.
+    /// The shop. Use the same values on every node.
     #[cfg(feature = "shop")]
     pub shop: quorate_shop::Options,
-    /// Requests to card gateways and webhook receivers.
+    /// The requests that this node sends to card gateways and webhook receivers.
     #[cfg(feature = "shop")]
     pub outbound: quorate_client::outbound::Options,
-    /// Backups that nodes take by themselves.
+    /// The backups that the nodes take on a schedule.
     #[cfg(feature = "cli")]
     pub backup: quorate_backup::Options,
-    /// Logs and traces.
+    /// The log and the traces of this node.
     #[cfg(feature = "cli")]
     pub telemetry: quorate_telemetry::Options,
 }
