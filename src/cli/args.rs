@@ -56,7 +56,7 @@ pub(super) enum Command {
     Hold(Hold),
     /// List the replicas of all shards, and show which of them are wrong
     Replicas(Operator),
-    /// Replace the rows of one node's replica by the owner's, when replicas differ and no majority agrees
+    /// Overwrite one node's replica of a shard with the owner's data, when replicas differ and no majority agrees
     Refill(Refill),
     /// Import the documents of a file into a collection, or export them
     Documents(super::documents::Documents),
@@ -75,7 +75,7 @@ pub(super) enum Command {
     Mirror(super::mirror::Mirror),
     /// Check a configuration file, or show the configuration in effect
     Config(Config),
-    /// Create certificates: a certificate authority, one for the links of each node, and one for HTTPS
+    /// Create a certificate authority, and with it the certificates for the links between nodes and for HTTPS
     Certs(Certs),
     /// Prove from receipts that no acknowledged write was lost
     Verify(Verify),
@@ -106,7 +106,7 @@ pub(super) struct Dev {
     /// Cluster port (TCP and UDP) of the first node; the others use the ports after it
     #[arg(long, default_value_t = 7101, value_name = "PORT")]
     pub cluster_port: u16,
-    /// One node in memory, on loopback, whose clock POST /admin/v1/test/clock moves
+    /// Run a single node in memory, on loopback; a test can move its clock with POST /admin/v1/test/clock
     #[arg(long, conflicts_with_all = ["nodes", "data_dir", "cluster_port"])]
     pub test: bool,
     /// Ends the node of --test with the process that has started it
@@ -116,7 +116,7 @@ pub(super) struct Dev {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Every flag is also a key of the configuration file and an environment variable. A flag takes precedence
+Each setting is also a key of the configuration file and an environment variable. A flag takes precedence
 over the environment, the environment over the file, and the file over the default:
   --listen 10.0.0.1:7101  =  QUORATE__NODE__LISTEN=10.0.0.1:7101  =  [node] listen = \"10.0.0.1:7101\"
 
