@@ -5,10 +5,14 @@
 //! knows the trace id and renders it. A problem never contains internal detail: that is logged where it
 //! happened.
 
+mod codes;
+
+pub use codes::Code;
+
 use super::headers::mark_replayed;
 use axum::{
     body::Body,
-    http::{HeaderValue, StatusCode, header},
+    http::{HeaderValue, header},
     response::{IntoResponse, Response},
 };
 use quorate_runtime::cluster::{AskError, Unavailable};
@@ -18,182 +22,6 @@ use utoipa::ToSchema;
 
 /// The media type of a problem.
 pub const MEDIA_TYPE: &str = "application/problem+json";
-
-macro_rules! codes {
-    ($($variant:ident $code:literal $status:ident $title:literal $fix:literal;)*) => {
-        /// A stable error code. Each has a section in docs/errors.md, and is explained at `/problems/<code>`.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-        pub enum Code { $(#[doc = $title] $variant),* }
-
-        impl Code {
-            /// Every code, in the order of declaration.
-            pub const ALL: &'static [Code] = &[$(Code::$variant),*];
-
-            fn entry(self) -> (&'static str, StatusCode, &'static str, &'static str) {
-                match self {
-                    $(Code::$variant => ($code, StatusCode::$status, $title, $fix),)*
-                }
-            }
-        }
-    };
-}
-
-codes! {
-    BadRequest "bad-request" BAD_REQUEST "The request could not be read"
-        "Correct the request as the detail says; it will not succeed as it is.";
-    MalformedJson "malformed-json" BAD_REQUEST "The body is not valid JSON"
-        "Correct the syntax at the line and column in the detail.";
-    InvalidParameter "invalid-parameter" BAD_REQUEST "A query parameter is unknown or has a bad value"
-        "Remove or correct the parameter named in `errors`.";
-    InvalidHeader "invalid-header" BAD_REQUEST "A request header has a bad value"
-        "Correct the header named in `errors`.";
-    IdempotencyKeyMissing "idempotency-key-missing" BAD_REQUEST "This route requires an Idempotency-Key"
-        "Send an `Idempotency-Key` header, a fresh one (a UUID, say) for each operation and the same one for each retry of it.";
-    IdempotencyKeyInvalid "idempotency-key-invalid" BAD_REQUEST "The Idempotency-Key cannot be used"
-        "Send one key of 1 to 255 visible ASCII characters, quoted or bare.";
-    NotFound "not-found" NOT_FOUND "There is no such resource"
-        "Check the id in the path.";
-    RouteNotFound "route-not-found" NOT_FOUND "There is no such route"
-        "Check the path against /openapi.json.";
-    UnknownEntityType "unknown-entity-type" NOT_FOUND "No such entity type is registered"
-        "Check the type's name, or register the type on every node with `Builder::entity`.";
-    MethodNotAllowed "method-not-allowed" METHOD_NOT_ALLOWED "The route does not support this method"
-        "Use one of the methods in the `allow` header.";
-    RequestTimeout "request-timeout" REQUEST_TIMEOUT "The request body arrived too slowly"
-        "Send the request again; send its body without pauses.";
-    Unauthorized "unauthorized" UNAUTHORIZED "An access token is required"
-        "Send `Authorization: Bearer …` with a token that this node knows; operators list them in `http.tokens`.";
-    CrossSite "cross-site" FORBIDDEN "The request comes from another web site"
-        "Send it from a page that this node serves, or from a program other than a browser.";
-    Forbidden "forbidden" FORBIDDEN "The token's role does not allow this"
-        "Send a token with the role in `needs`. `metrics`, `read`, `write`, `admin`: each includes those before it.";
-    LocalOnly "local-only" FORBIDDEN "Without access tokens, administration requests are accepted only from the node's own machine"
-        "Configure `http.tokens` on every node and send one, or send the request from the node's own machine.";
-    FaultsNotAllowed "faults-not-allowed" FORBIDDEN "This node does not allow faults to be injected"
-        "Start the node with `--allow-faults`. Never do this in production.";
-    IllegalTransition "illegal-transition" CONFLICT "The resource's state does not allow this"
-        "`state` is the current state of the resource, and `allowed` lists the states that can follow.";
-    OutOfStock "out-of-stock" CONFLICT "There is not enough stock"
-        "Order fewer units of the SKU in `sku`, or wait for more stock. Send the new request with a new key.";
-    Conflict "conflict" CONFLICT "The request conflicts with the current state of the resource"
-        "Read the resource, correct the request as the detail says, and send it with a new key.";
-    PaymentBelongsToOrder "payment-belongs-to-order" CONFLICT "The payment is controlled by its order"
-        "Cancel the order before it ships, or return what was shipped: the order voids or refunds its payment.";
-    LeaseLost "lease-lost" CONFLICT "The lease of the task is not yours any more"
-        "Stop working on the task: it goes to another worker, or has ended. Lease another one; extend long leases in time.";
-    Frozen "frozen" CONFLICT "The resource violates an invariant and is frozen"
-        "Nothing happened; it can be read, but not changed. Ask an operator: `/admin/v1/violations` and the nodes' logs describe the violation.";
-    Stopped "stopped" CONFLICT "An operator has stopped the resource"
-        "Nothing happened; it can be read, but not changed, until an operator resumes it: `quorate entity TYPE ID --resume`.";
-    NotEmpty "not-empty" CONFLICT "The cluster already contains data"
-        "Restore into a new cluster that has not accepted any writes.";
-    IncompatibleBackup "incompatible-backup" CONFLICT "The backup does not fit this cluster"
-        "Start a cluster with the properties that the detail names, and restore into it.";
-    VersionMismatch "version-mismatch" PRECONDITION_FAILED "The resource has changed"
-        "Read the resource again and send its new `ETag` as `If-Match`.";
-    PayloadTooLarge "payload-too-large" PAYLOAD_TOO_LARGE "The body is too large"
-        "Send a smaller body; the limit is in the detail.";
-    DecisionTooLarge "decision-too-large" PAYLOAD_TOO_LARGE "The change is too large for one step"
-        "Nothing happened. Split the request into smaller ones; size and limit are in the detail.";
-    UnsupportedMediaType "unsupported-media-type" UNSUPPORTED_MEDIA_TYPE "The route does not accept this kind of body"
-        "Send the headers that the detail names: `application/json` everywhere but at `/admin/v1/restore`.";
-    ValidationFailed "validation-failed" UNPROCESSABLE_ENTITY "The request has invalid values"
-        "Correct the fields named in `errors`.";
-    DamagedBackup "damaged-backup" UNPROCESSABLE_ENTITY "The file is not a complete backup"
-        "No restored data is in use. Restore another copy of the backup, from its beginning.";
-    IdempotencyKeyReused "idempotency-key-reused" UNPROCESSABLE_ENTITY "The Idempotency-Key belongs to another request"
-        "Use a fresh key for a new operation; send a retry exactly as it was sent first.";
-    Overloaded "overloaded" TOO_MANY_REQUESTS "A limit of the cluster is reached"
-        "Nothing happened. Wait as long as `retry-after` says and send the request again.";
-    Internal "internal" INTERNAL_SERVER_ERROR "The server failed"
-        "This is a defect of the server. Search for the trace id in the nodes' logs.";
-    EntityFailed "entity-failed" INTERNAL_SERVER_ERROR "The entity failed while deciding"
-        "Nothing happened and the entity was restarted. This is a defect of the entity's code: search for the trace id in the nodes' logs.";
-    NoQuorum "no-quorum" SERVICE_UNAVAILABLE "No majority of the data's replicas can be reached"
-        "Nothing happened. Retry after `retry-after`; if this continues, restart enough nodes for a majority (`quorate shards`).";
-    Restoring "restoring" SERVICE_UNAVAILABLE "A backup is being restored"
-        "Nothing happened. Wait until `quorate restore` has ended; if it was interrupted, run it again with the same file.";
-    ShuttingDown "shutting-down" SERVICE_UNAVAILABLE "This node is stopping"
-        "Nothing happened. Send the request to another node.";
-    NotReady "not-ready" SERVICE_UNAVAILABLE "This node is not ready"
-        "Wait until /readyz answers 200, or use another node; `/readyz?verbose` names the failing check.";
-    TooManyConnections "too-many-connections" SERVICE_UNAVAILABLE "This node has reached its maximum number of connections"
-        "Use another node, or raise `http.connections_max`.";
-    BodyMemoryFull "body-memory-full" SERVICE_UNAVAILABLE "This node has no memory left for request bodies"
-        "Nothing happened. Wait as long as `retry-after` says and send the request again, or use another node.";
-    DiskFull "disk-full" INSUFFICIENT_STORAGE "The nodes' disks are full"
-        "Nothing happened. Free disk space on the nodes, or give them larger disks: writes then work again automatically. Reads still work.";
-    OutcomeUnknown "outcome-unknown" GATEWAY_TIMEOUT "It is not known whether the change was made"
-        "Send the request again with the same Idempotency-Key: the change is made once, however often it is sent.";
-    Upgrading "upgrading" SERVICE_UNAVAILABLE "The request needs a version that not all nodes run yet"
-        "Nothing happened. Upgrade, start or remove the nodes that `detail` names, and send the request again.";
-    Held "held" SERVICE_UNAVAILABLE "An operator has held the cluster"
-        "Reads still work. Send the request again after `retry-after`, with the same Idempotency-Key; an operator ends the hold with `quorate hold --off`.";
-    InvalidCursor "invalid-cursor" BAD_REQUEST "The cursor is not one of this part of the feed"
-        "Send the `cursor` of a page of the same part unchanged, or `snapshot`, `oldest` or `now`.";
-    FeedOff "feed-off" CONFLICT "The feed of changes is off"
-        "An operator publishes types with `PUT /admin/v1/feed`. Then start with `cursor=snapshot`.";
-    CursorExpired "cursor-expired" GONE "Changes after the cursor were deleted"
-        "Start again with `cursor=snapshot`, and drop what it does not contain. A longer `retention` prevents this.";
-    FeedReset "feed-reset" GONE "The cursor does not continue this feed"
-        "The cluster was restored or the published types changed. Start again with `cursor=snapshot`, and drop what it does not contain.";
-    NoIndex "no-index" UNPROCESSABLE_ENTITY "The collection has no index for this query"
-        "Add the fields in `index` to the collection's indexes with `PUT /v1/collections/{collection}`.";
-    IndexBuilding "index-building" CONFLICT "The index for this query is not ready yet"
-        "Send the query again later; `GET /v1/collections/{collection}` shows when the index is ready.";
-    InboxFull "inbox-full" TOO_MANY_REQUESTS "The workflow or the actor has too many unread signals or messages"
-        "Nothing happened. Send the request again after `retry-after`. If this continues, look for a blocked run or a kind without workers.";
-    JournalFull "journal-full" PAYLOAD_TOO_LARGE "The journal of the workflow is full"
-        "The commit was not recorded, and the workflow is blocked. Let its code use `restart` or children, and resume it.";
-    ReplyForgotten "reply-forgotten" GONE "The actor does not keep this reply any more"
-        "Do not send the message again: it has taken effect, unless the actor was deleted. Read the state of the actor.";
-    ActorRejected "actor-rejected" UNPROCESSABLE_ENTITY "The actor has rejected the message"
-        "The message has changed nothing. `error` has the actor's reason.";
-}
-
-impl Code {
-    /// The code as clients see it, such as `not-found`.
-    pub fn as_str(self) -> &'static str {
-        self.entry().0
-    }
-
-    /// The HTTP status of every response with this code.
-    pub fn status(self) -> StatusCode {
-        self.entry().1
-    }
-
-    /// A short summary, the same for every problem with this code.
-    pub fn title(self) -> &'static str {
-        self.entry().2
-    }
-
-    /// The recommended action, in a sentence or two.
-    pub fn fix(self) -> &'static str {
-        self.entry().3
-    }
-
-    /// The URI path that identifies the kind of problem.
-    pub fn uri(self) -> String {
-        format!("/problems/{}", self.as_str())
-    }
-
-    /// The inverse of `as_str`; `None` for an unknown code.
-    pub fn parse(code: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|known| known.as_str() == code)
-    }
-
-    /// The code for an error response that a layer below made, such as a rejection by the framework.
-    pub fn of_status(status: StatusCode) -> Self {
-        match status {
-            StatusCode::NOT_FOUND => Self::RouteNotFound,
-            StatusCode::METHOD_NOT_ALLOWED => Self::MethodNotAllowed,
-            StatusCode::PAYLOAD_TOO_LARGE => Self::PayloadTooLarge,
-            StatusCode::UNSUPPORTED_MEDIA_TYPE => Self::UnsupportedMediaType,
-            status if status.is_server_error() => Self::Internal,
-            _ => Self::BadRequest,
-        }
-    }
-}
 
 /// One field of the request that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
@@ -512,26 +340,5 @@ mod tests {
         assert_eq!(body["state"], "fulfilled");
         assert_eq!(body["allowed"][0], "returned");
         assert!(body.get("errors").is_none());
-    }
-
-    #[test]
-    fn every_code_has_a_section_with_its_status_in_the_errors_document() {
-        let document = include_str!("../../../../docs/errors.md");
-        for code in Code::ALL {
-            let heading = format!("\n## {}\n", code.as_str());
-            let (_, section) = document.split_once(&heading).unwrap_or_else(|| panic!("no section{heading}"));
-            let section = section.split("\n## ").next().unwrap_or_default();
-            let status = code.status().as_u16().to_string();
-            assert!(section.contains(&status), "{}: the status is missing", code.as_str());
-            assert!(section.contains("**Fix**"), "{}: no fix", code.as_str());
-        }
-    }
-
-    #[test]
-    fn the_errors_document_has_no_section_without_a_code() {
-        let document = include_str!("../../../../docs/errors.md");
-        for heading in document.lines().filter_map(|line| line.strip_prefix("## ")) {
-            assert!(Code::parse(heading).is_some(), "{heading} is not a code");
-        }
     }
 }
