@@ -1,226 +1,235 @@
-//! The names of all metrics, their labels and descriptions. Dashboards depend on them.
+//! The names of all metrics, with their types, labels and descriptions. Dashboards depend on the names.
 
-#[cfg(feature = "prometheus")]
-use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
+/// Declares each metric once. The first line of its comment is its `# HELP` text. `tests/manual/run --update` writes
+/// docs/metrics.md from these declarations, with a section for each plain comment between them.
+macro_rules! declare {
+    ($(
+        #[doc = $help:literal]
+        $(#[doc = $details:literal])*
+        pub const $constant:ident: &str = $name:literal, $kind:ident($($label:ident),*);
+    )*) => {
+        $(
+            #[doc = $help]
+            $(#[doc = $details])*
+            #[doc = concat!("\n A ", stringify!($kind), $(", by `", stringify!($label), "`",)* ".")]
+            pub const $constant: &str = $name;
+        )*
 
-/// Counter {route, status}: `route` is the template, never the path as requested.
-pub const HTTP_REQUESTS: &str = "quorate_http_requests_total";
-/// Histogram {route}.
-pub const HTTP_REQUEST_SECONDS: &str = "quorate_http_request_seconds";
-/// Counter {reason}: `no_token`, `unknown_token`, `role`.
-pub const HTTP_REFUSED: &str = "quorate_http_refused_total";
-/// Counter {type, outcome}.
-pub const COMMANDS: &str = "quorate_commands_total";
-/// Histogram {type}.
-pub const COMMAND_SECONDS: &str = "quorate_command_seconds";
-/// Counter: one command has led to too many effects.
-pub const COMMANDS_HELD_BACK: &str = "quorate_commands_held_back_total";
-/// Counter {kind, type}: `decide`, `job`, `rebuild`, and the type of the entity.
-pub const SLOW_CALLS: &str = "quorate_slow_calls_total";
-/// Counter {kind, name}: the function or the kind of task, and the entity type, handler, service or task.
-pub const PANICS: &str = "quorate_panics_total";
-/// Counter.
-pub const PROPOSALS: &str = "quorate_proposals_total";
-/// Histogram.
-pub const COMMIT_SECONDS: &str = "quorate_commit_seconds";
-/// Histogram.
-pub const PROPOSAL_BATCH_SIZE: &str = "quorate_proposal_batch_size";
-/// Histogram: one value for each backup cut that this node was asked for.
-pub const BACKUP_PAUSE_SECONDS: &str = "quorate_backup_pause_seconds";
-/// Gauge: when the last complete backup that this node sent was taken; 0 if there is none.
-pub const BACKUP_LAST_SUCCESS: &str = "quorate_backup_last_success_timestamp_seconds";
-/// Histogram.
-pub const JOURNAL_SYNC_SECONDS: &str = "quorate_journal_sync_seconds";
-/// Gauge: without the catalog.
-pub const SHARDS_OWNED: &str = "quorate_shards_owned";
-/// Counter.
-pub const OWNER_CHANGES: &str = "quorate_owner_changes_total";
-/// Gauge: the highest value of all shards that this node owns.
-pub const REPLICATION_LAG: &str = "quorate_replication_lag_entries";
-/// Counter: on this node.
-pub const SNAPSHOTS_INSTALLED: &str = "quorate_snapshots_installed_total";
-/// Gauge {shard}: on the owner, 0 elsewhere.
-pub const OUTBOX_PENDING: &str = "quorate_outbox_pending";
-/// Gauge {shard}: on the owner, 0 elsewhere. Without tasks, which wait for their time.
-pub const OUTBOX_OLDEST_SECONDS: &str = "quorate_outbox_oldest_seconds";
-/// Counter {handler, outcome}.
-pub const TASKS: &str = "quorate_tasks_total";
-/// Gauge {handler}: on this node.
-pub const TASK_QUEUE_DEPTH: &str = "quorate_task_queue_depth";
-/// Gauge {handler}: on this node.
-pub const TASKS_RUNNING: &str = "quorate_tasks_running";
-/// Counter {handler}.
-pub const TASK_RETRIES: &str = "quorate_task_retries_total";
-/// Counter {event}: `enqueued`, `leased`, `completed`, `failed` (an attempt).
-pub const QUEUE_TASKS: &str = "quorate_queue_tasks_total";
-/// Gauge {queue, status}: `scheduled`, `queued`, `running`, `failed`. Only the owner of the queue's shard reports it.
-pub const QUEUE_TASKS_BY_STATUS: &str = "quorate_queue_tasks";
-/// Gauge {queue}: the longest time for which a task has waited for a worker.
-pub const QUEUE_OLDEST_SECONDS: &str = "quorate_queue_oldest_seconds";
-/// Gauge {type, kind, status}: `queued`, `running`, `waiting`. Only the owner of the kind's shard reports it.
-pub const RUNS: &str = "quorate_runs";
-/// Gauge {type, kind}. Only the owner of the kind's shard reports it.
-pub const RUNS_BLOCKED: &str = "quorate_runs_blocked";
-/// Counter.
-pub const RUN_LEASES: &str = "quorate_run_leases_total";
-/// Counter {outcome}: `recorded`, `refused`.
-pub const RUN_COMMITS: &str = "quorate_run_commits_total";
-/// Counter {reason}: `unknown_type`, `entity_failed`, `invalid`, `frozen`, `invalid_decision`, `decision_too_large`.
-pub const TELLS_REFUSED: &str = "quorate_tells_refused_total";
-/// Counter {kind, handler}: `task` with its handler, or `tell`.
-pub const DEAD_LETTERS_TOTAL: &str = "quorate_dead_letters_total";
-/// Gauge {shard}: on the owner, 0 elsewhere.
-pub const DEAD_LETTERS: &str = "quorate_dead_letters";
-/// Gauge {shard}: on the owner, 0 elsewhere.
-pub const ORDERS_OLDEST_SECONDS: &str = "quorate_orders_oldest_seconds";
-/// Gauge {shard}: on the owner, 0 elsewhere.
-pub const ORDERS_NEEDING_ATTENTION: &str = "quorate_orders_needing_attention";
-/// Counter.
-pub const GATEWAY_ERRORS: &str = "quorate_gateway_errors_total";
-/// Counter {outcome}: `delivered`, `failed`.
-pub const WEBHOOK_REQUESTS: &str = "quorate_webhook_requests_total";
-/// Histogram.
-pub const WEBHOOK_SECONDS: &str = "quorate_webhook_seconds";
-/// Gauge {state}: `alive`, `suspect`, `down`.
-pub const GOSSIP_MEMBERS: &str = "quorate_gossip_members";
-/// Counter {reason}.
-pub const GOSSIP_REJECTED: &str = "quorate_gossip_rejected_total";
-/// Gauge.
-pub const LINKS_DOWN: &str = "quorate_links_down";
-/// Counter.
-pub const LINK_DOWN: &str = "quorate_link_down_total";
-/// Counter.
-pub const LINK_OVERLOADED: &str = "quorate_link_overloaded_total";
-/// Counter.
-pub const LINK_HANDLERS_EXHAUSTED: &str = "quorate_link_handlers_exhausted_total";
-/// Counter {reason}.
-pub const LINK_CONNECTIONS_REJECTED: &str = "quorate_link_connections_rejected_total";
-/// Counter {invariant}: `conservation`, `state_hash`.
-pub const INVARIANT_VIOLATIONS: &str = "quorate_invariant_violations_total";
-/// Gauge: on this node.
-pub const REPLICAS_BARRED: &str = "quorate_replicas_barred";
-/// Gauge: on this node.
-pub const REPLICAS_DISPUTED: &str = "quorate_replicas_disputed";
-/// Counter.
-pub const REPLICAS_REFILLED: &str = "quorate_replicas_refilled_total";
-/// Gauge: on this node's replicas.
-pub const ENTITIES_FROZEN: &str = "quorate_entities_frozen";
-/// Gauge: positive if this machine's clock is ahead.
-pub const CLOCK_OFFSET_SECONDS: &str = "quorate_clock_offset_seconds";
-/// Gauge: as seen from this node.
-pub const SHARDS_WITHOUT_QUORUM: &str = "quorate_shards_without_quorum";
-/// Gauge: as seen from this node.
-pub const SHARDS_UNDER_REPLICATED: &str = "quorate_shards_under_replicated";
-/// Gauge: 1 while an operator's hold is in force in one of this node's replicas.
-pub const HELD: &str = "quorate_held";
-/// Gauge: on the disk of the data directory, without the reserve.
-pub const DISK_FREE_BYTES: &str = "quorate_disk_free_bytes";
-/// Gauge: free space as a fraction of the disk, 0 to 1.
-pub const DISK_FREE_RATIO: &str = "quorate_disk_free_ratio";
-/// Gauge: 1 while this node takes no writes because its disk is full.
-pub const DISK_READ_ONLY: &str = "quorate_disk_read_only";
-/// Counter {outcome}: `done`, `failed`.
-pub const PURGES: &str = "quorate_purges_total";
-/// Gauge {port}: `cluster`, `http`. Seconds since 1970.
-pub const TLS_CERTIFICATE_NOT_AFTER: &str = "quorate_tls_certificate_not_after_timestamp_seconds";
-/// Gauge {files}: 1 while changed certificates or access tokens cannot be used.
-pub const RELOAD_FAILED: &str = "quorate_reload_failed";
-/// Gauge {version}: always 1.
-pub const BUILD_INFO: &str = "quorate_build_info";
+        /// Registers the description of each metric with the recorder.
+        #[cfg(feature = "prometheus")]
+        pub(super) fn describe() {
+            use metrics::{describe_counter as counter, describe_gauge as gauge, describe_histogram as histogram};
+            $($kind!($constant, $help.trim());)*
+        }
+    };
+}
 
-/// Added when the text is rendered. These are the names that every Prometheus client uses.
-pub const PROCESS_RSS: &str = "process_resident_memory_bytes";
-/// Counter: the CPU time that the process has used, in seconds.
-pub const PROCESS_CPU: &str = "process_cpu_seconds_total";
-/// Gauge: the start of the process, in seconds since 1970.
-pub const PROCESS_START_TIME: &str = "process_start_time_seconds";
-/// Gauge: the number of open file descriptors.
-pub const PROCESS_OPEN_FDS: &str = "process_open_fds";
-/// Gauge: the limit of open file descriptors.
-pub const PROCESS_MAX_FDS: &str = "process_max_fds";
+declare! {
+    // HTTP API
+    /// HTTP requests to which this node has responded.
+    /// `route` is the template of the route, never the path that the client sent.
+    pub const HTTP_REQUESTS: &str = "quorate_http_requests_total", counter(route, status);
+    /// Time from an HTTP request to its response.
+    pub const HTTP_REQUEST_SECONDS: &str = "quorate_http_request_seconds", histogram(route);
+    /// HTTP requests that were refused for lack of access rights.
+    /// `reason` is `no_token`, `unknown_token`, `role` or `not_local`. See docs/security.md#access-tokens.
+    pub const HTTP_REFUSED: &str = "quorate_http_refused_total", counter(reason);
 
-/// Registers the description of each metric with the recorder.
-#[cfg(feature = "prometheus")]
-pub(super) fn describe() {
-    describe_counter!(HTTP_REQUESTS, "HTTP requests answered, by route template and status");
-    describe_histogram!(HTTP_REQUEST_SECONDS, Unit::Seconds, "Time from request to response, by route template");
-    describe_counter!(HTTP_REFUSED, "HTTP requests that were not let in, by reason");
-    describe_counter!(COMMANDS, "Commands handled for entities, by type and outcome");
-    describe_histogram!(COMMAND_SECONDS, Unit::Seconds, "Time from command to reply, replication included");
-    describe_counter!(COMMANDS_HELD_BACK, "Commands delayed because their cause has led to too many effects");
-    describe_counter!(SLOW_CALLS, "Calls of an app's code that ran for more than 250 ms, by kind and entity type");
-    describe_counter!(PANICS, "Panics of an app's code and of background tasks, by kind and name");
-    describe_counter!(PROPOSALS, "Raft entries proposed by this node");
-    describe_histogram!(
-        COMMIT_SECONDS,
-        Unit::Seconds,
-        "Time from the proposal of a log entry until it is committed and applied"
-    );
-    describe_histogram!(PROPOSAL_BATCH_SIZE, "Commands packed into one Raft entry");
-    describe_histogram!(BACKUP_PAUSE_SECONDS, Unit::Seconds, "Time writes waited for the moment of a backup");
-    describe_gauge!(
-        BACKUP_LAST_SUCCESS,
-        Unit::Seconds,
-        "Time of the last complete backup from this process, 0 if there is none"
-    );
-    describe_histogram!(JOURNAL_SYNC_SECONDS, Unit::Seconds, "Time one sync of the journal took");
-    describe_gauge!(SHARDS_OWNED, "Shards that this node owns");
-    describe_counter!(OWNER_CHANGES, "Times that this node became the owner of a shard");
-    describe_gauge!(REPLICATION_LAG, "Log entries that the slowest linked replica of this node's shards lacks");
-    describe_counter!(SNAPSHOTS_INSTALLED, "Full copies of a shard taken over, because no log went back far enough");
-    describe_gauge!(OUTBOX_PENDING, "Effects waiting for delivery, by shard");
-    describe_gauge!(
-        OUTBOX_OLDEST_SECONDS,
-        Unit::Seconds,
-        "Age of the oldest command to another entity that waits for delivery, by shard"
-    );
-    describe_counter!(TASKS, "Job attempts, by handler and outcome");
-    describe_gauge!(TASK_QUEUE_DEPTH, "Jobs that wait for their time, their turn or their next attempt, by handler");
-    describe_gauge!(TASKS_RUNNING, "Job attempts that run, by handler");
-    describe_counter!(TASK_RETRIES, "Failed job attempts that are followed by another, by handler");
-    describe_counter!(QUEUE_TASKS, "Tasks for workers outside the cluster, by event");
-    describe_gauge!(QUEUE_TASKS_BY_STATUS, "Tasks of a queue, by status");
-    describe_gauge!(QUEUE_OLDEST_SECONDS, "Longest time for which a task of a queue has waited for a worker");
-    describe_gauge!(RUNS, "Workflows and actors of a kind, by status");
-    describe_gauge!(RUNS_BLOCKED, "Workflows and actors of a kind that go on only after an operator resumes them");
-    describe_counter!(RUN_LEASES, "Leases of workflows and actors");
-    describe_counter!(RUN_COMMITS, "Commits of workers to workflows and actors, by outcome");
-    describe_counter!(TELLS_REFUSED, "Tells that their receivers could not take, by reason; each is tried again");
-    describe_counter!(DEAD_LETTERS_TOTAL, "Effects given up, by kind and handler");
-    describe_gauge!(DEAD_LETTERS, "Dead letters kept, by shard");
-    describe_gauge!(
-        ORDERS_OLDEST_SECONDS,
-        Unit::Seconds,
-        "Age of the oldest order in progress, 0 below a minute, by shard"
-    );
-    describe_gauge!(ORDERS_NEEDING_ATTENTION, "Orders that need an operator, by shard");
-    describe_counter!(GATEWAY_ERRORS, "Attempts at the card gateway that failed in a way that needs an operator");
-    describe_counter!(WEBHOOK_REQUESTS, "Requests to webhook endpoints, by outcome");
-    describe_histogram!(WEBHOOK_SECONDS, Unit::Seconds, "Time one request to a webhook endpoint took");
-    describe_gauge!(GOSSIP_MEMBERS, "Other members as gossip sees them, by state");
-    describe_counter!(GOSSIP_REJECTED, "Gossip packets thrown away unanswered, by reason");
-    describe_gauge!(LINKS_DOWN, "Members without a link to this node");
-    describe_counter!(LINK_DOWN, "Links to other nodes that were lost");
-    describe_counter!(LINK_OVERLOADED, "Requests to other nodes refused because too much was queued");
-    describe_counter!(LINK_HANDLERS_EXHAUSTED, "Requests of other nodes refused because too many were in progress");
-    describe_counter!(LINK_CONNECTIONS_REJECTED, "Connections from other nodes that were refused, by reason");
-    describe_gauge!(REPLICAS_BARRED, "Replicas on this node that are wrong, serve nothing, and wait for their refill");
-    describe_gauge!(
-        REPLICAS_DISPUTED,
-        "Replicas on this node that differ from another one without a majority for either"
-    );
-    describe_counter!(REPLICAS_REFILLED, "Barred replicas on this node whose rows were replaced");
-    describe_counter!(INVARIANT_VIOLATIONS, "Broken invariants that this node has found, by invariant");
-    describe_gauge!(ENTITIES_FROZEN, "Entities that take no commands because they violate an invariant");
-    describe_gauge!(CLOCK_OFFSET_SECONDS, Unit::Seconds, "Difference of this machine's clock from its peers'");
-    describe_gauge!(SHARDS_WITHOUT_QUORUM, "Shards that take no writes for lack of a quorum, as seen from this node");
-    describe_gauge!(SHARDS_UNDER_REPLICATED, "Shards that miss a replica, as seen from this node");
-    describe_gauge!(HELD, "1 while an operator holds the cluster, as the replicas of this node know it");
-    describe_gauge!(DISK_FREE_BYTES, Unit::Bytes, "Free space on the disk of the data directory");
-    describe_gauge!(DISK_FREE_RATIO, "Free space on the disk of the data directory, as a part of its size");
-    describe_gauge!(DISK_READ_ONLY, "1 while this node takes no writes because its disk is full");
-    describe_counter!(PURGES, "Attempts to remove deleted data from this node's files, by outcome");
-    describe_gauge!(TLS_CERTIFICATE_NOT_AFTER, Unit::Seconds, "End of this node's certificates, by port");
-    describe_gauge!(RELOAD_FAILED, "1 while changed files cannot be used, and the previous ones stay in use");
-    describe_gauge!(BUILD_INFO, "1, labelled with the version of this build");
+    // Commands to entities
+    /// Commands that this node has sent to entities.
+    /// `type` is the type of the entity. `outcome` is `done`, `rejected`, `key_reused`, `version_mismatch`,
+    /// `no_quorum`, `unknown`, `held`, `overloaded` or `unavailable`.
+    pub const COMMANDS: &str = "quorate_commands_total", counter(type, outcome);
+    /// Time from a command that this node sends to its reply, including replication.
+    pub const COMMAND_SECONDS: &str = "quorate_command_seconds", histogram(type);
+    /// Commands that were delayed because one command of a client had led to too many effects.
+    /// The limit is `shard.outbox_per_cause`. See docs/operations.md#an-entity-that-floods-the-others.
+    pub const COMMANDS_HELD_BACK: &str = "quorate_commands_held_back_total", counter();
+    /// Calls of an app's code that ran for more than 250 ms.
+    /// `kind` is `decide`, `job`, `rebuild`, `evolve`, `rows` or `check`, and `type` is the type of the entity. The log
+    /// line `an entity is slow` names the entity.
+    pub const SLOW_CALLS: &str = "quorate_slow_calls_total", counter(kind, type);
+    /// Panics in an app's code and in the node's background work.
+    /// `kind` is the function of an entity, `job`, `service`, `owner_service`, `route`, or `task` for the node's own
+    /// work. `name` is the entity type, the handler or the service. See docs/operations.md#panics.
+    pub const PANICS: &str = "quorate_panics_total", counter(kind, name);
+
+    // Shards and replication
+    /// Shards that this node owns, which means that it is their Raft leader.
+    /// The catalog, which holds the cluster's list of members, does not count.
+    pub const SHARDS_OWNED: &str = "quorate_shards_owned", gauge();
+    /// Times that this node became the owner of a shard.
+    pub const OWNER_CHANGES: &str = "quorate_owner_changes_total", counter();
+    /// Shards that accept no writes because they lack a quorum, as this node sees them.
+    pub const SHARDS_WITHOUT_QUORUM: &str = "quorate_shards_without_quorum", gauge();
+    /// Shards that lack a replica, as this node sees them.
+    pub const SHARDS_UNDER_REPLICATED: &str = "quorate_shards_under_replicated", gauge();
+    /// Entries that this node has proposed for the Raft logs of its shards.
+    pub const PROPOSALS: &str = "quorate_proposals_total", counter();
+    /// Number of changes in each log entry that this node has proposed.
+    pub const PROPOSAL_BATCH_SIZE: &str = "quorate_proposal_batch_size", histogram();
+    /// Time from the proposal of a log entry until it is committed and applied.
+    pub const COMMIT_SECONDS: &str = "quorate_commit_seconds", histogram();
+    /// Log entries that the slowest replica of a shard that this node owns has yet to receive.
+    /// Only replicas on nodes that have a link to this node count.
+    pub const REPLICATION_LAG: &str = "quorate_replication_lag_entries", gauge();
+    /// Whole copies of shards that this node has installed, because it could not catch up from a log.
+    /// See docs/monitoring.md#nodes-that-were-away.
+    pub const SNAPSHOTS_INSTALLED: &str = "quorate_snapshots_installed_total", counter();
+
+    // Task queues
+    /// Events of the tasks in queues.
+    /// `event` is `enqueued`, `leased`, `completed` or `failed`. `failed` counts each failed attempt. See
+    /// docs/tasks.md.
+    pub const QUEUE_TASKS: &str = "quorate_queue_tasks_total", counter(event);
+    /// Tasks in a queue.
+    /// `status` is `scheduled`, `queued`, `running` or `failed`. The owner of the queue's shard reports the value, and
+    /// a former owner reports 0.
+    pub const QUEUE_TASKS_BY_STATUS: &str = "quorate_queue_tasks", gauge(queue, status);
+    /// Longest time for which a task that is now in a queue has waited for a worker.
+    /// The owner of the queue's shard reports the value, and a former owner reports 0.
+    pub const QUEUE_OLDEST_SECONDS: &str = "quorate_queue_oldest_seconds", gauge(queue);
+
+    // Workflows and actors
+    /// Workflow runs and actor runs of one kind.
+    /// `type` is `workflow` or `actor`, and `kind` is the name of the workflow or actor. `status` is `queued`,
+    /// `running` or `waiting`. The owner of the kind's shard reports the value, and a former owner reports 0. See
+    /// docs/runs.md.
+    pub const RUNS: &str = "quorate_runs", gauge(type, kind, status);
+    /// Workflow runs and actor runs of one kind that are blocked until an operator resumes them.
+    /// The owner of the kind's shard reports the value, and a former owner reports 0.
+    pub const RUNS_BLOCKED: &str = "quorate_runs_blocked", gauge(type, kind);
+    /// Leases of workflow runs and actor runs that were given to workers.
+    pub const RUN_LEASES: &str = "quorate_run_leases_total", counter();
+    /// Commits with which workers report the progress of workflow runs and actor runs.
+    /// `outcome` is `recorded` or `refused`.
+    pub const RUN_COMMITS: &str = "quorate_run_commits_total", counter(outcome);
+
+    // Jobs, tells and dead letters
+    /// Attempts of jobs. A job is work that an entity starts, such as a call of the card gateway.
+    /// `outcome` is `succeeded` or `failed`.
+    pub const TASKS: &str = "quorate_tasks_total", counter(handler, outcome);
+    /// Failed attempts of jobs that will be tried again.
+    pub const TASK_RETRIES: &str = "quorate_task_retries_total", counter(handler);
+    /// Jobs that are running on this node.
+    pub const TASKS_RUNNING: &str = "quorate_tasks_running", gauge(handler);
+    /// Jobs on this node that wait for their start time, for a free slot or for their next attempt.
+    pub const TASK_QUEUE_DEPTH: &str = "quorate_task_queue_depth", gauge(handler);
+    /// Jobs and tells of a shard that wait for delivery. A tell is a command from one entity to another.
+    /// The owner of the shard reports the value, and other nodes report 0.
+    pub const OUTBOX_PENDING: &str = "quorate_outbox_pending", gauge(shard);
+    /// Age of the oldest tell of a shard that waits for delivery.
+    /// The age counts from when the present owner first saw the tell. Jobs do not count. The owner of the shard reports
+    /// the value, and other nodes report 0.
+    pub const OUTBOX_OLDEST_SECONDS: &str = "quorate_outbox_oldest_seconds", gauge(shard);
+    /// Attempts to deliver a tell that the receiving entity could not accept.
+    /// The tell is tried again. `reason` is `unknown_type`, `entity_failed`, `invalid`, `frozen`, `stopped`,
+    /// `invalid_decision`, `decision_too_large` or `owner_too_old`.
+    pub const TELLS_REFUSED: &str = "quorate_tells_refused_total", counter(reason);
+    /// Jobs and tells that were given up, and became dead letters.
+    /// `kind` is `task` for a job, or `tell`. `handler` is empty for a tell.
+    pub const DEAD_LETTERS_TOTAL: &str = "quorate_dead_letters_total", counter(kind, handler);
+    /// Dead letters that a shard holds.
+    /// The owner of the shard reports the value, and other nodes report 0.
+    pub const DEAD_LETTERS: &str = "quorate_dead_letters", gauge(shard);
+
+    // Shop
+    /// Age of the oldest order in progress in a shard, accurate to a minute.
+    /// Backordered orders do not count. The owner of the shard reports the value, and other nodes report 0.
+    pub const ORDERS_OLDEST_SECONDS: &str = "quorate_orders_oldest_seconds", gauge(shard);
+    /// Orders in a shard that need an operator.
+    /// The owner of the shard reports the value, and other nodes report 0.
+    pub const ORDERS_NEEDING_ATTENTION: &str = "quorate_orders_needing_attention", gauge(shard);
+    /// Attempts at the card gateway that failed in a way that needs an operator.
+    /// The causes are a wrong API key, a wrong request, and an operation that is too old to be sent again.
+    pub const GATEWAY_ERRORS: &str = "quorate_gateway_errors_total", counter();
+    /// Requests that this node has sent to webhook endpoints.
+    /// `outcome` is `delivered` or `failed`. For a single endpoint, use `quorate_tasks_total{handler="webhook-N"}`.
+    pub const WEBHOOK_REQUESTS: &str = "quorate_webhook_requests_total", counter(outcome);
+    /// Duration of each request to a webhook endpoint.
+    pub const WEBHOOK_SECONDS: &str = "quorate_webhook_seconds", histogram();
+
+    // Network and clocks
+    /// Other members of the cluster, as this node knows them from gossip.
+    /// `state` is `alive`, `suspect` or `down`.
+    pub const GOSSIP_MEMBERS: &str = "quorate_gossip_members", gauge(state);
+    /// Gossip packets that this node has discarded.
+    /// `reason` is `malformed`, `unauthentic`, `replayed` or `undecodable`.
+    pub const GOSSIP_REJECTED: &str = "quorate_gossip_rejected_total", counter(reason);
+    /// Members that have no direct link to this node.
+    /// A member also counts if a third node relays its requests.
+    pub const LINKS_DOWN: &str = "quorate_links_down", gauge();
+    /// Times that this node has lost a link to another node.
+    pub const LINK_DOWN: &str = "quorate_link_down_total", counter();
+    /// Requests to another node that were refused because too much was queued for that node.
+    pub const LINK_OVERLOADED: &str = "quorate_link_overloaded_total", counter();
+    /// Requests from another node that were refused because too many of its requests were in progress.
+    pub const LINK_HANDLERS_EXHAUSTED: &str = "quorate_link_handlers_exhausted_total", counter();
+    /// Connections to `node.listen` that this node has refused.
+    /// Examples of `reason` are `wrong-secret`, `tls` and `version`. The log has the details.
+    pub const LINK_CONNECTIONS_REJECTED: &str = "quorate_link_connections_rejected_total", counter(reason);
+    /// Time by which this machine's clock is ahead of those of the other nodes.
+    /// It is negative if the clock is behind.
+    pub const CLOCK_OFFSET_SECONDS: &str = "quorate_clock_offset_seconds", gauge();
+
+    // Integrity of the data
+    /// Broken invariants that this node has found.
+    /// `invariant` is `conservation` if the state of an entity breaks the entity's own rules, and `state_hash` if
+    /// replicas differ. See docs/operations.md#broken-invariants.
+    pub const INVARIANT_VIOLATIONS: &str = "quorate_invariant_violations_total", counter(invariant);
+    /// Entities in this node's replicas that accept no commands because their state breaks an invariant.
+    pub const ENTITIES_FROZEN: &str = "quorate_entities_frozen", gauge();
+    /// Replicas on this node that were found to be wrong, and serve nothing until they are refilled.
+    /// See docs/operations.md#wrong-replicas.
+    pub const REPLICAS_BARRED: &str = "quorate_replicas_barred", gauge();
+    /// Replicas on this node that differ from another replica, while no majority agrees with either.
+    pub const REPLICAS_DISPUTED: &str = "quorate_replicas_disputed", gauge();
+    /// Wrong replicas on this node whose data was replaced by a correct copy.
+    pub const REPLICAS_REFILLED: &str = "quorate_replicas_refilled_total", counter();
+
+    // Disk and backups
+    /// Duration of each fsync of the journal.
+    pub const JOURNAL_SYNC_SECONDS: &str = "quorate_journal_sync_seconds", histogram();
+    /// Free space on the disk of the data directory.
+    /// The space of the node's reserve file does not count as free.
+    pub const DISK_FREE_BYTES: &str = "quorate_disk_free_bytes", gauge();
+    /// Free space on the disk of the data directory, as a fraction of its size from 0 to 1.
+    pub const DISK_FREE_RATIO: &str = "quorate_disk_free_ratio", gauge();
+    /// 1 while this node accepts no writes because its disk is full, and otherwise 0.
+    /// See docs/operations.md#a-full-disk.
+    pub const DISK_READ_ONLY: &str = "quorate_disk_read_only", gauge();
+    /// Attempts to rewrite this node's files without the data that was deleted.
+    /// `outcome` is `done` or `failed`. While attempts fail, erased data stays on this disk, and the log has the
+    /// reason. See docs/storage-format.md#purges.
+    pub const PURGES: &str = "quorate_purges_total", counter(outcome);
+    /// Unix time at which the last complete backup from this node was taken.
+    /// It is 0 if there was no backup since the node started.
+    pub const BACKUP_LAST_SUCCESS: &str = "quorate_backup_last_success_timestamp_seconds", gauge();
+    /// Time for which writes were paused at the start of each backup that this node was asked for.
+    /// It runs from the pause of the first shard until the state of the last shard is fixed for the backup.
+    pub const BACKUP_PAUSE_SECONDS: &str = "quorate_backup_pause_seconds", histogram();
+    /// 1 while one of this node's replicas refuses writes because of `quorate hold`, and otherwise 0.
+    /// See docs/backup.md#holding-the-cluster.
+    pub const HELD: &str = "quorate_held", gauge();
+
+    // The node and its process
+    /// Unix time at which a certificate of this node expires.
+    /// `port` is `cluster` or `http`. Only a port with a certificate has this metric. See
+    /// docs/security.md#certificates.
+    pub const TLS_CERTIFICATE_NOT_AFTER: &str = "quorate_tls_certificate_not_after_timestamp_seconds", gauge(port);
+    /// 1 while changed certificates or access tokens cannot be used, and otherwise 0.
+    /// The previous ones stay in use, and the log has the reason.
+    pub const RELOAD_FAILED: &str = "quorate_reload_failed", gauge(files);
+    /// Always 1. The label has the version of Quorate that this node runs.
+    pub const BUILD_INFO: &str = "quorate_build_info", gauge(version);
+    /// Resident memory of the process.
+    pub const PROCESS_RSS: &str = "process_resident_memory_bytes", gauge();
+    /// Processor time that the process has used, in user mode and in the kernel.
+    pub const PROCESS_CPU: &str = "process_cpu_seconds_total", counter();
+    /// Unix time at which the process started.
+    pub const PROCESS_START_TIME: &str = "process_start_time_seconds", gauge();
+    /// File descriptors that the process has open.
+    pub const PROCESS_OPEN_FDS: &str = "process_open_fds", gauge();
+    /// Maximum number of file descriptors that the process may open.
+    pub const PROCESS_MAX_FDS: &str = "process_max_fds", gauge();
 }
