@@ -7,33 +7,39 @@ use std::time::Duration;
 #[derive(Debug, Clone, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// The engine of the state store of a new directory. An existing directory keeps its engine.
+    /// The engine that stores events and states: `runs` (Quorate's own sorted files) or `sled`. The key counts only
+    /// when the data directory is created. Later, another value only causes a warning in the log, so replace the node
+    /// to change its engine. The nodes of a cluster may use different engines. See docs/storage-format.md#state-in-sled
+    /// and docs/operations.md#replacing-a-node.
     pub state_engine: StateEngine,
-    /// Memory for cached blocks of state, with their indexes and filters.
+    /// The memory for cached blocks of the state store, with their indexes and filters. The engine `sled` counts the
+    /// stored size of its pages, so it uses more memory than this.
     pub cache_bytes_max: ByteSize,
-    /// Size of the journal's segments, allocated in advance.
+    /// The size of one file (segment) of the journal, from 1 MiB to 1 GiB. The node allocates each segment in advance.
     pub segment_bytes: ByteSize,
-    /// Size of the journal that is kept for replicas that were away, even if checkpoints cover it. Rounded up to whole
-    /// segments, at least one.
+    /// The amount of journal that this node keeps so that other nodes can catch up after an absence. It is rounded up
+    /// to whole segments, and takes at most a tenth of the disk. See docs/monitoring.md#nodes-that-were-away.
     pub journal_kept: ByteSize,
-    /// Maximum age of the segments that are kept, counted from their completion. It applies even if `journal_kept` has
-    /// room.
+    /// The time for which a full segment is kept for other nodes. An older segment is deleted even if `journal_kept`
+    /// has room for it.
     #[serde(with = "humantime_serde")]
     pub journal_kept_for: Duration,
-    /// Deleted and overwritten data leaves all files of the node within this time. The node rewrites its state twice
-    /// in this time.
+    /// Deleted and overwritten data leaves all files of the node within this time, which is at least `1s`. To achieve
+    /// that, the node rewrites its state files twice in this time. See docs/storage-format.md#purges.
     #[serde(with = "humantime_serde")]
     pub purge_after: Duration,
-    /// Size of the reserve, a file that only occupies disk space. If less than this is free besides the file, the node
-    /// takes no more writes. If nothing is free, the node uses the file's space. On a small disk the reserve is
-    /// smaller, down to two segments. 0 means no reserve: a full disk then ends the node.
+    /// The size of a reserve file, which only occupies disk space. The node refuses writes while less than this size is
+    /// free, not counting that file. If nothing is free, the node uses the space of the file. On a small disk the
+    /// reserve is smaller, down to two segments. With 0 there is no reserve, and a full disk stops the node. See
+    /// docs/operations.md#a-full-disk.
     pub reserve_bytes: ByteSize,
-    /// Maximum number of writes that wait for the writer thread. `submit` blocks when it is reached.
+    /// The maximum number of writes that are queued for the thread that writes to the disk. Further writes wait.
     pub queue_writes_max: usize,
-    /// Maximum size of the writes that wait for the writer thread. `submit` blocks when it is reached. A larger write
-    /// waits until the queue is empty.
+    /// The maximum size of the writes that are queued for the thread that writes to the disk. Further writes wait. A
+    /// single larger write waits until the queue is empty.
     pub queue_bytes_max: ByteSize,
-    /// Maximum size of one group commit. It takes at least one write from the queue, whatever its size.
+    /// The maximum size of the writes that are made durable together (a group commit). A single larger write is
+    /// committed alone.
     pub group_bytes_max: ByteSize,
 }
 

@@ -23,13 +23,14 @@ const TEXT_BYTES_KEPT: usize = 512;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// The log filter, in `tracing-subscriber`'s directive syntax: `info`, `warn,quorate=debug`. `RUST_LOG` in the
-    /// environment overrides it. The default hides routine messages of `openraft` and `ractor_cluster`.
+    /// Selects the lines that the node logs, in the syntax of `tracing-subscriber`: for example `info` or
+    /// `warn,quorate=debug`. The environment variable `RUST_LOG` overrides it. The default hides routine messages of
+    /// the libraries `openraft` and `ractor_cluster`. To see the warnings of `openraft`, set `openraft=debug`.
     pub filter: String,
-    /// For people or for log collectors.
+    /// The format of the log: `text` for people, or `json` for log collectors. The log goes to standard error.
     pub format: Format,
-    /// The OpenTelemetry collector that gets the traces (OTLP over HTTP): `http://collector:4318`. Without it, there are
-    /// no traces.
+    /// The OpenTelemetry collector to which the node sends traces with OTLP over HTTP, such as `http://collector:4318`.
+    /// If it is unset, the node sends no traces. See docs/monitoring.md#traces.
     pub otlp_endpoint: Option<String>,
 }
 

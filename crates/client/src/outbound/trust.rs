@@ -23,8 +23,8 @@ use tokio_rustls::{
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// PEM file with certificate authorities to trust for card gateways and webhook receivers, besides those of this
-    /// system.
+    /// A PEM file with certificate authorities that the node trusts for card gateways and webhook receivers, in
+    /// addition to those of the operating system.
     pub ca_file: Option<PathBuf>,
 }
 

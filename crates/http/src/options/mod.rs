@@ -15,58 +15,65 @@ use tokens::TokenOptions;
 #[derive(Debug, Clone, PartialEq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Maximum size of a request body.
+    /// The maximum size of a request body, after decompression.
     pub body_bytes_max: ByteSize,
-    /// Memory for the bodies of all requests in progress, at least twice `body_bytes_max`. A body that
-    /// does not fit is refused with 503 `body-memory-full`.
+    /// The memory for the bodies of all requests in progress. It must be at least twice `body_bytes_max`. A request
+    /// whose body does not fit gets 503 `body-memory-full`. See docs/deployment.md#files-and-memory.
     pub body_memory_max: ByteSize,
-    /// Maximum time between the head of a request and the end of its body.
+    /// The time that a client has to send the body of a request, counted from the end of the headers.
     #[serde(with = "humantime_serde")]
     pub body_read_timeout: Duration,
-    /// Maximum size of a file to import. Imports share twice this much memory for their bodies.
+    /// The maximum size of a file to import. All imports in progress share twice this much memory, in addition to
+    /// `body_memory_max`. See docs/tables.md.
     pub import_bytes_max: ByteSize,
-    /// Maximum time between the head of an import and the end of its body.
+    /// The time that a client has to send a file to import, counted from the end of the headers.
     #[serde(with = "humantime_serde")]
     pub import_read_timeout: Duration,
-    /// Maximum time between the start of the connection (or the previous response) and the end of a
-    /// request's head. An idle connection is closed after this time.
+    /// The time that a client has to send the headers of a request, counted from the start of the connection or from
+    /// the previous response. An idle connection is therefore closed after this time. The same limit applies to the TLS
+    /// handshake.
     #[serde(with = "humantime_serde")]
     pub header_read_timeout: Duration,
-    /// Maximum time for which a client can accept nothing of a response that is ready. After it, the
-    /// connection is closed.
+    /// The node closes a connection if the client reads nothing of a waiting response for this long.
     #[serde(with = "humantime_serde")]
     pub send_timeout: Duration,
-    /// Maximum number of connections. One more replaces the connection that has been idle for longest. If
-    /// all have a request in progress, the new one is refused with 503 `too-many-connections`.
+    /// The maximum number of client connections. At the limit, a new connection replaces the one that has been idle for
+    /// longest. If none is idle, the new one gets 503 `too-many-connections`. The node lowers the default if the
+    /// process may not open enough files. See docs/deployment.md#files-and-memory.
     pub connections_max: usize,
-    /// Maximum time for `Prefer: wait`. A longer wait is reduced to this.
+    /// The longest wait that a client can request with the header `Prefer: wait`. A longer wait is shortened to this
+    /// time.
     #[serde(with = "humantime_serde")]
     pub prefer_wait_max: Duration,
-    /// Maximum time for a write. After it, the client is told that there is no quorum, or that the
-    /// outcome is unknown. The time for `Prefer: wait` starts only when the write is acknowledged.
+    /// The time for which the node tries a write before it responds with `no-quorum` or `outcome-unknown`. The time of
+    /// `Prefer: wait` starts only when the write is acknowledged.
     #[serde(with = "humantime_serde")]
     pub write_timeout: Duration,
-    /// Time after SIGTERM in which the node still serves requests while `/readyz` fails. Load balancers
-    /// can then send new requests elsewhere before the port closes.
+    /// The time after SIGTERM for which the node still serves requests while `/readyz` fails. A load balancer can then
+    /// send new requests elsewhere before the port closes. Use `0s` if you have no load balancer. See
+    /// docs/operations.md#stopping-restarting-upgrading.
     #[serde(with = "humantime_serde")]
     pub drain_delay: Duration,
-    /// Maximum time for requests in progress after the port is closed.
+    /// The time that requests in progress get to finish after a stopping node has closed its port.
     #[serde(with = "humantime_serde")]
     pub drain_timeout: Duration,
-    /// Maximum number of open event streams. One more is refused with 429 `overloaded`.
+    /// The maximum number of open event streams. A further one gets 429 `overloaded`. Each stream also counts as a
+    /// connection.
     pub event_streams_max: usize,
-    /// Maximum silence of an event stream. After it, the stream sends a comment, so that no proxy
-    /// considers the connection dead.
+    /// An event stream that has sent nothing for this long sends a comment, so that no proxy closes it. Keep this time
+    /// below the idle timeout of your proxies.
     #[serde(with = "humantime_serde")]
     pub event_silence_max: Duration,
-    /// Access tokens. Each has a name, a role (`metrics`, `read`, `write`, `admin`) and one of `token`, `token_file`
-    /// and `sha256`. Without tokens, everybody can use the shop, and administration accepts only requests
-    /// from the node's own machine.
+    /// The access tokens that this node accepts. Each has a `name`, a `role` (`metrics`, `read`, `write` or `admin`),
+    /// and one of `token`, `token_file` and `sha256`. Without tokens, everyone who reaches the port can use `/v1`, and
+    /// `/admin/v1` accepts only requests from the node's own machine. See docs/security.md#access-tokens.
     #[serde(deserialize_with = "tokens::read_list")]
     pub tokens: Vec<TokenOptions>,
-    /// Other web sites whose pages can use the API from a browser, each as `https://shop.example`.
+    /// The other web sites whose pages may use the API from a browser (CORS). Write each as `https://shop.example`. A
+    /// write from a page of any other site gets 403 `cross-site`.
     pub trusted_origins: Vec<String>,
-    /// The certificate of the HTTP port. With it, the port accepts only HTTPS.
+    /// The certificate of the HTTP port. If both files are set, the port accepts only HTTPS. See
+    /// docs/security.md#https.
     pub tls: tls::Options,
 }
 

@@ -11,9 +11,10 @@ pub(crate) const KEY: &str = "http.tls.key_file";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// PEM file with the certificate, followed by those of intermediate authorities. Read again when it changes.
+    /// A PEM file with the certificate, followed by those of any intermediate certificate authorities. The node reads
+    /// the file again when it changes.
     pub certificate_file: Option<PathBuf>,
-    /// PEM file with the private key of that certificate.
+    /// A PEM file with the private key of the certificate.
     pub key_file: Option<PathBuf>,
 }
 

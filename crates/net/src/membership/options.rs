@@ -18,28 +18,31 @@ const FANOUT: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Interval between two probes, each of one member.
+    /// The interval at which this node probes one other member, to find out whether it is alive.
     #[serde(with = "humantime_serde")]
     pub probe_period: Duration,
-    /// Timeout of a probe. Then other members are asked to try. At most half of `probe_period`.
+    /// The time for which this node waits for the response to a probe. It then asks other members to probe. It must be
+    /// at most half of `probe_period`.
     #[serde(with = "humantime_serde")]
     pub probe_timeout: Duration,
-    /// Time that a suspected member has to refute the suspicion before it is declared down.
+    /// A member that fails a probe becomes a suspect. It is declared down unless it responds within this time.
     #[serde(with = "humantime_serde")]
     pub suspicion_timeout: Duration,
-    /// Interval at which news is passed on.
+    /// The interval at which this node passes on changes in the list of members.
     #[serde(with = "humantime_serde")]
     pub gossip_period: Duration,
-    /// Interval at which full lists are exchanged with a member, and dead members are asked to rejoin.
+    /// The interval at which this node exchanges its whole list of members with another member, and asks members that
+    /// are down to rejoin.
     #[serde(with = "humantime_serde")]
     pub exchange_period: Duration,
-    /// Interval at which seeds and remembered peers that are not members are called.
+    /// The interval at which this node contacts the seeds and the remembered peers that are not members at present.
     #[serde(with = "humantime_serde")]
     pub announce_period: Duration,
-    /// Minimum time between two changes of this node's load figures.
+    /// This key has no effect on a node. It is the minimum time between two reports of a node's load, and nodes send no
+    /// such reports.
     #[serde(with = "humantime_serde")]
     pub load_period: Duration,
-    /// Time after which a dead member is forgotten.
+    /// A member that has been down for this long is dropped from the list that gossip keeps.
     #[serde(with = "humantime_serde")]
     pub forget_after: Duration,
 }

@@ -17,44 +17,52 @@ pub const INTRODUCTION_BYTES_MAX: usize = 64 * 1024;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Interval at which this node sends to a peer even if there is nothing to send.
+    /// This node sends a heartbeat to a peer if it has sent nothing else to that peer for this long.
     #[serde(with = "humantime_serde")]
     pub heartbeat_interval: Duration,
-    /// Time of silence after which a peer counts as frozen, and its link is closed.
+    /// If this node receives nothing from a peer for this long, it closes the link, and the shards that the peer owned
+    /// elect new owners. It must be at least twice `heartbeat_interval`.
     #[serde(with = "humantime_serde")]
     pub dead_after: Duration,
-    /// Timeout for connecting to a peer, name lookup included.
+    /// The time limit for connecting to a peer, including the lookup of its name.
     #[serde(with = "humantime_serde")]
     pub connect_timeout: Duration,
-    /// Timeout for a new connection to prove that it knows the cluster secret.
+    /// The time that a new connection has to prove that it knows the cluster's secret.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// The first pause before a broken link is dialled again. It doubles with each further attempt.
+    /// The first pause before this node tries to open a broken link again. The pause doubles with each failed attempt.
     #[serde(with = "humantime_serde")]
     pub redial_min: Duration,
-    /// The longest pause between two dials.
+    /// The longest pause between two attempts to open a link. If the last attempt succeeded, the pause is at most 150
+    /// ms.
     #[serde(with = "humantime_serde")]
     pub redial_max: Duration,
-    /// Idle time after which TCP probes a connection.
+    /// The idle time after which TCP sends keepalive probes on a connection.
     #[serde(with = "humantime_serde")]
     pub keepalive: Duration,
-    /// Request bytes per peer that may be queued or unacknowledged. Commands may use three quarters of it. Requests
-    /// past it are refused. Replies may queue the same amount again.
+    /// The maximum size of the requests to one peer that are queued or not acknowledged yet. Further requests are
+    /// refused. Commands may use three quarters of it. Responses have a queue of the same size.
     pub window: ByteSize,
-    /// The part of the window that may be sent but unacknowledged. The rest waits on this node, where Raft overtakes
-    /// commands.
+    /// The part of `window` that may be sent but not acknowledged yet. The rest waits on this node, where Raft messages
+    /// overtake commands.
     pub pipe: ByteSize,
-    /// Maximum number of requests queued per peer and class.
+    /// The maximum number of requests that are queued for one peer. Each class of requests, such as Raft messages or
+    /// commands, is counted separately.
     pub queue_frames_max: usize,
-    /// Maximum number of Raft requests of one peer handled at a time. Further ones are answered "overloaded".
+    /// The maximum number of Raft requests from one peer that this node handles at a time. It refuses further ones as
+    /// overloaded.
     pub raft_handlers_max: usize,
-    /// Maximum number of other requests of one peer handled at a time. Further ones are answered "overloaded".
+    /// The maximum number of requests from one peer, other than Raft requests, that this node handles at a time. It
+    /// refuses further ones as overloaded.
     pub command_handlers_max: usize,
-    /// Maximum number of connections that have not finished the handshake. A further one replaces the oldest.
+    /// The maximum number of connections that have not finished the handshake. A further connection replaces the oldest
+    /// one.
     pub handshakes_max: usize,
-    /// Maximum number of introductions answered at a time. Further ones are refused.
+    /// The maximum number of introductions that this node answers at a time. It refuses further ones. An introduction
+    /// is a connection for a single request, such as that of a new node that asks to join.
     pub introductions_max: usize,
-    /// This node's certificate. With it, links are encrypted, and every peer proves which node it is.
+    /// The certificates of the links. With all three files, links are encrypted, and each peer proves which node it is.
+    /// With none, links are not encrypted. See docs/security.md#certificates.
     pub tls: tls::Options,
 }
 

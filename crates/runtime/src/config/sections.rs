@@ -14,28 +14,33 @@ use std::{
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Node {
-    /// Unique in the cluster and stable across restarts: 1–63 of `a-z 0-9 - _ .`
+    /// The name of this node. It must be unique in the cluster, and stay the same across restarts. It has 1 to 63 of
+    /// the characters `a-z 0-9 - _ .`.
     pub name: String,
-    /// `host:port` for node links (TCP) and gossip (UDP).
+    /// The address (`host:port`) on which this node listens for other nodes. Links use it with TCP, and gossip uses it
+    /// with UDP.
     pub listen: String,
-    /// `host:port` of the HTTP interface.
+    /// The address (`host:port`) on which this node serves the HTTP API.
     pub http: String,
-    /// `host:port` at which the other nodes reach `listen`, if it differs (containers, NAT, or when listening on
-    /// every interface).
+    /// The address (`host:port`) at which other nodes reach `listen`. Set it if the two differ, as in a container or
+    /// behind NAT. It is required if `listen` is `0.0.0.0` or `[::]`.
     pub advertise: Option<String>,
-    /// Location of the node (rack, availability zone). No zone gets a second replica of a shard while another zone
-    /// has none.
+    /// The rack or availability zone of this node. No zone gets a second replica of a shard while another zone has
+    /// none. See docs/deployment.md#zones.
     pub zone: Option<String>,
-    /// Directory for all durable data of the node. One node per directory.
+    /// The directory for all durable data of this node. Each node needs a directory of its own, and makes it readable
+    /// only by the user that runs the node.
     pub data_dir: PathBuf,
-    /// `host:port` cluster addresses that a new node contacts. The same list on every node. A node that is its only
-    /// seed starts a cluster of one.
+    /// The `listen` addresses through which a new node finds its cluster. Use the same list on every node. `quorate
+    /// node` needs at least one seed. A node that is its own only seed starts a cluster of one. See
+    /// docs/deployment.md#a-cluster.
     pub seeds: Vec<String>,
-    /// Lets a node replace the member that had its name, if its directory is empty or was refused as an older copy.
-    /// Its shards are filled again from the other replicas. No effect on a directory that is accepted.
+    /// Lets this node replace the member that had its name, if its data directory is empty or was refused as an older
+    /// copy. The node then copies its shards from the other replicas. The key has no effect on a directory that the
+    /// cluster accepts. See docs/operations.md#replacing-a-node.
     pub replace: bool,
-    /// Memory for this node. The sizes of its caches and buffers follow from it, except for those whose options have
-    /// other values than their defaults.
+    /// The memory that this node may use, at least 256 MiB. The node derives the sizes of its caches and buffers from
+    /// it. A key that you have set to another value than its default keeps that value. See docs/limits.md#memory.
     pub memory_max: Option<ByteSize>,
 }
 
@@ -83,16 +88,20 @@ impl Node {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Cluster {
-    /// Number of shards over which entities are spread. Fixed when the cluster is created.
+    /// The number of shards over which the data is spread, from 1 to 1,024. It is fixed when the cluster is created.
+    /// Choose at least the largest number of nodes that the cluster will ever have.
     pub shards: u16,
-    /// Number of nodes that hold each shard: 3 tolerates the loss of one node, 5 of two.
+    /// The number of nodes that hold a replica of each shard: 1, 3, 5 or 7. With 3, a shard survives the loss of one
+    /// node, and with 5 the loss of two. It is fixed when the cluster is created.
     pub replication_factor: u8,
-    /// Time that a member may be down before other nodes take over its replicas, until it is back. 0 turns this off.
+    /// The time for which a member may be down before other nodes take over its replicas. They hold them until the
+    /// member is back. `0s` turns this off.
     #[serde(with = "humantime_serde")]
     pub replace_after: Duration,
-    /// Authenticates the nodes of the cluster and encrypts gossip. At least 16 characters.
+    /// The shared secret with which nodes authenticate each other and encrypt gossip. It has at least 16 characters. A
+    /// secret is required unless `node.listen` is a loopback address.
     pub secret: Option<Secret>,
-    /// A file that contains the secret, instead of `secret`. Surrounding whitespace is removed.
+    /// A file that contains the secret. Set either this key or `secret`. White space around the secret is ignored.
     pub secret_file: Option<PathBuf>,
 }
 

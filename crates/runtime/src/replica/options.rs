@@ -8,56 +8,68 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Time limit of a command or a linearizable read. After it the caller gets an error.
+    /// The time for which a node tries a linearizable read, a list, or a command that a Rust program sends through the
+    /// library. The caller then gets an error. Writes over HTTP use `http.write_timeout` instead.
     #[serde(with = "humantime_serde")]
     pub command_timeout: Duration,
-    /// Maximum number of client commands in progress per shard. Further ones are answered `overloaded`.
+    /// The maximum number of clients' commands in progress per shard. Further ones get 429 `overloaded`.
     pub commands_in_flight: usize,
-    /// Maximum number of commands in progress per entity. Further ones are answered `overloaded`.
+    /// The maximum number of commands in progress per entity. Further ones get 429 `overloaded`.
     pub commands_per_entity: usize,
-    /// Maximum number of entity actors per shard. If there are more, idle ones are passivated, least recently used
-    /// first.
+    /// The maximum number of active entities per shard. An entity becomes active when it gets a command, and then takes
+    /// about 10 KiB of memory. At the limit, the idle entity that was used least recently is deactivated. Its state
+    /// stays stored.
     pub active_entities: usize,
-    /// An entity actor that was idle for this long is passivated.
+    /// An active entity is deactivated when it has been idle for this long.
     #[serde(with = "humantime_serde")]
     pub idle_timeout: Duration,
-    /// Maximum number of effects that wait for delivery per shard. If there are more, client commands are answered
-    /// `overloaded`.
+    /// The maximum number of effects (jobs, and commands to other entities) that wait for delivery per shard. At the
+    /// limit, clients' commands get 429 `overloaded`.
     pub outbox: usize,
-    /// Maximum number of these effects that one client's command led to. If there are more, commands that would add
-    /// more than one effect to them wait.
+    /// The maximum number of waiting effects per shard that result from one command of a client. At the limit, a
+    /// command that would add more than one effect to them waits. See
+    /// docs/operations.md#an-entity-that-floods-the-others.
     pub outbox_per_cause: usize,
-    /// Maximum length of a chain of tells that one client's command leads to. The next tell becomes a dead letter.
+    /// The maximum length of a chain of tells that one command of a client starts. A tell is a command from one entity
+    /// to another. A tell beyond the limit becomes a dead letter.
     pub chain_max: u32,
-    /// Maximum number of tells in progress per shard.
+    /// The maximum number of tells that one shard delivers at a time.
     pub tells_in_flight: usize,
-    /// Maximum number of concurrent task attempts per handler on this node, unless its queue sets another limit.
+    /// The maximum number of jobs (`Effect::task`) that this node runs at a time for each handler. A handler can set a
+    /// limit of its own. This key does not affect the tasks of queues.
     pub tasks_in_flight: usize,
-    /// An effect that its receiver refuses (its type is unknown, it fails each time, it cannot be decoded) becomes a
-    /// dead letter after this many attempts,
+    /// An effect that its receiver refuses becomes a dead letter after this many attempts, but not before
+    /// `refusals_for` has passed. A receiver refuses an effect if, for example, its type is unknown, its code fails, or
+    /// it cannot decode the effect.
     pub refusals_max: u32,
-    /// and not before this time has passed since the first attempt.
+    /// The minimum time from the first attempt to deliver a refused effect until it becomes a dead letter.
     #[serde(with = "humantime_serde")]
     pub refusals_for: Duration,
-    /// Maximum number of changes in one log entry,
+    /// The maximum number of changes in one entry of the Raft log.
     pub pack_count: usize,
-    /// and their maximum size.
+    /// The maximum size of the changes that are packed together into one entry of the Raft log.
     pub pack_bytes: ByteSize,
-    /// Maximum number of log entries in progress per shard. Further changes are collected for the next entry.
+    /// The maximum number of log entries that one shard replicates at a time. Further changes are collected for the
+    /// next entry.
     pub entries_in_flight: usize,
-    /// Maximum number of cached entities per shard. A large one counts once more for each 4 KiB of its stored state.
+    /// The maximum number of entities per shard whose state is cached in memory. A large entity counts once more for
+    /// each 4 KiB of its stored state.
     pub entities_cached: usize,
-    /// A checkpoint is taken after this many changed bytes,
+    /// A shard writes its changes to the state store (a checkpoint) when they reach this size. If 64 times this size is
+    /// waiting for a checkpoint, clients' commands get 429 `overloaded`.
     pub checkpoint_bytes: ByteSize,
-    /// or this long after a change.
+    /// The longest time from a change until the shard starts a checkpoint.
     #[serde(with = "humantime_serde")]
     pub checkpoint_interval: Duration,
-    /// Minimum time for which idempotency keys are kept.
+    /// The time for which the response to a request is kept under its idempotency key. The cluster keeps it for one
+    /// more minute, because clocks differ.
     #[serde(with = "humantime_serde")]
     pub idempotency_retention: Duration,
-    /// Number of a shard's latest log entries whose receipts can be checked. Rounded up to a multiple of 64.
+    /// The number of a shard's latest log entries whose receipts `quorate verify` can check. Each takes 7 to 9 bytes.
+    /// The number is rounded up to a multiple of 64.
     pub receipts_kept: u64,
-    /// Interval at which this node checks its applied state and compares it with its peers; 0s: never.
+    /// The interval at which this node checks the state of its replicas, and compares it with that on the other nodes.
+    /// `0s` turns this off. See docs/guarantees.md#finding-a-wrong-replica.
     #[serde(with = "humantime_serde")]
     pub audit_interval: Duration,
 }

@@ -8,31 +8,33 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// Interval of an owner's heartbeats to its replicas.
+    /// The interval at which the owner of a shard (its Raft leader) sends heartbeats to the other replicas. Idle shards
+    /// share one heartbeat per peer, unless `leader_leases` is on.
     #[serde(with = "humantime_serde")]
     pub heartbeat: Duration,
-    /// Minimum election timeout. A replica starts an election if it hears nothing from the owner for a random time
-    /// between `election_min` and `election_max`.
+    /// A replica starts an election if it hears nothing from the owner for a random time between `election_min` and
+    /// `election_max`. This key must be at least three times `heartbeat`.
     #[serde(with = "humantime_serde")]
     pub election_min: Duration,
-    /// Maximum election timeout.
+    /// The upper end of the random time before an election. It must be greater than `election_min`.
     #[serde(with = "humantime_serde")]
     pub election_max: Duration,
-    /// Lets an owner answer linearizable reads without asking its replicas, for `election_max` after a majority of them
-    /// has last answered it. Reads can be stale if the owner's clock stops or runs slow, for example when its virtual
-    /// machine is suspended or migrated. With this option, a restarted node takes part in elections only after
-    /// `election_max`.
+    /// Lets an owner serve linearizable reads without asking the other replicas, for up to `election_max` after a
+    /// majority of them last responded. **Reads can then be stale if the owner's clock stops or runs slow**, for
+    /// example when its virtual machine is suspended or migrated. A node also takes `election_max` longer to start,
+    /// because it waits that long before it takes part in elections.
     pub leader_leases: bool,
-    /// Memory for recent entries, per group. Older entries are read from the journal.
+    /// The memory for the recent log entries of each shard. Older entries are read from the journal.
     pub log_cache: ByteSize,
-    /// Maximum number of entries that a group keeps behind a checkpoint, for replicas that were down. Usually the
-    /// journal keeps fewer (`storage.journal_kept`). A replica that needs older entries gets a snapshot.
+    /// The maximum number of log entries from before its last checkpoint that a shard keeps, so that replicas that were
+    /// down can catch up. Usually `storage.journal_kept` is reached first. A replica that needs older entries gets a
+    /// snapshot, which is a copy of the whole shard.
     pub entries_kept: u64,
-    /// Maximum size of the entries in one append request.
+    /// The maximum size of the log entries that an owner sends to a replica in one request.
     pub append_bytes_max: ByteSize,
-    /// Size of a snapshot chunk.
+    /// The size of the pieces in which a snapshot is sent.
     pub snapshot_chunk: ByteSize,
-    /// The transfer of a snapshot is given up when its receiver has not answered for this long.
+    /// An owner gives up the transfer of a snapshot if the receiver has not responded for this long.
     #[serde(with = "humantime_serde")]
     pub snapshot_timeout: Duration,
 }

@@ -45,11 +45,12 @@ pub use failure::Failure;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
-    /// PEM file with the certificate of the cluster's authority. It can hold several, to change from one to another.
+    /// A PEM file with the certificate of the cluster's certificate authority. The file can hold several, so that you
+    /// can change from one certificate authority to another.
     pub ca_file: Option<PathBuf>,
-    /// PEM file with this node's certificate. Read again when it changes.
+    /// A PEM file with this node's certificate. The node reads the file again when it changes.
     pub certificate_file: Option<PathBuf>,
-    /// PEM file with the private key of that certificate.
+    /// A PEM file with the private key of this node's certificate.
     pub key_file: Option<PathBuf>,
 }
 
