@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const ALERTS: &str = include_str!("../../cluster-config/alerts.yml");
 const DASHBOARD: &str = include_str!("../../cluster-config/grafana-dashboard.json");
 const RUNBOOK: &str = include_str!("../../docs/operations.md");
-const MONITORING: &str = include_str!("../../docs/monitoring.md");
+const METRICS: &str = include_str!("../../docs/metrics.md");
 
 /// The metric names in a text.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
@@ -28,7 +28,7 @@ async fn a_cluster_exposes_every_metric_that_the_alerts_and_the_dashboard_use() 
     assert_eq!(&used - &exposed, BTreeSet::new(), "no node has these");
     let families = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix("# TYPE "));
     let families: BTreeSet<&str> = families.filter_map(|line| line.split(' ').next()).collect();
-    assert_eq!(&families - &metrics_in(MONITORING), BTreeSet::new(), "docs/monitoring.md has a table of all metrics");
+    assert_eq!(&families - &metrics_in(METRICS), BTreeSet::new(), "declare these in crates/telemetry/src/names.rs");
 }
 
 /// The highest value that a node shows for a metric of its shards.

@@ -143,8 +143,13 @@ def leaves(tokens: list[Token]) -> Iterator[tuple[int, Token]]:
 
 
 def anchors(tokens: list[Token]) -> set[str]:
-    """The anchors of a page, as GitHub names them."""
-    found: set[str] = set()
+    """The anchors of a page: those of its headings, and those that its HTML defines."""
+    return headings(tokens).keys() | {name for _, token in leaves(tokens) for name in attributes(token, "id", "name")}
+
+
+def headings(tokens: list[Token]) -> dict[str, str]:
+    """The text of each heading by its anchor, as GitHub names it."""
+    found: dict[str, str] = {}
     for opening, heading in pairwise(tokens):
         if opening.type == "heading_open":
             text = "".join(part.content for part in heading.children or [] if part.type in ("text", "code_inline"))
@@ -153,8 +158,8 @@ def anchors(tokens: list[Token]) -> set[str]:
             while anchor in found:
                 repeats += 1
                 anchor = f"{slug}-{repeats}"
-            found.add(anchor)
-    return found | {name for _, token in leaves(tokens) for name in attributes(token, "id", "name")}
+            found[anchor] = text
+    return found
 
 
 def attributes(token: Token, *names: str) -> list[str]:
