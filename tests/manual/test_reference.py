@@ -104,7 +104,7 @@ Options:
           [default: new]
 
       --all
-          Every one
+          Every one, unlike --order or `--url`
 
 --all    an example
 """,
@@ -142,8 +142,8 @@ def edit(root: Path, file: str, old: str, new: str) -> None:
 def test_errors_are_sorted_by_status_and_keep_the_introduction(root: Path) -> None:
     assert page(root, "errors") == (
         "# errors\n\nBy hand.\n\n<!-- Generated from here on. -->\n\n"
-        "## large\n\n**413** Large.\nIt is too large.\n\n**Fix**: Send less.\n\n"
-        "## held\n\n**503** The cluster is held.\n"
+        "## large\n\n**413** Large.\n\nIt is too large.\n\n**Fix**: Send less.\n\n"
+        "## held\n\n**503** The cluster is held.\n\n"
         "It is `docs/backup.md`. See [Taking one](../operate/backup.md#taking-one).\n\n**Fix**: Wait, and\nretry.\n"
     )
     assert run(root) == ""
@@ -177,7 +177,7 @@ def test_commands_are_read_in_both_layouts_of_the_help(root: Path) -> None:
         "```text\n  quorate backup a.qb    one file\n```\n\nThe cluster keeps serving.\n\n"
         "### quorate backup list\n\nList them.\n\n```text\nquorate backup list\n```\n\n"
         f"{header}| `--order <ORDER>` | The order. `new`: Newest first. `old`: Oldest first. Default: `new`. |\n"
-        "| `--all` | Every one. |\n\n```text\n  --all    an example\n```\n"
+        "| `--all` | Every one, unlike `--order` or `--url`. |\n\n```text\n  --all    an example\n```\n"
     )
 
 

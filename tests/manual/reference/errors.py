@@ -25,4 +25,4 @@ def render(root: Path) -> str:
 def section(entry: re.Match[str]) -> str:
     fix = re.sub(r" *\\\n *", "\n", entry["fix"])
     head = f"**{STATUSES[entry['status']]}** {entry['title']}."
-    return f"## {entry['code']}\n\n{head}\n{comment_text(entry['comment'])}\n\n**Fix**: {fix}"
+    return f"## {entry['code']}\n\n{head}\n\n{comment_text(entry['comment'])}\n\n**Fix**: {fix}"

@@ -13,5 +13,6 @@ def row(cells: Sequence[str]) -> str:
 
 
 def escape(text: str) -> str:
-    """Makes plain text safe as Markdown. Code in backticks stays as it is."""
+    """Makes plain text safe as Markdown. A flag becomes code, and code in backticks stays as it is."""
+    text = re.sub(r"(`[^`]*`)|(?<![\w-])--\w[\w-]*", lambda found: found[1] or f"`{found[0]}`", text)
     return re.sub(r"(`[^`]*`)|[<*]", lambda found: found[1] or "\\" + found[0], text)
