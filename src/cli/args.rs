@@ -123,7 +123,7 @@ over the environment, the environment over the file, and the file over the defau
 A cluster of one:
   quorate node --name a --listen 127.0.0.1:7101 --seeds 127.0.0.1:7101 --data-dir ./a
 One of three (the same seeds and secret on each):
-  quorate node --name a --listen 10.0.0.1:7101 --http 10.0.0.1:8080 --data-dir /var/lib/quorate \\
+  quorate node --name a --listen 10.0.0.1:7101 --http 0.0.0.0:8080 --data-dir /var/lib/quorate \\
     --seeds 10.0.0.1:7101,10.0.0.2:7101,10.0.0.3:7101 --secret-file /etc/quorate/secret
 
 SIGTERM or Ctrl-C drains the node: /readyz fails, and the node still serves requests for http.drain_delay (a
@@ -234,7 +234,8 @@ pub(super) struct Operator {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
   quorate leave --url http://10.0.0.4:8080   that node's replicas move to other nodes, then it stops
-Waits until the node has left. --timeout limits each request, not this wait.")]
+Waits until the node has left. --timeout limits each request, not this wait. A node without access tokens accepts this
+command only at a loopback address, so run it on that node, or run `quorate remove NAME` on another member.")]
 pub(super) struct Leave {
     #[command(flatten)]
     pub operator: Operator,
