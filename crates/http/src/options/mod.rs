@@ -66,7 +66,8 @@ pub struct Options {
     pub event_silence_max: Duration,
     /// The access tokens that this node accepts. Each has a `name`, a `role` (`metrics`, `read`, `write` or `admin`),
     /// and one of `token`, `token_file` and `sha256`. Without tokens, everyone who reaches the port can use `/v1`, and
-    /// `/admin/v1` accepts only requests from the node's own machine. See docs/security.md#access-tokens.
+    /// `/admin/v1` accepts only requests from a loopback address, such as 127.0.0.1. See
+    /// docs/security.md#access-tokens.
     #[serde(deserialize_with = "tokens::read_list")]
     pub tokens: Vec<TokenOptions>,
     /// The other web sites whose pages may use the API from a browser (CORS). Write each as `https://shop.example`. A

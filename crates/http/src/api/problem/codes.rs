@@ -97,14 +97,15 @@ codes! {
         "Send a token with the role that `needs` names. The roles are `metrics`, `read`, `write` and `admin`, and \
          each includes those before it.";
 
-    /// The node has no `http.tokens`, and this request for `/admin/v1` came from another address or through a proxy.
-    /// See docs/security.md#access-tokens.
+    /// A node without `http.tokens` serves `/admin/v1` only to requests from a loopback address, such as 127.0.0.1.
+    /// This request came through a proxy, or from another address. Another address of the node's own machine does not
+    /// count. See docs/security.md#access-tokens.
     ///
     /// A Rust app that serves these routes itself also causes this error if it does not pass on its clients' addresses.
     /// See docs/library.md#http-routes-in-your-own-app.
     LocalOnly "local-only" FORBIDDEN "Without access tokens, administration requests are accepted only from the node's own machine"
-        "Configure `http.tokens` on every node, and send a token. Or send the request from the node's own machine, \
-         for example with `kubectl exec quorate-0 -- quorate status`.";
+        "Configure `http.tokens` on every node, and send a token. Or send the request to 127.0.0.1 on the node's own \
+         machine, for example with `kubectl exec quorate-0 -- quorate status`.";
 
     /// The node was started without `--allow-faults`.
     FaultsNotAllowed "faults-not-allowed" FORBIDDEN "This node does not allow faults to be injected"
@@ -349,8 +350,9 @@ codes! {
     /// A worker gets this code when its commit would take the journal of a workflow run beyond a limit. The commit is
     /// not recorded, and the run is blocked. See docs/limits.md#workflows-and-actors.
     ///
-    /// Resuming the run with unchanged code blocks it again. New code must still replay every recorded operation, so a
-    /// restart at an earlier point of the workflow helps only new runs.
+    /// Resuming the run with unchanged code blocks it again. New code must replay every recorded operation before it
+    /// restarts the run. In Python, write `if ctx.should_restart and not ctx.is_replaying: ctx.restart(…)` at the place
+    /// where the journal ends. See docs/operations.md#quoraterunsblocked.
     JournalFull "journal-full" PAYLOAD_TOO_LARGE "The journal of the workflow is full"
         "To save this run, deploy code that calls `restart` right after the last recorded operation, and resume the \
          run. Otherwise cancel it with `force`, which skips its compensations. For new runs, split the workflow with \
