@@ -210,8 +210,9 @@ codes! {
     /// - A quantity is at least 1.
     /// - A currency is an ISO 4217 code, and all amounts of one resource have the same currency.
     ///
-    /// An import lists its first 100 errors with their line, column and value, and counts the rest in `more_errors`.
-    /// See docs/tables.md.
+    /// An import lists its first 100 errors with their line, column and value, and counts the rest in `more_errors`. If
+    /// it finds no column of SKUs or units, name the columns in the request. The field `headers` then lists the headers
+    /// of the file. See docs/tables.md.
     ValidationFailed "validation-failed" UNPROCESSABLE_ENTITY "The request has invalid values"
         "Correct every field that `errors` names.";
 
