@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// One durable effect. Build it with the constructors below.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
-    /// Send a command to another entity, or to this one. Effects can arrive in any order.
+    /// Send a command to another entity, or to this one. Tells from one entity to the same receiver arrive in order.
     Tell {
         /// The `Entity::TYPE` of the receiver.
         entity_type: String,

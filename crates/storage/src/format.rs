@@ -29,7 +29,7 @@ pub(super) fn check(dir: &Path) -> Result<u16, Error> {
     let detail = match read(dir).map_err(|e| unusable(dir, &e))? {
         format @ FORMAT_MIN..=FORMAT => return Ok(format),
         format @ ..FORMAT_MIN => format!(
-            "the data has format {format} (commit 4fdab28), which this build takes only as a backup; nothing was changed: \
+            "the data has format {format} (release 0.1.0), which this build takes only as a backup; nothing was changed: \
              start the cluster with that build and run `quorate backup FILE`, then start this build on new, empty \
              directories and run `quorate restore FILE` (docs/upgrading.md)"
         ),

@@ -105,7 +105,7 @@ fn fold<E: Entity>(events: &[(u64, Versioned)]) -> Result<E::State, String> {
 
 fn read<T: DeserializeOwned>(value: &Versioned, known: u16) -> Result<T, String> {
     if value.version != known {
-        return Err(format!("it has version {}, which commit 4fdab28 did not write", value.version));
+        return Err(format!("it has version {}, which release 0.1.0 did not write", value.version));
     }
     wire::decode("value", &value.bytes).map_err(text)
 }

@@ -13,7 +13,7 @@
 //!
 //! The order is the process manager: stock and payment only answer it. It tracks three things separately:
 //! the [`Status`] that clients see, its stock ([`StockTrack`]) and its payment ([`PaymentTrack`]).
-//! Effects arrive in any order, so an answer counts only if its track waits for it. Compensation starts
+//! Senders answer in any order, so an answer counts only if its track waits for it. Compensation starts
 //! on each track as soon as that track has settled.
 //!
 //! The stocks hold an order's units until it commits or undoes them. So no stock can refuse the commit of a paid

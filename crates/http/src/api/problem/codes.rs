@@ -133,6 +133,8 @@ codes! {
     /// | `exceeds-captured` | The refunds, including pending ones, would exceed the captured amount. |
     /// | `too-many-refunds` | The payment already has 100 refunds. |
     /// | `operation-in-progress` | The gateway has not responded to a void yet. A void that is sent with `Prefer: wait` waits for that response. |
+    /// | `gateway-not-stripe` | You asked for a reconciliation, and `gateway.kind` is not `stripe`. |
+    /// | `gateway-refused` | Stripe refused a request for its records. Check that the API key is right, and that it may read PaymentIntents, refunds and disputes. |
     /// | `too-many-endpoints` | There are already 16 webhook endpoints. |
     /// | `too-many-secrets` | The endpoint still signs with 3 secrets that were replaced. |
     Conflict "conflict" CONFLICT "The request conflicts with the current state of the resource"
