@@ -98,7 +98,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: quorate
-          image: quorate:0.1.0
+          image: quorate:0.1.3
           args:
             - node
             - --name=$(POD_NAME)

@@ -1,4 +1,4 @@
-# Publishes a release when a tag such as v0.1.0 is pushed and the tests pass, also the fault tests. It has an archive,
+# Publishes a release when a tag such as v0.1.3 is pushed and the tests pass, also the fault tests. It has an archive,
 # its checksum and the wheel `quorate-server` for each platform, and the wheel `quorate-client`.
 name: release
 
