@@ -1,4 +1,4 @@
-# An image with one program, no shell, and a user without privileges. docs/deployment.md shows its use.
+# An image with one program, no shell, and a user without privileges. docs/operate/deployment.md shows its use.
 #
 #   docker build -t quorate .                               compiles the sources
 #   docker build --target compiled --output dist .          writes the binary to dist/, and makes no image

@@ -50,8 +50,8 @@ need_kubernetes() {
         etcd kubernetes-server=1.34 kubernetes-client=1.34
 }
 
-# The oldest and the newest PostgreSQL that docs/sql.md names. Debian has only one version. They are outside of the
-# checkout, because the tests of root run the server as `nobody`, who may be unable to enter it.
+# The oldest and the newest PostgreSQL that docs/operate/sql.md names. Debian has only one version. They are outside of
+# the checkout, because the tests of root run the server as `nobody`, who may be unable to enter it.
 need_postgresql_versions() {
     local version prefix
     for version in 10 18; do
@@ -61,6 +61,20 @@ need_postgresql_versions() {
         as_root "$(command -v micromamba)" create --yes --quiet --prefix "$prefix" --channel conda-forge \
             "postgresql=$version"
     done
+}
+
+# The manual's site, and its diagrams. tests/manual/run calls this.
+need_mdbook() {
+    local mdbook=0.5.2 mermaid=0.17.0 prefix
+    prefix=$programs-mdbook-$mdbook-$mermaid
+    PATH=$prefix/bin:$PATH
+    if [[ -x $prefix/bin/mdbook && -x $prefix/bin/mdbook-mermaid ]]; then
+        return
+    elif has micromamba; then
+        micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "mdbook=$mdbook" "mdbook-mermaid=$mermaid"
+    else
+        cargo install --locked --root "$prefix" "mdbook@$mdbook" "mdbook-mermaid@$mermaid"
+    fi
 }
 
 install_programs() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the five questions of docs/sql.md on a copy with many orders.
+"""Measures the five questions of docs/operate/sql.md on a copy with many orders.
 
     cargo build && python3 benches/mirror_questions.py [--orders 1000000] [--before OLDER_BINARY]
 
@@ -22,7 +22,7 @@ from local import Nodes
 from mirror import TYPES, Bench, program
 from peers.common import output, until
 
-MANUAL = Path(__file__).parent.parent / "docs/sql.md"
+MANUAL = Path(__file__).parent.parent / "docs/operate/sql.md"
 DAYS, PRODUCTS, ORDERS_PER_CUSTOMER, ORDERS_PER_REFUND = 730, 500, 5, 50
 
 # Each copy has the text of a real row, with another id, customer, product and time. The oldest order comes first.

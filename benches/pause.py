@@ -50,7 +50,7 @@ def fill(nodes: Nodes, orders: int, clients: int) -> int:
 
 
 def move(old: Nodes, orders: int, shards: int) -> None:
-    """Moves the data of running nodes into three new ones, as docs/backup.md says, and prints the times."""
+    """Moves the data of running nodes into three new ones, as docs/operate/backup.md says, and prints the times."""
     file = old.folder / "held.backup"
     with Nodes(old.binary, [f"cluster.shards={shards}"], folder=old.folder.parent) as new:
         new.start_all()

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. Each alert has a section in docs/operations.md: its meaning, what to check, and the fix.
-# The nodes must be scraped as the job `quorate`, as in prometheus.yml.
+# Alert rules for Prometheus. Each alert has a section in docs/operate/operations.md: its meaning, what to check, and
+# the fix. The nodes must be scraped as the job `quorate`, as in prometheus.yml.
 
 groups:
   - name: quorate
@@ -10,14 +10,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          runbook: docs/operations.md#quoratenodedown
+          runbook: docs/operate/operations.md#quoratenodedown
 
       - alert: QuorateRestarts
         expr: changes(process_start_time_seconds{job="quorate"}[30m]) > 2
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has restarted {{ $value }} times in half an hour"
-          runbook: docs/operations.md#quoraterestarts
+          runbook: docs/operate/operations.md#quoraterestarts
 
       - alert: QuorateNoQuorum
         expr: max by (job) (quorate_shards_without_quorum) > 0
@@ -25,7 +25,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} shards take no writes"
-          runbook: docs/operations.md#quoratenoquorum
+          runbook: docs/operate/operations.md#quoratenoquorum
 
       - alert: QuorateHeld
         expr: max by (job) (quorate_held) > 0
@@ -33,7 +33,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An operator holds the cluster, so it takes no writes"
-          runbook: docs/operations.md#quorateheld
+          runbook: docs/operate/operations.md#quorateheld
 
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_shards_under_replicated) > 0
@@ -41,7 +41,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} shards lack a replica"
-          runbook: docs/operations.md#quorateunderreplicated
+          runbook: docs/operate/operations.md#quorateunderreplicated
 
       - alert: QuorateLinkDown
         # Links to a node that is down are no news.
@@ -50,7 +50,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no link to {{ $value }} members, and all nodes run"
-          runbook: docs/operations.md#quoratelinkdown
+          runbook: docs/operate/operations.md#quoratelinkdown
 
       - alert: QuorateOwnerChanges
         # A rolling restart moves each shard once or twice.
@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Shards have changed their owners {{ $value | printf \"%.0f\" }} times in 15 minutes"
-          runbook: docs/operations.md#quorateownerchanges
+          runbook: docs/operate/operations.md#quorateownerchanges
 
       - alert: QuorateReplicaBehind
         expr: quorate_replication_lag_entries > 10000
@@ -68,7 +68,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A replica lacks {{ $value }} log entries of {{ $labels.instance }}"
-          runbook: docs/operations.md#quoratereplicabehind
+          runbook: docs/operate/operations.md#quoratereplicabehind
 
       - alert: QuorateSlowDisk
         expr: >
@@ -77,7 +77,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for an fsync"
-          runbook: docs/operations.md#quorateslowdisk
+          runbook: docs/operate/operations.md#quorateslowdisk
 
       - alert: QuorateSlowCommits
         expr: histogram_quantile(0.99, sum by (job, le) (rate(quorate_commit_seconds_bucket[5m]))) > 0.5
@@ -85,7 +85,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Commits take {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#quorateslowcommits
+          runbook: docs/operate/operations.md#quorateslowcommits
 
       - alert: QuorateErrors
         expr: >
@@ -95,7 +95,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests fail"
-          runbook: docs/operations.md#quorateerrors
+          runbook: docs/operate/operations.md#quorateerrors
 
       - alert: QuorateOrderStuck
         # A customer may take 15 minutes to confirm a payment.
@@ -104,7 +104,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An order has been in progress for {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#quorateorderstuck
+          runbook: docs/operate/operations.md#quorateorderstuck
 
       - alert: QuorateOrderNeedsAttention
         expr: sum by (job) (quorate_orders_needing_attention) > 0
@@ -112,7 +112,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} orders need an operator"
-          runbook: docs/operations.md#quorateorderneedsattention
+          runbook: docs/operate/operations.md#quorateorderneedsattention
 
       - alert: QuorateGatewayErrors
         # A payment that is held up asks again at least every 10 minutes.
@@ -120,7 +120,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The card gateway refuses the shop's requests, or a payment needs an operator"
-          runbook: docs/operations.md#quorategatewayerrors
+          runbook: docs/operate/operations.md#quorategatewayerrors
 
       - alert: QuorateOutboxStuck
         expr: max by (job) (quorate_outbox_oldest_seconds) > 300
@@ -128,7 +128,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A command to another entity has waited for {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#quorateoutboxstuck
+          runbook: docs/operate/operations.md#quorateoutboxstuck
 
       - alert: QuorateDeadLetters
         expr: sum by (job) (quorate_dead_letters) > 0
@@ -136,7 +136,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} jobs or commands were given up"
-          runbook: docs/operations.md#quoratedeadletters
+          runbook: docs/operate/operations.md#quoratedeadletters
 
       - alert: QuorateQueueStuck
         expr: max by (job, queue) (quorate_queue_oldest_seconds) > 900
@@ -144,7 +144,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A task of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#quoratequeuestuck
+          runbook: docs/operate/operations.md#quoratequeuestuck
 
       - alert: QuorateRunsBlocked
         # A former owner of a shard reports 0.
@@ -153,7 +153,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} runs of the {{ $labels.type }} {{ $labels.kind }} are blocked"
-          runbook: docs/operations.md#quoraterunsblocked
+          runbook: docs/operate/operations.md#quoraterunsblocked
 
       - alert: QuorateDiskSpace
         expr: quorate_disk_free_ratio < 0.1
@@ -161,14 +161,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} are free"
-          runbook: docs/operations.md#quoratediskspace
+          runbook: docs/operate/operations.md#quoratediskspace
 
       - alert: QuorateDiskFull
         expr: quorate_disk_read_only > 0
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, and the node takes no writes"
-          runbook: docs/operations.md#quoratediskfull
+          runbook: docs/operate/operations.md#quoratediskfull
 
       - alert: QuoratePurgeFailing
         # With the default `storage.purge_after`, a node repeats a failed purge within 6 hours.
@@ -179,7 +179,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot remove deleted data from its files"
-          runbook: docs/operations.md#quoratepurgefailing
+          runbook: docs/operate/operations.md#quoratepurgefailing
 
       - alert: QuorateOpenFiles
         expr: process_open_fds{job="quorate"} / process_max_fds > 0.8
@@ -187,7 +187,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open files"
-          runbook: docs/operations.md#quorateopenfiles
+          runbook: docs/operate/operations.md#quorateopenfiles
 
       - alert: QuorateClock
         expr: abs(quorate_clock_offset_seconds) > 1
@@ -195,7 +195,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#quorateclock
+          runbook: docs/operate/operations.md#quorateclock
 
       - alert: QuorateBackupMissing
         # Nodes forget this time when they restart; Prometheus does not. A new cluster has 26 hours for its first backup.
@@ -205,7 +205,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "There was no backup in the last 26 hours"
-          runbook: docs/operations.md#quoratebackupmissing
+          runbook: docs/operate/operations.md#quoratebackupmissing
 
       - alert: QuorateInvariantBroken
         expr: >
@@ -214,7 +214,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "An entity or a replica is in a wrong state"
-          runbook: docs/operations.md#quorateinvariantbroken
+          runbook: docs/operate/operations.md#quorateinvariantbroken
 
       - alert: QuorateReplicaBarred
         # A small replica is refilled between two scrapes.
@@ -222,7 +222,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A replica on {{ $labels.instance }} differed from its majority, and was barred"
-          runbook: docs/operations.md#quoratereplicabarred
+          runbook: docs/operate/operations.md#quoratereplicabarred
 
       - alert: QuorateReplicasDisputed
         expr: sum by (job) (quorate_replicas_disputed) > 0
@@ -230,11 +230,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Replicas differ, and no majority agrees"
-          runbook: docs/operations.md#quoratereplicasdisputed
+          runbook: docs/operate/operations.md#quoratereplicasdisputed
 
       - alert: QuorateCertificateExpires
         expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#quoratecertificateexpires
+          runbook: docs/operate/operations.md#quoratecertificateexpires

@@ -1,4 +1,4 @@
-# Certificates and access tokens for docker-compose.yml. docs/deployment.md makes the files in certs/.
+# Certificates and access tokens for docker-compose.yml. docs/operate/deployment.md makes the files in certs/.
 #
 #   docker compose -f docker-compose.yml -f docker-compose.secure.yml up --detach --wait
 #   docker compose exec n1 quorate status --token-file /etc/quorate/ops

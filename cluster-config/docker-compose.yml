@@ -10,7 +10,7 @@
 # Without access tokens administration is for requests from inside of a node's container. docker-compose.secure.yml adds
 # tokens and certificates.
 #
-# The profile `sql` adds a copy in PostgreSQL, on 127.0.0.1:5432 (docs/sql.md):
+# The profile `sql` adds a copy in PostgreSQL, on 127.0.0.1:5432 (docs/operate/sql.md):
 #
 #   export POSTGRES_PASSWORD=$(openssl rand -hex 16)      # keep it: the database takes it only at its first start
 #   docker compose -f cluster-config/docker-compose.yml --profile sql up --detach

@@ -38,7 +38,8 @@ spec:
   podSelector:
     matchLabels: { app: quorate }
   ingress:
-    # Everybody may use the HTTP port: access tokens (docs/security.md) say who may do what. `from` limits it further.
+    # Everybody may use the HTTP port: access tokens (docs/operate/security.md) say who may do what. `from` limits it
+    # further.
     - ports: [{ port: http }]
     - from: [{ podSelector: { matchLabels: { app: quorate } } }]
       ports: [{ port: links, protocol: TCP }, { port: gossip, protocol: UDP }]
@@ -105,9 +106,9 @@ spec:
             - --advertise=$(POD_NAME).quorate-peers:7101
             - --seeds=quorate-0.quorate-peers:7101,quorate-1.quorate-peers:7101,quorate-2.quorate-peers:7101
             - --secret-file=/etc/quorate/secret
-            # Access tokens (docs/security.md): a Secret with a key for each, mounted as the one above.
+            # Access tokens (docs/operate/security.md): a Secret with a key for each, mounted as the one above.
             # - --set=http.tokens=ops:admin:/etc/quorate-tokens/ops,shop:write:/etc/quorate-tokens/shop
-            # Encrypted links (docs/security.md): `quorate certs node quorate-0` and so on, mounted likewise.
+            # Encrypted links (docs/operate/security.md): `quorate certs node quorate-0` and so on, mounted likewise.
             # - --set=transport.tls.ca_file=/etc/quorate-certs/ca.crt
             # - --set=transport.tls.certificate_file=/etc/quorate-certs/$(POD_NAME).crt
             # - --set=transport.tls.key_file=/etc/quorate-certs/$(POD_NAME).key

@@ -45,7 +45,7 @@
 //! at a time. Its events are replicated to a quorum of peers and stored on local disks.
 //!
 //! An entity is two pure functions: `decide` turns a command into events, and `evolve` applies an event to the state.
-//! docs/library.md is the guide, and examples/booking is a whole app.
+//! docs/rust/library.md is the guide, and examples/booking is a whole app.
 //!
 //! This package is the public API, the whole configuration, and the command `quorate`. The parts are in crates/:
 //!
@@ -124,35 +124,35 @@ pub use deprecated::root::{commerce, gateway, webhooks};
 
 /// Compiles the Rust blocks of the guide.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/library.md")]
+#[doc = include_str!("../docs/rust/library.md")]
 struct Guide;
 
 /// Compiles the Rust blocks of the page about entities.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/entities.md")]
+#[doc = include_str!("../docs/rust/entities.md")]
 struct EntitiesGuide;
 
 /// Compiles the Rust blocks of the page about effects.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/effects.md")]
+#[doc = include_str!("../docs/rust/effects.md")]
 struct EffectsGuide;
 
 /// Compiles the Rust blocks of the page about versions.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/versions.md")]
+#[doc = include_str!("../docs/rust/versions.md")]
 struct VersionsGuide;
 
 /// Compiles the Rust blocks of the page about HTTP routes.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/embedding-http.md")]
+#[doc = include_str!("../docs/rust/embedding-http.md")]
 struct HttpGuide;
 
 /// Compiles the Rust blocks of the page about tests.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/testing-entities.md")]
+#[doc = include_str!("../docs/rust/testing-entities.md")]
 struct TestingEntities;
 
 /// Compiles the Rust block of the page about the feed.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/feed.md")]
+#[doc = include_str!("../docs/reference/feed.md")]
 struct FeedGuide;

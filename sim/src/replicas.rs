@@ -91,7 +91,7 @@ fn are_alike(one: &Bytes, other: &Bytes) -> bool {
     one == other || one.first() == Some(&DIFFERENCE) || other.first() == Some(&DIFFERENCE)
 }
 
-/// The prefix of a replica's rows in its store. docs/storage-format.md has the keys.
+/// The prefix of a replica's rows in its store. docs/internals/storage-format.md has the keys.
 pub fn prefix(world: &World, machine: usize, shard: u16) -> Vec<u8> {
     let shard = shard.to_be_bytes();
     let generation = world.store(machine).get(&[&b"generation:"[..], &shard].concat()).expect("memory can be read");

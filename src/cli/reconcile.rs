@@ -60,7 +60,7 @@ pub(super) async fn run(args: &Reconcile) -> Result<(), Failure> {
     }
     ended?;
     let next = if args.apply {
-        "docs/stripe.md says how to resolve each type"
+        "docs/shop/stripe.md says how to resolve each type"
     } else {
         "--apply records what Stripe has done"
     };

@@ -57,7 +57,7 @@ pub(super) fn problem(wrong: &[Value]) -> Option<(String, &'static str)> {
         (
             "disputed",
             "differ without a majority",
-            "nothing is deleted, and backups are refused; choose as docs/operations.md#wrong-replicas says",
+            "nothing is deleted, and backups are refused; choose as docs/operate/operations.md#wrong-replicas says",
         ),
         ("barred", "are barred", "they serve nothing, and are being refilled; `quorate replicas` has the details"),
         ("sound", "differ from their majority", "each is barred and refilled once its node runs this release"),

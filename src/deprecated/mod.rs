@@ -1,4 +1,5 @@
-//! The paths of release 4fdab28. Each module is deprecated and names its successor; docs/upgrading.md has the table.
+//! The paths of release 4fdab28. Each module is deprecated and names its successor; docs/operate/upgrading.md has the
+//! table.
 //!
 //! The modules re-export today's items, so old and new paths can be mixed. Only functions whose signatures have
 //! changed are wrapped. The lists have the names that a release has exported, and get no new ones.

@@ -144,7 +144,7 @@ async fn succeed(arguments: &[&str]) -> String {
     text(&output.stdout)
 }
 
-/// Follows docs/backup.md, "When everything is lost".
+/// Follows docs/operate/backup.md, "When everything is lost".
 #[tokio::test]
 async fn runbook_restores_the_latest_backup_into_new_nodes_with_the_same_configuration() {
     let _turn = shared_turn().await;

@@ -18,7 +18,7 @@ const DATAGRAM_BYTES_MAX: usize = 1400;
 const SEED: u64 = 0x6761_7262_6167_6521;
 /// Far less than one line per connection or datagram.
 const LINES_MAX: usize = 200;
-/// The connection preamble from docs/protocol.md: magic, version 2.
+/// The connection preamble from docs/internals/protocol.md: magic, version 2.
 const GREETING: &[u8] = b"QUORATE\n\x00\x02";
 
 #[tokio::test]

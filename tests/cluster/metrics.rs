@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 const ALERTS: &str = include_str!("../../cluster-config/alerts.yml");
 const DASHBOARD: &str = include_str!("../../cluster-config/grafana-dashboard.json");
-const RUNBOOK: &str = include_str!("../../docs/operations.md");
-const METRICS: &str = include_str!("../../docs/metrics.md");
+const RUNBOOK: &str = include_str!("../../docs/operate/operations.md");
+const METRICS: &str = include_str!("../../docs/reference/metrics.md");
 
 /// The metric names in a text.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
@@ -77,7 +77,7 @@ fn every_alert_leads_to_its_section_of_the_runbook() {
     };
     let alerts = after("- alert: ", ALERTS);
     let anchors: Vec<String> = alerts.iter().map(|alert| alert.to_lowercase()).collect();
-    assert_eq!(after("runbook: docs/operations.md#", ALERTS), anchors);
+    assert_eq!(after("runbook: docs/operate/operations.md#", ALERTS), anchors);
     let sections = after("### Quorate", RUNBOOK);
     let names: Vec<&str> = alerts.iter().filter_map(|alert| alert.strip_prefix("Quorate")).collect();
     assert_eq!(sections, names);

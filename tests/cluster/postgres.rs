@@ -19,7 +19,7 @@ pub const PASSWORD: &str = "s3cret-of-the-shop";
 /// PostgreSQL does not run as root.
 const NOBODY: u32 = 65_534;
 
-/// The oldest and the newest version that docs/sql.md names. `.ci/install.sh` installs both.
+/// The oldest and the newest version that docs/operate/sql.md names. `.ci/install.sh` installs both.
 pub const OLDEST: u32 = 10;
 pub const NEWEST: u32 = 18;
 

@@ -1,5 +1,5 @@
-//! Follows docs/backup.md, "Moving to more shards", under load. Compares every order and charge with the gateway's
-//! ledger.
+//! Follows docs/operate/backup.md, "Moving to more shards", under load. Compares every order and charge with the
+//! gateway's ledger.
 
 use crate::{
     audit::{answered, audit},

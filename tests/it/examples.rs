@@ -49,7 +49,7 @@ async fn the_counter_counts_on_three_nodes() {
 
 #[test]
 fn the_counter_in_the_manual_is_the_example() {
-    let (_, block) = include_str!("../../docs/library.md").split_once("```rust\n").expect("a block of Rust");
+    let (_, block) = include_str!("../../docs/rust/library.md").split_once("```rust\n").expect("a block of Rust");
     let (code, _) = block.split_once("```").expect("its end");
     let example = include_str!("../../examples/counter.rs");
     assert_eq!(code, &example[example.find("use quorate").expect("an import")..]);

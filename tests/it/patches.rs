@@ -1,4 +1,4 @@
-//! Patches that put bugs into the source on purpose (docs/testing.md) say how they are found.
+//! Patches that put bugs into the source on purpose (docs/internals/testing.md) say how they are found.
 
 use std::{fs, path::Path};
 

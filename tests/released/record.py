@@ -60,7 +60,7 @@ def record_examples(sources: Path, folder: Path) -> None:
 
 def code_blocks(sources: Path) -> Iterator[tuple[Path, list[tuple[str, str]]]]:
     """The Rust and Python blocks of each document, and of the comments in each source file."""
-    for file in [sources / "README.md", *sources.glob("docs/*.md"), *sources.glob("clients/*/README.md")]:
+    for file in [sources / "README.md", *sources.glob("docs/**/*.md"), *sources.glob("clients/*/README.md")]:
         yield file, [(kind, code) for kind, code in fenced(file.read_text()) if kind in SUFFIXES]
     for file in [*sources.glob("src/**/*.rs"), *sources.glob("crates/*/src/**/*.rs")]:
         comments = "".join(re.findall(r"^ *//[/!] ?(.*\n)", file.read_text(), re.MULTILINE))

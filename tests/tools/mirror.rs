@@ -29,9 +29,10 @@ async fn start_with(postgres: impl Future<Output = Postgres>) -> (Cluster, Postg
     (cluster, postgres)
 }
 
-/// The blocks of SQL in a section of docs/sql.md.
+/// The blocks of SQL in a section of docs/operate/sql.md.
 fn sql_of_the_manual(heading: &str) -> Vec<String> {
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/sql.md")).expect("the page");
+    let manual =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operate/sql.md")).expect("the page");
     let section = manual.split("\n## ").find(|section| section.starts_with(heading)).expect("the section");
     section.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next()).map(String::from).collect()
 }
@@ -77,7 +78,8 @@ async fn views_agree_with_the_api_and_the_queries_of_the_manual_find_rows() {
         postgres.wait_for(query, result).await;
     }
 
-    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/sql.md")).expect("the page");
+    let manual =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operate/sql.md")).expect("the page");
     let blocks = manual.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next());
     let queries: Vec<&str> = blocks.filter(|block| block.starts_with("SELECT")).collect();
     assert!(queries.len() >= 5, "{queries:?}");

@@ -1,4 +1,4 @@
-//! Patches that put bugs into the source on purpose (docs/testing.md) fit the source as it is now.
+//! Patches that put bugs into the source on purpose (docs/internals/testing.md) fit the source as it is now.
 
 use crate::programs::GIT;
 use std::{fs, path::Path};

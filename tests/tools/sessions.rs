@@ -46,22 +46,22 @@ fn bare_request(method: &str, path: &str, operation: &Value) -> Step {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_tasks_in_the_documentation_is_true() {
-    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/tasks.md")).await;
+    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/reference/tasks.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_documents_in_the_documentation_is_true() {
-    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/documents.md")).await;
+    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/reference/documents.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_runs_in_the_documentation_is_true() {
-    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/runs.md")).await;
+    run(quorate::work::register(Cluster::in_memory(1)), &documented::whole("docs/reference/runs.md")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_about_tables_in_the_documentation_is_true() {
-    run(Cluster::in_memory(1), &documented::whole("docs/tables.md")).await;
+    run(Cluster::in_memory(1), &documented::whole("docs/shop/tables.md")).await;
 }
 
 /// Runs a session against one node, and compares what it prints.

@@ -58,7 +58,7 @@ def code_of(error: pytest.ExceptionInfo[grpc.RpcError]) -> tuple[grpc.StatusCode
 
 
 def test_the_example_in_the_documentation_is_true(cluster: Cluster, generated: SimpleNamespace) -> None:
-    document = (ROOT / "docs/http.md").read_text()
+    document = (ROOT / "docs/reference/http.md").read_text()
     example, expected = re.findall(r"```(?:python|text)\n(.*?)```", document, re.DOTALL)
     printed = io.StringIO()
     with contextlib.redirect_stdout(printed):

@@ -16,13 +16,13 @@ const LOOK_EVERY_MIN: Duration = Duration::from_millis(10);
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// The store to which scheduled backups are written: `s3://BUCKET/PREFIX`, or a directory that all nodes share. If
-    /// it is unset, the nodes take no scheduled backups. See docs/backup.md#scheduled-backups.
+    /// it is unset, the nodes take no scheduled backups. See docs/operate/backup.md#scheduled-backups.
     pub to: Option<String>,
     /// The time from one scheduled backup to the next.
     #[serde(with = "humantime_serde")]
     pub every: Duration,
     /// The age at which a backup is deleted from the store. The latest two backups always stay, and so do the backups
-    /// of other clusters. See docs/backup.md#whose-store-it-is.
+    /// of other clusters. See docs/operate/backup.md#whose-store-it-is.
     #[serde(with = "humantime_serde")]
     pub keep: Duration,
 }

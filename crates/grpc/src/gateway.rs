@@ -14,7 +14,7 @@ use tonic::{
 };
 use tower::ServiceExt;
 
-/// The metadata of an error that holds its stable code: see docs/errors.md.
+/// The metadata of an error that holds its stable code: see docs/reference/errors.md.
 const ERROR_CODE: &str = "x-error-code";
 /// Everything else is encoded in a path.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');

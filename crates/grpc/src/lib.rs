@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each call becomes a request to the route that does the same, in this process. So both interfaces have the same rules
-//! and the same errors. `proto/` defines the messages; docs/http.md describes the use.
+//! and the same errors. `proto/` defines the messages; docs/reference/http.md describes the use.
 //! `health` and `reflection` are the standard services of gRPC.
 
 #![warn(missing_docs)]

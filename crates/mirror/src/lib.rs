@@ -21,7 +21,7 @@
 //! - Text from the cluster reaches PostgreSQL as a parameter or as a quoted name.
 //! - No message contains the URL of the database or its password.
 //!
-//! This crate uses only the HTTP interface of the nodes. Its user documentation is docs/sql.md.
+//! This crate uses only the HTTP interface of the nodes. Its user documentation is docs/operate/sql.md.
 
 #![warn(missing_docs)]
 

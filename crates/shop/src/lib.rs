@@ -25,7 +25,7 @@
 //! Invariants: ONE-KEY-PER-CHARGE, and CONSERVATION: per SKU `on_hand = supplied + returned − committed`,
 //! `reserved = Σ held`, `backordered = Σ waiting` and `reserved ≤ on_hand`; per payment
 //! `refunded ≤ captured ≤ authorized`.
-//! docs/shop.md draws the state machines.
+//! docs/shop/shop.md draws the state machines.
 
 #![warn(missing_docs)]
 

@@ -15,7 +15,7 @@ use std::{
     path::Path,
 };
 
-/// The newest format of stored data that this build reads and writes. docs/upgrading.md lists the formats.
+/// The newest format of stored data that this build reads and writes. docs/operate/upgrading.md lists the formats.
 pub const FORMAT: u16 = 4;
 /// The oldest format of a data directory that this build opens. A new directory begins with it.
 pub const FORMAT_MIN: u16 = 2;
@@ -31,11 +31,11 @@ pub(super) fn check(dir: &Path) -> Result<u16, Error> {
         format @ ..FORMAT_MIN => format!(
             "the data has format {format} (release 0.1.0), which this build takes only as a backup; nothing was changed: \
              start the cluster with that build and run `quorate backup FILE`, then start this build on new, empty \
-             directories and run `quorate restore FILE` (docs/upgrading.md)"
+             directories and run `quorate restore FILE` (docs/operate/upgrading.md)"
         ),
         format => format!(
             "the data has format {format}, and this build reads up to format {FORMAT}; nothing was changed: start this \
-             node with the newer build that wrote the data (docs/upgrading.md)"
+             node with the newer build that wrote the data (docs/operate/upgrading.md)"
         ),
     };
     Err(Error::Unusable { path: dir.display().to_string(), detail })

@@ -35,7 +35,7 @@
 //! | `memory` | a store in memory that can lose unflushed writes |
 //! | `faults` | disk faults for tests |
 //!
-//! docs/storage-format.md has the bytes and the recovery rules.
+//! docs/internals/storage-format.md has the bytes and the recovery rules.
 
 #![warn(missing_docs)]
 

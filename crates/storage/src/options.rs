@@ -9,8 +9,8 @@ use std::time::Duration;
 pub struct Options {
     /// The engine that stores events and states: `runs` (Quorate's own sorted files) or `sled`. The key counts only
     /// when the data directory is created. Later, another value only causes a warning in the log, so replace the node
-    /// to change its engine. The nodes of a cluster may use different engines. See docs/storage-format.md#state-in-sled
-    /// and docs/operations.md#replacing-a-node.
+    /// to change its engine. The nodes of a cluster may use different engines. See
+    /// docs/internals/storage-format.md#state-in-sled and docs/operate/operations.md#replacing-a-node.
     pub state_engine: StateEngine,
     /// The memory for cached blocks of the state store, with their indexes and filters. The engine `sled` counts the
     /// stored size of its pages, so it uses more memory than this.
@@ -18,20 +18,20 @@ pub struct Options {
     /// The size of one file (segment) of the journal, from 1 MiB to 1 GiB. The node allocates each segment in advance.
     pub segment_bytes: ByteSize,
     /// The amount of journal that this node keeps so that other nodes can catch up after an absence. It is rounded up
-    /// to whole segments, and takes at most a tenth of the disk. See docs/monitoring.md#nodes-that-were-away.
+    /// to whole segments, and takes at most a tenth of the disk. See docs/operate/monitoring.md#nodes-that-were-away.
     pub journal_kept: ByteSize,
     /// The time for which a full segment is kept for other nodes. An older segment is deleted even if `journal_kept`
     /// has room for it.
     #[serde(with = "humantime_serde")]
     pub journal_kept_for: Duration,
     /// Deleted and overwritten data leaves all files of the node within this time, which is at least `1s`. To achieve
-    /// that, the node rewrites its state files twice in this time. See docs/storage-format.md#purges.
+    /// that, the node rewrites its state files twice in this time. See docs/internals/storage-format.md#purges.
     #[serde(with = "humantime_serde")]
     pub purge_after: Duration,
     /// The size of a reserve file, which only occupies disk space. The node refuses writes while less than this size is
     /// free, not counting that file. If nothing is free, the node uses the space of the file. On a small disk the
     /// reserve is smaller, down to two segments. With 0 there is no reserve, and a full disk stops the node. See
-    /// docs/operations.md#a-full-disk.
+    /// docs/operate/operations.md#a-full-disk.
     pub reserve_bytes: ByteSize,
     /// The maximum number of writes that are queued for the thread that writes to the disk. Further writes wait.
     pub queue_writes_max: usize,

@@ -1,7 +1,7 @@
 //! The names of all metrics, with their types, labels and descriptions. Dashboards depend on the names.
 
 /// Declares each metric once. The first line of its comment is its `# HELP` text. `tests/manual/run --update` writes
-/// docs/metrics.md from these declarations, with a section for each plain comment between them.
+/// docs/reference/metrics.md from these declarations, with a section for each plain comment between them.
 macro_rules! declare {
     ($(
         #[doc = $help:literal]
@@ -32,7 +32,7 @@ declare! {
     /// Time from an HTTP request to its response.
     pub const HTTP_REQUEST_SECONDS: &str = "quorate_http_request_seconds", histogram(route);
     /// HTTP requests that were refused for lack of access rights.
-    /// `reason` is `no_token`, `unknown_token`, `role` or `not_local`. See docs/security.md#access-tokens.
+    /// `reason` is `no_token`, `unknown_token`, `role` or `not_local`. See docs/operate/security.md#access-tokens.
     pub const HTTP_REFUSED: &str = "quorate_http_refused_total", counter(reason);
 
     // Commands to entities
@@ -43,7 +43,7 @@ declare! {
     /// Time from a command that this node sends to its reply, including replication.
     pub const COMMAND_SECONDS: &str = "quorate_command_seconds", histogram(type);
     /// Commands that were delayed because one command of a client had led to too many effects.
-    /// The limit is `shard.outbox_per_cause`. See docs/operations.md#an-entity-that-floods-the-others.
+    /// The limit is `shard.outbox_per_cause`. See docs/operate/operations.md#an-entity-that-floods-the-others.
     pub const COMMANDS_HELD_BACK: &str = "quorate_commands_held_back_total", counter();
     /// Calls of an app's code that ran for more than 250 ms.
     /// `kind` is `decide`, `job`, `rebuild`, `evolve`, `rows` or `check`, and `type` is the type of the entity. The log
@@ -51,7 +51,7 @@ declare! {
     pub const SLOW_CALLS: &str = "quorate_slow_calls_total", counter(kind, type);
     /// Panics in an app's code and in the node's background work.
     /// `kind` is the function of an entity, `job`, `service`, `owner_service`, `route`, or `task` for the node's own
-    /// work. `name` is the entity type, the handler or the service. See docs/operations.md#panics.
+    /// work. `name` is the entity type, the handler or the service. See docs/operate/operations.md#panics.
     pub const PANICS: &str = "quorate_panics_total", counter(kind, name);
 
     // Shards and replication
@@ -74,13 +74,13 @@ declare! {
     /// Only replicas on nodes that have a link to this node count.
     pub const REPLICATION_LAG: &str = "quorate_replication_lag_entries", gauge();
     /// Whole copies of shards that this node has installed, because it could not catch up from a log.
-    /// See docs/monitoring.md#nodes-that-were-away.
+    /// See docs/operate/monitoring.md#nodes-that-were-away.
     pub const SNAPSHOTS_INSTALLED: &str = "quorate_snapshots_installed_total", counter();
 
     // Task queues
     /// Events of the tasks in queues.
     /// `event` is `enqueued`, `leased`, `completed` or `failed`. `failed` counts each failed attempt. See
-    /// docs/tasks.md.
+    /// docs/reference/tasks.md.
     pub const QUEUE_TASKS: &str = "quorate_queue_tasks_total", counter(event);
     /// Tasks in a queue.
     /// `status` is `scheduled`, `queued`, `running` or `failed`. The owner of the queue's shard reports the value, and
@@ -94,7 +94,7 @@ declare! {
     /// Workflow runs and actor runs of one kind.
     /// `type` is `workflow` or `actor`, and `kind` is the name of the workflow or actor. `status` is `queued`,
     /// `running` or `waiting`. The owner of the kind's shard reports the value, and a former owner reports 0. See
-    /// docs/runs.md.
+    /// docs/reference/runs.md.
     pub const RUNS: &str = "quorate_runs", gauge(type, kind, status);
     /// Workflow runs and actor runs of one kind that are blocked until an operator resumes them.
     /// The owner of the kind's shard reports the value, and a former owner reports 0.
@@ -175,12 +175,12 @@ declare! {
     // Integrity of the data
     /// Broken invariants that this node has found.
     /// `invariant` is `conservation` if the state of an entity breaks the entity's own rules, and `state_hash` if
-    /// replicas differ. See docs/operations.md#broken-invariants.
+    /// replicas differ. See docs/operate/operations.md#broken-invariants.
     pub const INVARIANT_VIOLATIONS: &str = "quorate_invariant_violations_total", counter(invariant);
     /// Entities in this node's replicas that accept no commands because their state breaks an invariant.
     pub const ENTITIES_FROZEN: &str = "quorate_entities_frozen", gauge();
     /// Replicas on this node that were found to be wrong, and serve nothing until they are refilled.
-    /// See docs/operations.md#wrong-replicas.
+    /// See docs/operate/operations.md#wrong-replicas.
     pub const REPLICAS_BARRED: &str = "quorate_replicas_barred", gauge();
     /// Replicas on this node that differ from another replica, while no majority agrees with either.
     pub const REPLICAS_DISPUTED: &str = "quorate_replicas_disputed", gauge();
@@ -196,11 +196,11 @@ declare! {
     /// Free space on the disk of the data directory, as a fraction of its size from 0 to 1.
     pub const DISK_FREE_RATIO: &str = "quorate_disk_free_ratio", gauge();
     /// 1 while this node accepts no writes because its disk is full, and otherwise 0.
-    /// See docs/operations.md#a-full-disk.
+    /// See docs/operate/operations.md#a-full-disk.
     pub const DISK_READ_ONLY: &str = "quorate_disk_read_only", gauge();
     /// Attempts to rewrite this node's files without the data that was deleted.
     /// `outcome` is `done` or `failed`. While attempts fail, erased data stays on this disk, and the log has the
-    /// reason. See docs/storage-format.md#purges.
+    /// reason. See docs/internals/storage-format.md#purges.
     pub const PURGES: &str = "quorate_purges_total", counter(outcome);
     /// Unix time at which the last complete backup from this node was taken.
     /// It is 0 if there was no backup since the node started.
@@ -209,13 +209,13 @@ declare! {
     /// It runs from the pause of the first shard until the state of the last shard is fixed for the backup.
     pub const BACKUP_PAUSE_SECONDS: &str = "quorate_backup_pause_seconds", histogram();
     /// 1 while one of this node's replicas refuses writes because of `quorate hold`, and otherwise 0.
-    /// See docs/backup.md#holding-the-cluster.
+    /// See docs/operate/backup.md#holding-the-cluster.
     pub const HELD: &str = "quorate_held", gauge();
 
     // The node and its process
     /// Unix time at which a certificate of this node expires.
     /// `port` is `cluster` or `http`. Only a port with a certificate has this metric. See
-    /// docs/security.md#certificates.
+    /// docs/operate/security.md#certificates.
     pub const TLS_CERTIFICATE_NOT_AFTER: &str = "quorate_tls_certificate_not_after_timestamp_seconds", gauge(port);
     /// 1 while changed certificates or access tokens cannot be used, and otherwise 0.
     /// The previous ones stay in use, and the log has the reason.

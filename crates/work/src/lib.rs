@@ -13,8 +13,8 @@
 //! | [`tasks`] | units of work |
 //! | [`documents`] | JSON under a name |
 //!
-//! A module imports only those below it. Entities are pure: they use no clock, no randomness and no I/O. docs/tasks.md
-//! and docs/runs.md describe the routes.
+//! A module imports only those below it. Entities are pure: they use no clock, no randomness and no I/O.
+//! docs/reference/tasks.md and docs/reference/runs.md describe the routes.
 
 #![warn(missing_docs)]
 

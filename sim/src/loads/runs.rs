@@ -1,4 +1,5 @@
-//! Runs workflows and actors, with workers that speak the protocol of docs/runs.md. Some are late, and some vanish.
+//! Runs workflows and actors, with workers that speak the protocol of docs/reference/runs.md. Some are late, and some
+//! vanish.
 //!
 //! A workflow emits and records random values in steps, answers a question, sends a message to an actor, and takes a held
 //! signal. A recorded entry never changes, each signal is taken once, and the output ends with the recorded values. An

@@ -136,7 +136,7 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
     output::note(&format!(
         "changes after {taken_at} are not in the backup: unless its cluster was held, find the charges and refunds \
          since then before clients come back. With Stripe, run `quorate reconcile --since {taken_at} --apply` \
-         (docs/backup.md, \"After a restore\")",
+         (docs/operate/backup.md, \"After a restore\")",
         taken_at = summary.taken_at()
     ));
     Ok(())

@@ -143,7 +143,7 @@ fn warnings(salvage: &Salvage) -> Vec<String> {
         "writes that were in progress may be included, although no client got an answer".to_owned(),
         format!(
             "if {node} was far behind in some shards, older effects between shards may be missing unnoticed: check the \
-             books (docs/backup.md, \"Salvaging a node\")"
+             books (docs/operate/backup.md, \"Salvaging a node\")"
         ),
     ];
     known.chain(possible).collect()

@@ -32,8 +32,8 @@ pub struct Session {
 
 /// The sessions that need one node with the shop.
 pub const SHOP: [Session; 7] = [
-    Session { file: "docs/shop.md", steps_min: 4 },
-    Session { file: "docs/webhooks.md", steps_min: 1 },
+    Session { file: "docs/shop/shop.md", steps_min: 4 },
+    Session { file: "docs/shop/webhooks.md", steps_min: 1 },
     Session { file: "tests/sessions/operations.md", steps_min: 7 },
     Session { file: "tests/sessions/orders.md", steps_min: 8 },
     Session { file: "tests/sessions/payments.md", steps_min: 4 },

@@ -157,7 +157,7 @@ async fn what_needs_attention_is_listed_until_somebody_has_helped() {
         assert_eq!(saga["needs_attention"], true);
         assert!(saga["reason"].as_str().is_some_and(|why| why.contains("account_closed")), "{saga}");
     }
-    // Follow docs/operations.md: fix the cause, then cancel the order again.
+    // Follow docs/operate/operations.md: fix the cause, then cancel the order again.
     gateway.refuses_refunds.store(false, Ordering::SeqCst);
     cancel().await.is(200);
     shop.wait_until(&format!("/v1/orders/{id}"), "it ends", |order| order["status"] == "cancelled").await;

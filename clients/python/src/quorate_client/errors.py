@@ -23,8 +23,8 @@ class NodesUnreachableError(QuorateError, ConnectionError):
 class ApiError(QuorateError):
     """A node refused a request.
 
-    `code` is stable: write programs against it. docs/errors.md explains each code. `trace_id` finds the request in the
-    logs of the nodes. `problem` is the whole answer, with fields such as `state` or `sku`.
+    `code` is stable: write programs against it. docs/reference/errors.md explains each code. `trace_id` finds the
+    request in the logs of the nodes. `problem` is the whole answer, with fields such as `state` or `sku`.
     """
 
     kinds: ClassVar[dict[int, type[ApiError]]] = {}

@@ -228,7 +228,7 @@ class ImportedRows(TypedDict):
 
 
 class ImportedStock(TypedDict):
-    """docs/tables.md describes the members."""
+    """docs/shop/tables.md describes the members."""
 
     imported: int
     refused: list[dict[str, str]]

@@ -20,7 +20,7 @@ pub async fn torn_write(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
 }
 
 /// Changes one byte of an acknowledged record. The node must report the damage instead of serving the rest. It is
-/// repaired as docs/operations.md says: with an empty directory that is filled from the other nodes.
+/// repaired as docs/operate/operations.md says: with an empty directory that is filled from the other nodes.
 pub async fn flip_bytes(stage: &Stage<'_>, node: u16) -> Result<(), Trouble> {
     let node = stage.take(node).await;
     node.kill9();

@@ -1,4 +1,4 @@
-//! Damages a journal, using the byte format of docs/storage-format.md.
+//! Damages a journal, using the byte format of docs/internals/storage-format.md.
 //!
 //! It has its own reader instead of the product's code, so that the two do not share mistakes.
 

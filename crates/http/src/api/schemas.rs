@@ -9,7 +9,7 @@ use utoipa::{
     openapi::schema::{ObjectBuilder, OneOfBuilder, Type},
 };
 
-/// An error response (RFC 9457). `code` is stable; docs/errors.md says what to do about each.
+/// An error response (RFC 9457). `code` is stable; docs/reference/errors.md says what to do about each.
 #[derive(Serialize, ToSchema, ToResponse)]
 #[response(
     description = "A problem, identified by `code`",

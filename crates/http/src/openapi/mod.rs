@@ -41,7 +41,7 @@ use utoipa::OpenApi;
     info(
         title = "Quorate",
         description = "Every node answers every request. An acknowledged write is durable on a quorum. \
-            Errors are RFC 9457 problems; their codes are in docs/errors.md.",
+            Errors are RFC 9457 problems; their codes are in docs/reference/errors.md.",
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
     ),
     tags(

@@ -45,6 +45,6 @@ pub async fn explain(Path(code): Path<String>, uri: Uri) -> Result<Json<Explanat
         status: known.status().as_u16(),
         title: known.title(),
         fix: known.fix(),
-        documentation: format!("docs/errors.md#{}", known.as_str()),
+        documentation: format!("docs/reference/errors.md#{}", known.as_str()),
     }))
 }

@@ -18,13 +18,13 @@ pub struct Options {
     /// The maximum size of a request body, after decompression.
     pub body_bytes_max: ByteSize,
     /// The memory for the bodies of all requests in progress. It must be at least twice `body_bytes_max`. A request
-    /// whose body does not fit gets 503 `body-memory-full`. See docs/deployment.md#files-and-memory.
+    /// whose body does not fit gets 503 `body-memory-full`. See docs/operate/deployment.md#files-and-memory.
     pub body_memory_max: ByteSize,
     /// The time that a client has to send the body of a request, counted from the end of the headers.
     #[serde(with = "humantime_serde")]
     pub body_read_timeout: Duration,
     /// The maximum size of a file to import. All imports in progress share twice this much memory, in addition to
-    /// `body_memory_max`. See docs/tables.md.
+    /// `body_memory_max`. See docs/shop/tables.md.
     pub import_bytes_max: ByteSize,
     /// The time that a client has to send a file to import, counted from the end of the headers.
     #[serde(with = "humantime_serde")]
@@ -39,7 +39,7 @@ pub struct Options {
     pub send_timeout: Duration,
     /// The maximum number of client connections. At the limit, a new connection replaces the one that has been idle for
     /// longest. If none is idle, the new one gets 503 `too-many-connections`. The node lowers the default if the
-    /// process may not open enough files. See docs/deployment.md#files-and-memory.
+    /// process may not open enough files. See docs/operate/deployment.md#files-and-memory.
     pub connections_max: usize,
     /// The longest wait that a client can request with the header `Prefer: wait`. A longer wait is shortened to this
     /// time.
@@ -51,7 +51,7 @@ pub struct Options {
     pub write_timeout: Duration,
     /// The time after SIGTERM for which the node still serves requests while `/readyz` fails. A load balancer can then
     /// send new requests elsewhere before the port closes. Use `0s` if you have no load balancer. See
-    /// docs/operations.md#stopping-restarting-upgrading.
+    /// docs/operate/operations.md#stopping-restarting-upgrading.
     #[serde(with = "humantime_serde")]
     pub drain_delay: Duration,
     /// The time that requests in progress get to finish after a stopping node has closed its port.
@@ -67,14 +67,14 @@ pub struct Options {
     /// The access tokens that this node accepts. Each has a `name`, a `role` (`metrics`, `read`, `write` or `admin`),
     /// and one of `token`, `token_file` and `sha256`. Without tokens, everyone who reaches the port can use `/v1`, and
     /// `/admin/v1` accepts only requests from a loopback address, such as 127.0.0.1. See
-    /// docs/security.md#access-tokens.
+    /// docs/operate/security.md#access-tokens.
     #[serde(deserialize_with = "tokens::read_list")]
     pub tokens: Vec<TokenOptions>,
     /// The other web sites whose pages may use the API from a browser (CORS). Write each as `https://shop.example`. A
     /// write from a page of any other site gets 403 `cross-site`.
     pub trusted_origins: Vec<String>,
     /// The certificate of the HTTP port. If both files are set, the port accepts only HTTPS. See
-    /// docs/security.md#https.
+    /// docs/operate/security.md#https.
     pub tls: tls::Options,
 }
 

@@ -18,7 +18,7 @@
 //! - A packet without the cluster's seal is counted, never answered, and changes nothing.
 //! - A restart is recognized by a new boot id, never by a name or an address.
 //!
-//! docs/protocol.md has the bytes.
+//! docs/internals/protocol.md has the bytes.
 
 mod announce;
 mod datagram;

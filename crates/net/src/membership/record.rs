@@ -46,8 +46,8 @@ pub struct Load {
 pub struct Record {
     /// The node that published the record.
     pub node: NodeId,
-    /// The generation of the node that wrote this (see docs/protocol.md). Together with `sequence`, it tells which of
-    /// two records is newer.
+    /// The generation of the node that wrote this (see docs/internals/protocol.md). Together with `sequence`, it tells
+    /// which of two records is newer.
     pub generation: u64,
     /// Starts with 1 and rises with each update of the record.
     pub sequence: u64,

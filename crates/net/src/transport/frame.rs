@@ -1,4 +1,4 @@
-//! The bytes of a batch: a header, then frames. `docs/protocol.md` has the layout.
+//! The bytes of a batch: a header, then frames. `docs/internals/protocol.md` has the layout.
 //!
 //! Invariants: decoding never panics, and never allocates memory by a length that it received. A decoded body is a
 //! slice of the batch, not a copy.

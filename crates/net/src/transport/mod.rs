@@ -76,7 +76,7 @@ pub struct Peer {
 }
 
 /// The versions of the protocol between nodes that this build speaks: its own, and those of the two releases before it.
-/// See docs/protocol.md for what each one has changed.
+/// See docs/internals/protocol.md for what each one has changed.
 pub const PROTOCOLS: RangeInclusive<u16> = 2..=4;
 
 /// The state of the link with a peer.

@@ -62,7 +62,7 @@ pub struct Options {
     /// is a connection for a single request, such as that of a new node that asks to join.
     pub introductions_max: usize,
     /// The certificates of the links. With all three files, links are encrypted, and each peer proves which node it is.
-    /// With none, links are not encrypted. See docs/security.md#certificates.
+    /// With none, links are not encrypted. See docs/operate/security.md#certificates.
     pub tls: tls::Options,
 }
 

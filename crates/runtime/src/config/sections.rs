@@ -26,21 +26,22 @@ pub struct Node {
     /// behind NAT. It is required if `listen` is `0.0.0.0` or `[::]`.
     pub advertise: Option<String>,
     /// The rack or availability zone of this node. No zone gets a second replica of a shard while another zone has
-    /// none. See docs/deployment.md#zones.
+    /// none. See docs/operate/deployment.md#zones.
     pub zone: Option<String>,
     /// The directory for all durable data of this node. Each node needs a directory of its own, and makes it readable
     /// only by the user that runs the node.
     pub data_dir: PathBuf,
     /// The `listen` addresses through which a new node finds its cluster. Use the same list on every node. `quorate
     /// node` needs at least one seed. A node that is its own only seed starts a cluster of one. See
-    /// docs/deployment.md#a-cluster.
+    /// docs/operate/deployment.md#a-cluster.
     pub seeds: Vec<String>,
     /// Lets this node replace the member that had its name, if its data directory is empty or was refused as an older
     /// copy. The node then copies its shards from the other replicas. The key has no effect on a directory that the
-    /// cluster accepts. See docs/operations.md#replacing-a-node.
+    /// cluster accepts. See docs/operate/operations.md#replacing-a-node.
     pub replace: bool,
     /// The memory that this node may use, at least 256 MiB. The node derives the sizes of its caches and buffers from
-    /// it. A key that you have set to another value than its default keeps that value. See docs/limits.md#memory.
+    /// it. A key that you have set to another value than its default keeps that value. See
+    /// docs/reference/limits.md#memory.
     pub memory_max: Option<ByteSize>,
 }
 

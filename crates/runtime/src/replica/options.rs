@@ -28,7 +28,7 @@ pub struct Options {
     pub outbox: usize,
     /// The maximum number of waiting effects per shard that result from one command of a client. At the limit, a
     /// command that would add more than one effect to them waits. See
-    /// docs/operations.md#an-entity-that-floods-the-others.
+    /// docs/operate/operations.md#an-entity-that-floods-the-others.
     pub outbox_per_cause: usize,
     /// The maximum length of a chain of tells that one command of a client starts. A tell is a command from one entity
     /// to another. A tell beyond the limit becomes a dead letter.
@@ -69,7 +69,7 @@ pub struct Options {
     /// The number is rounded up to a multiple of 64.
     pub receipts_kept: u64,
     /// The interval at which this node checks the state of its replicas, and compares it with that on the other nodes.
-    /// `0s` turns this off. See docs/guarantees.md#finding-a-wrong-replica.
+    /// `0s` turns this off. See docs/reference/guarantees.md#finding-a-wrong-replica.
     #[serde(with = "humantime_serde")]
     pub audit_interval: Duration,
 }

@@ -2,7 +2,7 @@
 //!
 //! All tasks of one handler on one node share one queue, whichever shards they come from. A rate for the whole cluster
 //! is divided among the nodes, by the number of shards that each owns. That needs no agreement between nodes, but one
-//! node cannot use the part that another leaves unused. See docs/design.md#jobs.
+//! node cannot use the part that another leaves unused. See docs/internals/design.md#jobs.
 
 use quorate_entity::Retry;
 use quorate_net::Invalid;

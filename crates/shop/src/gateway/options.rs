@@ -19,7 +19,7 @@ const KEY_LIFETIME_MIN: Duration = Duration::from_secs(120);
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// The gateway that charges cards. `sandbox` is built in, and moves no money. `http` is a generic gateway at
-    /// `base_url`. `stripe` is Stripe: see docs/stripe.md.
+    /// `base_url`. `stripe` is Stripe: see docs/shop/stripe.md.
     pub kind: Kind,
     /// The address of the gateway, as `https://host` or `http://host:port`. It may end with a path, to which the node
     /// appends `/v1`. The kind `http` requires it. For `stripe`, the default is `https://api.stripe.com`.

@@ -26,7 +26,7 @@ use utoipa::{OpenApi, openapi::extensions::Extensions};
     info(
         title = "Quorate",
         description = "Orders, payments and stock on a replicated cluster. Every node answers every request. \
-            An acknowledged write is durable on a quorum. Errors are RFC 9457 problems; their codes are in docs/errors.md.",
+            An acknowledged write is durable on a quorum. Errors are RFC 9457 problems; their codes are in docs/reference/errors.md.",
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
     ),
     tags(

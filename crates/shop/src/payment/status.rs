@@ -58,7 +58,7 @@ impl Status {
         Self::RequiresAction,
     ];
 
-    /// The statuses that can follow this one. It is the table of docs/shop.md.
+    /// The statuses that can follow this one. It is the table of docs/shop/shop.md.
     pub fn allowed(self) -> &'static [Status] {
         use Status::*;
         match self {

@@ -55,7 +55,7 @@ impl World {
 
     /// Delivers a copy of one message later, as a network may do. Only for messages whose receiver
     /// guarantees that a copy changes nothing. All other messages take effect once because of the
-    /// runtime; docs/shop.md says what relies on that.
+    /// runtime; docs/shop/shop.md says what relies on that.
     pub fn repeat(&mut self, at: usize) {
         let message = self.kit.messages()[at].clone();
         let is_restock = matches!(message.command::<Stock>(), Some(stock::Command::Restock(_)));

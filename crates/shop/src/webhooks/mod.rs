@@ -17,7 +17,7 @@
 //!
 //! Guarantees: an event is sent at least once, always under the same id. For one subject and one
 //! endpoint, no event is sent before the previous one was accepted or discarded. Each endpoint has its
-//! own queue, so a slow one does not delay the others. docs/design.md#webhooks has the reasons.
+//! own queue, so a slow one does not delay the others. docs/internals/design.md#webhooks has the reasons.
 
 #[doc(hidden)]
 pub mod announcement;

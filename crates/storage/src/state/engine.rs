@@ -2,7 +2,7 @@
 //! takes one flush and one fdatasync.
 //!
 //! On Linux, sled's own flush uses `sync_file_range`, which is not an fsync. Without the fdatasync, a power cut loses
-//! acknowledged data. See docs/design.md#sled.
+//! acknowledged data. See docs/internals/design.md#sled.
 
 use super::{
     StateStore,

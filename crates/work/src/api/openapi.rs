@@ -14,7 +14,7 @@ use utoipa::{IntoParams, OpenApi};
     info(
         title = "Quorate",
         description = "Tasks, workflows, actors, schedules and documents on a replicated cluster. Every node answers every request. \
-            An acknowledged write is durable on a quorum. Errors are RFC 9457 problems; their codes are in docs/errors.md.",
+            An acknowledged write is durable on a quorum. Errors are RFC 9457 problems; their codes are in docs/reference/errors.md.",
         license(name = "MIT OR Apache-2.0", identifier = "MIT OR Apache-2.0"),
     ),
     // Only a list inside of another schema has it, and utoipa does not collect it from there.

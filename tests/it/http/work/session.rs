@@ -10,7 +10,9 @@ fn every_route_of_tasks_has_a_curl_that_is_run() {
         let methods = methods.as_object().expect("methods").keys();
         methods.map(move |method| format!("{} {path}", method.to_uppercase()))
     });
-    let steps = ["docs/tasks.md", "docs/documents.md", "docs/runs.md"].map(documented::whole).concat();
+    let steps = ["docs/reference/tasks.md", "docs/reference/documents.md", "docs/reference/runs.md"]
+        .map(documented::whole)
+        .concat();
     let missing = not_run(&steps, &routes.collect::<Vec<_>>());
     assert_eq!(missing, Vec::<String>::new(), "the manual runs no curl of these");
 }

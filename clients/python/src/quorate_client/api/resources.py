@@ -1,4 +1,4 @@
-"""Tasks, queues, schedules and documents. docs/tasks.md describes their rules."""
+"""Tasks, queues, schedules and documents. docs/reference/tasks.md describes their rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Orders, payments and inventory. docs/shop.md describes their rules.
+"""Orders, payments and inventory. docs/shop/shop.md describes their rules.
 
 `idempotency_key` names the operation: repeated calls with the same key have one effect. Without one, each call is an
 operation of its own. `wait` is the time in seconds that the node waits for a final state before it answers.
@@ -294,7 +294,7 @@ class Inventory:
         dry_run: bool = False,
         idempotency_key: str | None = None,
     ) -> ImportedStock:
-        """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/tables.md.
+        """Sets the stock of many SKUs from the bytes of a file. `dry_run` changes nothing. See docs/shop/tables.md.
 
         `columns` names the header for a field, as in `{"sku": "Part", "counted": "Shelf"}`. The other fields are
         `on_hand`, `location` and `backorder_limit`.

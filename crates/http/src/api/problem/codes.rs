@@ -1,11 +1,11 @@
-//! The table of error codes. `tests/manual/run --update` writes docs/errors.md from it.
+//! The table of error codes. `tests/manual/run --update` writes docs/reference/errors.md from it.
 
 use axum::http::StatusCode;
 
 /// Each entry has a comment that explains the error, and then its variant, code, status, title and fix.
 macro_rules! codes {
     ($($(#[doc = $meaning:literal])+ $variant:ident $code:literal $status:ident $title:literal $fix:literal;)*) => {
-        /// A stable error code. Each has a section in docs/errors.md, and is explained at `/problems/<code>`.
+        /// A stable error code. Each has a section in docs/reference/errors.md, and is explained at `/problems/<code>`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum Code { $(#[doc = concat!(" ", $title, ".\n")] $(#[doc = $meaning])+ $variant),* }
 
@@ -79,7 +79,7 @@ codes! {
     /// this error, too.
     ///
     /// If only one node refuses the token, its `http.tokens` differ from those of the other nodes. See
-    /// docs/security.md#access-tokens.
+    /// docs/operate/security.md#access-tokens.
     Unauthorized "unauthorized" UNAUTHORIZED "An access token is required"
         "Send `Authorization: Bearer …` with a token from the node's `http.tokens`. The command `quorate` takes the \
          token from `--token`, `--token-file` or `QUORATE_TOKEN`.";
@@ -92,17 +92,17 @@ codes! {
          a proxy, or send the request from a program other than a browser.";
 
     /// The token is valid, but its role, which the field `role` names, lacks the right for this request. See
-    /// docs/security.md#access-tokens.
+    /// docs/operate/security.md#access-tokens.
     Forbidden "forbidden" FORBIDDEN "The token's role does not allow this"
         "Send a token with the role that `needs` names. The roles are `metrics`, `read`, `write` and `admin`, and \
          each includes those before it.";
 
     /// A node without `http.tokens` serves `/admin/v1` only to requests from a loopback address, such as 127.0.0.1.
     /// This request came through a proxy, or from another address. Another address of the node's own machine does not
-    /// count. See docs/security.md#access-tokens.
+    /// count. See docs/operate/security.md#access-tokens.
     ///
     /// A Rust app that serves these routes itself also causes this error if it does not pass on its clients' addresses.
-    /// See docs/library.md#http-routes-in-your-own-app.
+    /// See docs/rust/embedding-http.md#http-routes-in-your-own-app.
     LocalOnly "local-only" FORBIDDEN "Without access tokens, administration requests are accepted only from the node's own machine"
         "Configure `http.tokens` on every node, and send a token. Or send the request to 127.0.0.1 on the node's own \
          machine, for example with `kubectl exec quorate-0 -- quorate status`.";
@@ -147,24 +147,25 @@ codes! {
          without an order, use `POST /v1/payments`.";
 
     /// The worker's lease on the task has expired, or the token is not that of the task's present lease. The task has
-    /// ended, or goes to another worker. The field `state` has its status. See docs/tasks.md#workers.
+    /// ended, or goes to another worker. The field `state` has its status. See docs/reference/tasks.md#workers.
     LeaseLost "lease-lost" CONFLICT "The lease of the task is not yours any more"
         "Stop working on the task, and lease another one. If a task takes long, extend its lease before the lease \
          expires.";
 
     /// The stored state of the resource breaks the rules of its own type, so the cluster refuses to change it. You can
     /// still read it, and a retry of an earlier request still gets its first response. See
-    /// docs/operations.md#broken-invariants.
+    /// docs/operate/operations.md#broken-invariants.
     Frozen "frozen" CONFLICT "The resource violates an invariant and is frozen"
         "Nothing happened. An operator must deploy a corrected build. `GET /admin/v1/violations` and the nodes' logs \
          say what is wrong.";
 
     /// The entity accepts no commands, but you can still read it. See
-    /// docs/operations.md#an-entity-that-floods-the-others.
+    /// docs/operate/operations.md#an-entity-that-floods-the-others.
     Stopped "stopped" CONFLICT "An operator has stopped the resource"
         "Nothing happened. Send the request again after an operator has run `quorate entity TYPE ID --resume`.";
 
-    /// A backup can be restored only into a new cluster that has accepted no writes. See docs/backup.md#restoring.
+    /// A backup can be restored only into a new cluster that has accepted no writes. See
+    /// docs/operate/backup.md#restoring.
     NotEmpty "not-empty" CONFLICT "The cluster already contains data"
         "Start a new cluster with empty data directories, and restore into that one.";
 
@@ -175,7 +176,7 @@ codes! {
     /// | a newer format, or a newer version of an entity type | Restore with the build that wrote the backup, or with a later one. |
     /// | an unknown entity type, or the `task handler` of a job | Restore with a program that registers that type or handler. |
     /// | a member with an older build | Upgrade that member. |
-    /// | a value of format 1 that cannot be converted | See docs/upgrading.md#from-format-1. |
+    /// | a value of format 1 that cannot be converted | See docs/operate/upgrading.md#from-010. |
     IncompatibleBackup "incompatible-backup" CONFLICT "The backup does not fit this cluster"
         "Restore into a cluster whose nodes all have the version, the entity type or the handler that `detail` names.";
 
@@ -188,7 +189,7 @@ codes! {
         "Read the resource again. If you still want the change, send the new `ETag` as `If-Match`.";
 
     /// The body, a file to import, a document, or the payload or result of a task exceeds its limit. See
-    /// docs/limits.md.
+    /// docs/reference/limits.md.
     PayloadTooLarge "payload-too-large" PAYLOAD_TOO_LARGE "The body is too large"
         "Send less than the limit that `detail` names. Store large data elsewhere, and send its address.";
 
@@ -199,7 +200,7 @@ codes! {
     /// The body has no `Content-Type`, or one that the route does not accept. Or it has a character set other than
     /// UTF-8, or a `Content-Encoding` other than gzip.
     ///
-    /// An import accepts CSV in any usual encoding, but no workbook, so save the sheet as CSV. See docs/tables.md.
+    /// An import accepts CSV in any usual encoding, but no workbook, so save the sheet as CSV. See docs/shop/tables.md.
     UnsupportedMediaType "unsupported-media-type" UNSUPPORTED_MEDIA_TYPE "The route does not accept this kind of body"
         "Send the `Content-Type` that `detail` names. Most routes take `application/json`. `/admin/v1/restore` takes \
          `application/octet-stream`, without compression.";
@@ -214,7 +215,7 @@ codes! {
     ///
     /// An import lists its first 100 errors with their line, column and value, and counts the rest in `more_errors`. If
     /// it finds no column of SKUs or units, name the columns in the request. The field `headers` then lists the headers
-    /// of the file. See docs/tables.md.
+    /// of the file. See docs/shop/tables.md.
     ValidationFailed "validation-failed" UNPROCESSABLE_ENTITY "The request has invalid values"
         "Correct every field that `errors` names.";
 
@@ -251,7 +252,7 @@ codes! {
          node that owns the entity's shard.";
 
     /// Too few replicas of the shard can be reached, or they are electing a new owner (Raft leader). Reads with
-    /// `?consistency=local` still work. See docs/operations.md#no-quorum.
+    /// `?consistency=local` still work. See docs/operate/operations.md#no-quorum.
     NoQuorum "no-quorum" SERVICE_UNAVAILABLE "No majority of the data's replicas can be reached"
         "Nothing happened. Retry after `retry-after` seconds. If the error continues, restart enough nodes for a \
          majority. `quorate shards` shows which shards lack one.";
@@ -275,7 +276,7 @@ codes! {
         "Wait until `/readyz` responds with 200, or use another node. `/readyz?verbose` names the check that fails.";
 
     /// The node has `http.connections_max` connections, and each has a request in progress. It closes the new
-    /// connection. See docs/deployment.md#files-and-memory.
+    /// connection. See docs/operate/deployment.md#files-and-memory.
     TooManyConnections "too-many-connections" SERVICE_UNAVAILABLE "This node has reached its maximum number of connections"
         "Spread the clients over the nodes. Or raise `http.connections_max`, together with the process's limit on \
          open files.";
@@ -286,7 +287,8 @@ codes! {
         "Nothing happened. Retry after `retry-after` seconds, or use another node. If the error continues, look for \
          clients that send their bodies slowly, or raise `http.body_memory_max`.";
 
-    /// No majority of the shard's replicas has free disk space. Reads still work. See docs/operations.md#a-full-disk.
+    /// No majority of the shard's replicas has free disk space. Reads still work. See
+    /// docs/operate/operations.md#a-full-disk.
     DiskFull "disk-full" INSUFFICIENT_STORAGE "The nodes' disks are full"
         "Nothing happened. Free disk space on the nodes where the metric `quorate_disk_read_only` is 1, or give them \
          larger disks. Writes then resume within seconds.";
@@ -301,40 +303,40 @@ codes! {
     /// run an older version, or that this node has not seen since its own upgrade.
     ///
     /// A Rust app also gets this error if a node runs a build of the app that does not know the entity's type, the
-    /// command, one of its events, or the version of a list. See docs/upgrading.md.
+    /// command, one of its events, or the version of a list. See docs/operate/upgrading.md.
     Upgrading "upgrading" SERVICE_UNAVAILABLE "The request needs a version that not all nodes run yet"
         "Nothing happened. Upgrade, start or remove the nodes that `detail` names, and send the request again.";
 
     /// An operator has paused all writes with `quorate hold`. Reads still work. The cluster does not store this refusal
     /// under the `Idempotency-Key`. If a batch or an import was in progress when the hold began, a part of it may be
-    /// done. See docs/backup.md#holding-the-cluster.
+    /// done. See docs/operate/backup.md#holding-the-cluster.
     Held "held" SERVICE_UNAVAILABLE "An operator has held the cluster"
         "Retry after `retry-after` seconds, with the same `Idempotency-Key`. An operator ends the hold with `quorate \
          hold --off`.";
 
     /// This partition (`part`) of the feed has not returned this `cursor`. The cursor was changed or cut short, or it
-    /// belongs to another partition. See docs/feed.md.
+    /// belongs to another partition. See docs/reference/feed.md.
     InvalidCursor "invalid-cursor" BAD_REQUEST "The cursor is not one of this part of the feed"
         "Send the `cursor` from a page of the same partition unchanged. Or start with `snapshot`, `oldest` or `now`.";
 
-    /// The feed is off because no entity type is published. See docs/feed.md.
+    /// The feed is off because no entity type is published. See docs/reference/feed.md.
     FeedOff "feed-off" CONFLICT "The feed of changes is off"
         "Publish types with `PUT /admin/v1/feed`. Then start to read with `cursor=snapshot`.";
 
     /// Some changes after the cursor are older than the feed's `retention`, so the cluster has deleted them. See
-    /// docs/feed.md.
+    /// docs/reference/feed.md.
     CursorExpired "cursor-expired" GONE "Changes after the cursor were deleted"
         "Start again with `cursor=snapshot`, and delete from your copy what the snapshot does not contain. A longer \
          `retention` prevents this error.";
 
     /// The cursor is from another cluster, or from before a restore. Or the feed was off in the meantime, or the
-    /// published types have changed. See docs/feed.md.
+    /// published types have changed. See docs/reference/feed.md.
     FeedReset "feed-reset" GONE "The cursor does not continue this feed"
         "List the feed's partitions again, because their number may have changed. Start each with `cursor=snapshot`, \
          and delete from your copy what the snapshots do not contain.";
 
     /// A query needs an index that fits it. The field `index` lists the fields of an index that would fit. See
-    /// docs/documents.md#finding-documents.
+    /// docs/reference/documents.md#finding-documents.
     NoIndex "no-index" UNPROCESSABLE_ENTITY "The collection has no index for this query"
         "Add that index to the collection with `PUT /v1/collections/{collection}`. The request replaces the list of \
          indexes, so send the existing ones, too.";
@@ -345,24 +347,24 @@ codes! {
     IndexBuilding "index-building" CONFLICT "The index for this query is not ready yet"
         "Send the query again when `GET /v1/collections/{collection}` shows the index as `ready`.";
 
-    /// The workflow run has 1,000 unread signals, or the actor has 1,000 waiting messages. See docs/runs.md.
+    /// The workflow run has 1,000 unread signals, or the actor has 1,000 waiting messages. See docs/reference/runs.md.
     InboxFull "inbox-full" TOO_MANY_REQUESTS "The workflow or the actor has too many unread signals or messages"
         "Nothing happened. Retry after `retry-after` seconds, with the same `Idempotency-Key`. If the error \
          continues, check whether the run is blocked, and whether a worker serves its kind.";
 
     /// A worker gets this code when its commit would take the journal of a workflow run beyond a limit. The commit is
-    /// not recorded, and the run is blocked. See docs/limits.md#workflows-and-actors.
+    /// not recorded, and the run is blocked. See docs/reference/limits.md#workflows-and-actors.
     ///
     /// Resuming the run with unchanged code blocks it again. New code must replay every recorded operation before it
     /// restarts the run. In Python, write `if ctx.should_restart and not ctx.is_replaying: ctx.restart(…)` at the place
-    /// where the journal ends. See docs/operations.md#quoraterunsblocked.
+    /// where the journal ends. See docs/operate/operations.md#quoraterunsblocked.
     JournalFull "journal-full" PAYLOAD_TOO_LARGE "The journal of the workflow is full"
         "To save this run, deploy code that calls `restart` right after the last recorded operation, and resume the \
          run. Otherwise cancel it with `force`, which skips its compensations. For new runs, split the workflow with \
          `restart` or child workflows.";
 
     /// An actor keeps its replies for 10 minutes, and only the latest 128 KiB of them. A workflow run keeps the latest
-    /// 32 KiB of its replies to questions. See docs/runs.md#actors.
+    /// 32 KiB of its replies to questions. See docs/reference/runs.md#actors.
     ReplyForgotten "reply-forgotten" GONE "The actor does not keep this reply any more"
         "Do not send the message again. It has taken effect, unless a client deleted the actor before the message \
          ran. Read the state of the actor instead.";

@@ -120,9 +120,9 @@ impl Error {
 fn way_between_versions(theirs: u16) -> &'static str {
     if theirs < *PROTOCOLS.start() {
         "its format is older: run `quorate backup` with its build, and `quorate restore` into a new cluster of this \
-         build (docs/upgrading.md)"
+         build (docs/operate/upgrading.md)"
     } else {
-        "its format is newer: upgrade this node (docs/upgrading.md of the newer build)"
+        "its format is newer: upgrade this node (docs/operate/upgrading.md of the newer build)"
     }
 }
 

@@ -1,5 +1,5 @@
 //! Backups: the state of all shards at one moment, in one file, and its restoration. See
-//! docs/design.md#backups.
+//! docs/internals/design.md#backups.
 
 mod cut;
 mod file;

@@ -1,5 +1,6 @@
 //! A shard's part in a backup: `pinned` reads it, `restore` writes it into another shard, and `reshard` divides it if the
-//! new cluster has another number of shards. `salvage` reads the replica of a stopped node. See docs/design.md#backups.
+//! new cluster has another number of shards. `salvage` reads the replica of a stopped node. See
+//! docs/internals/design.md#backups.
 
 mod convert;
 mod pinned;

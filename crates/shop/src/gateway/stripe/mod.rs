@@ -1,4 +1,4 @@
-//! Stripe as the card gateway: PaymentIntents, refunds, and signed webhooks. docs/stripe.md is the reference.
+//! Stripe as the card gateway: PaymentIntents, refunds, and signed webhooks. docs/shop/stripe.md is the reference.
 //!
 //! ```text
 //! authorize ─▶ create the intent ─▶ `Prepared`: the payment stores its id ─▶ confirm it

@@ -94,7 +94,7 @@ pub enum OpType {
     Reply,
 }
 
-/// An operation. docs/runs.md lists the fields of each `op`.
+/// An operation. docs/reference/runs.md lists the fields of each `op`.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunOp {

@@ -1,0 +1,142 @@
+"""Builds the manual as a web site with mdBook, and checks every link of the result.
+
+    book.py ROOT WORK
+
+The site is written to WORK/site. It has the layout of the repository, and includes each file outside of docs/ that a
+page links. So every relative link works unchanged, and the site needs no other server.
+
+docs/SUMMARY.md is the navigation. A page directly in docs/ that it does not list forwards from an old address. The
+first link of that page is the new address, and each `<a id>` before another link forwards one anchor.
+"""
+
+import json
+import posixpath
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import quote, unquote, urlsplit
+
+from check import Repository, Tags, attributes, leaves, resolve
+
+SUMMARY = "docs/SUMMARY.md"
+FIRST_PAGE = "docs/README.html"
+FORWARD = re.compile(r'(?:<a id="([\w-]+)"></a>)?\[[^]]*\]\(([^)]+)\)')
+
+
+def main() -> None:
+    repository, work = Repository(Path(sys.argv[1])), Path(sys.argv[2])
+    listed = set(targets(repository, SUMMARY))
+    unlisted = sorted(page for page in repository.pages.keys() - listed - {SUMMARY} if page.startswith("docs/"))
+    if forgotten := [page for page in unlisted if not is_forwarding(repository, page)]:
+        sys.exit(f"error: {SUMMARY} does not list {', '.join(forgotten)}")
+    redirects = {old: new for page in unlisted for old, new in redirects_of(page, repository.read(page))}
+
+    book, site = work / "book", work / "site"
+    shutil.rmtree(book, ignore_errors=True)
+    shutil.copytree(Path(__file__).with_name("site"), book)
+    copy_sources(repository, listed, book / "src")
+    configure(book, redirects)
+    build(book)
+    for folder, target in [(site, FIRST_PAGE), (site / "docs", posixpath.basename(FIRST_PAGE))]:
+        (folder / "index.html").write_text(f'<!DOCTYPE html><meta http-equiv="refresh" content="0; URL={target}">\n')
+    if faults := sorted(set(dead_links(site, redirects, repository.files))):
+        sys.exit("\n".join(faults))
+    print(f"The site is in {site.resolve()}")
+
+
+def targets(repository: Repository, page: str) -> Iterator[str]:
+    """The files and folders of the repository that a page links."""
+    for _, token in leaves(repository.pages[page]):
+        for url in map(urlsplit, attributes(token, "href", "src")):
+            if url.path and not url.scheme and not url.netloc:
+                yield resolve(posixpath.dirname(page), unquote(url.path))
+
+
+def is_forwarding(repository: Repository, page: str) -> bool:
+    return posixpath.dirname(page) == "docs" and repository.read(page).startswith("# This page has moved\n")
+
+
+def redirects_of(page: str, text: str) -> Iterator[tuple[str, str]]:
+    """The redirects for the old address of a page on the site, and for its path as a release prints it."""
+    for anchor, target in FORWARD.findall(text):
+        fragment, target = f"#{anchor}" if anchor else "", target.replace(".md", ".html")
+        yield f"/{page.removesuffix('.md')}.html{fragment}", target
+        yield f"/{page}/index.html{fragment}", f"../{target}"
+
+
+def copy_sources(repository: Repository, listed: set[str], sources: Path) -> None:
+    """Copies the pages and all that they link. A folder becomes a page that lists its files."""
+    further: dict[str, str] = {}
+    waiting, seen = set(listed), {".", "docs"}
+    while waiting:
+        path = waiting.pop()
+        seen.add(path)
+        linked: list[str] = []
+        if path in repository.folders:
+            linked = sorted(one for one in repository.files | repository.folders if posixpath.dirname(one) == path)
+            items = "".join(f"- [{name}]({quote(name)})\n" for name in map(posixpath.basename, linked))
+            write(sources / path / "index.md", f"# {path}\n\n{items}".encode())
+            further[f"{path}/"] = f"{path}/index.md"
+        elif path in repository.files and not is_forwarding(repository, path):
+            write(sources / path, (repository.root / path).read_bytes())
+            if path in repository.pages:
+                linked = list(targets(repository, path))
+                further |= {} if path in listed else {path: path}
+        waiting |= set(linked) - seen
+    navigation = repository.read(SUMMARY).replace("](", "](docs/") + "\n---\n\n- [Files of the repository](files.md)\n"
+    items = "".join(f"  - [{title}]({file})\n" for title, file in sorted(further.items()))
+    write(sources / "SUMMARY.md", (navigation + items).encode())
+    write(sources / "files.md", f"# Files of the repository\n\nThe manual links these files.\n\n{items}".encode())
+
+
+def write(file: Path, content: bytes) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_bytes(content)
+
+
+def configure(book: Path, redirects: dict[str, str]) -> None:
+    """Adds the redirects, and limits the search to the manual itself."""
+    outside = sorted(path.name for path in (book / "src").iterdir() if path.is_dir() and path.name != "docs")
+    lines = [f"{json.dumps(old)} = {json.dumps(new)}" for old, new in redirects.items()]
+    lines += ["[output.html.search.chapter]"]
+    lines += [
+        f"{json.dumps(name)} = {{ enable = false }}" for name in outside if any((book / "src" / name).rglob("*.md"))
+    ]
+    with (book / "book.toml").open("a") as file:
+        file.write("\n".join(lines) + "\n")
+
+
+def build(book: Path) -> None:
+    """A warning fails the build. For example, mdBook warns of text that it takes for an HTML tag, and then hides it."""
+    for command in (["mdbook-mermaid", "install"], ["mdbook", "build"]):
+        ran = subprocess.run([*command, str(book)], capture_output=True, text=True, check=False)
+        if ran.returncode or " WARN " in ran.stderr:
+            sys.exit(f"{ran.stderr}error: {command[0]} has found a fault")
+
+
+def dead_links(site: Path, redirects: dict[str, str], copied: set[str]) -> Iterator[str]:
+    """mdBook names some anchors differently than GitHub does, so the check of the Markdown is not enough."""
+    built = {file.relative_to(site).as_posix() for file in site.rglob("*.html")} - copied
+    tags = {page: Tags((site / page).read_text()).attributes for page in built}
+    anchors = {page: {value for name, value in pairs if name == "id"} for page, pairs in tags.items()}
+    links = [
+        (page, value) for page, pairs in tags.items() for name, value in pairs if name in ("href", "src") and value
+    ]
+    links += [(urlsplit(old).path.lstrip("/"), new) for old, new in redirects.items()]
+    for page, link in links:
+        url = urlsplit(link)
+        if url.scheme or url.netloc:
+            continue
+        path = resolve(posixpath.dirname(page), unquote(url.path)) if url.path else page
+        path = resolve(path, "index.html") if (site / path).is_dir() else path
+        if not (site / path).is_file():
+            yield f"{page}: the link to {link} leads to no file of the site"
+        elif url.fragment and path in anchors and unquote(url.fragment) not in anchors[path]:
+            yield f"{page}: the link to {link} leads to no heading of the site"
+
+
+if __name__ == "__main__":
+    main()
