@@ -1,8 +1,9 @@
 //! Metrics of the orders in progress: the age of the oldest one, and the number of those that need an operator.
 
 use crate::{
-    Order,
-    order::{Status, lists},
+    Order, Payment,
+    order::{Status, lists, payment_id},
+    payment,
 };
 use quorate_entity::{Place, newest_first};
 use quorate_runtime::cluster::{OwnedShard, Unavailable};
@@ -14,6 +15,8 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 const AGE_STEP_MS: u64 = 60_000;
 /// Maximum number of orders that are counted per shard.
 const COUNTED_MAX: usize = 1000;
+/// Maximum number of orders with slow payments that one search skips.
+const SKIPPED_MAX: usize = 32;
 /// The statuses that an order leaves by itself. A backordered one waits for stock.
 const IN_PROGRESS: [Status; 4] = [Status::Pending, Status::Reserved, Status::Authorized, Status::Compensating];
 
@@ -38,12 +41,18 @@ fn list_of(status: Status) -> (&'static str, &'static str) {
     (lists::STATUS, status.name())
 }
 
-/// The age of some order in progress that is at least this old.
+/// The age of some order in progress that is at least this old. An order with a slow payment does not count, because it
+/// would raise an alert for days.
 fn youngest_beyond(shard: &OwnedShard, age_ms: u64) -> Result<Option<u64>, Unavailable> {
     let now_ms = shard.now_ms();
     let after = Place { order: newest_first(now_ms.saturating_sub(age_ms)), id: String::new() };
     for status in IN_PROGRESS {
-        if let Some(found) = shard.places::<Order>(list_of(status), Some(&after), 1)?.first() {
+        let is_paying = status == Status::Reserved;
+        let limit = if is_paying { SKIPPED_MAX + 1 } else { 1 };
+        for found in shard.places::<Order>(list_of(status), Some(&after), limit)? {
+            if is_paying && shard.look::<Payment, _>(&payment_id(&found.id), payment::State::is_slow)? == Some(true) {
+                continue;
+            }
             // `newest_first` is its own inverse.
             return Ok(Some(now_ms.saturating_sub(newest_first(found.order))));
         }

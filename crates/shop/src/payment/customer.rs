@@ -8,7 +8,7 @@
 //! Only a query that begins after the deadline can end the order. So a customer who confirms in time keeps it, even if
 //! the gateway's webhook is lost.
 
-use super::{Command, Fact, InFlight, Payment, QUERY_TIMER, QUERY_WAIT_MAX_MS, Status, Step};
+use super::{Command, Fact, InFlight, Payment, QUERY_TIMER, QUERY_WAIT_MAX_MS, State, Status, Step};
 use crate::{
     gateway::messages::{GatewayResponse, NextAction, Operation},
     order,
@@ -21,6 +21,17 @@ const ACTION_WAIT_MIN_MS: u64 = 2_000;
 const ACTION_WAIT_MAX_MS: u64 = 30_000;
 /// The tag of the query at the order's deadline.
 pub(super) const DEADLINE_TAG: &str = "deadline";
+
+impl State {
+    /// True while the payment rightly waits for days: the gateway is processing it, or its customer has a voucher.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.has_voucher() || self.is_pending_at_gateway(InFlight::AUTHORIZATION)
+    }
+
+    fn has_voucher(&self) -> bool {
+        self.next_action.as_ref().is_some_and(is_voucher)
+    }
+}
 
 impl Step<'_> {
     /// The customer must act before there is an authorization.
@@ -44,7 +55,7 @@ impl Step<'_> {
 
     pub(super) fn ask_again_while_the_customer_acts(&mut self) {
         let waited_ms = self.context.now_ms.saturating_sub(self.draft.state.created_at_ms);
-        let wait_max_ms = if self.has_voucher() { QUERY_WAIT_MAX_MS } else { ACTION_WAIT_MAX_MS };
+        let wait_max_ms = if self.draft.state.has_voucher() { QUERY_WAIT_MAX_MS } else { ACTION_WAIT_MAX_MS };
         let wait_ms = (waited_ms / 4).clamp(ACTION_WAIT_MIN_MS, wait_max_ms);
         let command = Command::QueryDue { round: InFlight::AUTHORIZATION.round };
         self.draft.effect(Effect::schedule::<Payment>(QUERY_TIMER, self.context.now_ms + wait_ms, &command));
@@ -73,11 +84,7 @@ impl Step<'_> {
     /// True if the payment waits for a customer who had to confirm by the order's deadline.
     fn is_overdue(&self) -> bool {
         let state = &self.draft.state;
-        state.status == Status::RequiresAction && state.in_flight.is_none() && !self.has_voucher()
-    }
-
-    fn has_voucher(&self) -> bool {
-        self.draft.state.next_action.as_ref().is_some_and(is_voucher)
+        state.status == Status::RequiresAction && state.in_flight.is_none() && !state.has_voucher()
     }
 }
 

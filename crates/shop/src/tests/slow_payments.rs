@@ -70,3 +70,15 @@ fn debit_keeps_its_order_while_stripe_is_unreachable() {
     shop.settle();
     assert_eq!(shown(&shop), (Status::Confirmed, PaymentTrack::Captured));
 }
+
+#[test]
+fn only_an_undecided_debit_or_voucher_is_slow() {
+    assert!(!waiting(Method::Confirmed).payment().is_slow());
+    for method in [Method::Debit, Method::Voucher] {
+        let mut shop = waiting(method);
+        assert!(shop.payment().is_slow());
+        shop.intent_becomes("succeeded");
+        shop.receive_all();
+        assert!(!shop.payment().is_slow());
+    }
+}
