@@ -145,7 +145,7 @@ pub(super) struct NodeSettings {
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Name, unique in the cluster, kept across restarts
+    /// The name of the node. It must be unique in the cluster, and the same at every start
     #[arg(long)]
     pub name: Option<String>,
     /// Address for the other nodes: TCP for links and UDP for gossip on one port
