@@ -209,7 +209,9 @@ fn check_order(before: &order::State, event: &order::Event, after: &order::State
     let (from, to) = (before.status, after.status);
     let is_allowed = match event.fact {
         // The gateway can reopen an order that has ended.
-        ReversalFailed { .. } | AttentionNeeded { .. } => before.ending.is_some(),
+        ReversalFailed { .. } | AttentionNeeded { .. } => {
+            before.ending.is_some() && to == order::Status::NeedsAttention
+        }
         // An order that needs attention can be shipped or cancelled.
         Fulfilled { .. } | CompensationStarted { .. } => from.may_become(to),
         _ => before.next().contains(&to),
