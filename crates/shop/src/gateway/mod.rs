@@ -14,8 +14,9 @@
 //!   passes it to [`crate::register_with`].
 //!
 //! Invariants: ONE-KEY-PER-CHARGE (a request that could move money twice carries [`GatewayRequest::key`], after
-//! [`Progress::shop`] if there is one, and no key made here); NO-SECOND-CHARGE (it is sent again only while the gateway still knows that key); an unknown outcome is
-//! never reported as declined. This module keeps no state except idle connections.
+//! [`Progress::shop`] if there is one, and no key made here); NO-SECOND-CHARGE (it is sent again only while the gateway
+//! still knows that key); an unknown outcome is never reported as declined. This module keeps no state except idle
+//! connections and the shop's id.
 
 pub mod cards;
 mod connection;
