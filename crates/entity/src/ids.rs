@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One Raft group of entities. The number of shards is fixed when the cluster is created.
+/// A part of the cluster's entities, which one Raft group stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ShardId(pub u16);
@@ -24,13 +24,28 @@ impl ShardId {
     }
 }
 
-/// Number of a Raft group: the shard's number, or [`GroupId::CATALOG`].
+/// Number of a Raft group: [`GroupId::CATALOG`], or a shard's number plus 1,024 times the number of its layout.
+///
+/// A *layout* is one complete set of shards. A cluster begins with layout 0, and gets another one each time that it grows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(pub u16);
 
 impl GroupId {
     /// The group that stores the cluster's members and the placement of its shards.
     pub const CATALOG: GroupId = GroupId(u16::MAX);
+
+    /// Maximum number of shards in a layout.
+    pub const SHARDS_MAX: u16 = 1024;
+
+    /// The group's shard. The catalog keeps its own number.
+    pub fn shard(self) -> ShardId {
+        ShardId(if self == Self::CATALOG { self.0 } else { self.0 % Self::SHARDS_MAX })
+    }
+
+    /// The number of the group's layout; `None` for the catalog.
+    pub fn layout(self) -> Option<u16> {
+        (self != Self::CATALOG).then_some(self.0 / Self::SHARDS_MAX)
+    }
 }
 
 /// A node's number in its cluster. The catalog assigns it and never reuses it.

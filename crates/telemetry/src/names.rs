@@ -212,6 +212,20 @@ declare! {
     /// See docs/operate/backup.md#holding-the-cluster.
     pub const HELD: &str = "quorate_held", gauge();
 
+    // Moves to more shards
+    /// The number of shards to which the cluster is moving, or 0 while there is no move.
+    /// Only the catalog's owner reports the metrics of a move. They are 0 on the other nodes.
+    pub const MOVE_SHARDS: &str = "quorate_move_shards", gauge();
+    /// Rows that the present move has sent to the new shards.
+    pub const MOVE_ROWS_COPIED: &str = "quorate_move_rows_copied", gauge();
+    /// Log entries of the old shards whose changes the present move has not sent yet.
+    pub const MOVE_BACKLOG: &str = "quorate_move_backlog_entries", gauge();
+    /// Time since the present move last came closer to its end.
+    /// A move comes closer while its first copy goes on, and afterwards whenever its backlog is lower than ever before.
+    pub const MOVE_STALLED_SECONDS: &str = "quorate_move_stalled_seconds", gauge();
+    /// Attempts to switch to the new shards that were given up. Each has paused the cluster for up to 2 seconds.
+    pub const MOVE_ATTEMPTS_ABORTED: &str = "quorate_move_attempts_aborted_total", counter();
+
     // The node and its process
     /// Unix time at which a certificate of this node expires.
     /// `port` is `cluster` or `http`. Only a port with a certificate has this metric. See
