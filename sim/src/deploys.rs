@@ -227,7 +227,7 @@ pub async fn finish(world: &World) -> Vec<String> {
     }
     let mut found = tell_order::check(world).await;
     let (healed, beats) = (Instant::now(), &world.deploys.beats);
-    let owners = (0..world.settings.config.cluster.shards).map(owner_of);
+    let owners = (0..world.shards()).map(owner_of);
     let places: Vec<String> = world.members().into_iter().map(name).chain(owners).collect();
     let is_silent = |place: &String| beats.lock().get(place).is_none_or(|at| *at < healed);
     until(PATIENCE, || !places.iter().any(is_silent)).await;

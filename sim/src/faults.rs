@@ -50,6 +50,23 @@ const TARGETS: &[(Point, u64)] = &[
     (Point::RefillsBehindLog, 2),
 ];
 
+/// The same for the steps of a move to more shards. They follow each other closely, so a world has traps at only some.
+const MOVE_TARGETS: &[(Point, u64)] = &[
+    (Point::TracksChanges, 20),
+    (Point::CopiesRows, 20),
+    (Point::SendsChanges, 40),
+    (Point::TakesChunk, 40),
+    (Point::AttemptsSwitch, 30),
+    (Point::Seals, 30),
+    (Point::SendsInheritance, 30),
+    (Point::AbortsSwitch, 5),
+    (Point::Unseals, 5),
+    (Point::Switches, 5),
+    (Point::OpensChild, 5),
+    (Point::ForgetsMove, 5),
+];
+const MOVE_TARGETS_SHARE: f64 = 0.5;
+
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Crash,
@@ -120,7 +137,10 @@ pub async fn trouble(world: &Arc<World>, points: &Points, end: Instant, seed: u6
     let trouble = Trouble { world: world.clone(), at_random_times, at_points, count: AtomicU64::new(0) };
     let streams = random.random_range(1..=2);
     let streams = join_all((0..streams).map(|_| trouble.at_random_times(StdRng::from_rng(&mut random))));
-    let traps = TARGETS.iter().map(|target| trouble.at_point(points, *target, StdRng::from_rng(&mut random)));
+    MOVE_TARGETS.iter().for_each(|(point, _)| counters::declare(&format!("faults at {point:?}")));
+    let of_moves: Vec<_> = MOVE_TARGETS.iter().filter(|_| random.random_bool(MOVE_TARGETS_SHARE)).collect();
+    let targets = TARGETS.iter().chain(of_moves);
+    let traps = targets.map(|target| trouble.at_point(points, *target, StdRng::from_rng(&mut random)));
     // Neither ends before the timeout, which ends the faults that are in force.
     let _ = timeout_at(end, async { tokio::join!(streams, join_all(traps)) }).await;
     trouble.count.into_inner()
@@ -144,6 +164,14 @@ impl Trouble {
             pause(&mut random, 0..=pause_max_s * 1_000).await;
             let Some(node) = points.next(point).await.and_then(|node| self.world.slot_of(node)) else { continue };
             counters::count(&counter);
+            if MOVE_TARGETS.iter().any(|(of_move, _)| *of_move == point) && random.random_bool(0.5) {
+                counters::count(&format!("crashes at {point:?}"));
+                // The step takes a few milliseconds, and the crash may come anywhere in it.
+                let delay_max_ms = (1 << random.random_range(0..=5)) - 1;
+                pause(&mut random, 0..=delay_max_ms).await;
+                self.inflict(Fault::Crash, node, AIMED_TROUBLE_MS, &mut random).await;
+                continue;
+            }
             let faults = (0..random.random_range(1..=3)).map(|_| {
                 let mut random = StdRng::from_rng(&mut random);
                 async move {

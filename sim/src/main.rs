@@ -20,6 +20,7 @@ mod deploys;
 mod disk;
 mod faults;
 mod gateway;
+mod growth;
 mod limits;
 mod load;
 mod loads;
@@ -98,6 +99,9 @@ struct Args {
     /// Nodes that found the cluster [default: the seed chooses]
     #[arg(long)]
     nodes: Option<usize>,
+    /// Move to more shards in every world [default: the seed chooses]
+    #[arg(long)]
+    grow: bool,
     /// Clients that place orders
     #[arg(long, default_value_t = 4)]
     customers: u32,
@@ -211,7 +215,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         taken.stop();
         (faults, load.stop().await)
     };
-    let ((faults, history), ()) = tokio::join!(trouble, operator::operate(&world, end, seed));
+    let ((faults, history), ()) = tokio::join!(trouble, operator::operate(&world, points, end, args.grow, seed));
     let summary = Summary { faults, ..Summary::of(&history) };
     if !until(operator::SETTLED_WITHIN, || world.is_settled()).await {
         let shards: Vec<_> = world.nodes().iter().map(|up| (up.cluster.status(), up.cluster.shards())).collect();

@@ -183,7 +183,8 @@ fn arguments(args: &Args, seed: u64) -> Vec<String> {
         pair("wall-max", args.wall_max.to_string()),
         pair("memory-max", format!("{}B", args.memory_max.as_u64())),
     ];
-    pairs.into_iter().chain(args.nodes.map(|nodes| pair("nodes", nodes.to_string()))).flatten().collect()
+    let pairs = pairs.into_iter().chain(args.nodes.map(|nodes| pair("nodes", nodes.to_string())));
+    pairs.flatten().chain(args.grow.then(|| "--grow".to_owned())).collect()
 }
 
 /// The command that reproduces a world.

@@ -1,5 +1,5 @@
-//! An operator who works while the faults go on: adds, removes and replaces members, holds the cluster, and
-//! deploys builds. A damaged replica takes the turn of a change of members, because a shard survives only one of them
+//! An operator who works while the faults go on: adds, removes and replaces members, holds and grows the cluster,
+//! and deploys builds. A damaged replica takes the turn of a change of members, because a shard survives only one of them
 //! at a time.
 
 use crate::{
@@ -7,6 +7,8 @@ use crate::{
     damage::damage_and_wait,
     deploys,
     faults::pause,
+    growth,
+    points::Points,
     settings::one_of,
     violation,
     world::{Role, Up, World, name, until},
@@ -18,6 +20,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 /// The share of the worlds in which members change, of those with damaged replicas, and of those with holds.
 /// It is also the share of the worlds without damage in which builds change.
 const WORLDS_SHARE: f64 = 0.5;
+/// The share of the worlds without damage that move to more shards.
+const GROWING_SHARE: f64 = 0.7;
 const PAUSE_MS: RangeInclusive<u64> = 1_000..=20_000;
 const HOLD_PAUSE_MS: RangeInclusive<u64> = 5_000..=90_000;
 const HELD_MS: RangeInclusive<u64> = 0..=4_000;
@@ -32,12 +36,21 @@ const LEAVES: &str = "operator removes a member";
 const REPLACES: &str = "operator replaces a disk";
 const HOLDS: &str = "operator holds the cluster";
 
-/// Begins nothing after `end`, and returns when the last change is complete.
-pub async fn operate(world: &Arc<World>, end: Instant, seed: u64) {
+/// Begins nothing after `end`, and returns when the last change is complete. A world that must grow has no damage.
+pub async fn operate(world: &Arc<World>, points: &Points, end: Instant, must_grow: bool, seed: u64) {
     [JOINS, LEAVES, REPLACES, HOLDS].into_iter().for_each(counters::declare);
     let mut random = StdRng::seed_from_u64(seed ^ 0x09E4);
     let (of_members, of_holds) = (StdRng::from_rng(&mut random), StdRng::from_rng(&mut random));
     let [changes_members, damages, holds] = [(); 3].map(|()| random.random_bool(WORLDS_SHARE));
+    let damages = damages && !must_grow;
+    growth::declare_counters();
+    // A move copies damaged rows if it ends before they are found.
+    let grows = !damages && random.random_bool(GROWING_SHARE) || must_grow;
+    let moves = async {
+        if grows {
+            growth::grow_now_and_then(world, points, end, seed).await;
+        }
+    };
     let members = async {
         if (changes_members || damages) && world.members().len() >= MEMBERS_MIN {
             let damage_share = f64::from(u8::from(damages)) / f64::from(1 + u8::from(changes_members));
@@ -56,8 +69,8 @@ pub async fn operate(world: &Arc<World>, end: Instant, seed: u64) {
             deploys::deploy_now_and_then(world, end, seed).await;
         }
     };
-    if timeout_at(end + SETTLED_WITHIN, async { tokio::join!(members, holds, deploys) }).await.is_err() {
-        violation("NOT SETTLED: a change of members, a refill or the end of a hold is not complete".into());
+    if timeout_at(end + SETTLED_WITHIN, async { tokio::join!(members, holds, deploys, moves) }).await.is_err() {
+        violation("NOT SETTLED: a change of members, a move, a refill or the end of a hold is not complete".into());
     }
 }
 
@@ -126,7 +139,7 @@ async fn end_hold(world: &World, random: &mut StdRng) {
 }
 
 /// Calls a random member. Returns `false` if that is down or crashes.
-async fn on_any_node(world: &World, random: &mut StdRng, call: impl AsyncFnOnce(&Up) -> bool) -> bool {
+pub async fn on_any_node(world: &World, random: &mut StdRng, call: impl AsyncFnOnce(&Up) -> bool) -> bool {
     let Some(up) = world.node(one_of(random, &world.members())) else { return false };
     up.gone.run_until_cancelled(call(&up)).await.unwrap_or(false)
 }

@@ -59,12 +59,13 @@ pub async fn compare_rows(world: &World) -> Vec<String> {
         return vec![format!("EQUAL-ROWS: the cluster cannot be held: {error}")];
     }
     tokio::time::sleep(world.settings.config.shard.checkpoint_interval).await;
-    let mut found = Vec::new();
+    let (mut found, first) = (Vec::new(), crate::growth::first_group(&up.cluster));
     until(STORED_WITHIN, || {
         let shards = up.cluster.shards().into_iter();
         let machines =
             |replicas: Vec<_>| replicas.into_iter().filter_map(|node| world.slot_of(node)).collect::<Vec<_>>();
-        found = shards.filter_map(|shard| difference(world, shard.shard.0, &machines(shard.replicas))).collect();
+        found =
+            shards.filter_map(|shard| difference(world, first + shard.shard.0, &machines(shard.replicas))).collect();
         found.is_empty()
     })
     .await;

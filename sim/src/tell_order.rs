@@ -147,6 +147,20 @@ async fn send_forever(world: Arc<World>, seed: u64) {
     }
 }
 
+/// Keeps tells in progress for this time. Each command has a note that is refused for a while, and is sent alone.
+pub async fn send_many(world: &World, time: Duration, random: &mut StdRng) {
+    let send = async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(REFUSED_MS)).await;
+            let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
+            let [from, to] = [(); 2].map(|()| IDS[random.random_range(0..IDS.len())]);
+            let sender = up.cluster.entity::<Notebook>(from);
+            up.gone.run_until_cancelled(sender.ask(Command::Send { to: to.to_owned(), count: REFUSED_STEP })).await;
+        }
+    };
+    _ = tokio::time::timeout(time, send).await;
+}
+
 /// The states in the order of [`IDS`].
 async fn read_all(cluster: &Cluster) -> Option<Vec<Notes>> {
     let mut all = Vec::new();

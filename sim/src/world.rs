@@ -18,6 +18,7 @@ use quorate::{
     entity::NodeId,
 };
 use quorate_net::{membership, transport};
+use std::sync::atomic::AtomicBool;
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +34,8 @@ pub struct World {
     pub gateway: Gateway,
     pub conditions: Mutex<Vec<Condition>>,
     pub deploys: Arc<Deploys>,
+    /// True once the operator has asked for a move to more shards.
+    pub may_have_grown: AtomicBool,
     slots: Vec<Mutex<Slot>>,
     this: std::sync::Weak<Self>,
 }
@@ -117,6 +120,7 @@ impl World {
             gateway,
             conditions: Mutex::default(),
             deploys: Arc::default(),
+            may_have_grown: AtomicBool::new(false),
             this: this.clone(),
         });
         (0..world.settings.founders).for_each(|i| world.set_role(i, Role::Founder));
@@ -142,6 +146,12 @@ impl World {
         (0..self.size()).filter_map(|i| self.node(i)).collect()
     }
 
+    /// The highest number of shards that a running node knows.
+    pub fn shards(&self) -> u16 {
+        let known = self.nodes().into_iter().map(|up| up.cluster.shards().len() as u16);
+        known.fold(self.settings.config.cluster.shards, u16::max)
+    }
+
     /// The machine on which a node runs now.
     pub fn slot_of(&self, node: NodeId) -> Option<usize> {
         let is_node = |up: Up| up.cluster.members().iter().any(|member| member.is_self && member.node == node);
@@ -160,7 +170,7 @@ impl World {
 
     /// True if all members are ready and know each other, and every shard is on the nodes that it should be on.
     pub fn is_settled(&self) -> bool {
-        let (members, nodes) = (self.members().len(), self.nodes());
+        let (members, nodes, shards) = (self.members().len(), self.nodes(), usize::from(self.shards()));
         let is_settled = |Up { cluster, .. }: &Up| {
             let (known, me) = (cluster.members(), cluster.status().node);
             let is_placed = cluster.shards().into_iter().all(|mut shard| {
@@ -173,7 +183,8 @@ impl World {
                 }
             });
             let are_there = known.len() == members && known.iter().all(|one| one.linked && !one.leaving && !one.away);
-            *cluster.phase().borrow() == Phase::Ready && are_there && is_placed
+            let has_last_shards = cluster.growing_to().is_none() && cluster.shards().len() == shards;
+            *cluster.phase().borrow() == Phase::Ready && are_there && is_placed && has_last_shards
         };
         nodes.len() == members && nodes.iter().all(is_settled)
     }

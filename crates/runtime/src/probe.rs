@@ -77,6 +77,30 @@ points! {
     Purges,
     /// An owner takes a step of an operator's hold.
     Holds,
+    /// A parent begins to track its changes for a move to more shards.
+    TracksChanges,
+    /// A parent sends rows of its scan.
+    CopiesRows,
+    /// A parent sends rows that have changed.
+    SendsChanges,
+    /// A child takes a chunk.
+    TakesChunk,
+    /// The catalog's owner asks the parents to finish.
+    AttemptsSwitch,
+    /// A parent seals itself.
+    Seals,
+    /// A sealed parent sends its last rows.
+    SendsInheritance,
+    /// The catalog's owner gives an attempt up.
+    AbortsSwitch,
+    /// A parent learns of an abort.
+    Unseals,
+    /// The catalog's owner switches to the new layout.
+    Switches,
+    /// A child opens.
+    OpensChild,
+    /// A parent deletes the tracked keys of a cancelled move.
+    ForgetsMove,
 }
 
 /// Reports that a node has reached a point.

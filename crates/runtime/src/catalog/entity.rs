@@ -8,8 +8,10 @@
 //! The catalog also counts the starts of each member ([`State::incarnations`]). A data directory that records fewer
 //! starts is an older copy, and is refused.
 
-use super::{Incarnation, Member, Placement, Start, plan};
-use quorate_entity::{ClusterId, Codec, Context, Decision, Entity, GroupId, InstanceId, NodeId};
+mod moves;
+
+use super::{Incarnation, Layouts, Member, Move, MoveStep, Placement, Start, plan};
+use quorate_entity::{ClusterId, Codec, Context, Decision, Entity, GroupId, InstanceId, NodeId, codec::Tail};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,12 +31,13 @@ pub struct Catalog;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     pub cluster: Option<ClusterId>,
+    /// Number of shards in the layout that serves.
     pub shards: u16,
     pub replication_factor: u8,
     pub members: BTreeMap<NodeId, Member>,
-    /// The intended replicas of each group.
+    /// The intended replicas of each group, also of the layout to which a move leads.
     pub placements: Vec<Placement>,
-    /// The placements at the founding. A group may be created with these voters only.
+    /// The placements at the founding, or at the beginning of a move. A group may be created with these voters only.
     pub founding: Vec<Placement>,
     /// By group, nodes that are no longer intended as replicas but may still vote.
     pub moving: BTreeMap<GroupId, BTreeSet<NodeId>>,
@@ -48,6 +51,8 @@ pub struct State {
     pub last_node: u64,
     /// The highest epoch of a placement.
     pub epoch: u64,
+    /// Needs format 4 unless it has its default value.
+    pub layouts: Tail<Layouts>,
 }
 
 /// The agreement of the founding nodes.
@@ -78,6 +83,10 @@ pub enum Command {
     Leave { name: String },
     /// The voters of the group are exactly the intended replicas of this epoch.
     Settled { group: GroupId, epoch: u64 },
+    /// Begins a move to this number of shards. Needs protocol 4.
+    Grow { shards: u16 },
+    /// A step of the move to the layout with this number. Needs protocol 4.
+    StepMove { layout: u16, step: MoveStep },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -110,6 +119,11 @@ pub enum Event {
     Back {
         node: NodeId,
     },
+    MoveBegan {
+        next: Move,
+        placements: Vec<Placement>,
+    },
+    MoveStepped(MoveStep),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,12 +154,15 @@ pub enum Rejection {
     LastMember {
         name: String,
     },
+    /// Another move is under way, the number is no multiple, or the numbers of layouts are used up.
+    CannotGrow,
 }
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AlreadyFounded => f.write_str("the cluster exists already"),
+            Self::CannotGrow => f.write_str("the cluster cannot grow to this number of shards now"),
             Self::NotFounded => f.write_str("the cluster is not founded yet"),
             Self::NameTaken { name, by } => write!(
                 f,
@@ -179,7 +196,7 @@ impl Entity for Catalog {
     type Reply = Reply;
     type Rejection = Rejection;
 
-    fn decide(state: &State, command: Command, _context: &Context<'_>) -> Decision<Self> {
+    fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         match command {
             Command::Found(_) if state.cluster.is_some() => Decision::Reject(Rejection::AlreadyFounded),
             Command::Found(founding) => Decision::accept(vec![Event::Founded(founding)], Reply::Done),
@@ -193,6 +210,8 @@ impl Entity for Catalog {
             Command::Away { node, incarnation } => away(state, node, incarnation),
             Command::Leave { name } => leave(state, name),
             Command::Settled { group, epoch } => settled(state, group, epoch),
+            Command::Grow { shards } => moves::begin(state, shards, context.now_ms),
+            Command::StepMove { layout, step } => moves::step(state, layout, step),
         }
     }
 
@@ -228,6 +247,8 @@ impl Entity for Catalog {
             Event::Settled { group } => {
                 state.moving.remove(group);
             }
+            Event::MoveBegan { next, placements } => state.begin_move(*next, placements),
+            Event::MoveStepped(step) => state.step_move(step),
             Event::Left { node } => state.strike_off(*node),
             Event::Started { node, incarnation } => {
                 state.incarnations.insert(*node, *incarnation);
@@ -281,9 +302,9 @@ impl State {
         }
     }
 
-    /// The placements that change if member `coming` joins and node `going` leaves. Members that are away get no
-    /// replicas, unless fewer members than the replication factor would be left.
-    fn placed(&self, coming: Option<&Member>, going: Option<NodeId>) -> Vec<Event> {
+    /// The members that get replicas if `coming` joins and `going` leaves. Members that are away get none, unless fewer
+    /// members than the replication factor would be left.
+    fn holders(&self, coming: Option<&Member>, going: Option<NodeId>) -> Vec<Member> {
         let stays = |node: &NodeId| !self.leaving.contains(node) && Some(*node) != going;
         let mut members: BTreeMap<NodeId, Member> =
             self.members.iter().filter(|(node, _)| stays(node)).map(|(node, m)| (*node, m.clone())).collect();
@@ -292,8 +313,22 @@ impl State {
         if members.keys().filter(|node| is_here(node)).count() >= usize::from(self.replication_factor) {
             members.retain(|node, _| is_here(node));
         }
-        let members: Vec<Member> = members.into_values().collect();
-        let mut changed = plan(&members, self.shards, usize::from(self.replication_factor));
+        members.into_values().collect()
+    }
+
+    /// The end of each leaving member on which no group depends any more.
+    fn departures(&self) -> impl Iterator<Item = Event> {
+        self.leaving.iter().filter(|node| !self.holds_anything(**node)).map(|node| Event::Left { node: *node })
+    }
+
+    /// The placements that change if member `coming` joins and node `going` leaves.
+    fn placed(&self, coming: Option<&Member>, going: Option<NodeId>) -> Vec<Event> {
+        let members = self.holders(coming, going);
+        // Without shards, the plan has only the catalog.
+        let mut changed = plan(&members, 0, usize::from(self.replication_factor));
+        for layout in [self.layout()].into_iter().chain(self.layouts.next.map(|next| next.to)) {
+            changed.extend(layout.plan(&members, self.replication_factor));
+        }
         changed.retain(|wanted| !self.placements.iter().any(|present| present.agrees_with(wanted)));
         changed.iter_mut().for_each(|wanted| wanted.epoch = self.epoch + 1);
         if changed.is_empty() { Vec::new() } else { vec![Event::Placed(changed)] }
@@ -392,9 +427,7 @@ fn settled(state: &State, group: GroupId, epoch: u64) -> Decision<Catalog> {
     }
     let mut after = state.clone();
     Catalog::evolve(&mut after, &Event::Settled { group });
-    let gone = after.leaving.iter().filter(|node| !after.holds_anything(**node));
-    let left = gone.map(|node| Event::Left { node: *node });
-    Decision::accept([Event::Settled { group }].into_iter().chain(left).collect(), Reply::Done)
+    Decision::accept([Event::Settled { group }].into_iter().chain(after.departures()).collect(), Reply::Done)
 }
 
 #[cfg(test)]

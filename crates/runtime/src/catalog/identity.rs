@@ -2,10 +2,14 @@
 //! creates a second one.
 
 use super::{
-    Incarnation, Member, Placement, Start,
+    Incarnation, Layout, Layouts, Member, Placement, Start,
     entity::{Founding, State},
 };
-use quorate_entity::{ClusterId, GroupId, InstanceId, NodeId, codec, wire};
+use quorate_entity::{
+    ClusterId, GroupId, InstanceId, NodeId,
+    codec::{self, Tail},
+    wire,
+};
 use quorate_storage::{Error, Storage, Write};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -48,6 +52,8 @@ pub struct View {
     pub incarnations: BTreeMap<NodeId, Incarnation>,
     /// Number of catalog changes in this view. 0 for the founding state.
     pub version: u64,
+    /// It must be the last field of everything that contains a view.
+    pub layouts: Tail<Layouts>,
 }
 
 impl View {
@@ -72,6 +78,7 @@ impl View {
             away: BTreeSet::new(),
             incarnations: BTreeMap::new(),
             version: 0,
+            layouts: Tail::default(),
         }
     }
 
@@ -89,15 +96,27 @@ impl View {
             away: state.away.clone(),
             incarnations: state.incarnations.clone(),
             version,
+            layouts: state.layouts.clone(),
         })
+    }
+
+    /// The layout that serves.
+    pub fn layout(&self) -> Layout {
+        Layout { number: self.layouts.serving, shards: self.shards }
+    }
+
+    /// All groups of which a node may have data, also those of retired layouts.
+    pub fn groups(&self) -> impl Iterator<Item = GroupId> {
+        self.placements.iter().map(|placement| placement.group).chain(self.layouts.retired_groups())
     }
 
     /// The voters with which a group may be created, by any of them: those of the founding placement. With other
     /// voters, two logs with different beginnings could exist. If one of the founding voters was replaced or has
-    /// left, the group exists already, or it lost its quorum before it was created.
+    /// left, the group exists already, or it lost its quorum before it was created. The groups of a move are planned
+    /// while members come and go, so the others of their voters create them in any case.
     pub fn founding(&self, group: GroupId) -> Option<&Placement> {
         let placement = self.founding.iter().find(|placement| placement.group == group)?;
-        placement.replicas.iter().all(|node| self.is_member(*node)).then_some(placement)
+        (group.layout() > Some(0) || placement.replicas.iter().all(|node| self.is_member(*node))).then_some(placement)
     }
 
     /// True if the node may be a voter of the group: it is an intended replica, or it was one and the group has not

@@ -2,7 +2,7 @@
 
 mod owners;
 
-use super::{Member, Placement};
+use super::{Layout, Member, Placement};
 use quorate_entity::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
@@ -31,6 +31,15 @@ pub fn plan(members: &[Member], shards: u16, replication_factor: usize) -> Vec<P
     let shards = (0..shards).map(GroupId).zip(replicas).zip(preferred);
     let shards = shards.map(|((group, replicas), preferred)| placement(group, replicas, preferred));
     std::iter::once(catalog(&members)).chain(shards).collect()
+}
+
+impl Layout {
+    /// Like [`plan`], for the groups of this layout.
+    pub fn plan(self, members: &[Member], replication_factor: u8) -> Vec<Placement> {
+        let all = plan(members, self.shards, usize::from(replication_factor));
+        let shards = all.into_iter().filter(|placement| placement.group != GroupId::CATALOG);
+        shards.map(|placement| Placement { group: self.group(placement.group.shard()), ..placement }).collect()
+    }
 }
 
 /// The replicas of a shard while they are chosen.

@@ -328,7 +328,7 @@ fn understand<E: Entity>(
     router: &Router,
     key: &EntityKey,
 ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
-    let shard = || ShardId(router.group_of(key).map_or(0, |group| group.0));
+    let shard = || router.group_of(key).map_or(ShardId(0), |group| group.shard());
     let rejection =
         |bytes: &[u8]| decode::<E, _>("rejection", bytes).map_err(|why| Unavailable::caller_too_old(key, why));
     match reply {

@@ -245,7 +245,7 @@ impl Cluster {
         let state = state.map_err(|error| Unavailable::caller_too_old(&key, error))?.unwrap_or_default();
         let group = router.group_of(&key)?;
         let (owner, StoredState { version, applied_index, stopped, .. }) = (router.owner(group), stored);
-        let status = EntityStatus { key, shard: ShardId(group.0), owner, version, applied_index, stopped };
+        let status = EntityStatus { key, shard: group.shard(), owner, version, applied_index, stopped };
         Ok((status, state))
     }
 

@@ -10,7 +10,7 @@ use super::handle::Cluster;
 use crate::{
     clock::millis,
     owner::{
-        Answer, Ask, ShardRequest,
+        Answer, Ask,
         hold::{HoldAnswer, HoldAsk},
         inspection::{PAGE_MAX, TaskStatus},
     },
@@ -160,8 +160,8 @@ fn status_of(shards: &[(Stage, u64)]) -> Option<HoldStatus> {
 
 /// Asks the owners of all shards, also if one of them fails.
 async fn ask_all(router: &Router, ask: HoldAsk, timeout: Duration) -> Result<Vec<HoldAnswer>, Unavailable> {
-    let answers = (0..router.shards()).map(|shard| ask_shard(router, ShardId(shard), ask, timeout));
-    join_all(answers).await.into_iter().collect()
+    let all = |shards| join_all((0..shards).map(|shard| ask_shard(router, ShardId(shard), ask, timeout)));
+    router.over_all_shards(all).await.into_iter().collect()
 }
 
 async fn ask_shard(
@@ -170,7 +170,7 @@ async fn ask_shard(
     ask: HoldAsk,
     timeout: Duration,
 ) -> Result<HoldAnswer, Unavailable> {
-    match router.ask_shard(ShardRequest { group: GroupId(shard.0), ask: Ask::Hold(ask) }, timeout).await? {
+    match router.ask_shard(shard, Ask::Hold(ask), timeout).await? {
         Answer::Hold(answer) => Ok(answer),
         _ => Err(Unavailable::unexpected_reply()),
     }

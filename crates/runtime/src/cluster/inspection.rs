@@ -4,7 +4,7 @@
 use super::{handle::Cluster, types::AskError};
 use crate::{
     owner::{
-        Answer, Ask, ShardRequest,
+        Answer, Ask,
         inspection::{DeadLetterStatus, PAGE_MAX, Resolution, TaskStatus},
     },
     replica::EffectId,
@@ -79,7 +79,7 @@ impl Cluster {
         if id.shard.0 >= router.shards() {
             return Ok(None);
         }
-        match router.ask_shard(request(id.shard, Ask::DeadLetter { number: id.number }), timeout).await? {
+        match router.ask_shard(id.shard, Ask::DeadLetter { number: id.number }, timeout).await? {
             Answer::DeadLetter(letter) => Ok(letter),
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -116,7 +116,7 @@ impl Cluster {
             return Err(ResolveError::NotFound(id));
         }
         let ask = Ask::Resolve { number: id.number, resolution, idempotency };
-        match router.ask_shard(request(id.shard, ask), timeout).await? {
+        match router.ask_shard(id.shard, ask, timeout).await? {
             Answer::Resolved { replayed } => Ok(Resolved { replayed }),
             Answer::NoSuchLetter => Err(ResolveError::NotFound(id)),
             Answer::IdempotencyKeyReused => Err(ResolveError::IdempotencyKeyReused),
@@ -167,8 +167,8 @@ impl Cluster {
         if group == GroupId::CATALOG || self.node().registry().entity_type(entity_type).is_none() {
             return Err(Unavailable::UnknownType { entity_type: entity_type.to_owned() }.into());
         }
-        let ask = Ask::SetStopped { key, stopped, idempotency };
-        match router.ask_shard(ShardRequest { group, ask }, timeout).await? {
+        let ask = Ask::SetStopped { key: key.clone(), stopped, idempotency };
+        match router.ask_owner(Box::new(|_| router.group_of(&key).unwrap_or(group)), ask, timeout).await? {
             Answer::Resolved { replayed } => Ok(Resolved { replayed }),
             Answer::IdempotencyKeyReused => Err(AskError::IdempotencyKeyReused),
             _ => Err(Unavailable::unexpected_reply().into()),
@@ -186,20 +186,23 @@ impl Cluster {
         let (router, timeout) = self.way().await?;
         let limit = limit.min(PAGE_MAX);
         let first = after.map_or(0, |id| id.shard.0);
-        let requests = (first..router.shards()).map(|shard| {
-            let after = after.filter(|id| id.shard.0 == shard).map_or(0, |id| id.number);
-            // Ask for one more than the page needs, to know if there is more.
-            let ask = ask(after, u32::try_from(limit + 1).unwrap_or(u32::MAX));
-            let (router, request) = (router.clone(), request(ShardId(shard), ask));
-            async move { router.ask_shard(request, timeout).await }
-        });
-        let mut answers = stream::iter(requests).buffered(OWNERS_ASKED);
-        let mut data = Vec::new();
-        while data.len() <= limit
-            && let Some(answer) = answers.next().await
-        {
-            data.extend(read(answer?)?);
-        }
+        let (router, ask, read) = (&router, &ask, &read);
+        let all = |shards| async move {
+            let requests = (first..shards).map(|shard| {
+                let after = after.filter(|id| id.shard.0 == shard).map_or(0, |id| id.number);
+                // Ask for one more than the page needs, to know if there is more.
+                router.ask_shard(ShardId(shard), ask(after, u32::try_from(limit + 1).unwrap_or(u32::MAX)), timeout)
+            });
+            let mut answers = stream::iter(requests.collect::<Vec<_>>()).buffered(OWNERS_ASKED);
+            let mut data = Vec::new();
+            while data.len() <= limit
+                && let Some(answer) = answers.next().await
+            {
+                data.extend(read(answer?)?);
+            }
+            Ok::<_, Unavailable>(data)
+        };
+        let mut data = router.over_all_shards(all).await?;
         let has_more = data.len() > limit;
         data.truncate(limit);
         Ok(Page { data, has_more })
@@ -209,8 +212,4 @@ impl Cluster {
         let timeout = self.config().shard.command_timeout;
         Ok((self.node().router(timeout).await?, timeout))
     }
-}
-
-fn request(shard: ShardId, ask: Ask) -> ShardRequest {
-    ShardRequest { group: GroupId(shard.0), ask }
 }

@@ -14,12 +14,13 @@ use super::{
     inspection::{OWNERS_ASKED, Page},
 };
 use crate::{
+    catalog::Layout,
     replica::lists::{ENTRIES_MAX, ListEntry, ListPart, ListQuery, ListRequest},
     request::{Consistency, Unavailable},
     routing::Router,
 };
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
-use quorate_entity::{Entity, GroupId, Place};
+use quorate_entity::{Entity, Place, ShardId};
 use quorate_net::supervision::guard;
 use std::{collections::VecDeque, ops::RangeInclusive};
 use tokio::time::Instant;
@@ -129,17 +130,34 @@ impl Cluster {
     pub async fn list_where<E: Entity>(
         &self,
         listing: &Listing,
-        keep: impl Fn(&E::State) -> bool,
+        mut keep: impl Fn(&E::State) -> bool,
     ) -> Result<Page<Listed<E::State>>, Unavailable> {
         let (router, timeout) = self.way().await?;
-        let mut fan = PageRequest {
-            query: listing.query(E::TYPE, router.shards()),
-            lists_version: E::LISTS_VERSION,
-            consistency: listing.consistency,
-            deadline: Instant::now() + timeout,
-            router,
-        };
-        let mut merge = Merge::of(fan.router.shards(), listing.after.as_ref());
+        loop {
+            let layout = router.layout();
+            let fan = PageRequest {
+                query: listing.query(E::TYPE, layout.shards),
+                lists_version: E::LISTS_VERSION,
+                consistency: listing.consistency,
+                deadline: Instant::now() + timeout,
+                router: router.clone(),
+                layout,
+            };
+            match self.merge_page::<E, _>(fan, listing, &mut keep).await {
+                // The cluster has switched to more shards.
+                Err(_) if router.layout() != layout => {}
+                page => return page,
+            }
+        }
+    }
+
+    async fn merge_page<E: Entity, F: Fn(&E::State) -> bool>(
+        &self,
+        mut fan: PageRequest,
+        listing: &Listing,
+        keep: &mut F,
+    ) -> Result<Page<Listed<E::State>>, Unavailable> {
+        let mut merge = Merge::of(fan.layout.shards, listing.after.as_ref());
         let (mut data, mut bytes, now_ms) = (Vec::new(), 0, self.now_ms());
         while let Some(ListEntry { place, state }) = fan.next(&mut merge).await? {
             let (entity, size) = (self.entity::<E>(place.id.clone()), state.bytes());
@@ -167,6 +185,7 @@ struct PageRequest {
     consistency: Consistency,
     deadline: Instant,
     router: Router,
+    layout: Layout,
 }
 
 impl PageRequest {
@@ -183,7 +202,8 @@ impl PageRequest {
         Box::pin(async move {
             let asked = merge.empty().map(|(shard, after)| {
                 let asked = ListQuery { after, ..self.query.clone() };
-                let request = ListRequest { group: GroupId(shard), asked, consistency: self.consistency };
+                let request =
+                    ListRequest { group: self.layout.group(ShardId(shard)), asked, consistency: self.consistency };
                 async move { Ok((shard, self.router.list(&request, self.lists_version, self.deadline).await?)) }
             });
             let asked: Vec<_> = asked.collect();

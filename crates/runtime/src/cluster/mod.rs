@@ -8,6 +8,7 @@ pub(crate) mod builder;
 mod entity_ref;
 mod extension;
 mod feed;
+mod growth;
 mod handle;
 mod hold;
 mod inspection;
@@ -66,6 +67,7 @@ pub use extension::{Extension, NodeHandle};
 pub use feed::{
     FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus, ShardFeed,
 };
+pub use growth::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep};
 pub use handle::Cluster;
 pub use hold::{HOLD_WAIT_MAX, Held, HoldError, HoldStatus};
 pub use inspection::{Page, ResolveError, Resolved};

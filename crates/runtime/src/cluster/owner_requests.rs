@@ -2,11 +2,11 @@
 
 use super::handle::Cluster;
 use crate::{
-    owner::{Answer, Ask, ShardRequest, services::OwnerService},
+    owner::{Answer, Ask, services::OwnerService},
     request::Unavailable,
 };
 use futures::future::try_join_all;
-use quorate_entity::{GroupId, ShardId, wire};
+use quorate_entity::{ShardId, wire};
 use std::time::Duration;
 
 impl Cluster {
@@ -34,30 +34,32 @@ impl Cluster {
         request: &S::Request,
         timeout: Duration,
     ) -> Result<Vec<S::Reply>, Unavailable> {
-        let shards = self.node().router(timeout).await?.shards();
-        try_join_all((0..shards).map(|shard| self.ask_service::<S>(move |_| ShardId(shard), request, timeout))).await
+        let ask = |shard| self.ask_service::<S>(move |_| ShardId(shard), request, timeout);
+        self.node().router(timeout).await?.over_all_shards(|shards| try_join_all((0..shards).map(ask))).await
     }
 
     /// True if this node, as far as it knows, owns the shard that holds the entities with this
     /// [`placement`](quorate_entity::Entity::placement). It is a hint for routing, and can change at any time.
     pub async fn owns(&self, placement: &str) -> bool {
         let router = self.node().router(Duration::ZERO).await;
-        router.is_ok_and(|router| router.owner(GroupId(ShardId::of(placement, router.shards()).0)) == Some(router.me()))
+        router.is_ok_and(|router| {
+            let layout = router.layout();
+            router.owner(layout.group(ShardId::of(placement, layout.shards))) == Some(router.me())
+        })
     }
 
     /// `shard` chooses one, given the number of shards.
     async fn ask_service<S: OwnerService>(
         &self,
-        shard: impl FnOnce(u16) -> ShardId,
+        shard: impl Fn(u16) -> ShardId + Send,
         request: &S::Request,
         timeout: Duration,
     ) -> Result<S::Reply, Unavailable> {
         let invalid = |error: quorate_entity::codec::Error| Unavailable::Invalid { detail: error.to_string() };
         let request = wire::encode("request", request).map_err(invalid)?.into();
         let router = self.node().router(timeout).await?;
-        let group = GroupId(shard(router.shards()).0);
         let ask = Ask::Service { name: S::NAME.to_owned(), request };
-        match router.ask_shard(ShardRequest { group, ask }, timeout).await? {
+        match router.ask_owner(Box::new(move |layout| layout.group(shard(layout.shards))), ask, timeout).await? {
             Answer::Service(reply) => wire::decode("reply", &reply).map_err(invalid),
             Answer::NoSuchService(detail) => Err(Unavailable::Invalid { detail }),
             _ => Err(Unavailable::unexpected_reply()),

@@ -24,7 +24,7 @@ impl Cluster {
     /// An owner has not handed its shard over in time. This node's replica may be behind, or differ from the owner's.
     pub async fn take_shards(&self, keep: Duration) -> Result<Vec<ShardId>, Unavailable> {
         let router = self.node().router(TAKE_OVER_TIMEOUT).await?;
-        let mut hosts = router.hosts();
+        let mut hosts = router.serving_hosts();
         hosts.retain(|host| host.group().id() != GroupId::CATALOG && host.group().is_voter());
         hosts.sort_unstable_by_key(|host| host.shard());
         let shards = try_join_all(hosts.iter().map(|host| take(&router, host, keep))).await?;

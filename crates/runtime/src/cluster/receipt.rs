@@ -50,7 +50,8 @@ pub enum Verdict {
     /// It has not applied the log up to this position yet.
     NotAppliedYet,
     /// The position is older than the kept history (`shard.receipts_kept`). Or the shard was restored from a backup:
-    /// then the receipt is not from this cluster's log, but may be from the cluster that was backed up.
+    /// then the receipt is not from this cluster's log, but may be from the cluster that was backed up. Or the
+    /// cluster has moved to more shards since, whose logs begin anew.
     Forgotten,
     /// This node holds no replica of the shard.
     NotAReplica,
@@ -87,9 +88,10 @@ impl Cluster {
         let placement = member.as_ref().and_then(|m| m.router.placement(group));
         let placement = placement.filter(|_| group != GroupId::CATALOG);
         let host = member.as_ref().and_then(|m| m.router.host(group)).filter(|_| placement.is_some());
+        let has_moved = member.as_ref().is_some_and(|m| m.router.layouts().borrow().has_retired(group));
         let mut status = ReceiptStatus {
             receipt,
-            verdict: Verdict::NotAReplica,
+            verdict: if has_moved { Verdict::Forgotten } else { Verdict::NotAReplica },
             node: member.map(|m| m.node),
             replicas: placement.map(|p| p.replicas).unwrap_or_default(),
             applied_index: None,

@@ -52,14 +52,15 @@ impl Cluster {
     /// [`RefillError`].
     pub async fn refill(&self, shard: ShardId) -> Result<(), RefillError> {
         let router = self.node().router(ASK_TIMEOUT).await?;
-        let host = router.host(GroupId(shard.0)).ok_or(RefillError::NoReplica(shard))?;
+        let host = router.serving_hosts().into_iter().find(|host| host.shard() == shard);
+        let host = host.ok_or(RefillError::NoReplica(shard))?;
         let (me, voters, machine) = (host.group().me(), host.group().voters(), host.machine());
         let is_source = |other: &ReplicaStatus| {
             other.shard == shard && other.node != me && voters.contains(&other.node) && other.bar.is_none()
         };
         let (purged, sources) = (host.group().purged_index(), self.replicas().await.into_iter().filter(is_source));
         let hashes =
-            join_all(sources.map(|source| router.state_hash_at(source.node, GroupId(shard.0), ASK_TIMEOUT))).await;
+            join_all(sources.map(|source| router.state_hash_at(source.node, host.group().id(), ASK_TIMEOUT))).await;
         let furthest =
             hashes.into_iter().flatten().map(|hash| hash.now.index).max().ok_or(RefillError::NoSource(shard))?;
         // A barred replica sends no snapshot, so such a source could never catch up, and the shard would have no owner.

@@ -76,7 +76,7 @@ impl Config {
 
     /// The problem, if `node.memory_max` is too small for a cluster with this many shards.
     pub(crate) fn memory_problem(&self, shards: u16) -> Option<Invalid> {
-        let needed = BYTES_MIN.max(PROGRAM_BYTES + u64::from(shards) * SHARD_BYTES_MIN * PARTS / SHARDS_PARTS);
+        let needed = memory_needed(shards);
         (self.node.memory_max?.as_u64() < needed).then(|| {
             let what = format!("too little memory for a node of a cluster with {shards} shards");
             Invalid::new(&["node.memory_max"], what, format!("choose at least {}MiB", needed >> 20))
@@ -118,6 +118,11 @@ impl Config {
         MemoryShares::lower(&mut shard.idle_timeout, default.idle_timeout, IDLE_TIMEOUT);
         (shard, log)
     }
+}
+
+/// The least `node.memory_max` for a node that may hold this many replicas, in bytes.
+pub(crate) fn memory_needed(shards: u16) -> u64 {
+    BYTES_MIN.max(PROGRAM_BYTES + u64::from(shards) * SHARD_BYTES_MIN * PARTS / SHARDS_PARTS)
 }
 
 fn count(number: u64) -> usize {

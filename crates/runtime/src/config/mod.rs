@@ -7,6 +7,7 @@ mod secret;
 mod sections;
 
 pub use memory::MemoryShares;
+pub(crate) use memory::memory_needed;
 pub use quorate_net::Invalid;
 pub use rules::{NODE_NAME_FIX, SECRET_LEN_MIN, is_node_name};
 pub use secret::{REDACTED, Secret};

@@ -9,7 +9,7 @@ use quorate_net::Invalid;
 use std::{collections::BTreeSet, time::Duration};
 
 const NAME_LEN_MAX: usize = 63;
-const SHARDS_MAX: u16 = 1024;
+const SHARDS_MAX: u16 = quorate_entity::GroupId::SHARDS_MAX;
 const REPLICATION_FACTOR_MAX: u8 = 7;
 /// Minimum length of a cluster secret, in characters.
 pub const SECRET_LEN_MIN: usize = 16;

@@ -89,8 +89,8 @@ impl Node {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Cluster {
-    /// The number of shards over which the data is spread, from 1 to 1,024. It is fixed when the cluster is created.
-    /// Choose at least the largest number of nodes that the cluster will ever have.
+    /// The number of shards with which a new cluster is created, from 1 to 1,024. Choose at least its number of nodes.
+    /// An existing cluster ignores this key: `quorate grow` gives it more shards. See docs/operate/growing.md.
     pub shards: u16,
     /// The number of nodes that hold a replica of each shard: 1, 3, 5 or 7. With 3, a shard survives the loss of one
     /// node, and with 5 the loss of two. It is fixed when the cluster is created.

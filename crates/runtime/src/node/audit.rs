@@ -72,11 +72,11 @@ pub(super) async fn run(member: InCluster, feed: Arc<Feed>, period: Duration) {
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for turn in 0.. {
         tick.tick().await;
-        let mut hosts = shards(member.router.hosts());
+        let mut hosts = shards(member.router.serving_hosts());
         hosts.retain(|host| !host.machine().is_barred());
         for host in &hosts {
             if let Err(error) = host.machine().audit_changed(CHANGED_STEP) {
-                tracing::error!(shard = %shard_of(host), %error, "cannot audit changed entities");
+                tracing::error!(shard = %host.shard(), %error, "cannot audit changed entities");
             }
             tokio::task::yield_now().await;
         }
@@ -85,9 +85,9 @@ pub(super) async fn run(member: InCluster, feed: Arc<Feed>, period: Duration) {
         if let Some(host) = hosts.get(turn % hosts.len().max(1))
             && let Err(error) = host.machine().audit_stored(STORED_STEP)
         {
-            tracing::error!(shard = %shard_of(host), %error, "cannot audit stored entities");
+            tracing::error!(shard = %host.shard(), %error, "cannot audit stored entities");
         }
-        let hosts = member.router.hosts();
+        let hosts = member.router.serving_hosts();
         if violations(&hosts) > 0 || feed.has_violations() {
             feed.note_violations(findings(hosts));
         }
@@ -101,10 +101,6 @@ fn shards(mut hosts: Vec<Arc<ShardHost>>) -> Vec<Arc<ShardHost>> {
     hosts
 }
 
-fn shard_of(host: &ShardHost) -> ShardId {
-    ShardId(host.group().id().0)
-}
-
 impl Node {
     pub fn findings(&self) -> Vec<Finding> {
         findings(self.hosts())
@@ -115,7 +111,7 @@ impl Node {
     }
 
     pub fn state_hashes(&self) -> Vec<ShardHash> {
-        let hash = |host: &Arc<ShardHost>| ShardHash { shard: shard_of(host), hash: host.machine().state_hash() };
+        let hash = |host: &Arc<ShardHost>| ShardHash { shard: host.shard(), hash: host.machine().state_hash() };
         shards(self.hosts()).iter().map(hash).collect()
     }
 }

@@ -110,7 +110,7 @@ impl Stored<'_> {
         read: impl Fn(&mut Sampler<'s>, GroupId) -> Result<(), Error>,
     ) -> BTreeMap<(&'static str, Part), String> {
         let mut sampler = Sampler::new(self.storage, self.registry, self.view.shards, decoded);
-        let groups = (0..self.view.shards).map(GroupId).filter(|group| self.view.may_hold(self.node, *group));
+        let groups = self.view.layout().groups().filter(|group| self.view.may_hold(self.node, *group));
         hand_off(|| {
             for group in groups {
                 // The replica reports a damaged row when it opens.

@@ -58,7 +58,7 @@ pub(super) async fn watch(me: InCluster, health: Health) {
         metrics::gauge!(names::SHARDS_WITHOUT_QUORUM).set(count(&|shard| shard.without_quorum_ms.is_some()));
         metrics::gauge!(names::SHARDS_UNDER_REPLICATED).set(count(&|shard| shard.under_replicated_ms.is_some()));
         metrics::gauge!(names::SHARDS_OWNED).set(count(&|shard| shard.owner == Some(me.node)));
-        let is_held = me.router.hosts().iter().any(|host| host.machine().hold().is_set());
+        let is_held = me.router.serving_hosts().iter().any(|host| host.machine().hold().is_set());
         metrics::gauge!(names::HELD).set(u8::from(is_held));
         let replicas = me.router.replica_statuses();
         metrics::gauge!(names::REPLICAS_BARRED).set(replicas.iter().filter(|one| one.bar.is_some()).count() as f64);

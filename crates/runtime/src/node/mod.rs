@@ -22,6 +22,7 @@ pub mod events;
 mod every_second;
 mod failover;
 pub mod faults;
+pub(crate) mod growth;
 mod health;
 mod leadership;
 mod lifetime;
@@ -333,7 +334,8 @@ impl Node {
         }
         self.transport.set_cluster(cluster);
         let peers = PeerClient { transport: self.transport.clone(), cluster };
-        let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE);
+        let measure = growth::measure(&self.config, &self.storage);
+        let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE, measure);
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
         let (view, command_timeout) = (self.view.clone(), self.config.shard.command_timeout);
@@ -378,6 +380,8 @@ impl Node {
         self.spawn(leadership::balance(member.clone(), self.clocks.clone(), !config.shard.audit_interval.is_zero()));
         self.spawn(leadership::learn_owners(member.clone()));
         self.spawn(replicas::follow_placements(member.clone()));
+        self.spawn(growth::follow(member.clone()));
+        self.spawn(growth::coordinate(member.clone()));
         self.spawn(down_members::watch(member.clone(), members, config.cluster.replace_after));
         self.spawn(self.clone().follow_catalog(identity.clone()));
         self.spawn(self.clone().check_regularly());
@@ -432,7 +436,7 @@ impl Node {
         let is_wanted = |host: &Arc<ShardHost>| {
             member.router.placement(host.group().id()).is_some_and(|placement| placement.is_on(member.node))
         };
-        let replicas_fine = member.router.hosts().iter().filter(|host| is_wanted(host)).all(|host| {
+        let replicas_fine = member.router.serving_hosts().iter().filter(|host| is_wanted(host)).all(|host| {
             let leadership = host.leadership();
             let applied_term = host.machine().progress().borrow().0;
             let served = !leadership.is_me || host.is_serving() || host.machine().is_restoring();
@@ -518,8 +522,9 @@ impl Node {
         self.gossip.lock().as_ref().map(|g| g.view().borrow().clone()).unwrap_or_default()
     }
 
+    /// The replicas of the catalog, and of the shards that serve.
     pub fn hosts(&self) -> Vec<Arc<ShardHost>> {
-        self.member.get().map(|m| m.router.hosts()).unwrap_or_default()
+        self.member.get().map(|m| m.router.serving_hosts()).unwrap_or_default()
     }
 
     pub fn group(&self, group: GroupId) -> Option<Arc<Group>> {
@@ -561,7 +566,8 @@ impl Node {
             }
             // A node that is still starting may open one more replica.
             _ = tokio::time::timeout(CLOSE_TIMEOUT, self.fitting.lock()).await;
-            join_all(self.hosts().iter().map(|host| host.stop())).await;
+            let hosts = self.member.get().map(|member| member.router.hosts()).unwrap_or_default();
+            join_all(hosts.iter().map(|host| host.stop())).await;
             self.transport.close(CLOSE_TIMEOUT).await;
             // The tasks use the storage, so they end before it is closed.
             self.tasks.close();

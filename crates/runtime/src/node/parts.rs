@@ -13,6 +13,9 @@ use quorate_net::transport::LinkView;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
+/// Longest wait of one request for a change of the catalog.
+const CHANGE_WAIT_MS: u64 = 1_000;
+
 /// A node's access to the cluster that it belongs to: links, routes and the catalog.
 #[derive(Clone)]
 pub struct InCluster {
@@ -45,7 +48,16 @@ impl InCluster {
     }
 
     pub async fn read_catalog(&self, consistency: Consistency) -> Option<View> {
-        let request = QueryRequest { key: catalog_key()?, query: Query::State, consistency };
+        self.query_catalog(Query::State, consistency).await
+    }
+
+    /// Waits at the catalog's owner until the version is above `after`, but not for long.
+    pub async fn changed_catalog(&self, after: u64) -> Option<View> {
+        self.query_catalog(Query::Changed { after, timeout_ms: CHANGE_WAIT_MS }, Consistency::Linearizable).await
+    }
+
+    async fn query_catalog(&self, query: Query, consistency: Consistency) -> Option<View> {
+        let request = QueryRequest { key: catalog_key()?, query, consistency };
         match self.router.query(request, self.command_timeout).await {
             Ok(QueryReply::State(stored)) => decode_view(&stored.state?.bytes, stored.version),
             _ => None,

@@ -34,7 +34,7 @@ const PEER_PATIENCE: Duration = Duration::from_secs(5);
 const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(150);
 /// The transfer of a snapshot has broken off if no chunk came for a part of `storage.purge_after`, within these bounds.
 const TRANSFER_SILENCE: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(120)];
-/// Interval of the checks if the clock was set back.
+/// Interval of the checks if the clock was set back, and if a move has retired a layout.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Owners delete an answer within this time after its expiry.
 const ANSWER_DELAY_MS: u64 = 120_000;
@@ -68,7 +68,7 @@ impl Purger {
         loop {
             // A last purge far in the future was timed by a wrong clock, so it may be long ago.
             let waiting = last_ms.saturating_sub(half_ms / 2)..last_ms.saturating_add(half_ms);
-            while waiting.contains(&self.clock.now_ms()) {
+            while waiting.contains(&self.clock.now_ms()) && !self.has_retired_rows() {
                 _ = timeout(CLOCK_CHECK_INTERVAL, self.clock.sleep_until(waiting.end)).await;
             }
             let (began_ms, began) = (self.clock.now_ms(), Instant::now());
@@ -157,7 +157,7 @@ impl Purger {
         for group in closed {
             probe::pause(Point::EmptiesReplica, self.member.node).await;
             generations::abandon_rows(&self.storage, group).await.map_err(io::Error::other)?;
-            tracing::info!(group = group.0, "deleting the data of a replica that has moved to another node");
+            tracing::info!(group = group.0, "deleting the data of a replica that has moved");
         }
         Ok(())
     }
@@ -234,7 +234,15 @@ impl Purger {
     }
 
     fn groups(&self) -> Vec<GroupId> {
-        self.member.view.get().placements.iter().map(|placement| placement.group).collect()
+        self.member.view.get().groups().collect()
+    }
+
+    /// True if the disk has the old or the unused copy of a move. It is as large as all other data, so it goes at once.
+    fn has_retired_rows(&self) -> bool {
+        let view = self.member.view.get();
+        let mut closed = view.layouts.retired_groups().filter(|group| self.member.router.host(*group).is_none());
+        self.storage.format() >= Some(EMPTYING_FORMAT)
+            && closed.any(|group| generations::has_rows(&*self.storage, group).unwrap_or_default())
     }
 
     fn patience(&self) -> Duration {

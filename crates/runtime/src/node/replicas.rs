@@ -9,14 +9,14 @@
 
 use super::{Node, comparison, events, every_second::every_second, parts::InCluster};
 use crate::{
-    catalog::{Command, Placement, View},
+    catalog::{Command, Layouts, Placement, View},
     owner::{Parts, ShardHost, comparison::Scans},
     probe::{self, Point},
     replica::ShardMachine,
     replication::{Group, Machine, tidy_closed},
     request::Consistency,
 };
-use quorate_entity::{GroupId, ShardId};
+use quorate_entity::GroupId;
 use quorate_net::transport::{LinkView, is_up};
 use rand::seq::SliceRandom;
 use std::{sync::Arc, time::Duration};
@@ -35,9 +35,11 @@ impl Node {
     /// Opens the replicas that belong on this node, closes those that no group depends on any more, and opens refilled ones again.
     pub(super) async fn fit_replicas(self: &Arc<Self>, member: &InCluster, view: &View) -> Result<(), String> {
         let _fitting = self.fitting.lock().await;
-        for group in view.placements.iter().map(|placement| placement.group) {
+        for group in view.groups() {
             match (view.may_hold(member.node, group), member.router.host(group)) {
                 (true, None) => self.open_replica(member, group, view).await?,
+                // A backup from before the switch can still be read to its end.
+                (false, Some(host)) if view.layouts.has_retired(group) && host.cuts().is_read() => {}
                 (false, Some(host)) => self.close_replica(member, &host).await?,
                 (false, None) => self.tidy_closed(group).await?,
                 (true, Some(host)) if host.machine().standing(|standing| standing.needs_reopening) => {
@@ -52,7 +54,8 @@ impl Node {
     }
 
     async fn open_replica(self: &Arc<Self>, member: &InCluster, id: GroupId, view: &View) -> Result<(), String> {
-        let (options, log_options) = self.config().replica_options(view.shards);
+        let shards = shards_in_memory(view.shards, &view.layouts);
+        let (options, log_options) = self.config().replica_options(shards);
         let machine = self.open_machine(id, options.entities_cached)?;
         machine.keep_receipts(self.config().shard.receipts_kept);
         let peers = member.peers.clone();
@@ -67,7 +70,7 @@ impl Node {
         let node = Arc::downgrade(self);
         let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
         let scans = Scans::new(self.scan_turn.clone());
-        let backlog_bytes_max = self.config().backlog_bytes_max(view.shards, &options);
+        let backlog_bytes_max = self.config().backlog_bytes_max(shards, &options);
         let parts = Parts {
             group: group.clone(),
             machine,
@@ -99,14 +102,17 @@ impl Node {
     }
 
     /// Drops cached entities beyond the limit every second. Checkpoints do so, too, but reads lead to no checkpoint.
-    pub(super) async fn limit_entity_caches(self: Arc<Self>, shards: u16) {
-        if let Some(problem) = self.config().memory_problem(shards) {
+    pub(super) async fn limit_entity_caches(self: Arc<Self>) {
+        let Some(InCluster { router, .. }) = self.member.get() else { return };
+        let shards = || shards_in_memory(router.shards(), &router.layouts().borrow());
+        if let Some(problem) = self.config().memory_problem(shards()) {
             tracing::warn!(%problem, "this node may use more memory than `node.memory_max`");
         }
-        let (mut tick, limit) = (every_second(), self.config().replica_options(shards).0.entities_cached);
+        let mut tick = every_second();
         loop {
             tick.tick().await;
-            for host in self.member.get().map(|member| member.router.hosts()).unwrap_or_default() {
+            let limit = self.config().replica_options(shards()).0.entities_cached;
+            for host in router.hosts() {
                 host.machine().look_mut(|state| state.shrink_cache(limit));
             }
         }
@@ -121,7 +127,10 @@ impl Node {
         host.stop().await;
         host.group().released().await;
         host.machine().checkpoint().await.map_err(|e| e.to_string())?;
-        self.feed().replica_closed(ShardId(id.0));
+        // A new shard with the same number may be here.
+        if id == GroupId::CATALOG || member.router.host(member.router.layout().group(id.shard())).is_none() {
+            self.feed().replica_closed(id.shard());
+        }
         tracing::info!(group = id.0, "this node has closed its replica of the group");
         Ok(())
     }
@@ -134,6 +143,11 @@ impl Node {
         let durable = self.open_machine(id, 0)?.applied();
         tidy_closed(&self.storage, id, &durable).await
     }
+}
+
+/// The number of shards that share `node.memory_max`. During a move, a node may have replicas of both layouts.
+fn shards_in_memory(serving: u16, layouts: &Layouts) -> u16 {
+    serving + layouts.next.map_or(0, |next| next.to.shards)
 }
 
 /// Fails for a barred replica that is the only one of its group.

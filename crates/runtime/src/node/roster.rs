@@ -35,7 +35,7 @@ impl Node {
 
     /// Founds the catalog if necessary, and follows its changes.
     pub(super) async fn follow_catalog(self: Arc<Self>, mut identity: Identity) {
-        self.spawn(self.clone().limit_entity_caches(identity.view.shards));
+        self.spawn(self.clone().limit_entity_caches());
         let mut tick = tokio::time::interval(CATALOG_TICK);
         for turn in 0_u64.. {
             tick.tick().await;
@@ -132,6 +132,13 @@ impl Node {
     /// The catalog, read from its owner.
     pub async fn read_catalog(&self) -> Option<View> {
         self.read_catalog_from(Consistency::Linearizable).await
+    }
+
+    /// Makes the routes as new as the catalog, if its owner answers.
+    pub async fn refresh_routes(&self) -> Option<View> {
+        let view = self.read_catalog().await?;
+        self.member.get()?.router.set_routes(Routes::from(&view));
+        Some(view)
     }
 
     async fn read_catalog_from(&self, consistency: Consistency) -> Option<View> {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{catalog::Placement, owner::ShardHost};
 use parking_lot::RwLock;
-use quorate_entity::{GroupId, NodeId, ShardId};
+use quorate_entity::NodeId;
 use quorate_net::{
     membership,
     transport::{self, LinkView, PROTOCOLS, Transport, is_up},
@@ -152,7 +152,7 @@ impl MemberStatuses {
 /// The status of every shard. Records in `health` when a problem begins or ends.
 pub(super) fn shards(member: &InCluster, health: &Health) -> Vec<ShardStatus> {
     let (routes, view, links) = (member.router.routes(), member.view.get(), member.links());
-    let mut placements: Vec<&Placement> = routes.placements.values().filter(|p| p.group != GroupId::CATALOG).collect();
+    let mut placements: Vec<&Placement> = routes.placements.values().filter(|p| routes.layout.has(p.group)).collect();
     placements.sort_unstable_by_key(|p| p.group);
     // In a cluster smaller than the replication factor, every node has a replica.
     let staying = view.members.len().saturating_sub(view.leaving.len());
@@ -175,7 +175,7 @@ pub(super) fn shards(member: &InCluster, health: &Health) -> Vec<ShardStatus> {
 fn shard_status(placement: &Placement, owner: Option<NodeId>, host: Option<Arc<ShardHost>>) -> ShardStatus {
     let lag = host.as_ref().map(|h| h.lag());
     ShardStatus {
-        shard: ShardId(placement.group.0),
+        shard: placement.group.shard(),
         replicas: placement.replicas.clone(),
         voters: host.as_ref().map_or_else(Vec::new, |h| h.group().voters()),
         owner,

@@ -23,7 +23,7 @@ use crate::{
 };
 use next_state::StateSize;
 use parking_lot::Mutex;
-use quorate_entity::{Condition, Context, Effect, EntityKey, ShardId, codec};
+use quorate_entity::{Condition, Context, Effect, EntityKey, codec};
 use quorate_net::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::{
@@ -213,7 +213,7 @@ impl EntityActor {
         match self.session.group.capacity() {
             Capacity::Enough => {}
             Capacity::Elsewhere => return Ok(Step::Now(CommandReply::TryAgain)),
-            Capacity::None => return Err(Unavailable::DiskFull { shard: ShardId(self.session.group.id().0) }),
+            Capacity::None => return Err(Unavailable::DiskFull { shard: self.session.shard }),
         }
         if self.has_unknown_event {
             return Err(Unavailable::owner_too_old(&self.key, "it cannot read one of the entity's events"));

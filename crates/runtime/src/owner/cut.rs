@@ -131,6 +131,11 @@ struct Pin {
 }
 
 impl Cuts {
+    /// True while a backup is being read from this replica.
+    pub fn is_read(&self) -> bool {
+        self.pins.lock().values().any(|pin| pin.used.elapsed() < PIN_IDLE_MAX)
+    }
+
     /// The pin, if it exists. Also extends its time.
     fn pin(&self, backup: BackupId) -> Option<Arc<Pinned>> {
         let mut pins = self.pins.lock();

@@ -15,6 +15,7 @@ use crate::{
     replica::{
         Options, ShardMachine,
         entry::{self, Pack, Proposal},
+        moving::Access,
     },
     replication::{Group, Lag, Leadership, Machine as _},
     request::{
@@ -169,7 +170,7 @@ impl ShardHost {
         *self.group.leadership().borrow()
     }
 
-    /// True while this node serves the shard.
+    /// True while this node has a session, even one that waits for a move.
     pub fn is_serving(&self) -> bool {
         self.session.lock().is_some() && !self.machine.is_barred()
     }
@@ -177,13 +178,23 @@ impl ShardHost {
     /// The open session, after a check that this node still leads. The error is the node that may lead instead.
     pub async fn leading(&self) -> Result<Arc<Session>, Option<NodeId>> {
         match self.session() {
-            Some(session) if self.group.read_barrier().await.is_ok() && !self.machine.is_barred() => Ok(session),
+            Some(session) if self.group.read_barrier().await.is_ok() && self.has_present_rows() => Ok(session),
             _ => Err(self.not_owner()),
         }
     }
 
+    /// ONE-LAYOUT-SERVES: the children of a sealed shard may have taken writes.
+    fn has_present_rows(&self) -> bool {
+        !self.machine.is_barred() && self.machine.access() == Access::Open
+    }
+
     /// The open session. This node may have lost the shard without knowing it yet.
     pub(super) fn session(&self) -> Option<Arc<Session>> {
+        self.any_session().filter(|session| session.access == Access::Open)
+    }
+
+    /// Like [`ShardHost::session`], also for a shard that is sealed or being filled.
+    pub(super) fn any_session(&self) -> Option<Arc<Session>> {
         self.session.lock().clone().filter(|_| !self.machine.is_barred())
     }
 
@@ -196,7 +207,7 @@ impl ShardHost {
     }
 
     pub fn shard(&self) -> ShardId {
-        ShardId(self.group.id().0)
+        self.group.id().shard()
     }
 
     pub fn not_owner(&self) -> Option<NodeId> {
@@ -261,7 +272,13 @@ impl ShardHost {
         if restoring.wait_for(|restoring| !restoring).await.is_err() {
             return;
         }
-        let lost = OwnerLost::default();
+        let (lost, access) = (OwnerLost::default(), self.machine.access());
+        // TELLS-IN-ORDER: the router must place entities as this shard does, for the whole session.
+        if let Some(layout) = self.group.id().layout().filter(|_| access == Access::Open)
+            && others.layouts().wait_for(|layouts| layouts.serving == layout).await.is_err()
+        {
+            return;
+        }
         let opening = Opening {
             shard: self.shard(),
             group: self.group.clone(),
@@ -275,6 +292,7 @@ impl ShardHost {
             lost: lost.clone(),
             backlog_bytes_max: self.backlog_bytes_max,
             number,
+            access,
         };
         // A restarted node must not decide with a wrong system clock.
         self.clock.compared().await;
@@ -396,6 +414,10 @@ impl ShardHost {
 
     pub async fn command(&self, request: CommandRequest) -> CommandReply {
         match self.session() {
+            // NO-FOREIGN-CAUSE: a late tell of a parent would take effect here, and again when its child sends it.
+            _ if matches!(request.cause, Cause::Effect { source, .. } if source.layout() != self.group.id().layout()) => {
+                CommandReply::TryAgain
+            }
             Some(_) if request.cause == Cause::Client && !self.group.hears_quorum() => {
                 CommandReply::NotOwner { hint: None }
             }
@@ -414,7 +436,7 @@ impl ShardHost {
 
     /// True if this replica may answer local reads: it is neither barred, nor still empty and being filled.
     pub fn has_rows_to_show(&self) -> bool {
-        self.machine.progress().borrow().1 > 0 && !self.machine.is_barred()
+        self.machine.progress().borrow().1 > 0 && !self.machine.is_barred() && self.machine.access() != Access::Filling
     }
 
     /// True if this replica may answer a query.
@@ -440,7 +462,7 @@ impl ShardHost {
         let may_answer = match request.query {
             // The caller asks for a later version, not for the latest.
             Query::Changed { .. } | Query::NewEvents { .. } => {
-                self.leadership().is_me && self.is_serving() && self.group.hears_quorum()
+                self.leadership().is_me && self.session().is_some() && self.group.hears_quorum()
             }
             _ => self.may_answer(request.consistency).await,
         };
@@ -495,6 +517,7 @@ impl ShardHost {
             tokio::select! {
                 () = watch.changed() => {}
                 _ = leadership.wait_for(|now| !now.is_me) => return,
+                () = self.machine.until_access_differs(Access::Open) => return,
                 () = tokio::time::sleep_until(deadline) => return,
             }
         }

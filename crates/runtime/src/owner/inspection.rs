@@ -7,6 +7,7 @@ use super::{
     feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
+    moving::{MoveAnswer, MoveAsk, Resources},
     session::Session,
     tasks,
 };
@@ -184,6 +185,10 @@ pub enum Ask {
     Compare(CompareAsk),
     /// The status of all replicas on the receiver's node, whatever the group. Needs protocol 4.
     Replicas,
+    /// A step of a move to more shards. Needs protocol 4.
+    Move(MoveAsk),
+    /// The room on the receiver's node, whatever the group. Needs protocol 4.
+    Resources,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -214,6 +219,8 @@ pub enum Answer {
     Feed(FeedAnswer),
     Compare(CompareAnswer),
     Replicas(Vec<ReplicaStatus>),
+    Move(MoveAnswer),
+    Resources(Option<Resources>),
 }
 
 /// Handles a request as the owner.
@@ -246,6 +253,8 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
         | Ask::HandOver { .. }
         | Ask::Compare(_)
         | Ask::Replicas
+        | Ask::Move(_)
+        | Ask::Resources
         | Ask::RestoreChunks { .. } => Ok(Answer::NotOwner { hint: None }),
     }
 }
@@ -427,6 +436,7 @@ impl ShardHost {
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
             Ask::RestoreChunks { backup, chunks } => return Box::pin(self.restore_chunks(backup, chunks)).await,
             Ask::Feed(ask) => return Box::pin(self.ask_feed(ask)).await,
+            Ask::Move(ask) => return Box::pin(self.ask_move(ask)).await,
             Ask::HandOver { to } => {
                 self.hand_over(to).await;
                 return Answer::NotOwner { hint: Some(to) };

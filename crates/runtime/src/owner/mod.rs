@@ -21,6 +21,7 @@ pub mod inspection;
 mod large_commands;
 mod lists;
 mod local_tells;
+pub mod moving;
 mod other_shards;
 mod outbox;
 mod proposer;

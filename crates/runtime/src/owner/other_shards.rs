@@ -1,9 +1,14 @@
 //! [`OtherShards`]: the access of a shard's owner to the rest of the cluster.
 
-use crate::request::{CommandReply, CommandRequest, TellBatch};
+use super::{Answer, Ask};
+use crate::{
+    catalog::Layouts,
+    request::{CommandReply, CommandRequest, TellBatch, Unavailable},
+};
 use futures::future::BoxFuture;
 use quorate_entity::{ClusterId, EntityKey, GroupId};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Access to the other shards. Routing implements it, because it knows their owners.
 pub trait OtherShards: Send + Sync {
@@ -14,6 +19,12 @@ pub trait OtherShards: Send + Sync {
 
     /// The group that the entity belongs to; `None` if its `placement` panics.
     fn group_of(&self, key: &EntityKey) -> Option<GroupId>;
+
+    /// The catalog's layouts, as far as this node knows them.
+    fn layouts(&self) -> watch::Receiver<Layouts>;
+
+    /// Sends a request to the owner of a group. Tries for at most `timeout`.
+    fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>>;
 
     /// Sends a command to its entity and waits for the reply, for at most `timeout`.
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply>;

@@ -342,7 +342,9 @@ impl Proposer {
     }
 
     fn answer_all(&self, works: Vec<Work>, position: Position, entry_hash: u32, outcomes: &Bytes) -> bool {
-        let receipt = Receipt { shard: self.shard, term: position.term, index: position.index, entry_hash };
+        // Each layout has its own logs, so a receipt names the group.
+        let shard = ShardId(self.group.id().0);
+        let receipt = Receipt { shard, term: position.term, index: position.index, entry_hash };
         let mut outcomes = entry::decode_outcomes(outcomes).into_iter();
         let mut fine = true;
         for work in works {

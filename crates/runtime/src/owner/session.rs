@@ -7,6 +7,7 @@ use super::{
     host::OwnerLost,
     large_commands::LargeCommands,
     local_tells::LocalTell,
+    moving::Sending,
     outbox::{self, Outbox},
     proposer::{self, Proposer, Sender, SessionStart, Submitter},
     retry_limit,
@@ -18,7 +19,7 @@ use super::{
 use crate::{
     clock::ClusterClock,
     probe::{self, Point},
-    replica::{Options, ShardMachine, hold::Stage},
+    replica::{Options, ShardMachine, hold::Stage, moving::Access},
     replication::Group,
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
@@ -52,6 +53,10 @@ pub struct Session {
     pub stop: CancellationToken,
     /// True if the hold of the shard was complete when the session began: see [`super::hold`].
     pub(super) is_held: bool,
+    /// The shard's access when the session began: see [`super::moving`].
+    pub(super) access: Access,
+    pub(super) number: u64,
+    pub(super) sending: Sending,
     pub(super) feed: OwnedFeed,
     pub(super) running: TaskTracker,
     pub(super) scheduler: Scheduler,
@@ -80,6 +85,7 @@ pub struct Opening {
     pub backlog_bytes_max: Option<usize>,
     /// The number of the session.
     pub number: u64,
+    pub access: Access,
 }
 
 impl Session {
@@ -97,6 +103,7 @@ impl Session {
             lost,
             backlog_bytes_max,
             number,
+            access,
         } = opening;
         let scheduler = Scheduler::start(lost.clone()).await?;
         let stop = CancellationToken::new();
@@ -138,6 +145,9 @@ impl Session {
             by_operator: tokio::sync::Mutex::default(),
             stop,
             is_held,
+            access,
+            number,
+            sending: Sending::default(),
             feed: OwnedFeed::default(),
             running,
             scheduler,
@@ -145,6 +155,11 @@ impl Session {
             lost: lost.clone(),
         });
         if group_id != GroupId::CATALOG {
+            session.spawn(session.clone().end_with_access(lost.clone()));
+            session.spawn(session.clone().follow_moves());
+            if access != Access::Open {
+                return Ok(session);
+            }
             services.open(&session);
         }
         session.spawn(session.clone().sweep_forever());

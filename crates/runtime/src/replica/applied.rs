@@ -21,6 +21,7 @@ use super::{
     entry::{self, ChangeRef, EffectRef, Item, Kept, KeyedAnswer, Outcome, Proposal},
     hold::{ShardHold, Stage},
     keys, lists,
+    moving::{Access, Moving, Step},
     overlay::Overlay,
     registry::{Registry, app_code::hand_off},
     running_hash::RunningHash,
@@ -97,6 +98,7 @@ pub struct AppliedState {
     pub registry: Arc<Registry>,
     pub restores: Restores,
     pub(crate) hold: ShardHold,
+    pub(crate) moving: Moving,
     pub(crate) feed: feed::AppliedFeed,
     pub entities: HashMap<EntityKey, Entity>,
     rebuilds: entities::PendingRebuilds,
@@ -141,6 +143,7 @@ impl AppliedState {
             event: Versioned { version: 0, bytes: Vec::new() },
             restores: Restores::default(),
             hold: ShardHold::default(),
+            moving: Moving::default(),
             feed: feed::AppliedFeed::default(),
             entities: HashMap::default(),
             rebuilds: entities::PendingRebuilds::default(),
@@ -148,6 +151,7 @@ impl AppliedState {
         };
         state.load_restores()?;
         state.load_hold()?;
+        state.load_moving()?;
         state.load_feed()?;
         state.load()?;
         state.load_indexes()?;
@@ -197,6 +201,7 @@ impl AppliedState {
     pub fn end(&mut self) -> Result<(), Error> {
         self.write_effects()?;
         self.write_feed_row()?;
+        self.write_tracked(self.current_entry.index)?;
         self.applied_entries.record(self.current_entry);
         self.overlay.running_hash.end(self.current_entry);
         self.meta.progress.position = Some(Position { term: self.current_entry.term, index: self.current_entry.index });
@@ -214,13 +219,14 @@ impl AppliedState {
         let (index, group, before) = (self.current_entry.index, self.overlay.group(), self.meta.next_effect);
         let unreadable = |error| unreadable_entry(index, group, &error);
         let (effect_numbers, outcome) = match ChangeRef::of(item).map_err(unreadable)? {
-            Some(change) if self.restores.under_way() || self.hold.stage == Stage::Complete => {
-                (change.effects.len() as u64, Outcome::Refused { actual: 0 })
-            }
+            Some(change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
             Some(change) => {
                 let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
                 let outcome = self.apply_indexed(change, Self::apply_change)?;
-                changed.extend(matches!(outcome, Outcome::Changed { .. }).then_some(key));
+                if matches!(outcome, Outcome::Changed { .. }) {
+                    self.track_entity(&key);
+                    changed.push(key);
+                }
                 (effect_numbers, outcome)
             }
             None => {
@@ -232,6 +238,10 @@ impl AppliedState {
         Ok(outcome)
     }
 
+    fn takes_changes(&self) -> bool {
+        !self.restores.under_way() && self.hold.stage != Stage::Complete && self.moving.access() == Access::Open
+    }
+
     fn apply_item(&mut self, item: Item) -> Result<Outcome, Error> {
         match item {
             // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
@@ -239,6 +249,10 @@ impl AppliedState {
             // The owner proposed these before the restore began.
             Item::Rejected { .. } if self.restores.under_way() => Ok(Outcome::Refused { actual: 0 }),
             _ if self.restores.under_way() => Ok(Outcome::Done),
+            Item::Move(step @ Step::Chunk(_)) => hand_off(|| self.step_move(step)).map(|()| Outcome::Done),
+            Item::Move(step) => self.step_move(step).map(|()| Outcome::Done),
+            Item::Index(step) if self.moving.access() == Access::Filling => hand_off(|| self.step_indexes(step)),
+            _ if self.moving.access() != Access::Open => Ok(Outcome::Refused { actual: 0 }),
             Item::Hold(step) => {
                 self.step_hold(step)?;
                 Ok(Outcome::Done)

@@ -113,7 +113,7 @@ fn check(entity_type: &dyn EntityType, state: &State) -> Result<(), String> {
 
 impl ShardMachine {
     fn shard(&self) -> ShardId {
-        ShardId(self.group().0)
+        self.group().shard()
     }
 
     /// Checks a state before the entity decides on it. Returns `true` if the entity may decide.

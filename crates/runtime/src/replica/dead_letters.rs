@@ -154,7 +154,7 @@ impl AppliedState {
         self.letters.remove(&number);
         self.overlay.replicated().delete(keys::dead_letter(number));
         if let Some(answer) = answer {
-            let id = EffectId { shard: ShardId(self.overlay.group().0), number };
+            let id = EffectId { shard: self.overlay.group().shard(), number };
             self.keep_answer(&id.answers_at(), answer)?;
         }
         Ok(Some(letter))

@@ -14,6 +14,7 @@ use super::{
     backup::{BackupId, Declined, Restore},
     hold::HoldStep,
     lists::IndexStep,
+    moving,
 };
 use crate::{
     replication::COMMAND_TAG,
@@ -95,6 +96,8 @@ pub enum Item {
     Feed(FeedStep),
     /// Declares or builds indexes. Needs format 3.
     Index(IndexStep),
+    /// A step of a move to more shards. Needs format 4.
+    Move(moving::Step),
 }
 
 impl Item {

@@ -100,7 +100,26 @@ impl AppliedState {
             (Stage::Begun | Stage::Complete, HoldStep::End { at_ms }) => (Stage::Off, at_ms, Vec::new()),
             _ => return Ok(()),
         };
-        self.hold = ShardHold { stage, since_ms, interrupted };
+        self.store_hold(ShardHold { stage, since_ms, interrupted })
+    }
+
+    /// Notes that the shard takes writes again after a seal. Leases then begin again, as after a hold.
+    pub(super) fn note_resumed(&mut self, at_ms: u64) -> Result<(), Error> {
+        match self.hold.stage {
+            Stage::Off => self.store_hold(ShardHold { since_ms: at_ms, ..ShardHold::default() }),
+            Stage::Begun | Stage::Complete => Ok(()),
+        }
+    }
+
+    /// Gives a new shard the hold of its parent.
+    pub(super) fn inherit_hold(&mut self, mut hold: ShardHold, at_ms: u64) -> Result<(), Error> {
+        hold.interrupted.retain(|number| self.outbox.contains_key(number));
+        self.store_hold(hold)?;
+        self.note_resumed(at_ms)
+    }
+
+    fn store_hold(&mut self, hold: ShardHold) -> Result<(), Error> {
+        self.hold = hold;
         let row = encode(&self.hold)?;
         self.overlay.replicated().put(keys::HOLD, row);
         Ok(())

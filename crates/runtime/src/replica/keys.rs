@@ -9,7 +9,7 @@
 //! | `e` entity | version, number of deleted events, time, state |
 //! | `h` entity, sequence | one event |
 //! | `o` number | one effect in the outbox |
-//! | `r` source group, number | a received effect; number 0: all effects below the value were received |
+//! | `r` source shard, number | a received effect; number 0: all effects below the value were received |
 //! | `t` due, number | a timer |
 //! | `n` entity, name | due time and number of the timer with that name |
 //! | `i` entity, key | the answer under an idempotency key |
@@ -29,6 +29,10 @@
 //! | `bo` | for a restored shard: the numbers that another cluster gave to effects |
 //! | `bf` | for a restored shard: a version above those of the writes that the restore has undone |
 //! | `bh` | an operator's hold, or the end of the last one |
+//! | `bm` | for a parent in a move to more shards: its progress and its seal |
+//! | `k` index, part | for such a parent: keys that a log entry has changed, until they are sent |
+//! | `bc` | for a child: its last chunk, and whether it is open |
+//! | `bi` | for a child: its inheritance, until it opens |
 
 use quorate_entity::{EntityKey, GroupId, Row};
 use quorate_storage::STATE_KEY_BYTES_MAX;
@@ -46,6 +50,11 @@ pub const RESTORING: &[u8] = b"br";
 pub const ORIGINS: &[u8] = b"bo";
 pub const VERSION_FLOOR: &[u8] = b"bf";
 pub const HOLD: &[u8] = b"bh";
+pub const OUTFLOW: &[u8] = b"bm";
+pub const INTAKE: &[u8] = b"bc";
+pub const INHERITANCE: &[u8] = b"bi";
+/// The range of the rows with tracked keys.
+pub const TRACKED: (&[u8], &[u8]) = (b"k", b"l");
 pub const FEED: &[u8] = b"F";
 /// It is after all keys.
 pub const END: &[u8] = &[0xff];
@@ -72,8 +81,8 @@ pub fn note(group: GroupId, name: &[u8]) -> Vec<u8> {
 /// The key that stores a group's current generation. It is outside of all generations.
 pub fn generation(group: GroupId) -> Vec<u8> {
     let mut key = b"generation:".to_vec();
-    // Keys of shards begin with the group's number. This key begins like those of group 26,469. Group numbers end at
-    // 4,096, so the two never collide.
+    // Keys of shards begin with the group's number. This key begins like those of group 26,469. The limit of moves
+    // keeps group numbers below that, so the two never collide.
     key.extend_from_slice(&group.0.to_be_bytes());
     key
 }
@@ -114,6 +123,26 @@ pub fn history(entity: &EntityKey, sequence: u64) -> Key {
     with_entity(b'h', entity, &sequence.to_be_bytes())
 }
 
+/// The entity and the number in the key of an event.
+pub fn parse_history(key: &[u8]) -> Option<(EntityKey, u64)> {
+    let (entity, sequence) = split_entity(b'h', key)?;
+    Some((entity, u64::from_be_bytes(sequence.try_into().ok()?)))
+}
+
+pub fn tracked(index: u64, part: u32) -> Key {
+    join(&[TRACKED.0, &index.to_be_bytes(), &part.to_be_bytes()])
+}
+
+/// The index of the log entry in a key from [`tracked`].
+pub fn parse_tracked(key: &[u8]) -> Option<u64> {
+    key.strip_prefix(TRACKED.0)?.first_chunk().copied().map(u64::from_be_bytes)
+}
+
+/// The first key after this one.
+pub fn after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
 pub fn outbox(number: u64) -> Key {
     numbered(b'o', number)
 }
@@ -131,6 +160,7 @@ pub fn applied_entries(page: u64) -> Key {
     numbered(b'g', page)
 }
 
+/// `source` has the number of its shard, whatever its layout. So a backup fits every layout.
 pub fn received(source: GroupId, number: u64) -> Key {
     join(&[b"r", &source.0.to_be_bytes(), &number.to_be_bytes()])
 }

@@ -14,6 +14,7 @@ use super::{
     entry::{self, Kept, KeyedAnswer, Outcome, Proposal},
     generations,
     hold::HoldWatch,
+    moving::Access,
     options::{LARGE_BYTES, Options},
     registry::{Registry, State, app_code::AppCode},
     running_hash::StateHash,
@@ -74,6 +75,7 @@ struct Inner {
     /// True while a backup is being restored into the shard.
     restoring: watch::Sender<bool>,
     hold: HoldWatch,
+    access: watch::Sender<Access>,
     /// Notified when a checkpoint is durable.
     flushed: Notify,
     /// The spans of commits whose entries were proposed here and are not applied yet.
@@ -111,6 +113,7 @@ impl ShardMachine {
         let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
         let restoring = state.restores.under_way();
         let hold = HoldWatch::new(state.hold.stage);
+        let access = watch::Sender::new(state.moving.access());
         let stopped_count = AtomicUsize::new(state.stopped.len());
         let checkpoint = applied.position.is_some().then_some(applied);
         Self(Arc::new(Inner {
@@ -136,6 +139,7 @@ impl ShardMachine {
             rebuild_wanted: Notify::new(),
             restoring: watch::Sender::new(restoring),
             hold,
+            access,
             flushed: Notify::new(),
             commits: Mutex::default(),
         }))
@@ -381,6 +385,19 @@ impl ShardMachine {
         &self.0.hold
     }
 
+    pub(crate) fn access(&self) -> Access {
+        *self.0.access.borrow()
+    }
+
+    pub(crate) async fn until_access_differs(&self, from: Access) {
+        // `self` keeps the sender alive.
+        let _ = self.0.access.subscribe().wait_for(|access| *access != from).await;
+    }
+
+    fn note_access(&self, now: Access) {
+        self.0.access.send_if_modified(|before| std::mem::replace(before, now) != now);
+    }
+
     fn note_restoring(&self, now: bool) {
         self.0.restoring.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
@@ -476,6 +493,7 @@ impl Machine for ShardMachine {
             let restoring = state.restores.under_way();
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);
             self.0.hold.set(state.hold.stage);
+            self.note_access(state.moving.access());
             let grew = state.outbox.last_key_value().is_some_and(|(last, _)| *last > effects);
             (grew, state.next_timer_at_ms() != next_timer, restoring)
         };

@@ -21,6 +21,7 @@ pub(crate) mod hold;
 pub(crate) mod keys;
 pub(crate) mod lists;
 pub(crate) mod machine;
+pub(crate) mod moving;
 pub mod options;
 pub(crate) mod overlay;
 #[cfg(test)]

@@ -22,11 +22,14 @@ pub struct Overlay {
     dirty: Changes,
     /// Changes submitted to the store. They may not be durable or readable there yet.
     flushing: Option<Arc<Changes>>,
+    /// During a move: the keys that the present log entry has changed.
+    tracked: Option<Vec<Bytes>>,
 }
 
 /// Changes rows: see [`Overlay::replicated`] and [`Overlay::local`].
 pub struct Writer<'a> {
     running_hash: Option<&'a mut RunningHash>,
+    tracked: Option<&'a mut Vec<Bytes>>,
     changes: &'a mut Changes,
 }
 
@@ -45,13 +48,22 @@ impl Writer<'_> {
         if let Some(running_hash) = &mut self.running_hash {
             running_hash.delete(key.as_ref());
         }
+        self.track(key.as_ref());
         self.changes.delete(key.as_ref());
+    }
+
+    /// Tracks the rows that a move copies one by one. A timer goes with the row of its name.
+    fn track(&mut self, key: &[u8]) {
+        if let (Some(tracked), [b'd' | b'h' | b'i' | b'n' | b'o' | b's' | b'x', ..]) = (&mut self.tracked, key) {
+            tracked.push(Bytes::copy_from_slice(key));
+        }
     }
 
     fn set(&mut self, key: &[u8], value: &[u8], is_new: bool) {
         if let Some(running_hash) = &mut self.running_hash {
             running_hash.put(key, value);
         }
+        self.track(key);
         self.changes.set(key, Some(value), is_new);
     }
 }
@@ -73,6 +85,7 @@ impl Overlay {
             prefix: keys::prefix(group, generation),
             dirty: Changes::default(),
             flushing: None,
+            tracked: None,
         }
     }
 
@@ -89,6 +102,7 @@ impl Overlay {
             dirty: self.dirty.clone(),
             // The store may contain some of these changes already. They replace the same rows, so that does not show.
             flushing: self.flushing.clone(),
+            tracked: None,
         }
     }
 
@@ -115,12 +129,33 @@ impl Overlay {
 
     /// For rows that every replica writes alike, in the order of the log. They are part of the running hash.
     pub fn replicated(&mut self) -> Writer<'_> {
-        Writer { running_hash: Some(&mut self.running_hash), changes: &mut self.dirty }
+        Writer { running_hash: Some(&mut self.running_hash), tracked: self.tracked.as_mut(), changes: &mut self.dirty }
     }
 
     /// For rows that each replica writes at its own time, for example with a checkpoint.
     pub fn local(&mut self) -> Writer<'_> {
-        Writer { running_hash: None, changes: &mut self.dirty }
+        Writer { running_hash: None, tracked: None, changes: &mut self.dirty }
+    }
+
+    /// Begins or ends the tracking of the replicated rows that change.
+    pub fn set_tracking(&mut self, is_on: bool) {
+        self.tracked = is_on.then(Vec::new);
+    }
+
+    pub fn is_tracking(&self) -> bool {
+        self.tracked.is_some()
+    }
+
+    /// Tracks a key that is not written through [`Overlay::replicated`].
+    pub fn track(&mut self, key: &[u8]) {
+        if let Some(tracked) = &mut self.tracked {
+            tracked.push(Bytes::copy_from_slice(key));
+        }
+    }
+
+    /// The keys that were tracked since the last call.
+    pub fn take_tracked(&mut self) -> Vec<Bytes> {
+        self.tracked.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {

@@ -162,10 +162,10 @@ impl<'a> Sampler<'a> {
 
     /// A `placement` that panics misplaces nothing: the requests for that id fail.
     fn check_placement(&mut self, name: &'static str, key: &EntityKey, group: GroupId) {
-        if let Some(shard) = self.registry.shard_of(key, self.shards).ok().filter(|shard| shard.0 != group.0) {
+        if let Some(shard) = self.registry.shard_of(key, self.shards).ok().filter(|shard| *shard != group.shard()) {
             let problem = format!(
                 "it is stored in shard {}, but `Entity::placement` selects shard {shard}; undo the change of `placement`",
-                group.0
+                group.shard()
             );
             self.note(name, Part::Placement, key, &problem);
         }

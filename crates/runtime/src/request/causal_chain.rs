@@ -30,7 +30,7 @@ impl CausalChain {
     #[must_use]
     pub fn next(self, group: GroupId, last_effect: u64) -> Self {
         // A root contains 20 bits of the number and the shard, so a shard reuses a root only a million effects later.
-        let new_root = || ((last_effect + 1) as u32) << 12 | u32::from(group.0);
+        let new_root = || ((last_effect + 1) as u32) << 12 | u32::from(group.shard().0);
         let root = if self.root == 0 { new_root().max(1) } else { self.root };
         Self { root, length: self.length.saturating_add(1) }
     }

@@ -2,9 +2,10 @@
 
 use super::router::{Router, SendFailure, Target, pause};
 use crate::{
+    catalog::Layout,
     clock::deadline_after,
-    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus},
-    replica::StateHash,
+    owner::{Answer, Ask, ShardRequest, comparison::ReplicaStatus, moving::Resources},
+    replica::{StateHash, registry::app_code::hand_off},
     replication::Service,
     request::Unavailable,
 };
@@ -16,9 +17,25 @@ use tokio::time::Instant;
 
 impl Router {
     /// Sends a request to a shard's owner. Tries for at most `timeout`.
-    pub fn ask_shard(&self, request: ShardRequest, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
+    /// After a switch to more shards, the new shard with this number gets it.
+    pub fn ask_shard(&self, shard: ShardId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
+        self.ask_owner(Box::new(move |layout| layout.group(shard)), ask, timeout)
+    }
+
+    /// Like [`Router::ask_shard`], for a group of any layout.
+    pub fn ask_group(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
+        self.ask_owner(Box::new(move |_| group), ask, timeout)
+    }
+
+    /// Like [`Router::ask_shard`]. Before each attempt, `choose` gets the layout that serves, and names the group.
+    pub fn ask_owner<'a>(
+        &'a self,
+        choose: Box<dyn Fn(Layout) -> GroupId + Send + 'a>,
+        ask: Ask,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<Answer, Unavailable>> {
         Box::pin(async move {
-            let (group, deadline) = (request.group, deadline_after(timeout));
+            let (mut request, deadline) = (ShardRequest { group: GroupId::CATALOG, ask }, deadline_after(timeout));
             let changes = matches!(
                 request.ask,
                 Ask::Resolve { .. }
@@ -30,20 +47,21 @@ impl Router {
             let may_repeat = !matches!(&request.ask, Ask::Resolve { idempotency: None, .. });
             let (mut attempt, mut unknown) = (0, false);
             loop {
-                // Boxed, to keep the futures of the callers small.
+                let group = choose(self.layout());
+                request.group = group;
                 match self.try_ask(&request, attempt, deadline).await {
                     Answer::NotOwner { hint } => self.learn(group, hint),
                     Answer::Unknown if may_repeat => unknown = changes,
-                    Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) }),
+                    Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: group.shard() }),
                     Answer::Unavailable(_) if unknown => {
-                        return Err(Unavailable::OutcomeUnknown { shard: ShardId(group.0) });
+                        return Err(Unavailable::OutcomeUnknown { shard: group.shard() });
                     }
                     Answer::Unavailable(why) => return Err(why),
                     answer => return Ok(answer),
                 }
                 attempt += 1;
                 if !pause(attempt, deadline).await {
-                    let shard = ShardId(group.0);
+                    let shard = group.shard();
                     return Err(match unknown {
                         true => Unavailable::OutcomeUnknown { shard },
                         false => Unavailable::NoQuorum { shard },
@@ -74,9 +92,21 @@ impl Router {
         }
     }
 
-    /// The status of this node's replicas.
+    /// The room on a node; `None` if it does not answer.
+    pub async fn resources_of(&self, node: NodeId, timeout: Duration) -> Option<Resources> {
+        if node == self.me() {
+            return hand_off(|| self.measure());
+        }
+        let request = ShardRequest { group: GroupId::CATALOG, ask: Ask::Resources };
+        match self.send(node, Service::Shard, &request, Instant::now() + timeout).await {
+            Ok(Answer::Resources(resources)) => resources,
+            _ => None,
+        }
+    }
+
+    /// The status of this node's replicas, without those that a move fills or has retired.
     pub fn replica_statuses(&self) -> Vec<ReplicaStatus> {
-        self.hosts().iter().map(|host| host.replica_status()).collect()
+        self.serving_hosts().iter().map(|host| host.replica_status()).collect()
     }
 
     async fn try_ask(&self, request: &ShardRequest, attempt: u32, deadline: Instant) -> Answer {
@@ -102,6 +132,7 @@ impl Router {
         let request: ShardRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
         let answer = match self.host(request.group) {
             _ if matches!(request.ask, Ask::Replicas) => Answer::Replicas(self.replica_statuses()),
+            _ if matches!(request.ask, Ask::Resources) => Answer::Resources(hand_off(|| self.measure())),
             Some(host) => {
                 // A service can wait for a long time. It must not give a task to a caller that no answer can reach.
                 let is_service = matches!(request.ask, Ask::Service { .. });

@@ -7,7 +7,7 @@ use crate::{
     request::Unavailable,
 };
 use bytes::Bytes;
-use quorate_entity::{NodeId, ShardId, wire};
+use quorate_entity::{NodeId, wire};
 use tokio::time::Instant;
 
 /// The first protocol version in which the caller's `LISTS_VERSION` follows the request.
@@ -24,8 +24,9 @@ impl Router {
                 ListReply::Unavailable(unavailable) => return Err(unavailable),
             }
             attempt += 1;
-            if !pause(attempt, deadline).await {
-                return Err(Unavailable::NoQuorum { shard: ShardId(group.0) });
+            // After a switch to more shards, the caller begins again.
+            if !self.layout().has(group) || !pause(attempt, deadline).await {
+                return Err(Unavailable::NoQuorum { shard: group.shard() });
             }
         }
     }

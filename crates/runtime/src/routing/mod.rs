@@ -6,4 +6,4 @@ mod lists;
 mod router;
 mod tells;
 
-pub use router::{Router, Routes};
+pub use router::{Measure, Router, Routes};

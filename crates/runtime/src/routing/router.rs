@@ -5,9 +5,9 @@
 //! the caller is told that the outcome is unknown.
 
 use crate::{
-    catalog::{Placement, View},
+    catalog::{Layout, Layouts, Placement, View},
     clock::deadline_after,
-    owner::{OtherShards, ShardHost},
+    owner::{Answer, Ask, OtherShards, ShardHost, moving::Resources},
     replica::Registry,
     replication::{PeerClient, Service},
     request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, TellBatch, Unavailable},
@@ -15,12 +15,12 @@ use crate::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
-use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId, ShardId, wire};
+use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId, wire};
 use quorate_net::transport::{self, Class};
 use quorate_telemetry::Traceparent;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
@@ -28,16 +28,23 @@ const BACKOFF_MAX: Duration = Duration::from_millis(50);
 /// The placement of every group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routes {
-    pub shards: u16,
+    /// The version of the catalog.
+    pub version: u64,
+    /// The layout that serves.
+    pub layout: Layout,
+    pub layouts: Layouts,
     pub placements: HashMap<GroupId, Placement>,
 }
 
 impl From<&View> for Routes {
     fn from(view: &View) -> Self {
         let placements = view.placements.iter().map(|p| (p.group, p.clone())).collect();
-        Self { shards: view.shards, placements }
+        Self { version: view.version, layout: view.layout(), layouts: view.layouts.0.clone(), placements }
     }
 }
+
+/// Measures the room on this node. It may block. `None` if the disk cannot be read.
+pub type Measure = Box<dyn Fn() -> Option<Resources> + Send + Sync>;
 
 #[derive(Clone)]
 pub struct Router(Arc<Inner>);
@@ -47,6 +54,9 @@ struct Inner {
     peers: PeerClient,
     registry: Arc<Registry>,
     routes: RwLock<Routes>,
+    /// A copy of the layouts in `routes`.
+    layouts: watch::Sender<Layouts>,
+    measure: Measure,
     hosts: RwLock<HashMap<GroupId, Arc<ShardHost>>>,
     hints: Mutex<HashMap<GroupId, NodeId>>,
     /// The entity type that is stored in the catalog's group and not in a shard.
@@ -61,12 +71,20 @@ pub enum Target {
 }
 
 impl Router {
-    pub fn new(me: NodeId, peers: PeerClient, registry: Arc<Registry>, catalog_type: &'static str) -> Self {
+    pub fn new(
+        me: NodeId,
+        peers: PeerClient,
+        registry: Arc<Registry>,
+        catalog_type: &'static str,
+        measure: Measure,
+    ) -> Self {
         Self(Arc::new(Inner {
             me,
             peers,
             registry,
             routes: RwLock::default(),
+            layouts: watch::Sender::default(),
+            measure,
             hosts: RwLock::default(),
             hints: Mutex::default(),
             catalog_type,
@@ -89,8 +107,46 @@ impl Router {
         self.0.peers.cluster
     }
 
+    /// Ignores routes that are older than the present ones.
     pub fn set_routes(&self, routes: Routes) {
-        *self.0.routes.write() = routes;
+        // An owner that has not heard of its seal must not act on its rows through the new routes.
+        let retired = self.hosts().into_iter().filter(|host| routes.layouts.has_retired(host.group().id()));
+        retired.for_each(|host| host.stop_serving());
+        let mut present = self.0.routes.write();
+        if routes.version >= present.version {
+            *present = routes;
+            let now = &present.layouts;
+            self.0.layouts.send_if_modified(|before| std::mem::replace(before, now.clone()) != *now);
+        }
+    }
+
+    /// The version of the catalog from which the routes are.
+    pub fn version(&self) -> u64 {
+        self.0.routes.read().version
+    }
+
+    /// The layout that serves.
+    pub fn layout(&self) -> Layout {
+        self.0.routes.read().layout
+    }
+
+    pub fn layouts(&self) -> watch::Receiver<Layouts> {
+        self.0.layouts.subscribe()
+    }
+
+    /// Runs something that asks all shards, and again if the cluster has switched to other shards meanwhile.
+    pub async fn over_all_shards<F: Future>(&self, mut run: impl FnMut(u16) -> F) -> F::Output {
+        loop {
+            let layout = self.layout();
+            let result = run(layout.shards).await;
+            if self.layout() == layout {
+                return result;
+            }
+        }
+    }
+
+    pub(super) fn measure(&self) -> Option<Resources> {
+        (self.0.measure)()
     }
 
     pub fn routes(&self) -> Routes {
@@ -118,12 +174,20 @@ impl Router {
         self.0.hosts.read().values().cloned().collect()
     }
 
+    /// This node's replicas of the catalog, and of the shards that serve.
+    pub fn serving_hosts(&self) -> Vec<Arc<ShardHost>> {
+        let (layout, mut hosts) = (self.layout(), self.hosts());
+        hosts.retain(|host| host.group().id() == GroupId::CATALOG || layout.has(host.group().id()));
+        hosts
+    }
+
     /// The group that the entity belongs to. Fails if its `placement` panics.
     pub fn group_of(&self, key: &EntityKey) -> Result<GroupId, Unavailable> {
         if &*key.entity_type == self.0.catalog_type {
             return Ok(GroupId::CATALOG);
         }
-        Ok(GroupId(self.0.registry.shard_of(key, self.shards())?.0))
+        let layout = self.layout();
+        Ok(layout.group(self.0.registry.shard_of(key, layout.shards)?))
     }
 
     /// This node's replica of the entity's group, for the command of a peer. The error is the reply.
@@ -141,13 +205,13 @@ impl Router {
 
     /// The number of shards that this node serves, and the number of all shards.
     pub fn share(&self) -> (usize, usize) {
-        let hosts = self.0.hosts.read();
-        let served = hosts.values().filter(|host| host.group().id() != GroupId::CATALOG && host.is_serving()).count();
-        (served, usize::from(self.0.routes.read().shards))
+        let (layout, hosts) = (self.layout(), self.0.hosts.read());
+        let served = hosts.values().filter(|host| layout.has(host.group().id()) && host.is_serving()).count();
+        (served, usize::from(layout.shards))
     }
 
     pub fn shards(&self) -> u16 {
-        self.0.routes.read().shards
+        self.layout().shards
     }
 
     /// Sends a command to its owner. Tries for at most `timeout`.
@@ -164,15 +228,16 @@ impl Router {
     ) -> BoxFuture<'_, CommandReply> {
         Box::pin(async move {
             request.traceparent = Traceparent::current();
-            let group = match self.group_of(&request.key) {
-                Ok(group) => group,
-                Err(why) => return CommandReply::Unavailable(why),
-            };
             let may_repeat = request.idempotency.is_some() || request.cause != Cause::Client;
             let deadline = deadline_after(timeout);
             let (mut attempt, mut unknown) = (0, false);
             let mut overloaded = None;
             loop {
+                // The cluster may have switched to other shards since the last attempt.
+                let group = match self.group_of(&request.key) {
+                    Ok(group) => group,
+                    Err(why) => return CommandReply::Unavailable(why),
+                };
                 let reply = match first.take() {
                     Some(reply) => reply,
                     None => self.try_command(group, attempt, &request, deadline).await,
@@ -201,7 +266,7 @@ impl Router {
                 }
                 attempt += 1;
                 if !pause(attempt, deadline).await {
-                    let shard = ShardId(group.0);
+                    let shard = group.shard();
                     let no_quorum = CommandReply::Unavailable(Unavailable::NoQuorum { shard });
                     return if unknown { CommandReply::Unknown } else { overloaded.unwrap_or(no_quorum) };
                 }
@@ -246,10 +311,10 @@ impl Router {
     /// Answers a query. Tries for at most `timeout`.
     pub fn query(&self, request: QueryRequest, timeout: Duration) -> BoxFuture<'_, Result<QueryReply, Unavailable>> {
         Box::pin(async move {
-            let group = self.group_of(&request.key)?;
             let deadline = deadline_after(timeout);
             let mut attempt = 0;
             loop {
+                let group = self.group_of(&request.key)?;
                 let reply = match request.consistency {
                     Consistency::Local => self.try_local(group, attempt, &request, deadline).await,
                     Consistency::Linearizable => self.try_query(group, attempt, &request, deadline).await,
@@ -261,7 +326,7 @@ impl Router {
                 }
                 attempt += 1;
                 if !pause(attempt, deadline).await {
-                    return Err(Unavailable::NoQuorum { shard: ShardId(group.0) });
+                    return Err(Unavailable::NoQuorum { shard: group.shard() });
                 }
             }
         })
@@ -431,6 +496,14 @@ impl OtherShards for Router {
 
     fn group_of(&self, key: &EntityKey) -> Option<GroupId> {
         self.group_of(key).ok()
+    }
+
+    fn layouts(&self) -> watch::Receiver<Layouts> {
+        self.layouts()
+    }
+
+    fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
+        self.ask_group(group, ask, timeout)
     }
 
     fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {

@@ -7,11 +7,12 @@
 
 use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
 use crate::{
+    catalog::Layout,
     clock::now_ms,
     cluster::feed::StoredSettings,
     cluster::handle::Cluster,
     owner::{
-        Answer, Ask, ShardRequest,
+        Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
     },
     replica::backup::Part,
@@ -132,6 +133,7 @@ impl Backup {
 /// The pinned shards of a backup, in order, each with its node. Dropping this releases them.
 struct Pins {
     router: Router,
+    layout: Layout,
     backup: BackupId,
     shards: Vec<(ShardHead, NodeId)>,
     /// The nodes that hold or have pinned a shard for this backup.
@@ -141,8 +143,13 @@ struct Pins {
 impl Pins {
     fn take(router: &Router) -> BoxFuture<'_, Result<Self, Unavailable>> {
         Box::pin(async move {
-            let mut pins =
-                Self { router: router.clone(), backup: BackupId::random(), shards: Vec::new(), asked: Vec::new() };
+            let mut pins = Self {
+                router: router.clone(),
+                layout: router.layout(),
+                backup: BackupId::random(),
+                shards: Vec::new(),
+                asked: Vec::new(),
+            };
             pins.probe().await?;
             let begun = Instant::now();
             pins.hold_all().await?;
@@ -157,13 +164,13 @@ impl Pins {
     /// Checks that every shard has an owner that could hold it. If one has none, writes to the other shards do not
     /// have to wait for the failure.
     async fn probe(&self) -> Result<(), Unavailable> {
-        self.ask_owners(0..self.router.shards(), CutAsk::Probe, PROBE_WAIT).try_for_each(|_| ready(Ok(()))).await
+        self.ask_owners(0..self.layout.shards, CutAsk::Probe, PROBE_WAIT).try_for_each(|_| ready(Ok(()))).await
     }
 
     /// Holds the first shard before all others. So of two concurrent backups, one holds it and the other holds
     /// nothing.
     async fn hold_all(&mut self) -> Result<(), Unavailable> {
-        for shards in [0..1, 1..self.router.shards()] {
+        for shards in [0..1, 1..self.layout.shards] {
             let mut answers = self.ask_owners(shards, CutAsk::Hold, HOLD_WAIT);
             while let Some(answer) = answers.next().await {
                 if let (group, CutAnswer::Held { by }) = answer? {
@@ -181,12 +188,12 @@ impl Pins {
         ask: CutAsk,
         timeout: Duration,
     ) -> BoxStream<'static, Result<(GroupId, CutAnswer), Unavailable>> {
-        let (router, backup) = (self.router.clone(), self.backup);
+        let (router, layout, backup) = (self.router.clone(), self.layout, self.backup);
         let ask = move |shard: u16| {
             let (router, ask) = (router.clone(), Ask::Cut { backup, ask: ask.clone() });
             async move {
-                let (group, shard) = (GroupId(shard), ShardId(shard));
-                match router.ask_shard(ShardRequest { group, ask }, timeout).await? {
+                let (group, shard) = (layout.group(ShardId(shard)), ShardId(shard));
+                match router.ask_group(group, ask, timeout).await? {
                     Answer::Cut(answer @ (CutAnswer::Held { .. } | CutAnswer::Done)) => Ok((group, answer)),
                     Answer::Cut(CutAnswer::Busy) => Err(Unavailable::Overloaded { limit: ONE_CUT.into() }),
                     Answer::Cut(CutAnswer::Full) => Err(Unavailable::Overloaded { limit: MANY.into() }),
@@ -210,7 +217,7 @@ impl Pins {
             match answer {
                 Some(CutAnswer::Pinned(head)) => self.shards.push((head, node)),
                 Some(CutAnswer::Full) => return Err(Unavailable::Overloaded { limit: MANY.into() }),
-                _ => return Err(Unavailable::NoQuorum { shard: ShardId(group.0) }),
+                _ => return Err(Unavailable::NoQuorum { shard: group.shard() }),
             }
         }
         self.shards.sort_unstable_by_key(|(head, _)| head.shard);
@@ -221,7 +228,7 @@ impl Pins {
     async fn part(&self, at: usize, after: Option<Vec<u8>>) -> Result<(ShardId, Part), BrokenOff> {
         let Some((head, node)) = self.shards.get(at) else { return Err(broken_off("no such shard")) };
         let (shard, deadline) = (head.shard, Instant::now() + READ_WAIT);
-        let place = (GroupId(shard.0), self.backup);
+        let place = (self.layout.group(shard), self.backup);
         match self.router.ask_cut(*node, place, CutAsk::Read { after }, deadline).await {
             Some(CutAnswer::Part(part)) => Ok((shard, part)),
             Some(_) => Err(broken_off(&format!("node {node} has not kept shard {shard}"))),
@@ -234,7 +241,7 @@ impl Pins {
         let deadline = Instant::now() + KEEP_EVERY;
         for some in self.shards[at..].chunks(ASKED) {
             let keep = some.iter().map(|(head, node)| {
-                self.router.ask_cut(*node, (GroupId(head.shard.0), self.backup), CutAsk::Keep, deadline)
+                self.router.ask_cut(*node, (self.layout.group(head.shard), self.backup), CutAsk::Keep, deadline)
             });
             // A lost pin is noticed when its shard is read.
             join_all(keep).await;
@@ -254,7 +261,7 @@ impl Drop for Pins {
     fn drop(&mut self) {
         let (router, backup, mut asked) = (self.router.clone(), self.backup, std::mem::take(&mut self.asked));
         // Also release the shards whose owners have not answered the request to hold.
-        let unknown = (0..router.shards()).map(GroupId).filter(|group| asked.iter().all(|(known, _)| known != group));
+        let unknown = self.layout.groups().filter(|group| asked.iter().all(|(known, _)| known != group));
         let unknown: Vec<_> = unknown.filter_map(|group| Some((group, router.owner(group)?))).collect();
         asked.extend(unknown);
         let end = async move {

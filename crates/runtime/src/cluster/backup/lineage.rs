@@ -89,7 +89,8 @@ impl Cluster {
     /// This node has not joined a cluster.
     pub async fn lineage(&self) -> Result<Lineage, Unavailable> {
         let router = self.founded_way().await?;
-        let heads: Vec<_> = router.hosts().iter().map(|host| host.machine().look(|state| state.head())).collect();
+        let heads: Vec<_> =
+            router.serving_hosts().iter().map(|host| host.machine().look(|state| state.head())).collect();
         Ok(Lineage::of(router.cluster(), &heads))
     }
 }

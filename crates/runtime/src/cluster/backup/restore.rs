@@ -17,7 +17,7 @@ use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, S
 use crate::{
     cluster::handle::Cluster,
     node::common_protocol::format_of,
-    owner::{Answer, Ask, ShardRequest},
+    owner::{Answer, Ask},
     replica::{
         Registry,
         backup::{CHUNK_PAIRS, Declined, NewChunk, Pairs, Reshard, Restore, RestoreAnswer, Unpacked},
@@ -31,7 +31,7 @@ use futures::{
     Stream, StreamExt,
     future::{BoxFuture, try_join_all},
 };
-use quorate_entity::{ClusterId, GroupId, ShardId};
+use quorate_entity::{ClusterId, ShardId};
 use std::{fmt::Display, sync::Arc, time::Duration};
 
 /// Timeout for an answer from the owner of one shard. It is long enough for a change of the owner.
@@ -106,6 +106,10 @@ impl Cluster {
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<RestoredBackup, RestoreError> {
         let router = self.founded_way().await?;
+        if let Some(shards) = self.growing_to() {
+            let why = format!("the cluster is moving to {shards} shards; restore the backup after that");
+            return Err(RestoreError::Incompatible(why));
+        }
         let oldest = self.members().into_iter().filter_map(|member| Some((member.protocol?, member.name))).min();
         let registry = self.node().registry().clone();
         let mut restore = Restoring {
@@ -393,8 +397,7 @@ impl Restoring {
     }
 
     async fn ask(&self, shard: ShardId, ask: Ask, wait: Duration) -> Result<RestoreAnswer, RestoreError> {
-        let request = ShardRequest { group: GroupId(shard.0), ask };
-        let declined = match self.router.ask_shard(request, wait).await? {
+        let declined = match self.router.ask_shard(shard, ask, wait).await? {
             Answer::Restore(RestoreAnswer::Declined(why)) => why,
             Answer::Restore(done) => return Ok(done),
             _ => return Err(Unavailable::unexpected_reply().into()),

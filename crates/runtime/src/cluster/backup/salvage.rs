@@ -13,7 +13,7 @@
 
 use super::{BackupHeader, BackupId, BackupWriter, STATE_FORMAT};
 use crate::{
-    catalog::Identity,
+    catalog::{Identity, Layout, View},
     cluster::Builder,
     replica::{
         Registry,
@@ -24,6 +24,7 @@ use crate::{
         },
         dead_letters::DeadLetter,
         keys,
+        moving::Access,
     },
 };
 use bytes::Bytes;
@@ -123,10 +124,10 @@ impl Salvage {
     fn of(storage: &Arc<dyn Storage>, registry: &Registry) -> Result<Self, SalvageError> {
         let identity = Identity::load(&**storage)?.ok_or(SalvageError::NoMember)?;
         let (mut replicas, mut entity_types) = (Vec::new(), BTreeMap::new());
-        for group in (0..identity.view.shards).map(GroupId) {
-            let replayed = Replayed::open(storage, group)?;
+        for replayed in serving_replicas(storage, &identity.view)? {
+            let group = replayed.machine.group();
             if replayed.machine.is_restoring() {
-                return Err(SalvageError::Restoring { shard: ShardId(group.0) });
+                return Err(SalvageError::Restoring { shard: group.shard() });
             }
             let survey = replayed.machine.look(|state| Survey::of(state, &mut entity_types))?;
             replicas.push(Replica { coverage: coverage(&replayed, &identity)?, replayed, survey });
@@ -225,10 +226,15 @@ impl Replica {
         at_ms: u64,
     ) -> Result<SalvagedShard, storage::Error> {
         let group = self.replayed.machine.group();
-        let sent = all.iter().filter_map(|other| other.survey.received.get(&group)).copied().max().unwrap_or(0);
+        let sent = all
+            .iter()
+            .filter_map(|other| other.survey.received.get(&GroupId(group.shard().0)))
+            .copied()
+            .max()
+            .unwrap_or(0);
         self.replayed.machine.look_mut(|state| {
             let shard = SalvagedShard {
-                shard: ShardId(group.0),
+                shard: group.shard(),
                 coverage: self.coverage,
                 last_change_ms: self.survey.last_change_ms,
                 replayed_entries: self.replayed.replayed,
@@ -245,12 +251,26 @@ impl Replica {
     }
 }
 
+/// The replicas of the layout that serves. The node may have stopped before it has stored the switch to a new one.
+fn serving_replicas(storage: &Arc<dyn Storage>, view: &View) -> Result<Vec<Replayed>, storage::Error> {
+    let open = |layout: Layout| layout.groups().map(|group| Replayed::open(storage, group)).collect();
+    let mut replicas: Vec<Replayed> = view.layouts.next.map_or(Ok(Vec::new()), |next| open(next.to))?;
+    if !replicas.iter().any(|child| child.machine.access() == Access::Open) {
+        replicas = open(view.layout())?;
+    }
+    for replica in &replicas {
+        replica.machine.look_mut(|state| state.open_child(0))?;
+    }
+    Ok(replicas)
+}
+
 fn coverage(replica: &Replayed, identity: &Identity) -> Result<Coverage, storage::Error> {
     Ok(if replica.machine.position().is_none() {
         Coverage::Missing
     } else if identity.view.may_hold(identity.node, replica.machine.group())
         && replica.is_voter(identity.node)?
         && !replica.was_barred()?
+        && replica.machine.look(|state| state.moving.access()) != Access::Filling
     {
         Coverage::Replica
     } else {

@@ -4,7 +4,7 @@ use super::{BackupHeader, BackupId, BackupWriter, RestoreError, STATE_FORMAT, Sh
 use crate::{
     cluster::{AskOptions, Cluster, tests::Tally},
     owner::{
-        Answer, Ask, ShardRequest,
+        Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
     },
     replica::backup::{Restore, RestoreAnswer, decode_chunk},
@@ -58,7 +58,7 @@ impl Part {
     /// Holds the shard. Returns the node that holds it, or `None` if that failed.
     async fn hold(&self) -> Option<NodeId> {
         let ask = Ask::Cut { backup: self.backup, ask: CutAsk::Hold };
-        match self.router.ask_shard(ShardRequest { group: self.group, ask }, PATIENCE).await.expect("it has an owner") {
+        match self.router.ask_group(self.group, ask, PATIENCE).await.expect("it has an owner") {
             Answer::Cut(CutAnswer::Held { by }) => Some(by),
             _ => None,
         }
@@ -213,7 +213,7 @@ async fn a_restore_that_has_begun_and_meets_data_is_given_up_on_all_shards() {
     let group = GroupId(begun.shard.0);
     let begin = Restore::Begin { cluster: header.cluster, head: begun };
     let ask = Ask::Restore { backup: part.backup, step: begin };
-    let answer = part.router.ask_shard(ShardRequest { group, ask }, PATIENCE).await.expect("it has an owner");
+    let answer = part.router.ask_group(group, ask, PATIENCE).await.expect("it has an owner");
     assert_eq!(answer, Answer::Restore(RestoreAnswer::Done));
     let host = part.router.host(group).expect("a replica of each shard");
     host.machine().restoring().wait_for(|restoring| *restoring).await.expect("it runs");

@@ -15,7 +15,7 @@ use super::handle::Cluster;
 use crate::{
     clock::millis,
     owner::{
-        Answer, Ask, ShardRequest,
+        Answer, Ask,
         feed::{
             changes::FeedChange,
             messages::{FeedAnswer, FeedAsk, FeedError, Page, Read, Start},
@@ -24,7 +24,7 @@ use crate::{
     request::Unavailable,
 };
 use futures::future::BoxFuture;
-use quorate_entity::{GroupId, ShardId};
+use quorate_entity::ShardId;
 use settings::FEED_PROTOCOL;
 use std::{pin::pin, time::Duration};
 use tokio::time::Instant;
@@ -133,7 +133,12 @@ impl ShardFeed {
         options: &'a FeedOptions,
     ) -> BoxFuture<'a, Result<Page, FeedError>> {
         Box::pin(async move {
-            let parts = self.cluster.founded_way().await?.shards();
+            let router = self.cluster.founded_way().await?;
+            // Another node may have heard of the switch to more shards a moment before this one.
+            if self.shard.0 >= router.shards() {
+                self.cluster.node().refresh_routes().await;
+            }
+            let parts = router.shards();
             match (cursor.shard, self.shard.0 < parts) {
                 (Some(shard), _) if shard != self.shard => return Err(FeedError::InvalidCursor),
                 // A cluster with more shards has returned the cursor.
@@ -199,8 +204,7 @@ impl ShardFeed {
     async fn ask(&self, ask: FeedAsk, wait: Duration) -> Result<FeedAnswer, Unavailable> {
         let timeout = self.cluster.config().shard.command_timeout;
         let router = self.cluster.node().router(timeout).await?;
-        let request = ShardRequest { group: GroupId(self.shard.0), ask: Ask::Feed(ask) };
-        match router.ask_shard(request, timeout + wait).await? {
+        match router.ask_shard(self.shard, Ask::Feed(ask), timeout + wait).await? {
             Answer::Feed(answer) => Ok(answer),
             _ => Err(Unavailable::unexpected_reply()),
         }

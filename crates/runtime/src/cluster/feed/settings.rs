@@ -131,7 +131,7 @@ impl Cluster {
         }
         settings.types.sort_unstable();
         settings.types.dedup();
-        let shards = self.founded_way().await?.shards();
+        self.founded_way().await?;
         self.check_feed_protocol().await?;
         let entity = self.entity::<StoredSettings>(ID);
         let revision = match Box::pin(entity.ask_with(settings.clone(), Default::default())).await {
@@ -139,7 +139,7 @@ impl Cluster {
             Err(AskError::Unavailable(why)) => return Err(why.into()),
             Err(_) => return Err(Unavailable::unexpected_reply().into()),
         };
-        let parts = self.send_to_shards(&settings.at(revision), shards).await;
+        let parts = self.send_to_shards(&settings.at(revision)).await;
         let parts = parts.map_err(|(shard, _)| Unavailable::OutcomeUnknown { shard })?;
         Ok(FeedStatus { settings, parts })
     }
@@ -153,7 +153,7 @@ impl Cluster {
         let (settings, for_shards) = self.feed_settings().await?;
         let parts = match settings.types.is_empty() {
             true => (0..shards).map(|shard| FeedPart { shard: ShardId(shard), oldest: None, newest: None }).collect(),
-            false => self.send_to_shards(&for_shards, shards).await.map_err(|(_, why)| why)?,
+            false => self.send_to_shards(&for_shards).await.map_err(|(_, why)| why)?,
         };
         Ok(FeedStatus { settings, parts })
     }
@@ -179,12 +179,13 @@ impl Cluster {
     }
 
     /// Asks all shards, also if one of them fails.
-    async fn send_to_shards(&self, settings: &Settings, shards: u16) -> Result<Vec<FeedPart>, (ShardId, Unavailable)> {
+    async fn send_to_shards(&self, settings: &Settings) -> Result<Vec<FeedPart>, (ShardId, Unavailable)> {
+        let router = self.founded_way().await.map_err(|why| (ShardId(0), why))?;
         let send = |shard: ShardId| async move {
             self.shard_feed(shard).send_settings(settings.clone()).await.map_err(|why| (shard, why))
         };
-        let sends: Vec<_> = (0..shards).map(ShardId).map(send).collect();
-        join_all(sends).await.into_iter().collect()
+        let all = |shards| join_all((0..shards).map(ShardId).map(send).collect::<Vec<_>>());
+        router.over_all_shards(all).await.into_iter().collect()
     }
 }
 
@@ -224,7 +225,7 @@ async fn keep_shards_set(node: NodeHandle, shard: OwnedShard) {
         let is_sent = match (shard.look_with_version::<StoredSettings, _>(ID, FeedSettings::clone), node.cluster()) {
             (Ok(None), _) => true,
             (Ok(Some((revision, settings))), Some(cluster)) => {
-                cluster.send_to_shards(&settings.at(revision), shards).await.is_ok()
+                cluster.send_to_shards(&settings.at(revision)).await.is_ok()
             }
             _ => false,
         };

@@ -12,7 +12,7 @@ pub(super) mod rounds;
 mod tests;
 mod verdict;
 
-use super::parts::InCluster;
+use super::{growth, parts::InCluster};
 use crate::{
     clock::now_ms,
     owner::{
@@ -42,7 +42,9 @@ pub(super) async fn watch(member: InCluster, host: Arc<ShardHost>, interval: Dur
     loop {
         standing.mark_unchanged();
         let is_urgent = if host.machine().is_barred() {
-            ask_for_refill(&member, &host).await;
+            if growth::cancel_for_barred(&member, &host).await {
+                ask_for_refill(&member, &host).await;
+            }
             true
         } else {
             !interval.is_zero() && compare(&member, &host).await.is_urgent

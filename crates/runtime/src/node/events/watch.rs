@@ -5,7 +5,7 @@ use crate::{
     node::{parts::InCluster, status::MemberStatuses, types::MemberStatus},
     replication::{Group, Leadership},
 };
-use quorate_entity::{NodeId, ShardId};
+use quorate_entity::NodeId;
 use quorate_net::membership;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -40,10 +40,13 @@ async fn changed(gossip: &mut Option<watch::Receiver<membership::View>>) {
 
 /// Records the leader of a shard, as the local replica knows it, until that replica stops.
 pub(in crate::node) async fn follow_leader(feed: Arc<Feed>, member: InCluster, group: Arc<Group>) {
-    let shard = ShardId(group.id().0);
-    let mut leadership = group.leadership();
+    let (shard, layout) = (group.id().shard(), group.id().layout().unwrap_or_default());
+    let (mut leadership, mut layouts) = (group.leadership(), member.router.layouts());
+    // The shards of a move have the numbers of those that still serve.
+    _ = layouts.wait_for(|layouts| layouts.serving == layout || layouts.is_retired(layout)).await;
+    let is_open = || member.router.host(group.id()).is_some_and(|host| Arc::ptr_eq(host.group(), &group));
     // A replica that was closed on purpose has nothing more to report.
-    while member.router.host(group.id()).is_some_and(|host| Arc::ptr_eq(host.group(), &group)) {
+    while is_open() && member.router.layout().has(group.id()) {
         let Leadership { leader, term, .. } = *leadership.borrow_and_update();
         let owner = leader.map(|leader| (leader, name_of(&member, leader)));
         feed.note_leader(shard, owner, term);

@@ -197,6 +197,25 @@ impl AppliedState {
         Ok((entity.version, state))
     }
 
+    /// The version of an entity, and its record as the next checkpoint would have it.
+    pub(in crate::replica) fn record(&self, key: &EntityKey) -> Result<(u64, Option<Bytes>), Error> {
+        let record = match self.changed_record(key)? {
+            Some(record) => Some(record),
+            None => self.overlay.get(&keys::entity(key))?,
+        };
+        let version = record.as_deref().map(decode::<EntityRecord>).transpose()?.map_or(0, |record| record.version);
+        Ok((version, record))
+    }
+
+    /// The record of an entity that has changed since its record was written.
+    pub(in crate::replica) fn changed_record(&self, key: &EntityKey) -> Result<Option<Bytes>, Error> {
+        let Some(entity) = self.entities.get(key).filter(|entity| entity.dirty) else { return Ok(None) };
+        let known = self.registry.entity_type(&key.entity_type).zip(entity.state.as_ref());
+        let state = known.and_then(|(entity_type, state)| entity_type.save(state).ok());
+        let Entity { version, forgotten, at_ms, .. } = *entity;
+        Ok(Some(encode(&EntityRecord { version, forgotten, at_ms, state })?.into()))
+    }
+
     /// Appends the events to the history and folds them into the state.
     pub(super) fn fold(&mut self, change: &ChangeRef<'_>) -> Result<u64, Error> {
         let entity_type = self.registry.entity_type(&change.key.entity_type).cloned();

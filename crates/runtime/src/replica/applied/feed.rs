@@ -187,6 +187,13 @@ impl AppliedState {
         Ok(())
     }
 
+    /// Gives a new shard the settings of its parent. It begins another epoch, so that no cursor of the parent fits.
+    pub(in crate::replica) fn inherit_feed(&mut self, parent: FeedRecord) -> Result<(), Error> {
+        let FeedRecord { revision, retention_ms, epoch, types, .. } = parent;
+        let settings = Settings { revision, types: types.into_keys().collect(), retention_ms };
+        self.step_feed(FeedStep::Set { settings, epoch: epoch.wrapping_add(1) })
+    }
+
     fn set_feed(&mut self, Settings { revision, types, retention_ms }: Settings, epoch: u64) {
         let (record, index) = (&mut self.feed.record, self.current_entry.index);
         if !record.is_on() {

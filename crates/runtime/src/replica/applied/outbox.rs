@@ -3,7 +3,7 @@
 use super::{AppliedState, decode, encode_in_buffer};
 use crate::{replica::keys, request::CausalChain};
 use bytes::Bytes;
-use quorate_entity::{EntityKey, GroupId, Task, Versioned};
+use quorate_entity::{EntityKey, GroupId, ShardId, Task, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -163,10 +163,26 @@ impl AppliedState {
         if source == self.overlay.group() {
             return number <= self.meta.next_effect && !self.outbox.contains_key(&number);
         }
-        self.received.get(&source).is_some_and(|r| number < r.below || r.numbers.contains(&number))
+        let received = self.received.get(&GroupId(source.shard().0));
+        received.is_some_and(|r| number < r.below || r.numbers.contains(&number))
+    }
+
+    /// For each other shard: the number below which all its tells were received, and the higher numbers that were.
+    pub(in crate::replica) fn received_tells(&self) -> Vec<(ShardId, u64, Vec<u64>)> {
+        let others = self.received.iter().filter(|(source, _)| source.shard() != self.overlay.group().shard());
+        let mut all: Vec<_> =
+            others.map(|(source, of)| (source.shard(), of.below, of.numbers.iter().copied().collect())).collect();
+        all.sort_unstable();
+        all
+    }
+
+    /// Number of the records of single received tells.
+    pub fn received_count(&self) -> usize {
+        self.received.values().map(|received| received.numbers.len()).sum()
     }
 
     pub(super) fn receive(&mut self, source: GroupId, number: u64, done_below: u64) -> Result<(), Error> {
+        let source = GroupId(source.shard().0);
         let received = self.received.entry(source).or_default();
         received.numbers.insert(number);
         self.overlay.replicated().put_new(keys::received(source, number), Bytes::new());

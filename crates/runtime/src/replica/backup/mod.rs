@@ -16,6 +16,7 @@ mod validation;
 pub use convert::{Convert, Unpacked, rows};
 pub use pinned::Pinned;
 pub use reshard::{NewChunk, Reshard};
+pub(crate) use restore::Restored;
 pub use restore::{Declined, Restore, RestoreAnswer, Restores};
 pub use types::{
     BackupId, CHUNK_BYTES, CHUNK_PAIRS, Origin, Pairs, Part, RANGES, ShardHead, Sum, TypeVersions, decode_chunk,

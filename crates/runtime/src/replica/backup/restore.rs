@@ -28,6 +28,9 @@ const ROWS_PER_PAIR: usize = 8;
 /// chunks before its next checkpoint, which must fit into one write.
 const UNWRITTEN_MAX: usize = 16 << 20;
 
+/// The backup of a shard that has its origins only from its parents.
+const NO_BACKUP: BackupId = BackupId(0);
+
 /// One step of a restore, in a request and in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restore {
@@ -113,7 +116,7 @@ pub struct Restoring {
     has_ended: bool,
 }
 
-/// The permanent record of a restored shard.
+/// The permanent record of a shard that was restored, or that has a parent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restored {
     backup: BackupId,
@@ -129,6 +132,17 @@ pub struct Restores {
     version_floor: u64,
 }
 
+impl Restored {
+    /// The record of a shard that continues the numbers of the one with this head.
+    fn after(backup: BackupId, cluster: ClusterId, head: ShardHead) -> Self {
+        let mut origins = head.origins;
+        if origins.last().is_none_or(|last| last.effects < head.effects) {
+            origins.push(Origin { effects: head.effects, cluster, shard: head.shard, offset: 0 });
+        }
+        Self { backup, origins }
+    }
+}
+
 impl Restores {
     /// True if a restore has begun and the shard does not serve yet.
     pub fn under_way(&self) -> bool {
@@ -142,7 +156,7 @@ impl Restores {
 
     /// True if clients may hold receipts for entries of another cluster's log.
     pub fn has_past(&self) -> bool {
-        self.past.is_some()
+        self.past.as_ref().is_some_and(|past| past.backup != NO_BACKUP)
     }
 
     /// A version above those of all writes that the last restore has undone: its time in microseconds. 0 if there is none.
@@ -150,7 +164,7 @@ impl Restores {
         self.version_floor
     }
 
-    /// The shards of other clusters that assigned effect numbers. Empty if the shard was never restored.
+    /// The other shards that assigned effect numbers: those of restored backups, and parents.
     pub fn origins(&self) -> &[Origin] {
         self.past.as_ref().map_or(&[], |past| &past.origins)
     }
@@ -174,7 +188,7 @@ impl AppliedState {
 
     pub fn restore(&mut self, backup: BackupId, step: Restore) -> Result<Outcome, Error> {
         let may_begin = match &step {
-            Restore::Begin { head, .. } => head.is_valid() && self.is_empty()?,
+            Restore::Begin { head, .. } => head.is_valid() && !self.moving.is_under_way() && self.is_empty()?,
             _ => false,
         };
         let (now, past) = (&self.restores.now, &self.restores.past);
@@ -283,16 +297,23 @@ impl AppliedState {
     fn open_restored(&mut self, now: Restoring) -> Result<Outcome, Error> {
         let Restoring { backup, cluster, head, .. } = now;
         (self.meta.next_effect, self.meta.next_timer) = (head.effects, head.timers);
-        let mut origins = head.origins;
-        if origins.last().is_none_or(|last| last.effects < head.effects) {
-            origins.push(Origin { effects: head.effects, cluster, shard: head.shard, offset: 0 });
-        }
-        let past = Restored { backup, origins };
+        let past = Restored::after(backup, cluster, head);
         self.overlay.replicated().put(keys::ORIGINS, encode(&past)?);
         self.overlay.replicated().delete(keys::RESTORING);
         self.load_restores()?;
         self.load()?;
         Ok(Outcome::Done)
+    }
+
+    /// The record for the children of this shard. With it, their jobs keep the idempotency keys that they have here.
+    pub(in crate::replica) fn past_of_children(&self, cluster: ClusterId) -> Restored {
+        Restored::after(self.restores.past.as_ref().map_or(NO_BACKUP, |past| past.backup), cluster, self.head())
+    }
+
+    pub(in crate::replica) fn inherit_past(&mut self, past: &Restored, version_floor: u64) -> Result<(), Error> {
+        self.overlay.replicated().put(keys::ORIGINS, encode(past)?);
+        self.overlay.replicated().put(keys::VERSION_FLOOR, encode(&version_floor)?);
+        self.load_restores()
     }
 
     /// Returns `Done` when nothing is left, and `Changed` while there is more.
@@ -304,10 +325,8 @@ impl AppliedState {
             let rows = self.overlay.scan(start, end, left)?;
             left -= rows.len();
             for (key, _) in rows {
-                if let Some((entity, sequence)) = keys::split_entity(b'h', &key)
-                    && let Ok(sequence) = sequence.try_into()
-                {
-                    self.overlay.detach_from(&entity, u64::from_be_bytes(sequence))?;
+                if let Some((entity, sequence)) = keys::parse_history(&key) {
+                    self.overlay.detach_from(&entity, sequence)?;
                 }
                 self.overlay.replicated().delete(key);
             }
@@ -352,7 +371,7 @@ impl AppliedState {
     pub fn head(&self) -> ShardHead {
         let position = self.meta.progress.position;
         ShardHead {
-            shard: ShardId(self.overlay.group().0),
+            shard: self.overlay.group().shard(),
             term: position.map_or(0, |position| position.term),
             index: position.map_or(0, |position| position.index),
             effects: self.meta.next_effect,

@@ -6,7 +6,7 @@ use crate::{
     replica::{applied::AppliedState, keys},
     request::Unavailable,
 };
-use quorate_entity::{Row, ShardId};
+use quorate_entity::Row;
 use quorate_storage::Error;
 
 /// Stands where a row has the length of its list's name, which is never so long.
@@ -43,7 +43,7 @@ impl AppliedState {
             Err(error) => {
                 tracing::error!(%error, entity_type, list = row.list, "cannot read the count of a list");
                 self.rows_are_lost(entity_type);
-                let shard = ShardId(self.overlay.group().0);
+                let shard = self.overlay.group().shard();
                 self.unlisted.spoil(&entity_type.into(), Unavailable::NoQuorum { shard });
             }
         }

@@ -17,6 +17,7 @@ pub use steps::{IndexSet, IndexStep};
 use crate::replica::{
     applied::{AppliedState, decode},
     entry::{ChangeRef, Outcome},
+    keys,
     registry::{
         State,
         app_code::{Code, under_lock},
@@ -132,7 +133,7 @@ impl AppliedState {
         loop {
             let found = self.overlay.scan(&start, ROWS, LOAD_STEP)?;
             let Some((last, _)) = found.last() else { return Ok(()) };
-            start = after(last);
+            start = keys::after(last);
             for (key, value) in found {
                 let scope: Scope = decode(&value)?;
                 if !scope.indexes.is_empty() {
@@ -148,20 +149,31 @@ impl AppliedState {
         change: ChangeRef<'_>,
         apply: fn(&mut Self, ChangeRef<'_>) -> Result<Outcome, Error>,
     ) -> Result<Outcome, Error> {
-        if self.indexes.scope_of(&change.key).is_none() {
-            return apply(self, change);
+        match self.indexes.scope_of(&change.key) {
+            None => apply(self, change),
+            Some(_) => self.keeping_indexes(&change.key.clone(), |state| apply(state, change)),
         }
-        let entity = change.key.clone();
+    }
+
+    /// Lets `change` change an entity, and updates its rows in the indexes of its scope.
+    pub(in crate::replica) fn keeping_indexes<R>(
+        &mut self,
+        entity: &EntityKey,
+        change: impl FnOnce(&mut Self) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        if self.indexes.scope_of(entity).is_none() {
+            return change(self);
+        }
         // Caches the entity, so that it is read only once.
-        self.entity(&entity)?;
-        let before = self.rows_in_indexes(&entity)?;
-        let outcome = apply(self, change)?;
-        let after = self.rows_in_indexes(&entity)?;
+        self.entity(entity)?;
+        let before = self.rows_in_indexes(entity)?;
+        let outcome = change(self)?;
+        let after = self.rows_in_indexes(entity)?;
         for row in before.difference(&after) {
             self.overlay.local().delete(row);
         }
         for row in after.difference(&before) {
-            self.overlay.local().put_new(row, row_value(&entity));
+            self.overlay.local().put_new(row, row_value(entity));
         }
         Ok(outcome)
     }
@@ -217,7 +229,7 @@ impl AppliedState {
                 })?;
             }
             if is_last {
-                return Ok(IndexWalk::Rest(after(position)));
+                return Ok(IndexWalk::Rest(keys::after(position)));
             }
         }
         Ok(IndexWalk::End)
@@ -258,9 +270,4 @@ fn entity_of(entity_type: &str, position: &[u8], value: &[u8]) -> Result<EntityK
     let id = start.and_then(|start| std::str::from_utf8(&position[start..]).ok());
     let entity = id.and_then(|id| EntityKey::new(entity_type, id).ok());
     entity.ok_or_else(|| Error::Corrupt { place: "an index".into(), detail: "a row names no entity".into() })
-}
-
-/// The first key after this one.
-fn after(key: &[u8]) -> Vec<u8> {
-    [key, &[0]].concat()
 }

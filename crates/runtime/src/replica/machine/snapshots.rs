@@ -126,6 +126,7 @@ impl ShardMachine {
         let restoring = fresh.restores.under_way();
         self.0.stopped_count.store(fresh.stopped.len(), Ordering::Release);
         self.0.hold.set(fresh.hold.stage);
+        self.note_access(fresh.moving.access());
         {
             let mut state = self.0.state.lock();
             *state = fresh;

@@ -196,7 +196,7 @@ impl AppliedState {
             needed: pending.alive.subscribe(),
             state: guard("default", entity_type.name(), || entity_type.empty()).ok(),
             has_unknown_event: false,
-            after: 0,
+            after: entity.forgotten,
             rows_version: pending.rows_version,
             rows: Some(Vec::new()),
         })
@@ -217,7 +217,9 @@ impl AppliedState {
         if rebuild.state.is_none() || rebuild.after >= version {
             return Ok(None);
         }
-        let events = self.history(&rebuild.key, rebuild.after, PAGE_EVENTS)?;
+        let mut events = self.history(&rebuild.key, rebuild.after, PAGE_EVENTS)?;
+        // In a move, a new shard gets events before the record that counts them.
+        events.retain(|event| event.sequence <= version);
         if events.is_empty() {
             rebuild.fail();
             return Ok(None);

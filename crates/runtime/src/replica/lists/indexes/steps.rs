@@ -1,6 +1,6 @@
 //! The log items that declare, build and drop indexes.
 
-use super::{Index, Indexes, Scope, Stage, after, row_value, scope_key};
+use super::{Index, Indexes, Scope, Stage, row_value, scope_key};
 use crate::replica::{
     applied::{AppliedState, decode, encode},
     entry::Outcome,
@@ -80,6 +80,7 @@ impl AppliedState {
     pub(in crate::replica) fn step_indexes(&mut self, step: IndexStep) -> Result<Outcome, Error> {
         let mut scope = match step {
             IndexStep::Set { entity_type, set } => {
+                self.overlay.track(&scope_key(&entity_type, &set.scope));
                 let mut scope = self.stored_scope(&entity_type, &set.scope)?;
                 scope.set(set);
                 scope
@@ -95,6 +96,14 @@ impl AppliedState {
             self.indexes.0.insert(key, scope);
         }
         Ok(Outcome::Done)
+    }
+
+    /// Declares the indexes that another shard has in this row of a scope.
+    pub(in crate::replica) fn copy_scope(&mut self, row: &[u8]) -> Result<(), Error> {
+        let Scope { entity_type, name, list, version, indexes } = decode(row)?;
+        let kept = indexes.into_iter().filter(|index| !matches!(index.stage, Stage::Dropping(_)));
+        let set = IndexSet { scope: name, list, version, definitions: kept.map(|index| index.definition).collect() };
+        self.step_indexes(IndexStep::Set { entity_type, set }).map(drop)
     }
 
     fn stored_scope(&self, entity_type: &str, name: &str) -> Result<Scope, Error> {
@@ -157,7 +166,7 @@ impl AppliedState {
     fn delete_index_rows(&mut self, prefix: &[u8], from: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let end = [prefix, &[0xff]].concat();
         let rows = self.overlay.scan(&[prefix, from].concat(), &end, STEP_ROWS)?;
-        let rest = rows.last().filter(|_| rows.len() == STEP_ROWS).map(|(last, _)| after(&last[prefix.len()..]));
+        let rest = rows.last().filter(|_| rows.len() == STEP_ROWS).map(|(last, _)| keys::after(&last[prefix.len()..]));
         for (row, _) in rows {
             self.overlay.local().delete(row);
         }

@@ -1,0 +1,333 @@
+//! Begins, shows and cancels a move to more shards. The catalog's owner carries it out: see `node::growth`.
+
+use super::handle::Cluster;
+use crate::{
+    catalog::{Command, Layout, MOVES_MAX, Move, MoveStep as CatalogStep, View},
+    config::memory_needed,
+    node::growth::look,
+    owner::moving::{Progress, Resources},
+    request::{CommandReply, Unavailable},
+    routing::Router,
+};
+use bytesize::ByteSize;
+use futures::future::{BoxFuture, join_all};
+use quorate_entity::{GroupId, ShardId};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The first protocol version whose nodes know moves.
+const GROWTH_PROTOCOL: u16 = 4;
+/// A copy is not merged as far as its original, so it gets this many times the space.
+const DISK_FACTOR: f64 = 1.5;
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The number of shards, and the move to more of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Growth {
+    /// Number of shards that serve.
+    pub shards: u16,
+    /// The move that is under way.
+    pub moving: Option<MoveStatus>,
+    /// The reason why the last move was cancelled, until the next one begins.
+    pub cancelled: Option<String>,
+}
+
+/// A move that has neither switched nor been cancelled.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MoveStatus {
+    /// Number of shards to which it leads.
+    pub shards: u16,
+    /// The time at which it began, in milliseconds since the epoch.
+    pub began_at_ms: u64,
+    /// The step of the slowest shard.
+    pub step: MoveStep,
+    /// Number of attempts to switch that have begun.
+    pub attempts: u32,
+    /// Number of rows that the new shards have got. A row that changes is counted again.
+    pub rows_copied: u64,
+    /// The rough number of rows to copy, if it is known.
+    pub rows_estimated: Option<u64>,
+    /// Number of log entries whose changes the new shards may lack.
+    pub backlog: u64,
+    /// The reasons why shards wait, for people.
+    pub problems: Vec<String>,
+}
+
+/// The steps of a move, in their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MoveStep {
+    /// The nodes create the new shards.
+    Preparing,
+    /// The old shards send all their rows.
+    Copying,
+    /// They send the rows that have changed since.
+    CatchingUp,
+    /// They are sealed, and send the rest. Requests wait.
+    Switching,
+}
+
+/// The things that a move would need.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GrowthPlan {
+    /// The present number of shards.
+    pub from: u16,
+    /// The wanted number.
+    pub to: u16,
+    /// Empty if the cluster has the wanted number, or is moving to it.
+    pub members: Vec<MemberNeeds>,
+}
+
+/// The things that one member needs for a move, and those that it has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberNeeds {
+    /// The member's name.
+    pub name: String,
+    /// Number of replicas of new shards that it would get.
+    pub replicas: usize,
+    /// False if it is down. Its disk and its memory are not checked then.
+    pub has_answered: bool,
+    /// An estimate of the space for those replicas.
+    pub disk_needed_bytes: u64,
+    /// The space that it can use before it takes no more writes.
+    pub disk_free_bytes: Option<u64>,
+    /// The least `node.memory_max` for the old and the new shards together.
+    pub memory_needed_bytes: u64,
+    /// Its `node.memory_max`, if that is set.
+    pub memory_max_bytes: Option<u64>,
+}
+
+/// The reason why a move was not begun or not cancelled.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum GrowError {
+    /// The wanted number is no multiple of the present one, or is out of range.
+    #[error("the cluster has {present} shards, and can grow only to a multiple of that up to 1024, not to {wanted}")]
+    NoMultiple {
+        /// The present number of shards.
+        present: u16,
+        /// The wanted number.
+        wanted: u16,
+    },
+    /// Another move is under way.
+    #[error("the cluster is moving to {shards} shards; wait for that, or end it with `quorate grow --cancel`")]
+    OtherMove {
+        /// The number of shards to which that move leads.
+        shards: u16,
+    },
+    /// These members are not known to run a build that supports moves.
+    #[error("a move needs this version on every member: upgrade, start or remove {}; nothing happened", .0.join(", "))]
+    OldMembers(Vec<String>),
+    /// Some members have too little disk space or memory.
+    #[error("{0}; nothing happened")]
+    NoRoom(String),
+    /// The numbers for new groups are used up.
+    #[error("the cluster has begun {MOVES_MAX} moves, which is the limit; restore a backup into a new cluster")]
+    TooManyMoves,
+    /// A replica of this shard is barred, or differs from another one.
+    #[error("a replica of shard {0} may be wrong, so it must not be copied; `quorate status` names it")]
+    WrongReplica(ShardId),
+    /// There is nothing to cancel.
+    #[error("no move is under way; one that has switched to its new shards cannot be taken back")]
+    NoMove,
+    /// The catalog or a shard did not answer. The call can be repeated.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+}
+
+impl Cluster {
+    /// Checks a move to `shards` shards, and says what it would need. Changes nothing.
+    ///
+    /// # Errors
+    /// Those that [`Cluster::grow`] would have.
+    pub fn plan_growth(&self, shards: u16) -> BoxFuture<'_, Result<GrowthPlan, GrowError>> {
+        Box::pin(async move {
+            let (router, view) = self.catalog().await?;
+            let mut plan = GrowthPlan { from: view.shards, to: shards, members: Vec::new() };
+            let Some(to) = next_layout(&view, shards)? else { return Ok(plan) };
+            if self.common_protocol() < GROWTH_PROTOCOL {
+                let old = self.members().into_iter().filter(|member| member.protocol < Some(GROWTH_PROTOCOL));
+                return Err(GrowError::OldMembers(old.map(|member| member.name).collect()));
+            }
+            if router.serving_hosts().iter().any(|host| host.machine().is_restoring()) {
+                return Err(Unavailable::Restoring { shard: ShardId(0) }.into());
+            }
+            let (replicas, members) = tokio::join!(self.replicas(), needs(&router, &view, to));
+            if let Some(wrong) = replicas.iter().find(|one| one.bar.is_some() || !one.differs_from.is_empty()) {
+                return Err(GrowError::WrongReplica(wrong.shard));
+            }
+            plan.members = members;
+            let shortages: Vec<String> = plan.members.iter().flat_map(MemberNeeds::shortages).collect();
+            if shortages.is_empty() { Ok(plan) } else { Err(GrowError::NoRoom(shortages.join("; "))) }
+        })
+    }
+
+    /// Begins a move to `shards` shards, which must be a multiple of the present number. The cluster copies its data in
+    /// the background, and then switches once, with a pause of up to 2 seconds. [`Cluster::growth`] shows the progress.
+    ///
+    /// It does nothing if this move is under way, or if the cluster has this number of shards.
+    ///
+    /// # Errors
+    /// [`GrowError`].
+    pub async fn grow(&self, shards: u16) -> Result<(), GrowError> {
+        if self.plan_growth(shards).await?.members.is_empty() {
+            return Ok(());
+        }
+        let view = self.change_catalog(Command::Grow { shards }).await?;
+        // The catalog has refused it if another caller was first.
+        match next_layout(&view, shards)? {
+            Some(_) if view.layouts.cancelled.is_none() => Err(catalog_is_silent().into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Cancels the move that is under way. The old shards go on, and the copy is deleted. Repeating the call changes
+    /// nothing.
+    ///
+    /// # Errors
+    /// [`GrowError::NoMove`] if the cluster has switched before.
+    pub async fn cancel_growth(&self) -> Result<(), GrowError> {
+        let (_, mut view) = self.catalog().await?;
+        let Some(next) = view.layouts.next else { return view.layouts.0.cancelled.map(drop).ok_or(GrowError::NoMove) };
+        let step = CatalogStep::Cancel { reason: "an operator has cancelled it".into() };
+        view = self.change_catalog(Command::StepMove { layout: next.to.number, step }).await?;
+        if view.layouts.serving == next.from.number { Ok(()) } else { Err(GrowError::NoMove) }
+    }
+
+    /// The number of shards, and the progress of a move.
+    ///
+    /// # Errors
+    /// The catalog has no quorum.
+    pub fn growth(&self) -> BoxFuture<'_, Result<Growth, Unavailable>> {
+        Box::pin(async move {
+            let (router, view) = self.catalog().await?;
+            let moving = match view.layouts.next {
+                Some(next) => Some(status(next, &look(&router, next.from).await)),
+                None => None,
+            };
+            Ok(Growth { shards: view.shards, moving, cancelled: view.layouts.0.cancelled })
+        })
+    }
+
+    /// The number of shards to which the cluster is moving, as far as this node knows.
+    pub fn growing_to(&self) -> Option<u16> {
+        let next = self.node().membership_of_cluster()?.router.layouts().borrow().next;
+        next.map(|next| next.to.shards)
+    }
+
+    /// Reads the catalog at its owner. This node's routes are at least as new afterwards.
+    fn catalog(&self) -> BoxFuture<'_, Result<(Router, View), Unavailable>> {
+        Box::pin(async move {
+            let (router, timeout) = self.way().await?;
+            let deadline = Instant::now() + timeout;
+            loop {
+                if let Some(view) = self.node().refresh_routes().await {
+                    return Ok((router, view));
+                }
+                // A new cluster has no catalog for a moment.
+                if Instant::now() >= deadline {
+                    return Err(catalog_is_silent());
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        })
+    }
+
+    /// Returns the catalog after it has decided on a command.
+    async fn change_catalog(&self, command: Command) -> Result<View, Unavailable> {
+        match self.node().ask_catalog(&command).await {
+            Ok(CommandReply::Done { .. } | CommandReply::Rejected(_)) => Ok(self.catalog().await?.1),
+            Ok(CommandReply::Unavailable(why)) => Err(why),
+            _ => Err(Unavailable::OutcomeUnknown { shard: GroupId::CATALOG.shard() }),
+        }
+    }
+}
+
+impl MemberNeeds {
+    fn shortages(&self) -> Vec<String> {
+        let (name, disk, memory) = (&self.name, ByteSize(self.disk_needed_bytes), self.memory_needed_bytes);
+        let free = self.disk_free_bytes.filter(|free| self.replicas > 0 && *free <= disk.as_u64()).map(ByteSize);
+        let limit = self.memory_max_bytes.filter(|limit| *limit < memory);
+        let disk = free.map(|free| format!("{name} needs {disk} of disk space for the copy, and has {free} free"));
+        let memory = limit.map(|limit| {
+            format!(
+                "{name} needs a `node.memory_max` of {}MiB during the move, and has {}MiB",
+                memory >> 20,
+                limit >> 20
+            )
+        });
+        disk.into_iter().chain(memory).collect()
+    }
+}
+
+/// The layout of a move to `shards` shards; `None` if no further move is needed for that.
+fn next_layout(view: &View, shards: u16) -> Result<Option<Layout>, GrowError> {
+    match view.layouts.next.map(|next| next.to.shards) {
+        Some(wanted) if wanted == shards => Ok(None),
+        Some(shards) => Err(GrowError::OtherMove { shards }),
+        None if view.shards == shards => Ok(None),
+        None if !view.layout().can_grow_to(shards) => {
+            Err(GrowError::NoMultiple { present: view.shards, wanted: shards })
+        }
+        None => Ok(Some(Layout { number: view.layouts.unused_number().ok_or(GrowError::TooManyMoves)?, shards })),
+    }
+}
+
+async fn needs(router: &Router, view: &View, to: Layout) -> Vec<MemberNeeds> {
+    let mut members = view.members.clone();
+    let resources = join_all(members.iter().map(|member| router.resources_of(member.node, ASK_TIMEOUT))).await;
+    let answered = || members.iter().zip(&resources).filter_map(|(member, has)| Some((member.node, (*has)?)));
+    let old_replicas = |node| view.layout().groups().filter(|group| view.may_hold(node, *group)).count();
+    let stored: u64 = answered().map(|(_, has)| has.state_bytes).sum();
+    let old_bytes = stored as f64 / answered().map(|(node, _)| old_replicas(node)).sum::<usize>().max(1) as f64;
+    let new_bytes = old_bytes * f64::from(view.shards) / f64::from(to.shards) * DISK_FACTOR;
+    members.retain(|member| !view.leaving.contains(&member.node) && !view.away.contains(&member.node));
+    let placements = to.plan(&members, view.replication_factor);
+    let needs = view.members.iter().zip(resources).map(|(member, has): (_, Option<Resources>)| {
+        let replicas = placements.iter().filter(|placement| placement.is_on(member.node)).count();
+        MemberNeeds {
+            name: member.name.clone(),
+            replicas,
+            has_answered: has.is_some(),
+            disk_needed_bytes: (new_bytes * replicas as f64) as u64,
+            disk_free_bytes: has.and_then(|has| has.free_bytes),
+            memory_needed_bytes: memory_needed(view.shards + to.shards),
+            memory_max_bytes: has.and_then(|has| has.memory_max_bytes),
+        }
+    });
+    needs.collect()
+}
+
+fn status(next: Move, parents: &[Result<Progress, Unavailable>]) -> MoveStatus {
+    let answers = || parents.iter().flatten();
+    let rows_copied = answers().map(|parent| parent.rows).sum();
+    let step = match answers().filter(|parent| parent.is_catching_up).count() {
+        _ if next.is_sealing => MoveStep::Switching,
+        all if all == parents.len() => MoveStep::CatchingUp,
+        0 if rows_copied == 0 => MoveStep::Preparing,
+        _ => MoveStep::Copying,
+    };
+    let problems = parents.iter().enumerate().filter_map(|(shard, parent)| match parent {
+        Ok(progress) => progress.problem.as_ref().map(|problem| format!("shard {shard} waits: {problem}")),
+        Err(why) => Some(why.to_string()),
+    });
+    MoveStatus {
+        shards: next.to.shards,
+        began_at_ms: next.began_at_ms,
+        step,
+        attempts: next.attempts,
+        rows_copied,
+        rows_estimated: parents.iter().map(|parent| parent.as_ref().ok()?.rows_compared).sum(),
+        backlog: answers().map(|parent| parent.backlog).sum(),
+        problems: problems.collect(),
+    }
+}
+
+fn catalog_is_silent() -> Unavailable {
+    Unavailable::NoQuorum { shard: GroupId::CATALOG.shard() }
+}

@@ -1,0 +1,192 @@
+//! Sends the rows of a parent to its children, in rounds.
+//!
+//! ```text
+//! read some rows ─▶ divide them among the children ─▶ each child commits its chunks ─▶ store the position
+//! ```
+//!
+//! A round may be dropped at any point. The next one then begins at the stored position.
+
+use super::{MoveAnswer, MoveAsk};
+use crate::{
+    catalog::Move,
+    owner::{Answer, Ask, session::Session},
+    probe::{self, Point},
+    replica::moving::{Access, Chunk, ChunkId, Outflow, Reader, Receiver, Row, Step, size},
+    replication::Machine as _,
+};
+use futures::future::try_join_all;
+use parking_lot::Mutex;
+use quorate_entity::{EntityKey, ShardId};
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+
+/// A round ends when its rows have this size.
+const ROUND_BYTES: usize = 512 << 10;
+/// Maximum size of a chunk with more than one row. A node applies nothing else of that child meanwhile.
+const CHUNK_BYTES: usize = 128 << 10;
+/// Time for which a child is asked before the operator is told.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause of a parent that has caught up. It lets the changes of one entity share a round.
+const CAUGHT_UP_PAUSE: Duration = Duration::from_millis(100);
+/// The longest rest between two rounds of the scan. A slow round may have waited, and not worked.
+const REST_MAX: Duration = Duration::from_millis(500);
+const PROBLEM_PAUSE: Duration = Duration::from_secs(1);
+
+/// The state of a session's sender.
+#[derive(Default)]
+pub struct Sending {
+    chunks: AtomicU64,
+    /// The children have all changes before this time.
+    complete_until: Mutex<Option<Instant>>,
+    problem: Mutex<Option<String>>,
+    /// True once the children of a sealed parent have everything.
+    is_finished: watch::Sender<bool>,
+}
+
+impl Sending {
+    /// `None` if the children have not caught up in this session.
+    pub(super) fn behind(&self) -> Option<Duration> {
+        self.complete_until.lock().map(|until| until.elapsed())
+    }
+
+    pub(super) fn problem(&self) -> Option<String> {
+        self.problem.lock().clone()
+    }
+
+    pub(super) async fn until_finished(&self) {
+        // `self` keeps the sender alive.
+        let _ = self.is_finished.subscribe().wait_for(|is_finished| *is_finished).await;
+    }
+}
+
+struct Sender<'a> {
+    session: &'a Session,
+    of: Move,
+    reader: Reader,
+}
+
+/// Returns when a sealed parent has sent everything.
+pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow) {
+    let (sending, mut sender) = (&session.sending, Sender { session, of, reader: Reader::from(position) });
+    (*sending.complete_until.lock(), *sending.problem.lock()) = (None, None);
+    while !*sending.is_finished.borrow() {
+        let (began, position) = (Instant::now(), sender.reader.position().clone());
+        match sender.round().await {
+            Ok(is_complete) => {
+                *sending.problem.lock() = None;
+                if is_complete && session.access == Access::Sealed {
+                    sending.is_finished.send_replace(true);
+                } else if is_complete {
+                    *sending.complete_until.lock() = Some(began);
+                    sleep(CAUGHT_UP_PAUSE).await;
+                } else if !position.is_catching_up() {
+                    // Clients keep their share of the processors and the disks.
+                    sleep(began.elapsed().min(REST_MAX)).await;
+                }
+            }
+            Err(problem) => {
+                if sending.problem.lock().replace(problem.clone()).as_ref() != Some(&problem) {
+                    tracing::warn!(shard = %session.shard, problem, "the move to more shards waits");
+                }
+                sender.reader = Reader::from(position);
+                sleep(PROBLEM_PAUSE).await;
+            }
+        }
+    }
+}
+
+impl Sender<'_> {
+    /// Returns `true` if the children now have all changes from before the call. The error is for the operator.
+    async fn round(&mut self) -> Result<bool, String> {
+        let (session, from) = (self.session, self.reader.position().clone());
+        let (mut rows, is_complete) = self.read().await?;
+        let is_last = is_complete && session.access == Access::Sealed;
+        if is_last {
+            probe::pause(Point::SendsInheritance, session.group.me()).await;
+            let inheritance = session.machine.look(|state| state.inheritance(self.of, session.others.cluster()));
+            rows.push(inheritance.map_err(|error| error.to_string())?);
+        } else if !rows.is_empty() {
+            let point = if from.is_catching_up() { Point::SendsChanges } else { Point::CopiesRows };
+            probe::pause(point, session.group.me()).await;
+        }
+        // WRONG-REPLICA-NEVER-SERVES
+        if !session.machine.may_send() {
+            return Err("its replicas differ".into());
+        }
+        let count = rows.len() as u64;
+        let sent: Vec<_> = self.divide(rows)?.into_iter().map(|(child, rows)| self.send(child, rows)).collect();
+        try_join_all(sent).await?;
+        let position = self.reader.position().clone();
+        // The switch need not wait for the last position.
+        if position != from && !is_last {
+            session.propose_step(Step::Sent { layout: self.of.to.number, position, rows: count }).await;
+        }
+        Ok(is_complete)
+    }
+
+    async fn read(&mut self) -> Result<(Vec<Row>, bool), String> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        loop {
+            let before = rows.len();
+            let stepped = self.session.machine.look(|state| self.reader.step(state, &mut rows));
+            let is_complete = stepped.map_err(|error| error.to_string())?;
+            bytes += rows[before..].iter().map(size).sum::<usize>();
+            if is_complete || bytes >= ROUND_BYTES {
+                return Ok((rows, is_complete));
+            }
+            quorate_net::yielding::yield_now().await;
+        }
+    }
+
+    fn divide(&self, rows: Vec<Row>) -> Result<BTreeMap<ShardId, Vec<Row>>, String> {
+        let (parent, mut divided) = (self.session.shard, BTreeMap::<ShardId, Vec<Row>>::new());
+        for row in rows {
+            match Receiver::of(&row).map_err(|error| error.to_string())? {
+                Receiver::ShardOf(entity) => divided.entry(self.child_of(&entity)?).or_default().push(row),
+                Receiver::First => divided.entry(parent).or_default().push(row),
+                Receiver::All => {
+                    self.of.children(parent).for_each(|child| divided.entry(child).or_default().push(row.clone()));
+                }
+            }
+        }
+        Ok(divided)
+    }
+
+    fn child_of(&self, entity: &EntityKey) -> Result<ShardId, String> {
+        let (registry, parent) = (self.session.machine.registry(), self.session.shard);
+        if registry.entity_type(&entity.entity_type).is_none() {
+            return Err(format!("its owner has no entity type `{}`, and cannot place {entity}", entity.entity_type));
+        }
+        let child = registry.shard_of(entity, self.of.to.shards).map_err(|why| why.to_string())?;
+        // An entity whose `placement` has changed cannot be reached. It is kept nevertheless.
+        Ok(if child.0 % self.of.from.shards == parent.0 { child } else { parent })
+    }
+
+    /// Returns when the child has committed the rows.
+    async fn send(&self, child: ShardId, rows: Vec<Row>) -> Result<(), String> {
+        let (session, mut rows) = (self.session, rows.into_iter().peekable());
+        while let Some(first) = rows.next() {
+            let number = session.sending.chunks.fetch_add(1, Ordering::Relaxed);
+            let (id, mut bytes) = (ChunkId { session: session.number, number }, size(&first));
+            let mut chunk = Chunk { id, rows: vec![first] };
+            while let Some(row) = rows.next_if(|row| bytes + size(row) <= CHUNK_BYTES) {
+                bytes += size(&row);
+                chunk.rows.push(row);
+            }
+            let ask = Ask::Move(MoveAsk::Chunk(chunk));
+            match session.others.ask(self.of.to.group(child), ask, CHUNK_TIMEOUT).await {
+                Ok(Answer::Move(MoveAnswer::Done)) => {}
+                Ok(_) => return Err(format!("the new shard {child} has rows from a later owner")),
+                Err(_) => return Err(format!("the new shard {child} has no owner, or its disks are full or slow")),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,236 @@
+//! Reads the rows that a parent sends: first all of them, and then those whose keys it has tracked.
+//!
+//! An entity's record follows the events that it counts, because a child folds those if it cannot use the record's state.
+
+use super::Row;
+use crate::replica::{
+    applied::{AppliedState, Outgoing, decode, encode, without_state},
+    backup::Pairs,
+    dead_letters::{self, DeadLetter},
+    keys,
+};
+use bytes::Bytes;
+use quorate_entity::EntityKey;
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The ranges of the scan, in its order. The definitions of indexes come first, so that no child has to build one. Records
+/// go with the events, and timers with their names.
+const RANGES: [(&[u8], &[u8]); 7] =
+    [(b"q\x00", b"q\x01"), (b"h", b"i"), (b"d", b"e"), (b"i", b"j"), (b"n", b"p"), (b"s", b"t"), (b"x", b"y")];
+/// Maximum number of rows in one step. The shard applies nothing meanwhile.
+const STEP_ROWS: usize = 128;
+/// The size of the rows that one step aims at, in bytes.
+const STEP_BYTES: usize = 128 << 10;
+/// A larger record goes without its state, so that it fits into a log entry.
+const RECORD_BYTES_MAX: usize = 512 << 10;
+
+/// A place in a parent's rows. It is the next key: in one of [`RANGES`], or after the scan among the tracked keys.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position(Vec<u8>);
+
+/// The children that get a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Receiver {
+    ShardOf(EntityKey),
+    /// The child that has the parent's number.
+    First,
+    All,
+}
+
+pub struct Reader {
+    /// All rows before it have been returned.
+    position: Position,
+    /// The tracked keys that have not been returned yet.
+    page: Option<Page>,
+    /// Number of rows for the next step of the scan. It follows their size.
+    step_rows: usize,
+}
+
+/// The keys of some log entries.
+#[derive(Default)]
+struct Page {
+    keys: BTreeSet<Vec<u8>>,
+    /// The version of each entity after the last of these entries.
+    records: BTreeMap<EntityKey, u64>,
+    end: Vec<u8>,
+    is_last: bool,
+}
+
+impl Default for Position {
+    fn default() -> Self {
+        Self(RANGES[0].0.to_vec())
+    }
+}
+
+impl Position {
+    pub(super) fn at(key: Vec<u8>) -> Self {
+        Self(key)
+    }
+
+    /// True if the scan has ended.
+    pub fn is_catching_up(&self) -> bool {
+        self.next_tracked().is_some()
+    }
+
+    pub(super) fn next_tracked(&self) -> Option<&[u8]> {
+        self.0.starts_with(keys::TRACKED.0).then_some(&self.0)
+    }
+}
+
+impl Receiver {
+    pub fn of((key, value): &Row) -> Result<Self, Error> {
+        let entity = match (key.first().copied(), value) {
+            (Some(kind @ (b'e' | b'h' | b'i' | b'n' | b's')), _) => keys::split_entity(kind, key).map(|(of, _)| of),
+            (Some(b'x'), _) => keys::parse_answer_expiry(key)
+                .and_then(|(_, answer)| keys::split_entity(b'i', &answer).map(|(of, _)| of)),
+            (Some(b'o'), Some(value)) => Some(decode::<Outgoing>(value)?.from),
+            (Some(b'd'), Some(value)) => Some(decode::<DeadLetter>(value)?.outgoing.from),
+            // The key of an effect that is gone does not tell its sender.
+            _ => return Ok(Self::All),
+        };
+        Ok(match entity.ok_or_else(|| unreadable(key))? {
+            // A request that is repeated has the letter's old id.
+            answers if &*answers.entity_type == dead_letters::KEY_TYPE => Self::First,
+            entity => Self::ShardOf(entity),
+        })
+    }
+}
+
+impl Reader {
+    pub fn from(position: Position) -> Self {
+        Self { position, page: None, step_rows: 4 }
+    }
+
+    pub fn position(&self) -> &Position {
+        &self.position
+    }
+
+    /// Adds the next rows. Returns `true` if the parent had no further changes when the last of them were found.
+    pub fn step(&mut self, state: &AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
+        match RANGES.iter().position(|(start, end)| (*start..*end).contains(&self.position.0.as_slice())) {
+            Some(range) => self.scan(state, range, rows).map(|()| false),
+            None => self.follow(state, rows),
+        }
+    }
+
+    fn scan(&mut self, state: &AppliedState, range: usize, rows: &mut Vec<Row>) -> Result<(), Error> {
+        let (from, before) = (&self.position.0, rows.len());
+        let found = state.overlay.scan(from, RANGES[range].1, self.step_rows)?;
+        let last = found.last().map(|(last, _)| last.clone());
+        for (key, value) in found {
+            rows.push(state.portable(key, Some(value))?);
+        }
+        if from.starts_with(b"h") {
+            // The history of the last entity may go on.
+            let end = last.as_deref().map_or(b"f".to_vec(), record_key);
+            for (key, record) in state.overlay.scan(&record_key(from), &end, usize::MAX / 2)? {
+                let entity = keys::parse_entity(&key).ok_or_else(|| unreadable(&key))?;
+                rows.push(record_row(&entity, state.changed_record(&entity)?.or(Some(record)))?);
+            }
+        }
+        let bytes: usize = rows[before..].iter().map(size).sum();
+        self.step_rows = (self.step_rows * STEP_BYTES / bytes.max(1)).clamp(1, STEP_ROWS.min(self.step_rows * 4));
+        let next_range = RANGES.get(range + 1).map_or(keys::TRACKED.0, |(start, _)| start);
+        self.position = Position(last.map_or(next_range.to_vec(), |last| keys::after(&last)));
+        Ok(())
+    }
+
+    fn follow(&mut self, state: &AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
+        let mut page = match self.page.take() {
+            Some(page) => page,
+            None => Page::of(state.overlay.scan(&self.position.0, keys::TRACKED.1, STEP_ROWS)?, &self.position)?,
+        };
+        let mut bytes = 0;
+        for _ in 0..STEP_ROWS {
+            let row = if let Some(key) = page.keys.pop_first() {
+                let value = state.overlay.get(&key)?;
+                state.portable(key, value)?
+            } else if let Some((entity, tracked)) = page.records.pop_first() {
+                match state.record(&entity)? {
+                    (version, record) if version == tracked => record_row(&entity, record)?,
+                    // It has changed again, so it follows its later events.
+                    _ => continue,
+                }
+            } else {
+                self.position = Position(page.end);
+                return Ok(page.is_last);
+            };
+            bytes += size(&row);
+            rows.push(row);
+            if bytes >= STEP_BYTES {
+                break;
+            }
+        }
+        self.page = Some(page);
+        Ok(false)
+    }
+}
+
+impl Page {
+    fn of(tracked: Pairs, from: &Position) -> Result<Self, Error> {
+        let end = tracked.last().map_or(from.0.clone(), |(last, _)| keys::after(last));
+        let mut page = Self { end, is_last: tracked.len() < STEP_ROWS, ..Self::default() };
+        for (_, changed) in tracked {
+            for key in decode::<Vec<Bytes>>(&changed)? {
+                match keys::split_entity(b'e', &key) {
+                    Some((entity, version)) => {
+                        let version = version.try_into().map_err(|_| unreadable(&key))?;
+                        page.records.insert(entity, u64::from_be_bytes(version));
+                    }
+                    None => _ = page.keys.insert(key.to_vec()),
+                }
+            }
+        }
+        Ok(page)
+    }
+}
+
+impl AppliedState {
+    /// Number of log entries since the first one whose changes the children may lack.
+    pub fn move_backlog(&self) -> Result<u64, Error> {
+        let Some(outflow) = &self.moving.outflow else { return Ok(0) };
+        let first =
+            self.overlay.scan(outflow.position.next_tracked().unwrap_or(keys::TRACKED.0), keys::TRACKED.1, 1)?;
+        let index = first.first().and_then(|(key, _)| keys::parse_tracked(key));
+        Ok(index.map_or(0, |index| self.next_index().saturating_sub(index)))
+    }
+
+    /// A row in the form that a child takes.
+    fn portable(&self, key: Vec<u8>, value: Option<Bytes>) -> Result<Row, Error> {
+        let value = match (key.first(), value) {
+            // Its value is a position in this shard's log.
+            (Some(b'x'), Some(_)) => Some(Bytes::new()),
+            (Some(b'n'), Some(name)) => {
+                let (at_ms, number) = decode(&name)?;
+                let timer = self.overlay.get(&keys::timer(at_ms, number))?;
+                Some(encode(&(name, timer))?.into())
+            }
+            (_, value) => value,
+        };
+        Ok((key.into(), value))
+    }
+}
+
+/// The size of a row, in bytes.
+pub fn size((key, value): &Row) -> usize {
+    key.len() + value.as_ref().map_or(0, Bytes::len)
+}
+
+fn record_row(entity: &EntityKey, record: Option<Bytes>) -> Result<Row, Error> {
+    let record = match record {
+        Some(record) if record.len() > RECORD_BYTES_MAX => Some(without_state(&record)?.0),
+        record => record,
+    };
+    Ok((Bytes::copy_from_slice(&keys::entity(entity)), record))
+}
+
+/// The key of the record that belongs to a place among the events.
+fn record_key(place: &[u8]) -> Vec<u8> {
+    keys::split_entity(b'h', place).map_or(b"e".to_vec(), |(entity, _)| keys::entity(&entity).into_vec())
+}
+
+fn unreadable(key: &[u8]) -> Error {
+    Error::Corrupt { place: "applied state".into(), detail: format!("the key {} is cut", key.escape_ascii()) }
+}
