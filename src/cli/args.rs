@@ -42,6 +42,8 @@ pub(super) enum Command {
     Remove(Remove),
     /// List the shards: owner, replicas, progress
     Shards(Operator),
+    /// Move the cluster to more shards while it runs, so that more nodes can share the work
+    Grow(super::grow::Grow),
     /// Show one entity (its owner, version and state), stop it, or resume it
     Entity(Entity),
     /// List the entities' jobs that have not ended (not the tasks of queues)
@@ -285,7 +287,7 @@ pub(super) struct Entity {
   quorate hold                     writes get 503 `held`; timers, jobs, tells and leases of tasks wait
   quorate hold --off               the cluster goes on
 The hold lasts through restarts. A backup of a held cluster has every acknowledged write, and is restored without the
-hold. To move to more shards: hold, back up, restore into a new cluster, and stop the old one."
+hold. To move to another cluster: hold, back up, restore, and stop the old one. For more shards, see `quorate grow`."
 )]
 pub(super) struct Hold {
     /// End the hold

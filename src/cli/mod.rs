@@ -33,6 +33,7 @@ mod dev;
 mod documents;
 mod erase;
 mod failure;
+mod grow;
 mod hold;
 mod leave;
 #[cfg(feature = "mirror")]
@@ -100,6 +101,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::DeadLetters(args) => block_on(&single_threaded()?, tasks::dead_letters(&args.command)),
         Command::Replicas(args) => block_on(&single_threaded()?, replicas::show(&args)),
         Command::Refill(args) => block_on(&single_threaded()?, replicas::refill(&args)),
+        Command::Grow(args) => block_on(&single_threaded()?, grow::run(&args)),
         Command::Hold(args) => block_on(&single_threaded()?, hold::run(&args)),
         Command::Documents(args) => block_on(&single_threaded()?, documents::run(&args)),
         Command::Erase(args) => block_on(&single_threaded()?, erase::run(&args)),

@@ -5,7 +5,7 @@ mod schedules;
 use super::{
     Failure,
     args::{Entity, Operator, Target},
-    hold, output, replicas,
+    grow, hold, output, replicas,
     table::Table,
 };
 use hyper::Method;
@@ -226,6 +226,7 @@ fn render_status(status: &Value) -> String {
         ("clock", render_clock(&status["clock_ahead_ms"])),
         ("disk", if status["disk_full"] == true { "FULL: no writes" } else { "ok" }.into()),
         ("hold", hold::render_status(&status["hold"])),
+        ("move", grow::render_status(&status["growing_to"])),
     ];
     let warnings = list(&status["warnings"]).iter().map(|warning| ("warning", text(warning)));
     rows.into_iter().chain(warnings).map(|(label, value)| format!("{label:<18}{value}\n")).collect()

@@ -2,10 +2,10 @@
 
 use super::{
     AppCluster, AskError, Builder, Consistency, CutLink, DeadLetterStatus, EffectId, EntityRef, EntityStatus,
-    Environment, FaultError, FaultSwitch, Feed, FeedError, FeedSettings, FeedStatus, Finding, Held, HoldError,
-    HoldStatus, Idempotency, Listed, Listing, MemberStatus, Network, NodeStatus, OwnerService, Page, Phase, Receipt,
-    ReceiptStatus, Removal, RemoveError, ResolveError, Resolved, ShardFeed, ShardHash, ShardStatus, TaskStatus,
-    Unavailable,
+    Environment, FaultError, FaultSwitch, Feed, FeedError, FeedSettings, FeedStatus, Finding, GrowError, Growth,
+    GrowthPlan, Held, HoldError, HoldStatus, Idempotency, Listed, Listing, MemberStatus, Network, NodeStatus,
+    OwnerService, Page, Phase, Receipt, ReceiptStatus, Removal, RemoveError, ResolveError, Resolved, ShardFeed,
+    ShardHash, ShardStatus, TaskStatus, Unavailable,
     backup::{Backup, Lineage, RestoreError, RestoredBackup},
 };
 use crate::config::Config;
@@ -352,6 +352,33 @@ impl Cluster {
     /// The hold, as this node knows it. `None` if the cluster is not held.
     pub async fn hold_status(&self) -> Option<HoldStatus> {
         self.0.hold_status().await
+    }
+
+    /// Checks a move to `shards` shards as [`Cluster::grow`] does, and says what it needs. Changes nothing.
+    pub async fn plan_growth(&self, shards: u16) -> Result<GrowthPlan, GrowError> {
+        self.0.plan_growth(shards).await
+    }
+
+    /// Begins a move to `shards` shards, a multiple of the present number. The cluster copies its data in the
+    /// background, and switches by itself: [`Cluster::growth`] has the progress. Does nothing if this move is in
+    /// progress, or if the cluster has this number of shards.
+    pub async fn grow(&self, shards: u16) -> Result<(), GrowError> {
+        self.0.grow(shards).await
+    }
+
+    /// Cancels the move to more shards, which is possible until its switch. Does nothing if the last move was cancelled.
+    pub async fn cancel_growth(&self) -> Result<(), GrowError> {
+        self.0.cancel_growth().await
+    }
+
+    /// The number of shards that serve, and the progress of a move to more shards.
+    pub async fn growth(&self) -> Result<Growth, Unavailable> {
+        self.0.growth().await
+    }
+
+    /// The number of shards after the move in progress, as this node knows it. `None` without a move.
+    pub fn growing_to(&self) -> Option<u16> {
+        self.0.growing_to()
     }
 
     /// Takes a backup of all shards at one moment. Read it at once: a part that is not requested within a minute is lost.

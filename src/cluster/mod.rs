@@ -19,13 +19,14 @@ pub use quorate_runtime::cluster::{
     ComparedRows, Consistency, CutLink, DeadEffect, DeadLetterStatus, EVENTS_KEPT, EffectId, EntityRef, EntityStatus,
     Environment, EventId, Extension, FAULT_DURATION_MAX, FAULTS_MAX, FEED_LIMIT_MAX, FEED_WAIT_MAX, Fault, FaultChange,
     FaultDirection, FaultError, FaultKind, FaultPath, FaultStatus, FaultSwitch, Feed, FeedChange, FeedCursor,
-    FeedError, FeedEvent, FeedJson, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus, Finding, HOLD_WAIT_MAX,
-    Held, HoldError, HoldStatus, Idempotency, InvalidEffectId, InvalidEventId, InvalidReceipt, KeptReplyError,
-    LeaderChange, Listed, Listing, LogPlace, Mark, MemberChange, MemberSeen, MemberStatus, News, NodeHandle,
-    NodeStatus, OwnedShard, OwnerService, Page, Phase, Place, Receipt, ReceiptStatus, Recorded, Refill, RefillError,
-    Removal, RemoveError, ReplicaStatus, ResolveError, Resolved, RowSum, STANDING_MAX, Settling, ShardFeed, ShardHash,
-    ShardProblem, ShardSeen, ShardStatus, Snapshot, StartError, StateHash, Tap, Tapped, TaskContext, TaskError,
-    TaskQueue, TaskState, TaskStatus, Unavailable, Verdict, Violation, backup,
+    FeedError, FeedEvent, FeedJson, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus, Finding, GrowError,
+    Growth, GrowthPlan, HOLD_WAIT_MAX, Held, HoldError, HoldStatus, Idempotency, InvalidEffectId, InvalidEventId,
+    InvalidReceipt, KeptReplyError, LeaderChange, Listed, Listing, LogPlace, Mark, MemberChange, MemberNeeds,
+    MemberSeen, MemberStatus, MoveStatus, MoveStep, News, NodeHandle, NodeStatus, OwnedShard, OwnerService, Page,
+    Phase, Place, Receipt, ReceiptStatus, Recorded, Refill, RefillError, Removal, RemoveError, ReplicaStatus,
+    ResolveError, Resolved, RowSum, STANDING_MAX, Settling, ShardFeed, ShardHash, ShardProblem, ShardSeen, ShardStatus,
+    Snapshot, StartError, StateHash, Tap, Tapped, TaskContext, TaskError, TaskQueue, TaskState, TaskStatus,
+    Unavailable, Verdict, Violation, backup,
 };
 #[doc(hidden)]
 pub use quorate_runtime::cluster::{IndexSet, IndexWalk, ShardGauge};

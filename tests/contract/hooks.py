@@ -47,6 +47,7 @@ COMMIT = "/v1/runs/commit"
 TASK = "/v1/tasks/{id}"
 LEAVE = "/admin/v1/members/{name}/leave"
 HOLD = "/admin/v1/hold"
+GROWTH = "/admin/v1/growth"
 REFILL = "/admin/v1/replicas/{shard}/refill"
 FEED_SETTINGS = "/admin/v1/feed"
 FEED_PAGE = "/v1/feed/{part}"
@@ -89,6 +90,7 @@ RULES = {
         "billing_address.line1",
         "billing_address.city",  # must not be blank
         "url",  # must be a plausible address
+        "shards",  # a multiple of the present number
         "wait",  # of a hold: 0s to 10m
         "types",
         "types[]",  # of the feed: the app decides which types there are
@@ -173,6 +175,9 @@ def before_call(context, case, kwargs):
     # A hold would refuse all later writes; tests/it/http/hold.rs covers it.
     if case.operation.path == HOLD and isinstance(case.body, dict) and case.body.get("held") is True:
         case.body["held"] = False
+    # A move could give the nodes a thousand shards; tests/it/http/growth.rs covers it.
+    if case.operation.path == GROWTH and isinstance(case.body, dict) and case.body.get("dry_run", False) is False:
+        case.body["dry_run"] = True
     wait = case.body.get("wait") if case.operation.path in LEASES and isinstance(case.body, dict) else None
     if re.fullmatch(_duration_pattern(case), str(wait)):
         case.body["wait"] = "10ms"

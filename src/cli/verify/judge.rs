@@ -86,9 +86,12 @@ fn contradiction(answer: &Value) -> String {
 /// The outcome, with the reason if it is not proven.
 pub(super) fn judge(said: &[Said]) -> (Outcome, String) {
     let Some(replicas) = said.iter().map(|s| &s.replicas).find(|r| !r.is_empty()) else {
-        return match said.is_empty() {
-            true => (Outcome::Undecided, "no node answered".into()),
-            false => (Outcome::Contradicted, "there is no such shard".into()),
+        return match said {
+            [] => (Outcome::Undecided, "no node answered".into()),
+            _ if said.iter().any(|s| s.word == Word::Forgotten) => {
+                (Outcome::Forgotten, "the cluster has moved to more shards since".into())
+            }
+            _ => (Outcome::Contradicted, "there is no such shard".into()),
         };
     };
     let majority = replicas.len() / 2 + 1;
@@ -157,6 +160,13 @@ mod tests {
         assert_eq!(judge(&nowhere), (Outcome::Contradicted, "there is no such shard".into()));
         let elsewhere = [Said { word: Word::NotAReplica, ..said(9, Word::Confirmed) }];
         assert_eq!(judge(&elsewhere).0, Outcome::Undecided);
+    }
+
+    #[test]
+    fn receipt_from_before_a_move_is_forgotten() {
+        let moved = Said::of(&json!({"verdict": "forgotten", "node": 1, "replicas": []})).expect("read");
+        let joining = Said { node: 4, replicas: vec![], word: Word::NotAReplica };
+        assert_eq!(judge(&[joining, moved]).0, Outcome::Forgotten);
     }
 
     #[test]

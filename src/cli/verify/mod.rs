@@ -114,7 +114,9 @@ impl Report<'_> {
         }
         if forgotten > 0 {
             let text = format!("{forgotten} receipts are older than what the nodes keep, so they cannot be checked");
-            return Err(Failure::unavailable(format!("{text}; verify earlier, or raise shard.receipts_kept")));
+            return Err(Failure::unavailable(format!(
+                "{text}; verify earlier and before `quorate grow`, or raise shard.receipts_kept"
+            )));
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use axum::{
     http::{StatusCode, Uri},
     response::{IntoResponse, Response},
 };
-use quorate_entity::EntityKey;
+use quorate_entity::{EntityKey, GroupId};
 use quorate_runtime::cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus};
 use serde::Serialize;
 use serde_json::Value;
@@ -41,6 +41,8 @@ pub struct StatusWithLinks {
     /// An operator's hold. No value if the cluster takes writes.
     #[schema(inline)]
     hold: Option<SeenHold>,
+    /// The number of shards after the move in progress. No value without a move.
+    growing_to: Option<u16>,
     /// Advice about the cluster that is no failure, for people.
     warnings: Vec<String>,
 }
@@ -55,20 +57,27 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let cluster = &api.cluster;
     let hold = cluster.hold_status().await.map(SeenHold::from);
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
-    let warnings = too_many_nodes(nodes, &cluster.shards()).into_iter().collect();
-    Ok(Json(StatusWithLinks { node: cluster.status(), cut_links: cluster.cut_links(), hold, warnings }))
+    let growing_to = cluster.growing_to();
+    let warnings = too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()).into_iter().collect();
+    Ok(Json(StatusWithLinks { node: cluster.status(), cut_links: cluster.cut_links(), hold, growing_to, warnings }))
 }
 
 /// A warning if some nodes can own no shard, and are not needed for the replicas of one.
 fn too_many_nodes(nodes: usize, shards: &[ShardStatus]) -> Option<String> {
     let replicas = shards.iter().map(|shard| shard.replicas.len()).max()?;
     (nodes > shards.len().max(replicas)).then(|| {
-        format!(
-            "the cluster has {nodes} nodes, but its shards can have only {} owners; to use all nodes, move to more \
-             shards: `quorate hold`, `quorate backup`, and `quorate restore` into a new cluster",
-            shards.len()
-        )
+        let warning = format!("the cluster has {nodes} nodes, but its shards can have only {} owners", shards.len());
+        match suggested_shards(nodes, shards.len()) {
+            Some(more) => format!("{warning}; to use all nodes, move to more shards: `quorate grow --shards {more}`"),
+            None => warning,
+        }
     })
+}
+
+/// The smallest multiple of `present` that gives each node two shards, or the largest one that is allowed.
+fn suggested_shards(nodes: usize, present: usize) -> Option<usize> {
+    let factor = (2 * nodes).div_ceil(present).min(usize::from(GroupId::SHARDS_MAX) / present);
+    (factor > 1).then_some(factor * present)
 }
 
 /// List the members of the cluster, as this node sees them.
@@ -127,6 +136,8 @@ impl From<RemoveError> for Problem {
 }
 
 /// List the shards, as this node sees them.
+///
+/// During a move to more shards, the list has only the shards that serve requests.
 #[utoipa::path(
     get, operation_id = "list_shards", path = "/admin/v1/shards", tag = "administration",
     responses((status = 200, description = "The shards", body = List<ShardStatus>))
@@ -250,4 +261,23 @@ async fn set_stopped(
 pub async fn config(State(api): State<Api>, uri: Uri) -> Result<Json<Value>, Problem> {
     Params::none(&uri)?;
     Ok(Json(api.texts.config.clone()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn suggestion_gives_each_node_two_shards_within_the_limit() {
+        for (nodes, present, suggested) in [
+            (3, 2, Some(6)),
+            (7, 6, Some(18)),
+            (24, 6, Some(48)),
+            (100, 6, Some(204)),
+            (600, 6, Some(1020)),
+            (700, 600, None),
+        ] {
+            assert_eq!(suggested_shards(nodes, present), suggested, "{nodes} nodes, {present} shards");
+        }
+    }
 }

@@ -5,6 +5,7 @@ mod backup;
 mod cluster;
 pub mod events;
 mod faults;
+mod growth;
 mod hold;
 mod jobs;
 pub mod probes;
@@ -20,6 +21,7 @@ pub fn routes() -> Routes {
     cluster::routes()
         .and(backup::routes())
         .and(hold::routes())
+        .and(growth::routes())
         .and(events::routes())
         .and(jobs::routes())
         .and(audit::routes())
