@@ -15,6 +15,7 @@ mod engines;
 mod events;
 mod exposition;
 mod garbage;
+mod grow;
 mod harness;
 #[path = "../it/http/https.rs"]
 #[allow(dead_code, reason = "it can do more than these scenarios ask of it")]

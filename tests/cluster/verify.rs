@@ -9,18 +9,18 @@ use std::{fs, path::Path, process::Output};
 
 const ORDERS: usize = 60;
 
-async fn verify(file: &Path, urls: &str, arguments: &[&str]) -> Output {
+pub async fn verify(file: &Path, urls: &str, arguments: &[&str]) -> Output {
     let fixed = ["verify", file.to_str().expect("a path"), "--urls", urls, "--json"];
     run(&fixed.iter().chain(arguments).copied().collect::<Vec<_>>()).await
 }
 
-fn report(output: &Output) -> Value {
+pub fn report(output: &Output) -> Value {
     let text = String::from_utf8_lossy(&output.stdout);
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{text}{}", String::from_utf8_lossy(&output.stderr)))
 }
 
 /// Places orders through all nodes. Returns one line per order, as a client would record it.
-async fn order(nodes: &[Node], count: usize) -> Vec<String> {
+pub async fn order(nodes: &[Node], count: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for number in 0..count {
         let key = format!("verify-{number}");

@@ -15,6 +15,7 @@ mod expired;
 mod faults;
 mod feed;
 mod gateway;
+mod growth;
 mod hold;
 mod https;
 mod idempotency;

@@ -21,7 +21,7 @@ const SKUS: usize = 6;
 const ON_HAND: u64 = 1000;
 
 /// The bytes of a backup, from this node.
-async fn take(shop: &Shop, node: usize) -> Vec<u8> {
+pub(super) async fn take(shop: &Shop, node: usize) -> Vec<u8> {
     let began = Instant::now();
     loop {
         let request = shop.send_to(node, "POST", BACKUP).request.body(Body::empty()).expect("a request");
@@ -34,7 +34,7 @@ async fn take(shop: &Shop, node: usize) -> Vec<u8> {
     }
 }
 
-async fn put(shop: &Shop, node: usize, file: &[u8]) -> super::Answer {
+pub(super) async fn put(shop: &Shop, node: usize, file: &[u8]) -> super::Answer {
     let parts: Vec<_> = file.chunks(700).map(|part| Ok::<_, String>(Bytes::copy_from_slice(part))).collect();
     let mut send = shop.send_to(node, "POST", RESTORE).header("content-type", "application/octet-stream");
     send.body = Body::from_stream(stream::iter(parts));
@@ -63,7 +63,7 @@ async fn sell(shop: &Shop, clerk: usize, stop: &AtomicBool) -> BTreeMap<String, 
 }
 
 /// Every page of a list.
-async fn list(shop: &Shop, path: &str, id: &str) -> Vec<Value> {
+pub(super) async fn list(shop: &Shop, path: &str, id: &str) -> Vec<Value> {
     let (mut all, mut after) = (Vec::new(), String::new());
     loop {
         let page = shop.get(&format!("{path}?limit=100{after}")).await_answer().await.is(200).body;

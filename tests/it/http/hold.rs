@@ -8,13 +8,13 @@ use tokio::task::JoinHandle;
 
 const HOLD: &str = "/admin/v1/hold";
 
-async fn set_held(shop: &Shop, held: bool) {
+pub(super) async fn set_held(shop: &Shop, held: bool) {
     let answer = shop.send("PUT", HOLD).json(&json!({"held": held})).await_answer().await.is(200);
     assert_eq!(answer.body["held"], held);
 }
 
 /// Serves the first node on a port, and returns its URL.
-async fn serve(shop: &Shop) -> (String, JoinHandle<()>) {
+pub(super) async fn serve(shop: &Shop) -> (String, JoinHandle<()>) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let (router, options) = (shop.routers[0].clone(), quorate::http::Options::default());

@@ -41,7 +41,7 @@ async fn start_with_clock() -> (Shop, ClockHand) {
 }
 
 /// Enqueues a task, and returns its id.
-async fn enqueue(shop: &Shop, task: Value) -> String {
+pub(super) async fn enqueue(shop: &Shop, task: Value) -> String {
     shop.send("POST", "/v1/tasks").json(&task).await_answer().await.is(201).text("id").to_owned()
 }
 
@@ -51,7 +51,7 @@ async fn enqueue_many(shop: &Shop, task: Value, count: usize) {
 }
 
 /// Enqueues a task in `mail`, and lets its worker give it up.
-async fn fail(shop: &Shop, task: &Value) -> String {
+pub(super) async fn fail(shop: &Shop, task: &Value) -> String {
     let id = enqueue(shop, task.clone()).await;
     let leased = lease(shop, 0, "mail", json!({"wait": "20s"})).await;
     report(shop, 0, &leased[0], "fail", json!({"error": "no", "retry": false})).await.is(200);
@@ -63,14 +63,14 @@ fn counts([scheduled, queued, running, failed]: [u64; 4]) -> Value {
 }
 
 /// Leases tasks through a node.
-async fn lease(shop: &Shop, node: usize, queue: &str, request: Value) -> Vec<Value> {
+pub(super) async fn lease(shop: &Shop, node: usize, queue: &str, request: Value) -> Vec<Value> {
     let path = format!("/v1/queues/{queue}/lease");
     let leased = shop.send_to(node, "POST", &path).json(&request).await_answer().await.is(200);
     leased.body["tasks"].as_array().expect("a list").clone()
 }
 
 /// Sends a worker's report about a leased task.
-async fn report(shop: &Shop, node: usize, task: &Value, action: &str, mut body: Value) -> Answer {
+pub(super) async fn report(shop: &Shop, node: usize, task: &Value, action: &str, mut body: Value) -> Answer {
     body["lease_token"] = task["lease_token"].clone();
     let path = format!("/v1/tasks/{}/{action}", task["id"].as_str().expect("an id"));
     shop.send_to(node, "POST", &path).json(&body).await_answer().await
