@@ -366,7 +366,7 @@ impl Cluster {
         self.0.grow(shards).await
     }
 
-    /// Cancels the move to more shards, which is possible until its switch. Does nothing if the last move was cancelled.
+    /// Cancels the move to more shards before its switch. Does nothing if the last move was cancelled.
     pub async fn cancel_growth(&self) -> Result<(), GrowError> {
         self.0.cancel_growth().await
     }

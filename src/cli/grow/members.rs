@@ -26,7 +26,7 @@ impl Members {
     pub async fn find(target: &Target) -> Result<Self, Failure> {
         let given = client(target)?;
         let members = get(&given, "/admin/v1/members").await?;
-        // The list includes the member that answered: `--url` may be a proxy, which can fail by itself.
+        // The member that answered is kept if it has another address, because `--url` may be a proxy.
         let listed = list(&members).iter().filter_map(|member| {
             let url = http::member_url(&target.url, member["http"].as_str()?).ok()?;
             client(&Target { url, ..target.clone() }).ok().filter(|other| other.url() != given.url())

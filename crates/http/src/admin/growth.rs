@@ -119,11 +119,7 @@ struct NeedsView {
 /// Read the number of shards, and the progress of a move to more shards.
 #[utoipa::path(
     get, operation_id = "read_growth", path = "/admin/v1/growth", tag = "administration",
-    responses(
-        (status = 200, description = "The shards and the move", body = GrowthView),
-        (status = 429, response = ProblemResponse), (status = 503, response = ProblemResponse),
-        (status = 504, response = ProblemResponse),
-    )
+    responses((status = 200, description = "The shards and the move", body = GrowthView))
 )]
 pub async fn growth(State(api): State<Api>, uri: Uri) -> Result<Json<GrowthView>, Problem> {
     Params::none(&uri)?;
@@ -164,8 +160,7 @@ pub async fn grow(change: Change<SetGrowth>) -> Result<Json<GrowthView>, Problem
     delete, operation_id = "cancel_growth", path = "/admin/v1/growth", tag = "administration",
     responses(
         (status = 200, description = "The move is cancelled", body = GrowthView),
-        (status = 409, response = ProblemResponse), (status = 429, response = ProblemResponse),
-        (status = 503, response = ProblemResponse), (status = 504, response = ProblemResponse),
+        (status = 409, response = ProblemResponse),
     )
 )]
 pub async fn cancel(State(api): State<Api>, uri: Uri) -> Result<Json<GrowthView>, Problem> {

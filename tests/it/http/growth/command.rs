@@ -26,7 +26,8 @@ impl Following {
         let (mut stderr, mut said) = (BufReader::new(process.stderr.take().expect("piped")), String::new());
         let shows_problem = async {
             while !said.contains("problem: ") {
-                assert_ne!(stderr.read_line(&mut said).await.expect("text"), 0, "it has ended: {said}");
+                let bytes = stderr.read_line(&mut said).await.expect("text");
+                assert_ne!(bytes, 0, "it has ended: {said}");
             }
         };
         timeout(PATIENCE, shows_problem).await.expect("it shows the problem");
