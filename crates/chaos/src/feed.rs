@@ -1,8 +1,10 @@
 //! A consumer of the feed. It follows every part during the faults, and asks another node for each page.
+//! After a move to more shards, it starts over with a snapshot.
 
 use crate::{
-    check::feed::{Item, Part},
+    check::feed::{Item, Part, Readings},
     history::Request,
+    layouts,
     load::transport::{Http, Node},
 };
 use futures::future::join_all;
@@ -18,22 +20,37 @@ const LIMITS: [usize; 2] = [7, 500];
 /// The pause at the end of a part. It leaves unread changes for each failover.
 const PAUSE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The interval at which the consumer asks for the number of shards.
+const PARTS_INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// Follows all parts until it is stopped or dropped.
 pub struct Follower {
     stop: CancellationToken,
-    readers: Vec<AbortOnDropHandle<Reader>>,
+    task: AbortOnDropHandle<Result<Consumer, String>>,
+}
+
+/// The readers of all parts.
+pub struct Consumer {
+    urls: Vec<String>,
+    nodes: Vec<Node>,
+    /// The parts that were read before each move to more shards.
+    earlier: Vec<Vec<Part>>,
+    readers: Vec<Reader>,
 }
 
 /// The reader of one part.
-pub struct Reader {
+struct Reader {
     nodes: Vec<Node>,
     number: usize,
     cursor: String,
     with_state: bool,
     requests: usize,
     part: Part,
+    /// The part's failure is `feed-reset`.
+    is_reset: bool,
+    /// The cluster has grown. A node that has not learned of it yet may not know the part.
+    is_after_move: bool,
 }
 
 impl Follower {
@@ -42,51 +59,96 @@ impl Follower {
     /// # Errors
     /// No node has turned it on within that time.
     pub async fn start(urls: &[String], within: Duration) -> Result<Self, String> {
-        let connect = || Node::connect_all(&Http, urls).map_err(|error| error.to_string());
-        let parts = turn_on(&connect()?, within).await?;
-        let (stop, mut readers) = (CancellationToken::new(), Vec::new());
-        for number in 0..parts {
-            let (nodes, cursor, part) = (connect()?, "oldest".to_owned(), Part::default());
-            let reader = Reader { nodes, number, cursor, with_state: true, requests: number, part };
-            #[expect(clippy::disallowed_methods, reason = "`stop` joins it, and reports its panic")]
-            readers.push(AbortOnDropHandle::new(tokio::spawn(reader.follow(stop.clone()))));
-        }
-        Ok(Self { stop, readers })
+        let nodes = connect(urls)?;
+        let parts = turn_on(&nodes, within).await?;
+        let readers = Reader::of_all(urls, parts, false)?;
+        let consumer = Consumer { urls: urls.to_vec(), nodes, earlier: Vec::new(), readers };
+        let stop = CancellationToken::new();
+        #[expect(clippy::disallowed_methods, reason = "`stop` joins it, and reports its panic")]
+        let task = AbortOnDropHandle::new(tokio::spawn(consumer.follow(stop.clone())));
+        Ok(Self { stop, task })
     }
 
     /// # Errors
     /// A reader has panicked.
-    pub async fn stop(self) -> Result<Vec<Reader>, String> {
+    pub async fn stop(self) -> Result<Consumer, String> {
         self.stop.cancel();
-        join_all(self.readers).await.into_iter().map(|reader| reader.map_err(|error| error.to_string())).collect()
+        self.task.await.map_err(|error| error.to_string())?
     }
 }
 
-/// Lets the readers catch up, and then reads the whole feed again. Returns both readings of each part.
-pub async fn finish(readers: Vec<Reader>, within: Duration) -> Vec<(Part, Part)> {
-    let twice = |mut reader: Reader| async move {
-        let followed = reader.catch_up(within).await;
-        (reader.cursor, reader.with_state) = ("oldest".to_owned(), false);
-        (followed, reader.catch_up(within).await)
-    };
-    join_all(readers.into_iter().map(twice)).await
+impl Consumer {
+    /// Lets the readers catch up, and then reads the whole feed again.
+    ///
+    /// # Errors
+    /// A URL is invalid.
+    pub async fn finish(mut self, within: Duration) -> Result<Readings, String> {
+        if let Some(parts) = more_parts(&self.nodes, self.readers.len()).await {
+            self.start_over(parts)?;
+        }
+        let twice = |mut reader: Reader| async move {
+            let followed = reader.catch_up(within).await;
+            (reader.cursor, reader.with_state) = ("oldest".to_owned(), false);
+            (followed, reader.catch_up(within).await)
+        };
+        let last = join_all(self.readers.into_iter().map(twice)).await;
+        Ok(Readings { earlier: self.earlier, last })
+    }
+
+    async fn follow(mut self, stop: CancellationToken) -> Result<Self, String> {
+        loop {
+            let grown = wait_for_more_parts(&self.nodes, self.readers.len());
+            let readers: Vec<_> = self.readers.iter_mut().map(Reader::follow).collect();
+            let reading = async move {
+                join_all(readers).await;
+                // All readers have failed. A move may be the reason.
+                std::future::pending::<usize>().await
+            };
+            let parts = tokio::select! {
+                parts = grown => parts,
+                parts = reading => parts,
+                () = stop.cancelled() => break,
+            };
+            self.start_over(parts)?;
+        }
+        Ok(self)
+    }
+
+    /// Begins with a snapshot of each new part. The move explains a `feed-reset` of the old ones.
+    fn start_over(&mut self, parts: usize) -> Result<(), String> {
+        let old = std::mem::replace(&mut self.readers, Reader::of_all(&self.urls, parts, true)?);
+        let read = |reader: Reader| if reader.is_reset { Part { failure: None, ..reader.part } } else { reader.part };
+        self.earlier.push(old.into_iter().map(read).collect());
+        Ok(())
+    }
 }
 
 impl Reader {
-    async fn follow(mut self, stop: CancellationToken) -> Self {
+    fn of_all(urls: &[String], parts: usize, is_after_move: bool) -> Result<Vec<Self>, String> {
+        let reader = |number: usize| -> Result<Self, String> {
+            Ok(Self {
+                nodes: connect(urls)?,
+                number,
+                cursor: if is_after_move { "snapshot" } else { "oldest" }.to_owned(),
+                with_state: true,
+                requests: number,
+                part: Part::default(),
+                is_reset: false,
+                is_after_move,
+            })
+        };
+        (0..parts).map(reader).collect()
+    }
+
+    /// Ends only with a failure. The caller may drop the future at any time.
+    async fn follow(&mut self) {
         while self.part.failure.is_none() {
-            let step = async {
-                match self.read_page().await {
-                    Ok(true) => {}
-                    Ok(false) => tokio::time::sleep(PAUSE).await,
-                    Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
-                }
-            };
-            if stop.run_until_cancelled(step).await.is_none() {
-                break;
+            match self.read_page().await {
+                Ok(true) => {}
+                Ok(false) => tokio::time::sleep(PAUSE).await,
+                Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
             }
         }
-        self
     }
 
     /// Reads to the end of the part, and returns all that was read. It gives up after `within` without a page.
@@ -113,7 +175,9 @@ impl Reader {
         let page = answer.json();
         let Some(cursor) = page["cursor"].as_str().filter(|_| answer.status == 200) else {
             let reason = format!("{} answers {}: {}", node.url, answer.status, answer.text());
-            if answer.status < 500 && answer.status != 429 {
+            let may_pass = answer.status >= 500 || answer.status == 429 || (answer.status == 404 && self.is_after_move);
+            if !may_pass {
+                self.is_reset = page["code"] == "feed-reset";
                 self.part.failure = Some(reason.clone());
             }
             return Err(reason);
@@ -131,7 +195,30 @@ fn note(part: &mut Part, change: &Value) {
     if state_version.is_some() {
         part.states.insert(path.clone(), (&change["state"]).into());
     }
-    part.items.push(Item { path, version: change["version"].as_u64().unwrap_or(0), state_version });
+    let version = change["version"].as_u64().unwrap_or(0);
+    if change["change"] == "snapshot" {
+        part.snapshot.insert(path, version);
+    } else {
+        part.items.push(Item { path, version, state_version });
+    }
+}
+
+fn connect(urls: &[String]) -> Result<Vec<Node>, String> {
+    Node::connect_all(&Http, urls).map_err(|error| error.to_string())
+}
+
+/// The number of shards, if some node shows more than `parts`.
+async fn more_parts(nodes: &[Node], parts: usize) -> Option<usize> {
+    layouts::shard_counts(nodes).await.pop_last().filter(|shards| *shards > parts)
+}
+
+async fn wait_for_more_parts(nodes: &[Node], parts: usize) -> usize {
+    loop {
+        tokio::time::sleep(PARTS_INTERVAL).await;
+        if let Some(more) = more_parts(nodes, parts).await {
+            return more;
+        }
+    }
 }
 
 /// Returns the number of parts.

@@ -77,6 +77,9 @@ async fn shards(node: &Node) -> Result<Value, String> {
 fn agree(views: &[(&str, Value)], waiting: &BTreeMap<u64, u64>) -> Result<(), String> {
     let mut known: BTreeMap<u64, (Value, Value)> = BTreeMap::new();
     for (name, view) in views {
+        if list(view).len() != list(&views[0].1).len() {
+            return Err(format!("{name} and {} show different numbers of shards", views[0].0));
+        }
         for shard in list(view) {
             let number = shard["shard"].as_u64().unwrap_or_default();
             if shard["owner"].is_null() {
@@ -126,6 +129,7 @@ mod tests {
             (view(json!(2), 9, 9, 0), "different owners"),
             (view(json!(1), 8, 9, 0), "different entries"),
             (view(json!(1), 9, 9, 4), "4 effects"),
+            (json!({"data": []}), "different numbers of shards"),
         ];
         for (other, why) in cases {
             let told = agree(&[("n1", fine()), ("n2", other)], &none).expect_err(why);

@@ -8,7 +8,7 @@ use super::{
     combined::{Combination, Phase},
     fault::Kind,
     faults::{self, Moment, Stage, Times, Trouble},
-    feed::{self, Follower},
+    feed::Follower,
     final_round,
     load::{self, Load, Workload},
     local::describe,
@@ -102,7 +102,7 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     run.network.restore_all().await.map_err(Error::Environment)?;
     run.note("all faults have ended; waiting until the cluster is quiet");
     let history = load.stop().await;
-    let readers = follower.stop().await.map_err(Error::Environment)?;
+    let consumer = follower.stop().await.map_err(Error::Environment)?;
     let quiet = quiet::wait(&run.cluster, run.settings.plan.recover_within).await;
     run.own.lock().heals.expect(
         quiet.is_ok(),
@@ -115,9 +115,9 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     let seen = check::observe::observe(&history, &run.cluster.urls(), quiet_max).await;
     // Read the ledger and the feed last: until the cluster is idle, orders still change.
     let ledger = run.gateway.ledger().clone();
-    let parts = feed::finish(readers, run.settings.plan.recover_within).await;
+    let readings = consumer.finish(run.settings.plan.recover_within).await.map_err(Error::Environment)?;
     let mut verdicts = check::judge(&history, &seen, Some(&ledger));
-    verdicts.push(check::feed::judge(&history, &seen, &parts));
+    verdicts.push(check::feed::judge(&history, &seen, &readings));
     run.note("reading through each node as the owner of its shards");
     let turns = final_round::run(&run.cluster, &seen, run.settings.plan.recover_within).await;
     verdicts.push(check::owned_reads::judge(&seen, &turns));

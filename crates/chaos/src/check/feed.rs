@@ -1,5 +1,7 @@
 //! The feed skips nothing. A consumer that followed it through the faults has every version that a client has seen, in
 //! order and once, and ends with the states of the API. It has read the same as one that began afterwards.
+//!
+//! A move to more shards deletes the unread changes. The consumer's next snapshot stands for them, and for no others.
 
 use super::observe::Observed;
 use crate::{
@@ -7,13 +9,27 @@ use crate::{
     verdict::Verdict,
 };
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::{
+    collections::{BTreeMap, HashMap, HashSet},
+    ops::RangeInclusive,
+};
 
 pub const INVARIANT: &str = "feed-complete";
 
-/// One reading of a part, from its oldest change.
+/// All that the consumer has read.
+#[derive(Debug)]
+pub struct Readings {
+    /// The parts before each move to more shards, oldest first.
+    pub earlier: Vec<Vec<Part>>,
+    /// Each of the last parts was read twice: during the faults and until after the entities, and then again.
+    pub last: Vec<(Part, Part)>,
+}
+
+/// One reading of a part, from its oldest change or from a snapshot.
 #[derive(Debug, Default)]
 pub struct Part {
+    /// The version of each entity in the snapshot, by path.
+    pub snapshot: BTreeMap<String, u64>,
     pub items: Vec<Item>,
     /// The last state of each entity, by path.
     pub states: BTreeMap<String, Json>,
@@ -29,22 +45,36 @@ pub struct Item {
     pub state_version: Option<u64>,
 }
 
-/// Each part was read twice: during the faults and until after `seen`, and then again.
+/// The versions that the consumer has got so far, by path.
+#[derive(Default)]
+struct Versions<'a> {
+    read: HashSet<(&'a str, u64)>,
+    /// Those between the last change before a move and the snapshot after it.
+    in_snapshots: HashMap<&'a str, Vec<RangeInclusive<u64>>>,
+    /// The versions of the last change and of the last state.
+    latest: HashMap<&'a str, (u64, u64)>,
+}
+
 #[must_use]
-pub fn judge(history: &History, seen: &Observed, parts: &[(Part, Part)]) -> Verdict {
-    let mut verdict = Verdict::new(INVARIANT);
+pub fn judge(history: &History, seen: &Observed, readings: &Readings) -> Verdict {
+    let (mut verdict, mut versions) = (Verdict::new(INVARIANT), Versions::default());
+    for (number, part) in readings.earlier.iter().flat_map(|parts| parts.iter().enumerate()) {
+        let failure = part.failure.as_deref();
+        verdict.expect(failure.is_none(), || format!("old part {number}: {}", failure.unwrap_or_default()), Vec::new);
+        versions.add(&mut verdict, part);
+    }
+    let parts = &readings.last;
     for (number, (followed, again)) in parts.iter().enumerate() {
         let failure = followed.failure.as_deref().or(again.failure.as_deref());
         verdict.expect(failure.is_none(), || format!("part {number}: {}", failure.unwrap_or_default()), Vec::new);
-        check_order(&mut verdict, followed);
-        check_repeatable(&mut verdict, number, followed, again);
+        versions.add(&mut verdict, followed);
+        let before_snapshot = if readings.earlier.is_empty() { 0 } else { changes_before(followed, again) };
+        check_repeatable(&mut verdict, number, followed, &again.items[before_snapshot..]);
     }
-    let items = parts.iter().flat_map(|(followed, _)| &followed.items);
-    let versions: HashSet<(&str, u64)> = items.map(|item| (item.path.as_str(), item.version)).collect();
     for operation in &history.operations {
         let Some((path, version)) = operation.acknowledged().and_then(|body| shown(&body.value())) else { continue };
         verdict.expect(
-            versions.contains(&(path.as_str(), version)),
+            versions.contains(&path, version),
             || format!("a client has seen version {version} of {path}, which the feed lacks"),
             || vec![operation.id],
         );
@@ -60,28 +90,49 @@ pub fn judge(history: &History, seen: &Observed, parts: &[(Part, Part)]) -> Verd
     verdict
 }
 
-/// The versions of an entity rise, and its state is never older than its change or than an earlier state.
-fn check_order(verdict: &mut Verdict, part: &Part) {
-    let mut latest: HashMap<&str, (u64, u64)> = HashMap::new();
-    for item in &part.items {
-        let (version, state_version) = latest.get(item.path.as_str()).copied().unwrap_or_default();
-        let state_is_recent = item.state_version.is_none_or(|state| state >= state_version.max(item.version));
-        verdict.expect(
-            item.version > version && state_is_recent,
-            || format!("{item:?} comes after version {version} with the state of version {state_version}"),
-            Vec::new,
-        );
-        latest.insert(&item.path, (item.version, item.state_version.unwrap_or(state_version)));
+impl<'a> Versions<'a> {
+    /// Checks that the versions of an entity rise, and that its state is never older than its change or than an
+    /// earlier state.
+    fn add(&mut self, verdict: &mut Verdict, part: &'a Part) {
+        for (path, version) in &part.snapshot {
+            let (before, _) = self.latest.get(path.as_str()).copied().unwrap_or_default();
+            let detail = || format!("{path} had version {before}, but has {version} in the snapshot after a move");
+            verdict.expect(*version >= before, detail, Vec::new);
+            self.in_snapshots.entry(path).or_default().push(before + 1..=*version);
+        }
+        for item in &part.items {
+            let (version, state_version) = self.latest.get(item.path.as_str()).copied().unwrap_or_default();
+            let state_is_recent = item.state_version.is_none_or(|state| state >= state_version.max(item.version));
+            verdict.expect(
+                item.version > version && state_is_recent,
+                || format!("{item:?} comes after version {version} with the state of version {state_version}"),
+                Vec::new,
+            );
+            self.latest.insert(&item.path, (item.version, item.state_version.unwrap_or(state_version)));
+            self.read.insert((item.path.as_str(), item.version));
+        }
+    }
+
+    fn contains(&self, path: &str, version: u64) -> bool {
+        let mut ranges = self.in_snapshots.get(path).into_iter().flatten();
+        self.read.contains(&(path, version)) || ranges.any(|range| range.contains(&version))
     }
 }
 
-fn check_repeatable(verdict: &mut Verdict, number: usize, followed: &Part, again: &Part) {
-    let differs = followed.items.iter().enumerate().find(|(at, item)| {
-        again.items.get(*at).is_none_or(|other| other.path != item.path || other.version != item.version)
-    });
+/// The number of changes in `again` before the first one of `followed`.
+fn changes_before(followed: &Part, again: &Part) -> usize {
+    let Some(first) = followed.items.first() else { return 0 };
+    again.items.iter().position(|item| item.path == first.path && item.version == first.version).unwrap_or(0)
+}
+
+fn check_repeatable(verdict: &mut Verdict, number: usize, followed: &Part, again: &[Item]) {
+    let differs =
+        followed.items.iter().enumerate().find(|(at, item)| {
+            again.get(*at).is_none_or(|other| other.path != item.path || other.version != item.version)
+        });
     let describe = || {
         let (at, item) = differs.unzip();
-        let (at, other) = (at.unwrap_or(0), at.and_then(|at| again.items.get(at)));
+        let (at, other) = (at.unwrap_or(0), at.and_then(|at| again.get(at)));
         format!("change {at} of part {number} was {item:?} during the faults, and is {other:?} afterwards")
     };
     verdict.expect(differs.is_none(), describe, Vec::new);
@@ -118,13 +169,17 @@ mod tests {
     fn part(versions: &[(u64, u64)]) -> Part {
         let item = |&(version, state): &(u64, u64)| Item { path: PATH.into(), version, state_version: Some(state) };
         let states = versions.last().map(|(_, state)| (PATH.to_owned(), Json::from(&order(*state))));
-        Part { items: versions.iter().map(item).collect(), states: states.into_iter().collect(), failure: None }
+        Part { items: versions.iter().map(item).collect(), states: states.into_iter().collect(), ..Part::default() }
     }
 
     /// A client has seen version 2, and the order ends with version 4.
     fn violations(followed: Part, again: Part) -> Vec<String> {
+        violations_of(&Readings { earlier: Vec::new(), last: vec![(followed, again)] })
+    }
+
+    fn violations_of(readings: &Readings) -> Vec<String> {
         let history = history(vec![answered(0, Method::Get, PATH, 200, order(2))]);
-        let verdict = judge(&history, &observed([(PATH, everywhere(order(4)))]), &[(followed, again)]);
+        let verdict = judge(&history, &observed([(PATH, everywhere(order(4)))]), readings);
         verdict.violations.into_iter().map(|violation| violation.detail).collect()
     }
 
@@ -133,6 +188,19 @@ mod tests {
     #[test]
     fn a_complete_feed_is_good() {
         assert_eq!(violations(part(&WHOLE), part(&WHOLE)), Vec::<String>::new());
+    }
+
+    #[test]
+    fn snapshot_after_a_move_stands_only_for_the_unread_changes() {
+        let moved = |before: &[(u64, u64)], snapshot: u64| {
+            let followed = Part { snapshot: [(PATH.to_owned(), snapshot)].into(), ..part(&[(4, 4)]) };
+            let last = vec![(followed, part(&[(3, 4), (4, 4)]))];
+            violations_of(&Readings { earlier: vec![vec![part(before)]], last }).join("; ")
+        };
+        assert_eq!(moved(&[(1, 1)], 3), "");
+        assert!(moved(&[(1, 1)], 1).contains("which the feed lacks"), "a change after the snapshot");
+        assert!(moved(&[(1, 1), (3, 3)], 3).contains("which the feed lacks"), "a change before the move");
+        assert!(moved(&[(1, 1), (2, 2)], 1).contains("in the snapshot after a move"));
     }
 
     #[test]

@@ -5,11 +5,13 @@
 
 use super::{
     owned_reads::FinalState,
+    receipts::is_of_closed_shard,
     stock,
     targets::{Targets, payment_of},
 };
 use crate::{
     history::{History, Operation, Outcome, Request},
+    layouts::{self, LAYOUT_MAX, SHARDS_MAX},
     load::{
         Workload,
         transport::{Http, Node, Transport},
@@ -44,7 +46,8 @@ pub struct Observed {
     pub adjustments: BTreeMap<String, Result<Vec<Value>, String>>,
     /// Reads of every register through every node, after everything else. Their ids continue those of the history.
     pub last_reads: Vec<Operation>,
-    /// The answer of every node about every receipt, by receipt.
+    /// The answer of every node about every receipt, by receipt. If a node says that a receipt's shard is closed, it
+    /// also has one invented receipt for each possible layout. Their answers show which layouts exist.
     pub receipts: BTreeMap<String, Vec<(String, Said)>>,
     /// The state hashes of each node's replicas, by URL.
     pub hashes: BTreeMap<String, Said>,
@@ -130,9 +133,14 @@ pub async fn observe_with(
         seen.adjustments.insert(path.clone(), first.adjustments(path).await);
     }
     seen.receipts = receipts(history, source).await;
-    for (node, url) in urls.iter().enumerate() {
-        seen.hashes.insert(url.clone(), first.say(node, "/admin/v1/state-hashes").await);
+    if seen.receipts.values().flatten().any(|(_, said)| is_of_closed_shard(said)) {
+        for layout in 1..=LAYOUT_MAX {
+            let receipt = format!("{}-1-1-00000000", layout * SHARDS_MAX);
+            let said = first.all_say(&format!("/admin/v1/receipts/{receipt}")).await;
+            seen.receipts.entry(receipt).or_insert(said);
+        }
     }
+    seen.hashes = first.hashes().await;
     seen.last_reads = first.last_reads(history, &targets.registers).await;
     seen
 }
@@ -338,6 +346,29 @@ impl Reader {
                 said = self.say(at, &path).await;
             }
             all.push((node.url.clone(), said));
+        }
+        all
+    }
+
+    /// The state hashes of all nodes. They name no layout, so they are read again until all nodes have shown the same
+    /// number of shards before and after.
+    async fn hashes(&self) -> BTreeMap<String, Said> {
+        loop {
+            let mut counts = layouts::shard_counts(&self.nodes).await;
+            let hashes = self.all_say("/admin/v1/state-hashes").await;
+            counts.extend(layouts::shard_counts(&self.nodes).await);
+            if counts.len() <= 1 || Instant::now() >= self.deadline {
+                return hashes.into_iter().collect();
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// The answer of every node, with its URL.
+    async fn all_say(&self, path: &str) -> Vec<(String, Said)> {
+        let mut all = Vec::new();
+        for (at, node) in self.nodes.iter().enumerate() {
+            all.push((node.url.clone(), self.say(at, path).await));
         }
         all
     }

@@ -3,8 +3,11 @@
 //! The receipt of an acknowledgement names shard, term, index and the hash of the entry. Suppose two owners
 //! acknowledged writes in one term, or one did so after it was deposed. Then there would be different entries at one
 //! index, or terms that decrease along the log. Many writes share one entry.
+//!
+//! After a move to more shards, the first number of a receipt is that of a new group. No old group may acknowledge a
+//! write that was sent after a new group had acknowledged one.
 
-use crate::{history::History, verdict::Verdict};
+use crate::{history::History, layouts, verdict::Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const INVARIANT: &str = "one-owner-per-term";
@@ -16,6 +19,7 @@ type Entries<'a> = BTreeMap<(u64, u64), (u64, &'a str, u64)>;
 pub fn judge(history: &History) -> Verdict {
     let mut verdict = Verdict::new(INVARIANT);
     check_receipts(&mut verdict, history);
+    check_layouts(&mut verdict, history);
     let receipts = verdict.checked;
     check_claims(&mut verdict, history);
     match (receipts, verdict.checked) {
@@ -51,6 +55,23 @@ fn check_receipts(verdict: &mut Verdict, history: &History) {
         if shard == next_shard && term > next_term {
             let detail = format!("shard {shard} went from term {term} at {index} back to {next_term} at {next_index}");
             verdict.violated(detail, vec![*before, *after]);
+        }
+    }
+}
+
+fn check_layouts(verdict: &mut Verdict, history: &History) {
+    let writes = history.operations.iter().filter_map(|one| Some((layouts::of_receipt(one.receipt.as_deref()?)?, one)));
+    // The time and the id of each layout's first acknowledgement.
+    let mut firsts: BTreeMap<u16, (u64, u64)> = BTreeMap::new();
+    for (layout, write) in writes.clone() {
+        let first = firsts.entry(layout).or_insert((u64::MAX, 0));
+        *first = (*first).min((write.returned_us, write.id));
+    }
+    for (layout, write) in writes {
+        if let Some((later, (_, first))) = firsts.range(layout + 1..).find(|(_, (at_us, _))| *at_us < write.invoked_us)
+        {
+            let detail = format!("layout {layout} acknowledged a write that was sent after layout {later} had begun");
+            verdict.violated(detail, vec![write.id, *first]);
         }
     }
 }
@@ -109,6 +130,13 @@ mod tests {
     fn a_log_that_goes_on_is_good() {
         let verdict = judged(&["0-1-5-aa", "0-1-5-aa", "0-2-9-bb", "1-1-5-cc"], &[]);
         assert!(verdict.holds() && verdict.checked == 4, "{verdict:?}");
+    }
+
+    #[test]
+    fn new_layout_has_its_own_logs_and_ends_the_old_one() {
+        assert!(judged(&["0-2-5-aa", "1024-1-5-bb", "3072-1-5-cc"], &[]).holds());
+        let verdict = judged(&["0-2-5-aa", "1024-1-5-bb", "1-1-6-cc"], &[]);
+        assert_eq!(verdict.violations[0].operations, [2, 1], "{verdict:?}");
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! Every acknowledged write with a receipt is in the log at the position that the receipt names. A majority of the
 //! shard's replicas confirms it, and none contradicts it.
+//!
+//! A move to more shards deletes the old logs. So the nodes may forget a receipt if the cluster has a later layout.
 
 use super::observe::{Observed, Said};
-use crate::{history::History, verdict::Verdict};
+use crate::{history::History, layouts, verdict::Verdict};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -20,14 +22,15 @@ pub fn judge(history: &History, seen: &Observed) -> Verdict {
         return Verdict::skipped(INVARIANT, "the nodes return no receipts");
     }
     let mut verdict = Verdict::new(INVARIANT);
-    let mut forgotten = 0_u64;
+    let (mut forgotten, latest_layout) = (0_u64, latest_layout(seen));
     for (receipt, by) in operations {
         let said = seen.receipts.get(receipt).map(Vec::as_slice).unwrap_or_default();
         if said.iter().all(|(_, said)| *said == Said::NotOffered) {
             return Verdict::skipped(INVARIANT, "the nodes return receipts, but cannot check them");
         }
-        match weigh(said) {
-            Weight::Proven => verdict.checked += 1,
+        let has_later_layout = layouts::of_receipt(receipt).is_some_and(|layout| layout < latest_layout);
+        match weigh(said, has_later_layout) {
+            Weight::Proven | Weight::Moved => verdict.checked += 1,
             Weight::Forgotten => forgotten += 1,
             Weight::Not(why) => verdict.expect(false, || format!("{receipt}: {why}"), || by.clone()),
         }
@@ -39,14 +42,31 @@ pub fn judge(history: &History, seen: &Observed) -> Verdict {
     verdict
 }
 
+/// True if a node says that a move to more shards has closed the receipt's shard.
+pub(super) fn is_of_closed_shard(said: &Said) -> bool {
+    matches!(said, Said::Value(value) if value["verdict"] == "forgotten") && !names_replicas(said)
+}
+
+fn names_replicas(said: &Said) -> bool {
+    matches!(said, Said::Value(value) if value["replicas"].as_array().is_some_and(|all| !all.is_empty()))
+}
+
+/// The latest layout for which some node names replicas.
+fn latest_layout(seen: &Observed) -> u16 {
+    let placed = seen.receipts.iter().filter(|(_, said)| said.iter().any(|(_, said)| names_replicas(said)));
+    placed.filter_map(|(receipt, _)| layouts::of_receipt(receipt)).max().unwrap_or(0)
+}
+
 enum Weight {
     Proven,
+    /// The cluster has grown, and has closed the shard. The other checks look for the write in the new shards.
+    Moved,
     /// The entry is so old that too few replicas can still confirm it.
     Forgotten,
     Not(String),
 }
 
-fn weigh(said: &[(String, Said)]) -> Weight {
+fn weigh(said: &[(String, Said)], has_later_layout: bool) -> Weight {
     let values: Vec<(&str, &Value)> = said
         .iter()
         .filter_map(|(node, said)| match said {
@@ -57,6 +77,12 @@ fn weigh(said: &[(String, Said)]) -> Weight {
     let count = |verdict: &str| values.iter().filter(|(_, value)| value["verdict"] == verdict).count();
     if let Some((node, value)) = values.iter().find(|(_, value)| value["verdict"] == "contradicted") {
         return Weight::Not(format!("{node} has another entry at that index: {value}"));
+    }
+    if let Some((node, _)) = said.iter().find(|(_, said)| is_of_closed_shard(said)) {
+        return match has_later_layout {
+            true => Weight::Moved,
+            false => Weight::Not(format!("{node} has closed its shard, but the cluster has no later shards")),
+        };
     }
     let replicas = values.iter().filter_map(|(_, value)| value["replicas"].as_array()).map(Vec::len).max().unwrap_or(0);
     let majority = replicas / 2 + 1;
@@ -79,18 +105,41 @@ mod tests {
     const RECEIPT: &str = "0-1-5-aa";
 
     fn judged(said: &[&str]) -> Verdict {
+        judged_with(said, &[])
+    }
+
+    /// `later` are the answers about a receipt of the next layout.
+    fn judged_with(said: &[&str], later: &[&str]) -> Verdict {
         let placed = posted(7, "/v1/orders", "k", json!({}), 201, json!({}));
         let history = history(vec![Operation { receipt: Some(RECEIPT.into()), ..placed }]);
         let answer = |(at, verdict): (usize, &&str)| {
             let said = match *verdict {
                 "not-offered" => Said::NotOffered,
                 "down" => Said::Failed("no answer".into()),
+                "closed" => Said::Value(json!({"verdict": "forgotten", "replicas": []})),
+                "unknown" => Said::Value(json!({"verdict": "not-a-replica", "replicas": []})),
                 verdict => Said::Value(json!({"verdict": verdict, "replicas": [1, 2, 3]})),
             };
             (format!("n{at}"), said)
         };
-        let said = said.iter().enumerate().map(answer).collect();
-        judge(&history, &Observed { receipts: [(RECEIPT.to_owned(), said)].into(), ..Observed::default() })
+        let mut seen = Observed::default();
+        seen.receipts.insert(RECEIPT.into(), said.iter().enumerate().map(answer).collect());
+        seen.receipts.insert("1024-1-1-00000000".into(), later.iter().enumerate().map(answer).collect());
+        judge(&history, &seen)
+    }
+
+    #[test]
+    fn receipt_of_a_closed_shard_is_good_only_if_the_cluster_has_grown() {
+        let verdict = judged_with(&["closed"; 3], &["contradicted"; 3]);
+        assert!(verdict.holds() && !verdict.is_undecided(), "{verdict:?}");
+        assert_eq!(judged_with(&["closed"; 3], &["unknown"; 3]).violations.len(), 1);
+    }
+
+    #[test]
+    fn later_layout_excuses_no_lost_or_contradicted_write() {
+        for said in [["closed", "closed", "contradicted"], ["confirmed", "not-applied-yet", "down"], ["unknown"; 3]] {
+            assert_eq!(judged_with(&said, &["confirmed"; 3]).violations.len(), 1, "{said:?}");
+        }
     }
 
     #[test]

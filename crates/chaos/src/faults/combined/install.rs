@@ -3,6 +3,7 @@
 use crate::{
     cluster::{Node, list},
     faults::{Stage, Trouble, disk::slow_down, network},
+    layouts::SHARDS_MAX,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -67,10 +68,11 @@ async fn indexes(node: &Node, field: &str) -> Indexes {
     list(&shards).iter().filter_map(|shard| shard["shard"].as_u64().zip(shard[field].as_u64())).collect()
 }
 
-/// The groups whose installation has begun in this part of a log file.
+/// The shards whose installation has begun in this part of a log file.
 fn begun(log: &str) -> Vec<u64> {
     let words = log.lines().filter_map(|line| line.split_once(BEGINS)).flat_map(|(_, fields)| fields.split(' '));
-    words.filter_map(|word| word.strip_prefix("group=")?.parse().ok()).collect()
+    let groups = words.filter_map(|word| word.strip_prefix("group=")?.parse::<u16>().ok());
+    groups.map(|group| u64::from(group % SHARDS_MAX)).collect()
 }
 
 #[cfg(test)]
@@ -81,6 +83,7 @@ mod tests {
     fn installation_lasts_from_its_log_line_until_the_replica_has_a_later_state() {
         let begun = begun("INFO sending a snapshot group=1 to=2\nINFO installing a snapshot group=3 chunks=1\n");
         assert_eq!(begun, [3]);
+        assert_eq!(super::begun("INFO installing a snapshot group=1027"), [3], "after a move to more shards");
         let watch = Watch { log_offset: 0, ends: [(1, 10), (3, 10)].into() };
         assert!(watch.is_any_old(&begun, &[(1, 50), (3, 10)].into()));
         assert!(!watch.is_any_old(&begun, &[(1, 10), (3, 50)].into()));
