@@ -181,7 +181,8 @@ impl Cluster {
         self.home.keep.store(true, Ordering::Relaxed);
     }
 
-    /// The number of the node that owns a shard, according to the first node that answers.
+    /// The number of the node that owns a shard, according to the first node that answers. A shard that the
+    /// cluster has yet to grow to stands for the present one that has its entities.
     pub async fn owner_of(&self, shard: u16) -> Option<u16> {
         for node in &self.nodes {
             let (Some(shards), Some(members)) =
@@ -189,7 +190,10 @@ impl Cluster {
             else {
                 continue;
             };
-            let owner = list(&shards).iter().find(|one| one["shard"] == shard).map(|one| &one["owner"]);
+            let present = usize::from(shard).checked_rem(list(&shards).len());
+            let owner = present
+                .and_then(|present| list(&shards).iter().find(|one| one["shard"] == present))
+                .map(|one| &one["owner"]);
             let member = list(&members).iter().find(|member| owner.is_some_and(|owner| *owner == member["node"]));
             let name = member.and_then(|member| member["name"].as_str());
             if let Some(owner) = self.nodes.iter().find(|node| Some(node.name.as_str()) == name) {

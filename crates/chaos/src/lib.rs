@@ -16,7 +16,7 @@
 //! | `faults` | the execution of each fault, from its start until the cluster has recovered |
 //! | `suspended_clock` | a monotonic clock that stands still while its process is stopped |
 //! | `load`, `history`, `check`, `verdict` | the client load, its recorded history, and the checks of that history |
-//! | `layouts` | tells the sets of shards before and after a move to more shards apart |
+//! | `growth`, `layouts` | the planned moves to more shards, and the sets of shards before and after them |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
 //! | `final_round` | reads the final state through each node while it owns its shards |
 //! | `run`, `quiet`, `timeline`, `progress`, `report` | the sequence of a run, its live output and its report |
@@ -31,6 +31,7 @@ mod fault;
 mod faults;
 mod feed;
 mod final_round;
+pub mod growth;
 pub mod history;
 mod layouts;
 pub mod load;

@@ -11,8 +11,8 @@ use std::{path::Path, time::Duration};
 const NODES: std::ops::RangeInclusive<u16> = 3..=9;
 const CLIENTS_MAX: usize = 1000;
 const DURATION: std::ops::RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_secs(24 * 3600);
-/// Number of shards in each started cluster. More than usual, so that each node owns several.
-const SHARDS: u16 = 16;
+/// Number of shards in a started cluster, unless its plan has another. More than usual, so that each node owns several.
+pub(crate) const SHARDS: u16 = 16;
 
 /// Options from one source: the command line or a plan file. Missing options come from the other source or the
 /// defaults.
@@ -109,11 +109,17 @@ impl Wanted {
     /// # Errors
     /// One line that names the invalid option and the fix.
     pub fn decide(self, seed: u64) -> Result<Plan, String> {
+        self.decide_with(seed, SHARDS, SHARDS)
+    }
+
+    /// Like [`Self::decide`], for a cluster that begins with `shards` shards. Faults aim at the `last_shards` that it
+    /// grows to.
+    pub(crate) fn decide_with(self, seed: u64, shards: u16, last_shards: u16) -> Result<Plan, String> {
         let nodes = within("nodes", self.nodes.unwrap_or(3), &NODES)?;
         let duration = within("duration", self.duration.unwrap_or(Duration::from_secs(60)), &DURATION)?;
         let clients = within("clients", self.clients.unwrap_or(16), &(1..=CLIENTS_MAX))?;
         let seed = self.seed.unwrap_or(seed);
-        let ground = Ground { nodes, shards: SHARDS };
+        let ground = Ground { nodes, shards: last_shards };
         let events = match (self.faults, self.fault.is_empty()) {
             (Some(_), false) => {
                 return Err("`faults` and a schedule of `[[fault]]` are both given; leave one of them out".into());
@@ -125,7 +131,7 @@ impl Wanted {
             }
         };
         let recover_within = self.recover_within.unwrap_or(Duration::from_secs(60));
-        Ok(Plan { nodes, shards: SHARDS, duration, clients, seed, recover_within, events })
+        Ok(Plan { nodes, shards, duration, clients, seed, recover_within, events })
     }
 }
 

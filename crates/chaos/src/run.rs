@@ -1,6 +1,7 @@
 //! The sequence of a run: start, load, faults, recovery, idle cluster, checks.
 
 mod combined;
+mod growth;
 
 use super::{
     check::{self, repairs::Evidence},
@@ -10,6 +11,7 @@ use super::{
     faults::{self, Moment, Stage, Times, Trouble},
     feed::Follower,
     final_round,
+    growth::Move,
     load::{self, Load, Workload},
     local::describe,
     network::{Network, Place, Way},
@@ -33,6 +35,7 @@ use tokio::{
     sync::{RwLock, Semaphore},
     task::JoinSet,
 };
+use tokio_util::sync::CancellationToken;
 
 /// Longest wait until every node of a new cluster is ready.
 const READY_WITHIN: Duration = Duration::from_secs(90);
@@ -60,6 +63,8 @@ pub struct Extras {
     pub combined: Vec<Combination>,
     /// The program that the nodes run. By default it is this one.
     pub binary: Option<PathBuf>,
+    /// The cluster makes these moves to more shards in order, while the faults go on.
+    pub moves: Vec<Move>,
 }
 
 /// The reasons why a run ended without a verdict.
@@ -98,7 +103,7 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
         seed: run.settings.plan.seed,
         started,
     });
-    let timeline = run.clone().under_load(&load, started).await;
+    let (timeline, moves) = run.clone().under_load(&load, started).await;
     run.network.restore_all().await.map_err(Error::Environment)?;
     run.note("all faults have ended; waiting until the cluster is quiet");
     let history = load.stop().await;
@@ -124,7 +129,14 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     verdicts.push(check::repairs::judge(&run.evidence_of_repairs().await));
     verdicts.splice(0..0, run.own_verdicts());
     let mut records = run.records.lock().clone();
-    report::measure_gaps(&mut records, &timeline::acknowledged_writes(&history));
+    let writes = timeline::acknowledged_writes(&history);
+    report::measure_gaps(&mut records, &writes);
+    if let Some(mut moves) = moves {
+        // Moves overlap with faults, so the beginning of one does not end the gap of the other.
+        report::measure_gaps(&mut moves.records, &writes);
+        records.append(&mut moves.records);
+        verdicts.push(moves.verdict);
+    }
     let plan = run.settings.plan.clone();
     let mut report =
         Report::new(run.settings.command.clone(), plan, System::this(), records, timeline.points(), verdicts);
@@ -140,6 +152,7 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
 struct Run {
     settings: Settings,
     combined: Vec<Combination>,
+    moves: Vec<Move>,
     cluster: Cluster,
     network: Network,
     /// Charges the cards and records the charges.
@@ -193,7 +206,7 @@ impl Own {
 }
 
 impl Run {
-    async fn start(settings: Settings, Extras { combined, binary }: Extras) -> Result<Self, Error> {
+    async fn start(settings: Settings, Extras { combined, binary, moves }: Extras) -> Result<Self, Error> {
         let environment = |error: std::io::Error| Error::Environment(error.to_string());
         let gateway = Gateway::open(by_card).await.map_err(environment)?;
         let by_proxy = settings.way.needs_proxies(&settings.plan) || combined.iter().any(|one| one.reset);
@@ -229,6 +242,7 @@ impl Run {
         Ok(Self {
             settings,
             combined,
+            moves,
             cluster,
             network,
             gateway,
@@ -278,28 +292,30 @@ impl Run {
     }
 
     /// Carries out the faults and watches everything else. Ends after the planned time, when the cluster has
-    /// recovered from every fault.
-    async fn under_load(self: Arc<Self>, load: &Load, started: Instant) -> Timeline {
+    /// recovered from every fault, and has made its moves.
+    async fn under_load(self: Arc<Self>, load: &Load, started: Instant) -> (Timeline, Option<growth::Moves>) {
         let mut watch = JoinSet::new();
         watch.spawn(self.clone().watch_processes());
         let mut timeline = Timeline::default();
         let mut tick = tokio::time::interval(timeline::EVERY);
         tick.tick().await;
         let ends = started + self.settings.plan.duration;
+        let healed = CancellationToken::new();
         let faults = async {
             self.clone().timed_faults(started).await;
             self.combined_faults(started).await;
+            healed.cancel();
             tokio::time::sleep_until(ends.into()).await;
         };
-        let mut faults = Box::pin(faults);
-        loop {
+        let mut work = Box::pin(futures::future::join(faults, self.grow(started, &healed)));
+        let moves = loop {
             tokio::select! {
                 _ = tick.tick() => self.sample(load, started, &mut timeline),
-                () = &mut faults => break,
+                ((), moves) = &mut work => break moves,
             }
-        }
+        };
         watch.shutdown().await;
-        timeline
+        (timeline, moves)
     }
 
     fn sample(&self, load: &Load, started: Instant, timeline: &mut Timeline) {

@@ -1,7 +1,8 @@
-//! A plan together with its combined faults.
+//! A plan together with its combined faults and its moves to more shards.
 //!
 //! ```text
 //! the plan's faults, at their times ─▶ the combined faults, one after the other
+//! meanwhile: the moves, one after the other
 //! ```
 //!
 //! A combined fault takes as long as its phase and its recovery, so the load may last longer than the plan's duration.
@@ -9,6 +10,7 @@
 use crate::{
     combined::{Combination, Phase, WantedCombination},
     fault::Kind,
+    growth::{self, Move},
     plan::{self, Plan, Wanted, WantedEvent},
     schedule::Event,
 };
@@ -26,9 +28,11 @@ pub struct Scenario {
     pub plan: Plan,
     /// They run in this order, after the plan's faults.
     pub combined: Vec<Combination>,
+    /// They run in this order, beside all faults.
+    pub moves: Vec<Move>,
 }
 
-/// Like [`Wanted`], with combined faults.
+/// Like [`Wanted`], with combined faults and moves.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct WantedScenario {
@@ -37,9 +41,12 @@ pub struct WantedScenario {
     phases: Vec<Phase>,
     /// An explicit list, instead of `phases`.
     combined: Vec<WantedCombination>,
+    /// The number of shards at the start.
+    shards: Option<u16>,
+    moves: Vec<Move>,
 }
 
-/// A plan file: the keys of [`Wanted`], and `combined`. With a flattened `Wanted`, serde would accept unknown keys.
+/// A plan file: the keys of [`Wanted`], and three more. With a flattened `Wanted`, serde would accept unknown keys.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct File {
@@ -53,6 +60,8 @@ struct File {
     recover_within: Option<Duration>,
     fault: Vec<WantedEvent>,
     combined: Vec<WantedCombination>,
+    shards: Option<u16>,
+    grow: Vec<Move>,
 }
 
 /// A name in a list of faults.
@@ -67,7 +76,8 @@ impl Scenario {
     /// Describes the scenario for people, before the run starts.
     pub fn render(&self) -> String {
         let lines = self.combined.iter().map(|combination| format!("  {:>9}  {:11}  {combination}\n", "then", ""));
-        self.plan.render() + &lines.collect::<String>()
+        let moves = self.moves.iter().map(|one| format!("  {:>7.1} s  {:11}  {one}\n", one.at.as_secs_f64(), ""));
+        self.plan.render() + &lines.chain(moves).collect::<String>()
     }
 }
 
@@ -100,6 +110,8 @@ impl WantedScenario {
         Self {
             phases: if self.timed.faults.is_some() { self.phases } else { other.phases },
             combined: if self.combined.is_empty() { other.combined } else { self.combined },
+            shards: self.shards.or(other.shards),
+            moves: if self.moves.is_empty() { other.moves } else { self.moves },
             timed: self.timed.or(other.timed),
         }
     }
@@ -109,7 +121,7 @@ impl WantedScenario {
     /// # Errors
     /// One line that names the invalid option and the fix.
     pub fn decide(self, seed: u64) -> Result<Scenario, String> {
-        let Self { mut timed, phases, mut combined } = self;
+        let Self { mut timed, phases, mut combined, shards, moves } = self;
         if !combined.is_empty() && !phases.is_empty() {
             return Err("`faults` names combined faults, and `[[combined]]` is given; leave one of them out".into());
         }
@@ -117,7 +129,9 @@ impl WantedScenario {
             // The default faults are for a run that names none.
             timed.faults.get_or_insert_default();
         }
-        let plan = timed.decide(seed)?;
+        let shards = shards.unwrap_or(plan::SHARDS);
+        let plan = timed.decide_with(seed, shards, growth::last_shards(shards, &moves)?)?;
+        growth::check_times(&moves, plan.duration)?;
         let mut dice = StdRng::seed_from_u64(plan.seed);
         combined.extend(rounds(phases, &plan, &mut dice));
         let draw = |(number, wanted): (usize, &WantedCombination)| {
@@ -125,7 +139,7 @@ impl WantedScenario {
             wanted.draw(plan.ground(), &mut dice).map_err(here)
         };
         let combined = (1..).zip(&combined).map(draw).collect::<Result<_, _>>()?;
-        Ok(Scenario { plan, combined })
+        Ok(Scenario { plan, combined, moves })
     }
 
     fn with_kinds(mut self, kinds: Vec<AnyKind>) -> Self {
@@ -148,9 +162,11 @@ impl From<Wanted> for WantedScenario {
 }
 
 impl From<File> for WantedScenario {
-    fn from(File { nodes, duration, clients, seed, faults, recover_within, fault, combined }: File) -> Self {
+    fn from(
+        File { nodes, duration, clients, seed, faults, recover_within, fault, combined, shards, grow }: File,
+    ) -> Self {
         let timed = Wanted { nodes, duration, clients, seed, faults: None, recover_within, fault };
-        let wanted = Self { timed, phases: Vec::new(), combined };
+        let wanted = Self { timed, phases: Vec::new(), combined, shards, moves: grow };
         match faults {
             Some(kinds) => wanted.with_kinds(kinds),
             None => wanted,

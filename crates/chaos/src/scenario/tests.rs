@@ -58,10 +58,41 @@ fn faults_on_the_command_line_replace_the_phases_of_a_file() {
 #[test]
 fn explicit_combination_is_kept_and_replaces_the_default_faults() {
     let text = "[[combined]]\nkind = \"during-install\"\nnode = 2\ndelay = \"400ms\"\nwith = [\"reset\"]";
-    let Scenario { plan, combined } = read(text).expect("a scenario");
+    let Scenario { plan, combined, .. } = read(text).expect("a scenario");
     assert_eq!(plan.events, []);
     let names: Vec<String> = combined.iter().map(Combination::to_string).collect();
     assert_eq!(names, ["during-install n2 (slow-disk 400 ms, reset)"]);
+}
+
+fn grow(at: &str, shards: u16) -> String {
+    format!("[[grow]]\nat = \"{at}\"\nshards = {shards}\n")
+}
+
+#[test]
+fn plan_begins_with_its_shards_and_aims_at_those_of_its_last_move() {
+    let fault = "[[fault]]\nat = \"30s\"\nlasts = \"1s\"\nkind = \"kill-owner\"\nshard = 17";
+    let file = wanted(&format!("shards = 3\n{}{}{fault}", grow("5s", 9), grow("20s", 18))).expect("a plan");
+    let scenario = WantedScenario::default().or(file).decide(1).expect("a scenario");
+    let moves: Vec<u16> = scenario.moves.iter().map(|one| one.shards).collect();
+    assert_eq!((scenario.plan.shards, moves), (3, vec![9, 18]));
+    assert!(scenario.render().contains("grow to 18 shards"), "{}", scenario.render());
+    assert!(read(fault).expect_err("no move").contains("the shards are 0 to 15"));
+}
+
+#[test]
+fn invalid_move_is_refused_with_the_fix() {
+    let cases = [
+        ("shards = 0".to_owned(), "`shards` = 0: between 1 and 1024"),
+        (grow("5s", 16), "move 1: `shards` = 16: a higher multiple of 16"),
+        (grow("5s", 2048), "up to 1024"),
+        (grow("5s", 32) + &grow("6s", 48), "move 2: `shards` = 48: a higher multiple of 32"),
+        (grow("6s", 32) + &grow("5s", 64), "in the order of their times"),
+        (grow("60s", 32), "after the run"),
+    ];
+    for (text, expected) in cases {
+        let error = read(&text).expect_err(&text);
+        assert!(error.contains(expected), "{text}: {error}");
+    }
 }
 
 #[test]

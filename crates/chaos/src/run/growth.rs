@@ -1,0 +1,106 @@
+//! Grows the cluster while the faults go on. A move that the cluster refuses or cancels is begun again.
+
+use super::Run;
+use crate::{cluster::Node, faults::Times, growth::Move, report::FaultRecord, verdict::Verdict};
+use serde_json::json;
+use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
+
+const INVARIANT: &str = "moves-complete";
+const EXPECTATION: &str = "the move is complete once the faults have ended";
+const PATH: &str = "/admin/v1/growth";
+const POLL: Duration = Duration::from_millis(250);
+/// Longer than a node waits for the other members when it checks a move.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The longest time that a cluster waits between two attempts to switch.
+const ATTEMPT_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// The verdict on the moves of a run, and a record of each.
+pub(super) struct Moves {
+    pub verdict: Verdict,
+    pub records: Vec<FaultRecord>,
+}
+
+/// The course of one move, as far as the nodes have shown it.
+#[derive(Default)]
+struct Course {
+    times: Times,
+    is_under_way: bool,
+    refusals: u32,
+    cancellations: u32,
+    /// The latest reason why the move is not complete.
+    obstacle: String,
+}
+
+impl Run {
+    /// Makes the moves in their order. Their time is limited only after `healed`. Returns `None` if the run has none.
+    pub(super) async fn grow(&self, started: Instant, healed: &CancellationToken) -> Option<Moves> {
+        let within = self.settings.plan.recover_within + ATTEMPT_PAUSE_MAX;
+        let mut moves = Moves { verdict: Verdict::new(INVARIANT), records: Vec::new() };
+        for planned in &self.moves {
+            tokio::time::sleep_until((started + planned.at).into()).await;
+            let mut course = Course::default();
+            let deadline = async {
+                healed.cancelled().await;
+                tokio::time::sleep(within).await;
+            };
+            let is_complete = tokio::select! {
+                () = self.complete(*planned, &mut course, started) => true,
+                () = deadline => false,
+            };
+            let Course { times, refusals, cancellations, obstacle, .. } = course;
+            let trouble = (!is_complete).then(|| format!("not complete after {within:?} without faults: {obstacle}"));
+            let detail = || format!("{planned}: {}", trouble.as_deref().unwrap_or_default());
+            moves.verdict.expect(is_complete, detail, Vec::new);
+            let name = format!("{planned} ({refusals} refused, {cancellations} cancelled)");
+            moves.records.push(FaultRecord::named(name, EXPECTATION, planned.at, times, started, trouble));
+            if !is_complete {
+                break;
+            }
+        }
+        (!self.moves.is_empty()).then_some(moves)
+    }
+
+    /// Asks one node after the other until the cluster has the shards.
+    async fn complete(&self, planned: Move, course: &mut Course, started: Instant) {
+        let note = |what: &str| self.note(format!("{:>6.1} s  {planned}: {what}", started.elapsed().as_secs_f64()));
+        for node in self.cluster.nodes().iter().cycle() {
+            match node.ask(PATH).await {
+                Some(growth) if growth["shards"] == planned.shards => break,
+                Some(growth) if growth["move"].is_null() => {
+                    if std::mem::take(&mut course.is_under_way) {
+                        course.cancellations += 1;
+                        note(&format!("cancelled: {}", growth["cancelled"]));
+                    }
+                    course.begin(node, planned.shards).await;
+                }
+                Some(growth) => {
+                    course.obstacle = growth["move"].to_string();
+                    if !std::mem::replace(&mut course.is_under_way, true) {
+                        note("under way");
+                    }
+                }
+                None if course.obstacle.is_empty() => course.obstacle = format!("no node answers `GET {PATH}`"),
+                None => {}
+            }
+            tokio::time::sleep(POLL).await;
+        }
+        course.times.healed = Some(Instant::now());
+        note("complete");
+    }
+}
+
+impl Course {
+    /// Asks for the move. Without an answer it may have begun, which the next look at the cluster shows.
+    async fn begin(&mut self, node: &Node, shards: u16) {
+        self.times.begun.get_or_insert_with(Instant::now);
+        let client = node.client().with_timeout(BEGIN_TIMEOUT);
+        self.obstacle = match client.put(PATH, &json!({"shards": shards}), &[]).await {
+            Ok(answer) => {
+                self.refusals += u32::from(!answer.is_success());
+                format!("{} answers {}: {}", node.name, answer.status, answer.text())
+            }
+            Err(error) => error.to_string(),
+        };
+    }
+}
