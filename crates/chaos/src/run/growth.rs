@@ -73,6 +73,9 @@ impl Run {
                         note(&format!("cancelled: {}", growth["cancelled"]));
                     }
                     course.begin(node, planned.shards).await;
+                    if course.is_under_way {
+                        note("under way");
+                    }
                 }
                 Some(growth) => {
                     course.obstacle = growth["move"].to_string();
@@ -97,6 +100,7 @@ impl Course {
         let client = node.client().with_timeout(BEGIN_TIMEOUT);
         self.obstacle = match client.put(PATH, &json!({"shards": shards}), &[]).await {
             Ok(answer) => {
+                self.is_under_way = answer.is_success();
                 self.refusals += u32::from(!answer.is_success());
                 format!("{} answers {}: {}", node.name, answer.status, answer.text())
             }
