@@ -3,7 +3,9 @@
 //!
 //! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one. Two are
 //! upgraded to this one and go back, and then all are upgraded. If both builds have the same format, all go back and are
-//! upgraded again.
+//! upgraded again. At last the cluster gets more nodes and more shards, under the same load.
+
+mod growth;
 
 use crate::{
     harness::{BINARY, Cluster, Node, PATIENCE, free_ports, turn, wait_until},
@@ -12,6 +14,7 @@ use crate::{
 use quorate::cluster::backup::STATE_FORMAT;
 use quorate_client::node::Client;
 use std::{
+    collections::BTreeSet,
     fs,
     path::Path,
     process::{Child, Command, Stdio},
@@ -28,6 +31,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than HAProxy takes to notice, which is 1 s.
 const DRAIN_DELAY: &str = "http.drain_delay=1500ms";
+/// The first protocol with which a cluster can grow.
+const PROTOCOL_OF_MOVES: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
@@ -57,6 +62,12 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             assert!(status.success(), "{}: {status}", node.name);
             node.restart();
             node.wait_ready(&format!("again in round {round}")).await;
+            if previous.is_some() && (round, &*node.name) == (1, "n2") {
+                let old = cluster.node(2);
+                if versions_of(old).await[1].as_u64().expect("a protocol") < PROTOCOL_OF_MOVES {
+                    growth::assert_refused(node, old).await;
+                }
+            }
             if previous.is_some() && (round, &*node.name) == (1, "n1") {
                 let others = node.http_get("/admin/v1/status").await.json()["members_of_other_versions"].take();
                 // Most commits change neither version.
@@ -89,17 +100,22 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             }
         }
     }
+    let joined = if previous.is_some() { growth::grow(&cluster).await } else { Vec::new() };
     stop.cancel();
-    let (mut answered, mut failed) = (0, Vec::new());
+    let (mut answered, mut placed, mut failed) = (0, BTreeSet::new(), Vec::new());
     while let Some(client) = clients.join_next().await {
-        let (requests, failures) = client.expect("no panic");
+        let (requests, orders, failures) = client.expect("no panic");
         answered += requests;
+        placed.extend(orders);
         failed.extend(failures);
     }
     assert!(failed.is_empty(), "{} of {answered} requests failed: {failed:#?}", failed.len());
     assert!(answered > ROUNDS * 3 * CLIENTS, "{answered} requests are no load");
     for node in cluster.nodes() {
         assert_eq!(format_of(node).await, Some(STATE_FORMAT.into()), "{} after the last round", node.name);
+    }
+    if let Some(newest) = joined.last() {
+        growth::assert_books_add_up(newest, &placed).await;
     }
 }
 
@@ -116,9 +132,9 @@ async fn versions_of(node: &Node) -> [serde_json::Value; 2] {
     [own["version"].clone(), own["protocol"].clone()]
 }
 
-/// Sends every request once. Returns the number of requests and the errors of the failed ones.
-async fn order_and_read(client: Client, number: usize, stop: CancellationToken) -> (usize, Vec<String>) {
-    let (mut requests, mut failures) = (0, Vec::new());
+/// Sends every request once. Returns the number of requests, the ids of the orders, and the errors of failed requests.
+async fn order_and_read(client: Client, number: usize, stop: CancellationToken) -> (usize, Vec<String>, Vec<String>) {
+    let (mut requests, mut orders, mut failures) = (0, Vec::new(), Vec::new());
     while !stop.is_cancelled() {
         let key = format!("rolling-{number}-{requests}");
         let began = Instant::now();
@@ -126,7 +142,9 @@ async fn order_and_read(client: Client, number: usize, stop: CancellationToken) 
         let placed = placed.map_err(|error| error.to_string());
         let read = match &placed {
             Ok(order) if order.status == 201 => {
-                let path = format!("/v1/orders/{}", order.json()["id"].as_str().expect("an id"));
+                let id = order.json()["id"].as_str().expect("an id").to_owned();
+                let path = format!("/v1/orders/{id}");
+                orders.push(id);
                 client.get(&path).await.map_err(|error| error.to_string())
             }
             other => other.clone(),
@@ -140,7 +158,7 @@ async fn order_and_read(client: Client, number: usize, stop: CancellationToken) 
         // Ends early when the load does.
         _ = tokio::time::timeout(PAUSE, stop.cancelled()).await;
     }
-    (requests, failures)
+    (requests, orders, failures)
 }
 
 /// HAProxy with the configuration that is shipped, on ports that are free.
