@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 
 import httpx
 import pytest
 
 from conftest import wait_until
-from quorate_client import ConflictError, CursorGoneError, InvalidRequestError, Quorate
+from quorate_client import ConflictError, CursorGoneError, InvalidRequestError, NotFoundError, Quorate
+from quorate_client.api.feed import Change, Feed, FeedInfo
 from quorate_client.consumer import COLLECTION
 from quorate_client.testing.node import node_in_memory
 from quorate_client.worker import Worker
@@ -126,6 +128,82 @@ async def test_a_consumer_warns_once_that_the_feed_is_off_and_begins_when_it_is_
         await alone.feed.configure(["document"])
         await until(lambda: seen, "the snapshot has come")
     assert caplog.text.count("feed-off") == 1
+
+
+@pytest.fixture
+def grow(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
+    """The feed lists only its first part until this is called, so a test decides when the other parts appear."""
+    get, is_grown = Feed.get, asyncio.Event()
+
+    async def get_listed(feed: Feed) -> FeedInfo:
+        info = await get(feed)
+        return info if is_grown.is_set() else {**info, "parts": info["parts"][:1]}
+
+    monkeypatch.setattr(Feed, "get", get_listed)
+    monkeypatch.setattr("quorate_client.consumer.PARTS_SECONDS", 0.05)
+    return is_grown.set
+
+
+async def put_notes(app: Quorate) -> set[str]:
+    """Stores enough documents for every part, and returns their ids in the feed."""
+    for number in range(40):
+        await app.documents.put("notes", str(number), number)
+    return {f"notes:{number}" for number in range(40)}
+
+
+async def test_new_parts_get_a_snapshot_after_the_page_in_progress(
+    alone: Quorate, grow: Callable[[], None], caplog: pytest.LogCaptureFixture
+) -> None:
+    await alone.feed.configure(["document"])
+    notes = await put_notes(alone)
+    begun, applied, may_end = [], [], asyncio.Event()
+
+    @alone.consumer("search")
+    async def index(changes: list[Change]) -> None:
+        begun.append(changes)
+        if len(begun) == 1:
+            await may_end.wait()
+        applied.extend(change["id"] for change in changes)
+
+    async with working(alone, concurrency=4):
+        try:
+            await until(lambda: begun, "the first part has a page in progress")
+            grow()
+            await until(lambda: "new parts" in caplog.text or applied, "the worker has found the new parts")
+            with pytest.raises(NotFoundError):
+                await alone.documents.get(COLLECTION, "search@1")
+        finally:
+            may_end.set()
+        await until(lambda: set(applied) == notes, "all parts are loaded")
+    assert applied[: len(begun[0])] == [change["id"] for change in begun[0]]
+
+
+async def test_a_consumer_from_the_oldest_change_takes_a_snapshot_if_parts_were_added_before_its_first_page(
+    alone: Quorate, grow: Callable[[], None]
+) -> None:
+    # The feed has no changes of these documents, as after a move.
+    notes = await put_notes(alone)
+    await alone.feed.configure(["document"])
+    seen: set[str] = set()
+    alone.consumer("search", start="oldest")(lambda changes: seen.update(change["id"] for change in changes))
+    assert await alone.consumers["search"].register() == 1
+    grow()
+    async with working(alone):
+        await until(lambda: seen == notes, "all parts are loaded")
+
+
+async def test_a_consumer_loads_all_parts_after_a_move_to_more_shards(
+    alone: Quorate, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate_client.consumer.PARTS_SECONDS", 0.05)
+    parts = len((await alone.feed.configure(["document"]))["parts"])
+    notes = await put_notes(alone)
+    seen: set[str] = set()
+    alone.consumer("search", start="now")(lambda changes: seen.update(change["id"] for change in changes))
+    async with working(alone):
+        await alone.caller.write(dict, "PUT", "/admin/v1/growth", {"shards": 2 * parts})
+        await until(lambda: seen == notes, "the old and the new parts are loaded")
+    assert len((await alone.feed.get())["parts"]) == 2 * parts
 
 
 def test_another_worker_repeats_the_page_of_a_killed_one(app, lab, start_worker):

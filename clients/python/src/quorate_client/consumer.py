@@ -6,6 +6,8 @@ each worker: watches each part ──a change──▶ task with the part's `uni
 
 A part has at most one task, whose lease selects the reader. The task ends when it has caught up, so a consumer without
 changes takes no place in a worker. The cursors are documents, written on the condition of their version.
+
+A move to more shards resets the feed, and spreads each part over several. Every part then begins with a snapshot.
 """
 
 from __future__ import annotations
@@ -21,7 +23,8 @@ from typing import Any, Literal, Protocol, TypeVar, cast
 
 from .api.feed import WAIT, Change, CursorGoneError, Feed, FeedPage, Include, names
 from .api.resources import Documents
-from .errors import NotFoundError, QuorateError, VersionMismatchError
+from .errors import NotFoundError, QuorateError, TaskError, VersionMismatchError
+from .tasks.result import AsyncResult
 from .tasks.task import Task
 from .transport.client import Client
 from .transport.http import Caller, run_blocking
@@ -48,8 +51,8 @@ IDLE_STORE_SECONDS = 60.0
 WATCHING_MAX = 32
 """Requests of one consumer that wait for changes at a time. More parts take turns, with a shorter wait."""
 
-PARTS_SECONDS = 30.0
-"""Interval at which a worker looks for new parts, which a restore can bring."""
+PARTS_SECONDS = 5.0
+"""Interval at which a worker looks for new parts, which a move to more shards or a restore can bring."""
 
 RETRY_SECONDS = 1.0
 
@@ -121,6 +124,10 @@ class Consumer:
         """It is the same if a module declares the function again."""
         return f"{function.__module__}.{getattr(function, '__qualname__', type(function).__name__)}"
 
+    async def _has_missed_changes(self, caller: Caller, cursor: str) -> bool:
+        """True if the feed has got other parts before the first page. The word `oldest` gets no 410 after that."""
+        return cursor == "oldest" and await _first_parts(caller, self.name) not in (None, await _parts(caller))
+
     # In the task
 
     async def _catch_up(self, caller: Caller, part: int) -> None:
@@ -132,6 +139,11 @@ class Consumer:
                 page = await feed.page(part, cursor.text, types=self.types, include=self.include, limit=self.limit)
             except CursorGoneError as error:
                 log.warning("the consumer `%s` loads part %s again: %s", self.name, part, error)
+                if not await cursor.store("snapshot"):
+                    return
+                continue
+            if await self._has_missed_changes(caller, cursor.text):
+                log.warning("the consumer `%s` loads part %s, because the feed has other parts now", self.name, part)
                 if not await cursor.store("snapshot"):
                     return
                 continue
@@ -150,10 +162,11 @@ class Consumer:
     async def register(self) -> int:
         """Stores the cursors of a new consumer, and returns the number of parts. It is 0 if the feed cannot be read."""
         try:
-            parts = len((await self.app.feed.get())["parts"])
+            parts = await _parts(self.app.caller)
             with contextlib.suppress(VersionMismatchError):
                 await self.app.documents.put(COLLECTION, self.name, {"first_parts": parts}, if_version=0)
-            for part in range(parts):
+            # `_add_parts` stores the cursors of later parts.
+            for part in range(min(parts, await _first_parts(self.app.caller, self.name) or parts)):
                 await _Cursor(self.app.caller, self, part).load()
         except QuorateError as error:
             self._warn(error)
@@ -163,14 +176,12 @@ class Consumer:
     async def watch(self) -> None:
         """Sends a task for each part with changes, until it is cancelled."""
         watching: list[asyncio.Task[None]] = []
-        places = asyncio.Semaphore(WATCHING_MAX)
+        places, adding = asyncio.Semaphore(WATCHING_MAX), asyncio.Lock()
         try:
             while True:
-                parts = await self.register()
-                if parts and parts != len(watching):
+                if not await self._has_parts(len(watching)) and (parts := await self.register()):
                     await _cancel(watching)
-                    wait = WAIT if parts <= WATCHING_MAX else 0.25
-                    watching = [asyncio.create_task(self._watch(part, places, wait)) for part in range(parts)]
+                    watching = [asyncio.create_task(self._watch(part, parts, places, adding)) for part in range(parts)]
                 if not watching:
                     await asyncio.sleep(RETRY_SECONDS)
                     continue
@@ -180,33 +191,65 @@ class Consumer:
         finally:
             await _cancel(watching)
 
-    async def _watch(self, part: int, places: asyncio.Semaphore, wait: float) -> None:
+    async def _has_parts(self, expected: int) -> bool:
+        """False only if the feed is known to have another number of parts."""
+        try:
+            return await _parts(self.app.caller) == expected
+        except QuorateError as error:
+            self._warn(error)
+            return True
+
+    async def _watch(self, part: int, parts: int, places: asyncio.Semaphore, adding: asyncio.Lock) -> None:
+        wait = WAIT if parts <= WATCHING_MAX else 0.25
+        cursor = _Cursor(self.app.caller, self, part)
         while True:
             try:
-                if await self._has_work(part, places, wait):
-                    sent = await self.task.with_options(unique_key=f"{self.name}:{part}").delay(part)
-                    await sent.get()
+                if not await cursor.find():
+                    async with adding:
+                        await self._add_parts(parts)
+                elif await self._has_work(cursor, places, wait):
+                    await (await self._send(part)).get()
             except (QuorateError, TimeoutError, ValueError) as error:
                 self._warn(f"part {part}: {error}")
                 await asyncio.sleep(RETRY_SECONDS)
+
+    async def _send(self, part: int) -> AsyncResult[Any]:
+        """Returns the part's task, which is a new one unless the part has one."""
+        return await self.task.with_options(unique_key=f"{self.name}:{part}").delay(part)
+
+    async def _add_parts(self, parts: int) -> None:
+        """Stores the cursors of new parts, after the present tasks of the other parts have ended.
+
+        Such a task may still be applying an old state of an entity that now belongs to a new part. That state must not
+        arrive after the new part's snapshot.
+        """
+        known = 0
+        while known < parts and await _Cursor(self.app.caller, self, known).find():
+            known += 1
+        if known == parts:
+            return
+        log.warning("the consumer `%s` has %s new parts, which wait for its present tasks", self.name, parts - known)
+        for task in [await self._send(part) for part in range(known)]:
+            with contextlib.suppress(TaskError):
+                await task.get()
+        for part in range(known, parts):
+            await _Cursor(self.app.caller, self, part).load()
 
     def _warn(self, reason: object) -> None:
         if time.monotonic() - self._warned_at >= WARNING_SECONDS:
             self._warned_at = time.monotonic()
             log.warning("the consumer `%s` waits: %s", self.name, reason)
 
-    async def _has_work(self, part: int, places: asyncio.Semaphore, wait: float) -> bool:
+    async def _has_work(self, cursor: _Cursor, places: asyncio.Semaphore, wait: float) -> bool:
         """Waits for a change after the stored cursor. False if somebody else has moved the cursor."""
-        cursor = _Cursor(self.app.caller, self, part)
-        await cursor.load()
         ahead, stored_at = cursor.text, -math.inf if cursor.text in ("snapshot", "oldest") else time.monotonic()
         while True:
             try:
                 async with places:
-                    page = await self.app.feed.page(part, ahead, types=self.types, wait=wait)
+                    page = await self.app.feed.page(cursor.part, ahead, types=self.types, wait=wait)
             except CursorGoneError:
                 return True
-            if _visible(page):
+            if _visible(page) or await self._has_missed_changes(self.app.caller, ahead):
                 return True
             ahead = page["cursor"]
             if time.monotonic() - stored_at > IDLE_STORE_SECONDS:
@@ -219,22 +262,25 @@ class _Cursor:
     """The place of a consumer in one part."""
 
     def __init__(self, caller: Caller, consumer: Consumer, part: int) -> None:
-        self._caller, self._consumer, self._part = caller, consumer, part
+        self._caller, self._consumer, self.part = caller, consumer, part
         self._documents = Documents(caller)
         self._id = f"{consumer.name}@{part}"
         self._version = 0
         self.text = ""
 
+    async def find(self) -> bool:
+        """Reads the stored cursor. False if there is none."""
+        try:
+            stored, self._version = await self._documents.get_with_version(COLLECTION, self._id)
+        except NotFoundError:
+            return False
+        self.text = cast("dict[str, str]", stored)["cursor"]
+        return True
+
     async def load(self) -> None:
         """Reads the stored cursor. If there is none, it stores the consumer's start."""
-        while True:
-            try:
-                stored, self._version = await self._documents.get_with_version(COLLECTION, self._id)
-            except NotFoundError:
-                if await self.store(await self._start()):
-                    return
-            else:
-                self.text = cast("dict[str, str]", stored)["cursor"]
+        while not await self.find():
+            if await self.store(await self._start()):
                 return
 
     async def store(self, text: str) -> bool:
@@ -251,19 +297,30 @@ class _Cursor:
 
     async def _start(self) -> str:
         consumer = self._consumer
-        with contextlib.suppress(NotFoundError):
-            first = cast("dict[str, int]", await self._documents.get(COLLECTION, consumer.name))
-            # A restore has added this part, and has moved things there that the consumer may not have seen.
-            if self._part >= first["first_parts"]:
-                return "snapshot"
+        first_parts = await _first_parts(self._caller, consumer.name)
+        # A move or a restore has added this part, and has put things there that the consumer may not have seen.
+        if first_parts is not None and self.part >= first_parts:
+            return "snapshot"
         if consumer.start != "now":
             return consumer.start
-        return (await Feed(self._caller).page(self._part, "now", types=consumer.types))["cursor"]
+        return (await Feed(self._caller).page(self.part, "now", types=consumer.types))["cursor"]
 
 
 def served_by(app: ConsumerApp, queues: Sequence[str]) -> list[Consumer]:
     """The consumers whose tasks are in these queues."""
     return [consumer for consumer in app.consumers.values() if consumer.task.queue in queues]
+
+
+async def _parts(caller: Caller) -> int:
+    return len((await Feed(caller).get())["parts"])
+
+
+async def _first_parts(caller: Caller, consumer: str) -> int | None:
+    """The number of parts that the feed had when the consumer was new."""
+    try:
+        return cast("dict[str, int]", await Documents(caller).get(COLLECTION, consumer))["first_parts"]
+    except NotFoundError:
+        return None
 
 
 def _visible(page: FeedPage) -> list[Change]:
