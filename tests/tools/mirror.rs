@@ -2,6 +2,7 @@
 
 mod certificates;
 mod connections;
+mod growth;
 mod hosted;
 mod indexes;
 mod set_aside;

@@ -27,6 +27,7 @@ pub(crate) async fn follow(
     progress: &mut Progress<'_>,
 ) -> Result<(), Setback> {
     database.upgrade_if_due(progress).await?;
+    let parts = positions.len();
     progress.begin(positions.iter().map(|position| (position.part, position.in_snapshot)));
     let (to, mut inbox) = mpsc::channel(TRANSACTION_PAGES_MAX);
     let backlog = Arc::new(Semaphore::new(BACKLOG_PAGES_MAX));
@@ -47,6 +48,7 @@ pub(crate) async fn follow(
         database.write(&deliveries, progress).await?;
         progress.written(&deliveries);
         if was_behind && progress.has_caught_up() {
+            check_parts(options, parts).await?;
             if database.is_rebuilding {
                 (options.note)("switching to the rebuilt copy");
                 database.switch(progress).await?;
@@ -58,6 +60,13 @@ pub(crate) async fn follow(
         }
         database.upgrade_if_due(progress).await?;
     }
+}
+
+/// Fails if the feed has got other parts since the session began. The cursor `snapshot` gets no 410, so the readers do
+/// not notice a move to more shards that ends before their first pages. They notice every later one.
+async fn check_parts(options: &Options, expected: usize) -> Result<(), Setback> {
+    let parts = Feed::new(&options.nodes, 0)?.describe().await?.parts.len();
+    if parts == expected { Ok(()) } else { Err(Setback::Gone(format!("the feed now has {parts} parts"))) }
 }
 
 /// Waits until a reader panics. The others would go on without its part.
