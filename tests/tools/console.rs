@@ -135,6 +135,33 @@ async fn shards_move_on_the_map_when_a_node_dies() {
     browser.close().await;
 }
 
+#[tokio::test]
+async fn the_cluster_page_shows_a_move_to_more_shards() {
+    let _turn = turn().await;
+    let cluster = Cluster::start(1).await;
+    let node = cluster.node(0);
+    let mut browser = Browser::open(&format!("{}/console#/cluster", node.url)).await;
+    browser.wait("frame.data?.growth.value?.move === null").await;
+    let shards = 2 * browser.evaluate("frame.data.growth.value.shards").await.as_u64().expect("a number");
+    assert_eq!(node.put("/admin/v1/growth", &json!({"shards": shards})).await.status, 200);
+    browser.read(&format!("Owns {shards} of {shards}")).await;
+
+    // A move of an empty cluster ends before the page can show it, so the page gets the answers of a long one.
+    let moving = json!({"shards": 6, "cancelled": null, "move": {"shards": 48, "began_at": "2026-01-02T03:04:05Z",
+        "step": "copying", "attempts": 0, "rows_copied": 200, "rows_estimated": 800, "backlog": 31,
+        "problems": ["<b>shard 7</b> has no owner"]}});
+    browser.evaluate(&format!("readGrowth = async () => ({{ value: {moving} }}); soon(); 1")).await;
+    for text in ["Move from 6 to 48 shards", "200 of about 800", "31 log entries", "<b>shard 7</b> has no owner"] {
+        browser.read(text).await;
+    }
+    assert_eq!(browser.evaluate("document.querySelector('progress').value").await, 0.25);
+    let cancelled = json!({"shards": 6, "move": null, "cancelled": "a replica was barred"});
+    browser.evaluate(&format!("readGrowth = async () => ({{ value: {cancelled} }}); soon(); 1")).await;
+    browser.wait("says('a replica was barred') && document.querySelector('progress') === null").await;
+    assert_eq!(browser.errors, Vec::<String>::new());
+    browser.close().await;
+}
+
 /// The page fills in the same idempotency key everywhere, but sends another one with each request.
 #[tokio::test]
 async fn requests_work_as_the_documentation_page_fills_them_in() {

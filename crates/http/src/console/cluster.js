@@ -5,15 +5,17 @@
 
 const NEWS_MAX = 10;
 const TOGETHER_MS = 2000;
+const GROWTH_WAIT_MS = 500;
 
 addPage({
   path: "cluster", group: "Operations", name: "Cluster",
   icon: "M8 5.4a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM3.6 14.2a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM12.4 14.2a1.9 1.9 0 1 0 0-3.8 1.9 1.9 0 0 0 0 3.8ZM7 5.2l-2.4 5.4M9 5.2l2.4 5.4M5.6 12.3h4.8",
   follow: () => ({ route: "GET /admin/v1/events" }),
   load: async () => {
-    const [node, members, shards, replicas, events] = await Promise.all([
-      call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/shards"), call("GET /admin/v1/replicas"), readClusterEvents()]);
-    return { node, members: members.data, shards: shards.data, wrong: replicas.data.filter(isWrong), news: inWords(events) };
+    const [node, members, shards, replicas, events, growth] = await Promise.all([
+      call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/shards"), call("GET /admin/v1/replicas"), readClusterEvents(),
+      readGrowth()]);
+    return { node, growth, members: members.data, shards: shards.data, wrong: replicas.data.filter(isWrong), news: inWords(events) };
   },
   head: ({ node, members, shards, wrong }) => {
     const up = new Set(members.filter(isUp).map((member) => member.node));
@@ -24,10 +26,12 @@ addPage({
       : wrong.some((replica) => replica.state === "disputed") ? badge("Replicas differ", "bad")
       : wrong.length > 0 ? badge(`${count(wrong.length, "replica")} barred`, "warn")
       : node.hold ? badge("Held: no writes", "warn")
-      : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn") : badge("All nodes up", "good") };
+      : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn")
+      : node.growing_to ? badge(`Growing to ${node.growing_to} shards`, "accent") : badge("All nodes up", "good") };
   },
-  show: ({ node, members, shards, wrong, news }) => [
+  show: ({ node, growth, members, shards, wrong, news }) => [
     ...node.warnings.map((warning) => card("Warning", h("p", {}, warning))),
+    showGrowth(node, growth),
     h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
     h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards, wrong.filter((replica) => replica.node === member.name)))),
     h("p", { class: "quiet", "data-key": "keys" }, h("span", { class: "key owned" }), "Owner of the shard: it takes the writes", h("span", { class: "key" }),
@@ -100,6 +104,44 @@ function inWords(events) {
 function sentence(type, data) {
   if (type === "membership") return `Node ${data.name}: ${words(data.change).toLowerCase()}`;
   return `Fault ${data.change}: ${words(data.kind).toLowerCase()}`;
+}
+
+// ---- a move to more shards
+
+const growthReads = { latest: {}, pending: null };
+
+/**
+ * The latest `{value}` or `{error}` of the growth route. That route needs quorums, and the rest of the page is most
+ * important without them. So the page waits only briefly, and a late answer counts at the next refresh.
+ */
+async function readGrowth() {
+  growthReads.pending ??= call("GET /admin/v1/growth").then((value) => ({ value }), (error) => ({ error }))
+    .then((latest) => Object.assign(growthReads, { latest, pending: null }));
+  await Promise.race([growthReads.pending, new Promise((resolve) => setTimeout(resolve, GROWTH_WAIT_MS))]);
+  return growthReads.latest;
+}
+
+function showGrowth(node, { value, error }) {
+  if (value?.move) return showMove(value.shards, value.move);
+  if (error && node.growing_to) return card(`Move to ${node.growing_to} shards`, problem(error));
+  return value?.cancelled ? card("The last move to more shards was cancelled", h("p", { class: "notice warn" }, value.cancelled)) : null;
+}
+
+function showMove(from, move) {
+  const copied = move.rows_copied.toLocaleString();
+  const isEstimated = move.step === "copying" && move.rows_estimated > move.rows_copied;
+  // The estimate is rough. Without one, and beyond it, the bar shows only that the copy goes on.
+  const done = isEstimated ? move.rows_copied / move.rows_estimated : move.step === "copying" ? null : move.step === "preparing" ? 0 : 1;
+  return card(`Move from ${from} to ${move.shards} shards`, h("div", { class: "move" },
+    h("progress", { "aria-label": "Progress of the copy", value: done }),
+    facts([
+      ["Step", words(move.step)],
+      ["Rows copied", isEstimated ? `${copied} of about ${move.rows_estimated.toLocaleString()}` : copied],
+      ["Backlog", count(move.backlog, "log entry", "log entries")],
+      ["Attempts to switch", move.attempts, move.attempts > 1 ? "warn" : ""],
+      ["Began", time(move.began_at)],
+    ]),
+    move.problems.map((text) => h("p", { class: "notice warn", "data-key": text }, text))));
 }
 
 // ---- jobs
