@@ -50,6 +50,35 @@ tests:
       - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateHeld"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
+  - name: a long move to more shards that switches at its third attempt
+    interval: 1m
+    input_series:
+      - { series: 'quorate_move_shards{job="quorate", instance="a"}', values: "0x9 48x60 0x60" }
+      - { series: 'quorate_move_stalled_seconds{job="quorate", instance="a"}', values: "0x66 60+60x3 0x60" }
+      - { series: 'quorate_move_attempts_aborted_total{job="quorate", instance="a"}', values: "0x68 1 2x60" }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 2h, exp_samples: [] }
+
+  - name: QuorateMoveStuck
+    interval: 1m
+    input_series:
+      - { series: 'quorate_move_stalled_seconds{job="quorate", instance="a"}', values: "0x9 60+60x20 0x10" }
+      - { series: 'quorate_move_stalled_seconds{job="quorate", instance="b"}', values: "0x41" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 20m, exp_samples: [] }
+      - { expr: *firing, eval_time: 22m, exp_samples: [{ labels: '{alertname="QuorateMoveStuck"}', value: 1 }] }
+      - { expr: *firing, eval_time: 32m, exp_samples: [] }
+
+  - name: QuorateMoveCannotSwitch
+    interval: 1m
+    input_series:
+      - { series: 'quorate_move_shards{job="quorate", instance="a"}', values: "48x30 0x10" }
+      - { series: 'quorate_move_attempts_aborted_total{job="quorate", instance="a"}', values: "0x19 1+1x10 11x10" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 22m, exp_samples: [] }
+      - { expr: *firing, eval_time: 26m, exp_samples: [{ labels: '{alertname="QuorateMoveCannotSwitch"}', value: 1 }] }
+      - { expr: *firing, eval_time: 32m, exp_samples: [] }
+
   - name: QuorateNoQuorum
     interval: 1m
     input_series:

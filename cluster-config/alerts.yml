@@ -35,6 +35,24 @@ groups:
           summary: "An operator holds the cluster, so it takes no writes"
           runbook: docs/operate/operations.md#quorateheld
 
+      - alert: QuorateMoveStuck
+        expr: max by (job) (quorate_move_stalled_seconds) > 600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The move to more shards has made no progress for {{ $value | humanizeDuration }}"
+          runbook: docs/operate/operations.md#quoratemovestuck
+
+      - alert: QuorateMoveCannotSwitch
+        # The alert ends with the move.
+        expr: >
+          sum by (job) (increase(quorate_move_attempts_aborted_total[15m])) > 5
+          and max by (job) (quorate_move_shards) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The move to more shards has paused the cluster {{ $value | printf \"%.0f\" }} times in 15 minutes"
+          runbook: docs/operate/operations.md#quoratemovecannotswitch
+
       - alert: QuorateUnderReplicated
         expr: max by (job) (quorate_shards_under_replicated) > 0
         for: 15m

@@ -64,6 +64,11 @@ async fn the_session_about_tables_in_the_documentation_is_true() {
     run(Cluster::in_memory(1), &documented::whole("docs/shop/tables.md")).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_session_about_growing_in_the_documentation_is_true() {
+    run(Cluster::in_memory(1), &documented::whole("docs/operate/growing.md")).await;
+}
+
 /// Runs a session against one node, and compares what it prints.
 async fn run(node: Builder, steps: &[Step]) {
     CURL.require();
