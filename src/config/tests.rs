@@ -246,7 +246,7 @@ fn values_set_in_code_say_so() {
 
 #[test]
 fn every_file_in_cluster_config_is_valid() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster-config");
+    let dir = std::path::absolute("cluster-config").expect("a path");
     let mut names = Vec::new();
     for entry in fs::read_dir(&dir).expect("cluster-config/") {
         let path = entry.expect("an entry").path();

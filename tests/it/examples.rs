@@ -32,7 +32,7 @@ async fn example(name: &str) -> PathBuf {
     for (name, _) in std::env::vars().filter(|(name, _)| of_package(name)) {
         build.env_remove(name);
     }
-    let built = build.current_dir(env!("CARGO_MANIFEST_DIR")).output().await.expect("cargo runs");
+    let built = build.output().await.expect("cargo runs");
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     profile_dir.join("examples").join(name)
 }

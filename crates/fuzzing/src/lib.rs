@@ -30,7 +30,8 @@ pub struct Target {
 /// # Panics
 /// If an input fails, or if there are too few or too many inputs.
 pub fn replay(target: Target) {
-    let corpus = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus").join(target.name);
+    // Cargo runs a test in the folder of its crate.
+    let corpus = PathBuf::from("../../fuzz/corpus").join(target.name);
     let kept = fs::read_dir(&corpus).unwrap_or_else(|error| panic!("{}: {error}", corpus.display()));
     let (mut count, mut bytes_kept) = (0, 0);
     for item in kept {

@@ -1,7 +1,6 @@
 //! Reads the shell sessions of the manual and of tests/sessions.
 
 use serde_json::Value;
-use std::path::Path;
 
 /// A shell block, and what it prints.
 pub type Step = (String, Output);
@@ -57,7 +56,7 @@ pub fn whole(document: &str) -> Vec<Step> {
 }
 
 fn read(document: &str) -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(document)).expect(document)
+    std::fs::read_to_string(document).expect(document)
 }
 
 /// The shell blocks of a text, each with what it prints.

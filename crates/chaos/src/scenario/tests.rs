@@ -15,8 +15,8 @@ fn drawn(names: &str, seed: u64) -> Scenario {
 
 #[test]
 fn every_plan_in_cluster_config_can_be_carried_out() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-config/chaos");
-    let entries = std::fs::read_dir(&dir).expect("the plans").map(|entry| entry.expect("an entry").path());
+    let dir = Path::new("../../cluster-config/chaos");
+    let entries = std::fs::read_dir(dir).expect("the plans").map(|entry| entry.expect("an entry").path());
     let files: Vec<PathBuf> = entries.filter(|path| path.extension().is_some_and(|e| e == "toml")).collect();
     assert!(files.len() >= 4, "{files:?}");
     for file in files {
