@@ -89,7 +89,8 @@ fn rows(state: &mut AppliedState) -> BTreeMap<String, Bytes> {
     state.settle().expect("settles");
     let all = state.overlay.scan(&[], keys::END, usize::MAX / 2).expect("readable").into_iter();
     let kept = all.filter(|(key, _)| b"dehilnostx".contains(&key[0]) || key.starts_with(b"q\x01"));
-    kept.map(|(key, value)| (key.escape_ascii().to_string(), if key[0] == b'x' { Bytes::new() } else { value })).collect()
+    kept.map(|(key, value)| (key.escape_ascii().to_string(), if key[0] == b'x' { Bytes::new() } else { value }))
+        .collect()
 }
 
 impl Family {
@@ -104,7 +105,12 @@ impl Family {
         assert_eq!(apply(&mut self.parent, Item::Move(step)), Outcome::Done);
     }
 
-    fn write(&mut self, id: u8, text: u8, effects: Vec<Effect>) -> Outcome {
+    fn write(&mut self) -> Outcome {
+        let change = self.change(1, 1, Vec::new());
+        apply(&mut self.parent, change)
+    }
+
+    fn change(&mut self, id: u8, text: u8, effects: Vec<Effect>) -> Item {
         let (index, text) = (self.parent.next_index(), text.to_string().repeat(300));
         let answer = KeyedAnswer {
             idempotency_key: index.to_string(),
@@ -123,7 +129,7 @@ impl Family {
             chain: CausalChain::default(),
             answer: Some(answer),
         };
-        apply(&mut self.parent, Item::Change(change))
+        Item::Change(change)
     }
 
     /// One of the things that happen in a shard that serves.
@@ -131,11 +137,11 @@ impl Family {
         let effect = self.parent.outbox.keys().nth(usize::from(value) % 4).copied().unwrap_or_default();
         let letter = self.parent.letters.first().copied().unwrap_or_default();
         let item = match kind {
-            0 => return _ = self.write(id, value, Vec::new()),
-            1 => return _ = self.write(id, value, vec![Effect::erase()]),
-            2 => return _ = self.write(id, value, vec![Effect::forget_history()]),
-            3 => return _ = self.write(id, value, vec![Effect::schedule::<Note>("t", value.into(), &())]),
-            4 => return _ = self.write(id, value, vec![Effect::cancel_schedule("t"), Effect::tell::<Note>("n:0", &())]),
+            0 => self.change(id, value, Vec::new()),
+            1 => self.change(id, value, vec![Effect::erase()]),
+            2 => self.change(id, value, vec![Effect::forget_history()]),
+            3 => self.change(id, value, vec![Effect::schedule::<Note>("t", value.into(), &())]),
+            4 => self.change(id, value, vec![Effect::cancel_schedule("t"), Effect::tell::<Note>("n:0", &())]),
             5 => Item::EffectsDone(vec![effect]),
             6 => Item::GiveUp { number: effect, at_ms: 0, error: String::new() },
             7 => Item::RetryDeadLetter { number: letter, at_ms: 0, answer: None },
@@ -226,10 +232,10 @@ fn a_sealed_parent_changes_nothing_until_that_attempt_is_aborted() {
     family.step(Step::Seal { layout: 1, attempt: 2 });
     family.step(Step::Unseal { layout: 1, attempt: 1, at_ms: 5 });
     restart(&mut family.parent);
-    assert_eq!(family.write(1, 1, Vec::new()), Outcome::Refused { actual: 0 });
+    assert_eq!(family.write(), Outcome::Refused { actual: 0 });
     family.step(Step::Unseal { layout: 1, attempt: 2, at_ms: 5 });
     family.step(Step::Seal { layout: 1, attempt: 2 });
-    assert_eq!(family.write(1, 1, Vec::new()), Outcome::Changed { version: 1 }, "a late seal is ignored");
+    assert_eq!(family.write(), Outcome::Changed { version: 1 }, "a late seal is ignored");
 }
 
 #[test]
@@ -240,7 +246,7 @@ fn a_cancelled_move_leaves_no_row_behind() {
     family.step(Step::Seal { layout: 1, attempt: 1 });
     while family.parent.moving.is_under_way() {
         family.step(Step::Forget { layout: 1, at_ms: 5 });
-        assert!(matches!(family.write(1, 1, Vec::new()), Outcome::Changed { .. }));
+        assert!(matches!(family.write(), Outcome::Changed { .. }));
     }
     assert_eq!(family.parent.overlay.scan(keys::TRACKED.0, keys::TRACKED.1, 1).expect("readable"), []);
     assert_eq!(family.parent.overlay.get(keys::OUTFLOW).expect("readable"), None);
