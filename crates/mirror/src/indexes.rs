@@ -19,6 +19,10 @@ pub(crate) const COLUMNS: [(&str, &[Column]); 2] = [
             ("_created_at", "timestamptz", "data->>'created_at'"),
             ("_customer_id", "text", "data->>'customer_id'"),
             ("_payment_id", "text", "data->>'payment_id'"),
+            ("_payment_status", "text", "data->>'payment_status'"),
+            ("_currency", "text", "data->>'currency'"),
+            ("_total", "bigint", "data->'total'->>'amount'"),
+            ("_refunded", "bigint", "data->'refunded'->>'amount'"),
         ],
     ),
     (
@@ -35,10 +39,20 @@ pub(crate) const COLUMNS: [(&str, &[Column]); 2] = [
 
 pub(crate) const INDEXES: [(&str, &str); 4] = [
     ("_order_by_time", r#""order" (_created_at)"#),
-    ("_order_by_customer", r#""order" (_customer_id) INCLUDE (_payment_id)"#),
+    (
+        "_order_by_customer",
+        r#""order" (_customer_id, _currency) INCLUDE (_payment_id, _payment_status, _total, _refunded)"#,
+    ),
     ("_payment_by_time", "payment (_created_at) INCLUDE (id, _currency, _captured, _refunded)"),
     ("_payment_with_refunds", "payment (_created_at) WHERE _has_refunds"),
 ];
+
+/// PostgreSQL has statistics on expressions from this version on.
+pub(crate) const STATISTICS_VERSION_MIN: i32 = 14;
+
+/// Without this, PostgreSQL expects as many days as payments. For a sum by day, it then sorts all payments on disk.
+pub(crate) const CREATE_STATISTICS: &str =
+    "CREATE STATISTICS IF NOT EXISTS _payment_days ON (_created_at::date) FROM payment";
 
 /// A cast to a time is not immutable, unless the text has a date and a zone. The functions return null for other
 /// values, because an app's own type may be named `order` or `payment` and have any JSON.

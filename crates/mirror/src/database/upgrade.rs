@@ -61,6 +61,9 @@ impl Database {
         for (name, definition) in INDEXES {
             client.batch_execute(&format!("CREATE INDEX IF NOT EXISTS {name} ON {definition}")).await?;
         }
+        if self.connection.version >= indexes::STATISTICS_VERSION_MIN {
+            client.batch_execute(indexes::CREATE_STATISTICS).await?;
+        }
         if !has_rows {
             return client.batch_execute("COMMIT").await;
         }
