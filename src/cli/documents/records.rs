@@ -66,8 +66,10 @@ pub fn split(input: impl Read, receiver: &mut Receiver<'_>) -> io::Result<()> {
         if bytes.is_empty() {
             return splitter.finish(receiver);
         }
-        for byte in bytes {
+        let mut rest = bytes;
+        while let [byte, after @ ..] = rest {
             splitter.push(*byte, receiver)?;
+            rest = &after[splitter.push_string_content(after)..];
         }
         let length = bytes.len();
         reader.consume(length);
@@ -102,6 +104,17 @@ impl Splitter {
                 self.push_content(byte, receiver)
             }
         }
+    }
+
+    /// Inside a string, takes the bytes before the next quote, backslash or line break at once. Returns their number.
+    fn push_string_content(&mut self, bytes: &[u8]) -> usize {
+        if self.open.as_ref().is_none_or(|open| !open.is_in_string || open.is_escaped) {
+            return 0;
+        }
+        let length = bytes.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | b'\n' | b'\r')).count();
+        let room = (RECORD_BYTES_MAX + 1).saturating_sub(self.text.len());
+        self.text.extend_from_slice(&bytes[..length.min(room)]);
+        length
     }
 
     fn break_line(&mut self, receiver: &mut Receiver<'_>) -> io::Result<()> {
