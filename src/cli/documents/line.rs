@@ -69,8 +69,8 @@ impl Line {
 
     /// The document as an entry of a batch.
     pub fn entry(&self) -> String {
-        let (id, document) = (Value::from(self.id.as_str()), self.document.as_str());
-        format!(r#"{{"id":{id},"document":{document}{}}}"#, self.expiry("expires_at"))
+        let (id, expiry) = (Value::from(self.id.as_str()).to_string(), self.expiry("expires_at"));
+        [r#"{"id":"#, id.as_str(), r#","document":"#, self.document.as_str(), expiry.as_str(), "}"].concat()
     }
 
     /// A comma and the field with this name, if the document expires.
@@ -90,9 +90,13 @@ fn malformed(error: &serde_json::Error) -> String {
 }
 
 fn object(fields: &[Field<'_>], drops_id: bool) -> String {
-    let mut object = String::from("{");
+    let bytes: usize = fields.iter().map(|(name, value)| name.len() + value.len() + 2).sum();
+    let mut object = String::with_capacity(bytes + 1);
+    object.push('{');
     for (name, value) in fields.iter().filter(|field| !(drops_id && raw::is_named(field, ID))) {
-        object.extend([if object.len() > 1 { "," } else { "" }, name, ":", &plain(value)]);
+        // Only objects and arrays can contain white space or wrappers.
+        let rewritten = value.starts_with(['{', '[']).then(|| plain(value));
+        object.extend([if object.len() > 1 { "," } else { "" }, name, ":", rewritten.as_deref().unwrap_or(value)]);
     }
     object + "}"
 }
