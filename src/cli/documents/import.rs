@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 
 const LANES: usize = 4;
 /// A batch is sent when it has this many documents, or this many bytes.
-const BATCH_DOCUMENTS: usize = 500;
+const BATCH_DOCUMENTS: usize = 1000;
 const BATCH_BYTES: usize = 192 << 10;
 /// A lane sends a batch in parts, which grow from this size while a request takes less than this time, and shrink
 /// otherwise. Whole batches would only time out at a slow cluster.
