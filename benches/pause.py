@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the pause of a move to more shards: from `quorate hold` until the new cluster takes a write.
+"""Measures the pause of a move to another cluster: from `quorate hold` until the new cluster takes a write.
 
     cargo build --profile dist --features jemalloc && python3 benches/pause.py [--orders 1000000] [--shards 18]
 

@@ -1,4 +1,4 @@
-//! Follows docs/operate/backup.md, "Moving to more shards", under load. Compares every order and charge with the
+//! Follows docs/operate/backup.md, "Moving to another cluster", under load. Compares every order and charge with the
 //! gateway's ledger.
 
 use crate::{

@@ -8,7 +8,7 @@ use super::{PATIENCE, Shop, backup, hold::set_held};
 use bytesize::ByteSize;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use quorate::{Builder, Cluster, Context, Decision, Entity};
+use quorate::{Builder, Cluster, Context, Decision, Entity, entity::ShardId};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -195,6 +195,23 @@ async fn cancelled_move_leaves_the_old_shards_whole_and_a_later_move_succeeds() 
     grow(&shop, 6).await;
     assert_eq!(documents(&shop).await, left);
     assert_eq!(shop.send("DELETE", GROWTH).problem().await.1, "conflict", "it is too late after the switch");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_replica_cancels_the_move_and_is_refilled() {
+    let shop = start(3).await;
+    fill(&shop).await;
+    let (before, brake) = (documents(&shop).await, Brake::apply(&shop, "barred").await);
+    begin(&shop, 4).await;
+    shop.cluster.refill(ShardId(1)).await.expect("two other replicas are sound");
+    let ended = shop.wait_until(GROWTH, "the move ends", |growth| growth["move"].is_null()).await;
+    assert_eq!(ended["cancelled"], "a replica of shard 1 was wrong, and may have been copied");
+    brake.release();
+    let is_refilled = |replica: &Value| replica["last_refill"].is_object();
+    let has_refill = |all: &Value| all["data"].as_array().is_some_and(|all| all.iter().any(is_refilled));
+    shop.wait_until("/admin/v1/replicas", "the replica is refilled", has_refill).await;
+    assert_eq!(documents(&shop).await, before);
     shop.stop().await;
 }
 

@@ -101,14 +101,16 @@ async fn attempt(member: &InCluster, next: Move) {
     probe::pause(Point::AttemptsSwitch, member.node).await;
     let finish = |group| member.router.ask_group(group, Ask::Move(MoveAsk::Finish { layout, attempt }), ATTEMPT_MAX);
     let answers = join_all(next.from.groups().map(finish)).await;
-    if answers.iter().all(|answer| matches!(answer, Ok(Answer::Move(MoveAnswer::Done)))) {
+    let is_done = |answer: &Result<Answer, Unavailable>| matches!(answer, Ok(Answer::Move(MoveAnswer::Done)));
+    if answers.iter().all(is_done) {
         probe::pause(Point::Switches, member.node).await;
         take_step(member, next, MoveStep::Switch { attempt }).await;
         tracing::info!(shards = next.to.shards, attempt, took = ?began.elapsed(), "the new shards have everything");
     } else {
         probe::reached(Point::AbortsSwitch, member.node);
         metrics::counter!(names::MOVE_ATTEMPTS_ABORTED).increment(1);
-        tracing::warn!(attempt, "not all shards have finished in time; the old ones go on");
+        let late = (0_u16..).zip(&answers).filter(|(_, answer)| !is_done(answer)).collect::<Vec<_>>();
+        tracing::warn!(attempt, ?late, "not all shards have finished in time; the old ones go on");
         take_step(member, next, MoveStep::Abort { attempt }).await;
         // Until the catalog has the abort, the shards stay sealed.
         let mut layouts = member.router.layouts();

@@ -187,23 +187,23 @@ impl Session {
 
     /// `None` if the next session must answer.
     async fn finish(&self, layout: u16, attempt: u32) -> Option<MoveAnswer> {
+        // Only the last session can tell. A later one may have taken writes between two seals.
         let is_sealed = || {
             self.machine.look(|state| {
                 let outflow = state.moving.outflow.as_ref().filter(|outflow| outflow.of.to.number == layout);
-                // A later session may have taken writes between two seals.
-                state.meta.proposal.session == self.number
-                    && outflow.is_some_and(|outflow| outflow.is_sealed && outflow.attempt == attempt)
+                let is_sealed = outflow.is_some_and(|outflow| outflow.is_sealed && outflow.attempt == attempt);
+                (state.meta.proposal.session == self.number).then_some(is_sealed)
             })
         };
-        if !is_sealed() {
+        if !is_sealed()? {
             probe::pause(Point::Seals, self.group.me()).await;
             self.propose_step(Step::Seal { layout, attempt }).await.then_some(())?;
         }
-        match (is_sealed(), self.access) {
+        match (is_sealed()?, self.access) {
             (false, _) => Some(MoveAnswer::Outdated),
             (true, Access::Sealed) => {
                 self.sending.until_finished().await;
-                is_sealed().then_some(MoveAnswer::Done)
+                is_sealed()?.then_some(MoveAnswer::Done)
             }
             (true, Access::Open | Access::Filling) => None,
         }

@@ -43,7 +43,7 @@ impl Entity for Note {
     }
 
     fn rows(state: &String) -> Vec<quorate_entity::Row> {
-        vec![quorate_entity::Row::new("all", "n", 0), quorate_entity::Row::new("by", &state[..1], 0)]
+        vec![quorate_entity::Row::new("all", "n", 0), quorate_entity::Row::new("by", state[..1].to_owned(), 0)]
     }
 
     fn index_keys(_: &str, state: &String) -> Vec<Vec<u8>> {
@@ -186,6 +186,8 @@ impl Family {
 
     fn switch(&mut self) {
         self.step(Step::Seal { layout: 1, attempt: 1 });
+        // A seal ends the session, and its reader with it.
+        self.change_owner();
         while !self.send() {}
         self.deliver(vec![self.parent.inheritance(MOVE, ClusterId(9)).expect("encodes")]);
         for (child, late) in self.sent.clone().into_iter().step_by(2) {
