@@ -29,10 +29,10 @@ const SHARDS_MAX: u16 = 6;
 const CANCELLED_SHARE: f64 = 0.3;
 const CANCEL_AFTER_MS: RangeInclusive<u64> = 0..=4_000;
 const POLL: Duration = Duration::from_millis(500);
-/// A move without faults takes about this long.
-const BUSY_FOR: Duration = Duration::from_secs(3);
+/// An attempt to switch takes at most this long.
+const BUSY_FOR: Duration = Duration::from_secs(2);
 /// The time in which the new shards open.
-const OPEN_MS: RangeInclusive<u64> = 50..=500;
+const OPEN_MS: RangeInclusive<u64> = 20..=200;
 
 const SWITCHES: &str = "move: the cluster switches to more shards";
 const SWITCHES_AGAIN: &str = "move: the cluster switches a second time";
@@ -64,7 +64,7 @@ pub async fn grow_now_and_then(world: &World, points: &Points, end: Instant, see
     };
     let keep_tells_in_progress = async {
         loop {
-            points.next(Point::TracksChanges).await;
+            points.next(Point::AttemptsSwitch).await;
             tell_order::send_many(world, BUSY_FOR, &mut for_tells).await;
         }
     };

@@ -5,13 +5,18 @@ use parking_lot::Mutex;
 use quorate::entity::NodeId;
 use quorate_runtime::probe::{self, Observer, Point};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 use tokio::sync::broadcast;
 
 /// The share of the points at which a world pauses at all.
 const PAUSED_SHARE: f64 = 0.3;
 /// A leader reads its log all the time, so few reads pause. The long pauses let followers fall behind.
 const READ_PAUSES: (f64, u64) = (0.02, 16_384);
+/// A move passes these points only a few times, so all worlds pause there: with this probability, and for so many
+/// milliseconds. A late seal lets a parent send tells to sealed ones, or aborts the attempt. A late switch keeps all
+/// parents sealed.
+const MOVE_PAUSES: [(Point, f64, RangeInclusive<u64>); 2] =
+    [(Point::Seals, 0.4, 300..=2_500), (Point::Switches, 0.6, 100..=1_500)];
 /// Number of reached points that a listener may lag behind.
 const BACKLOG_MAX: usize = 4_096;
 
@@ -74,8 +79,12 @@ impl Observer for Points {
     }
 
     fn pause_at(&self, point: Point) -> Option<Duration> {
-        let (probability, longest_ms) = *self.pauses.lock().get(&point)?;
-        let mut random = self.random.lock();
+        let (pauses, mut random) = (self.pauses.lock(), self.random.lock());
+        if let Some((_, probability, ms)) = MOVE_PAUSES.into_iter().find(|(of_move, ..)| *of_move == point) {
+            let is_paused = !pauses.is_empty() && random.random_bool(probability);
+            return is_paused.then(|| Duration::from_millis(random.random_range(ms)));
+        }
+        let (probability, longest_ms) = *pauses.get(&point)?;
         // Each order of magnitude is equally likely.
         let longest_ms = longest_ms >> random.random_range(0..longest_ms.ilog2());
         random.random_bool(probability).then(|| Duration::from_millis(random.random_range(1..=longest_ms)))

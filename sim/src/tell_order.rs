@@ -2,6 +2,7 @@
 //! reject some notes, and refuse some for a while. They must take all accepted notes once, in the order of their numbers.
 
 use crate::world::World;
+use futures::{StreamExt, stream::FuturesUnordered};
 use quorate::{Cluster, Context, Decision, Effect, Entity, cluster::Consistency};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,7 @@ const REJECTED_STEP: u64 = 7;
 /// One in this many notes is refused until this time after it was sent.
 const REFUSED_STEP: u64 = 23;
 const REFUSED_MS: u64 = 300;
+const BUSY_PAUSE: Duration = Duration::from_millis(40);
 /// The time a healed cluster has to deliver all notes. A clock that was ahead prolongs a refusal.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(300);
 
@@ -147,15 +149,25 @@ async fn send_forever(world: Arc<World>, seed: u64) {
     }
 }
 
-/// Keeps tells in progress for this time. Each command has a note that is refused for a while, and is sent alone.
+/// Keeps tells in progress for this time. Each is sent alone.
 pub async fn send_many(world: &World, time: Duration, random: &mut StdRng) {
+    let mut asks = FuturesUnordered::new();
     let send = async {
         loop {
-            tokio::time::sleep(Duration::from_millis(REFUSED_MS)).await;
-            let Some(up) = world.node(random.random_range(0..world.size())) else { continue };
-            let [from, to] = [(); 2].map(|()| IDS[random.random_range(0..IDS.len())]);
-            let sender = up.cluster.entity::<Notebook>(from);
-            up.gone.run_until_cancelled(sender.ask(Command::Send { to: to.to_owned(), count: REFUSED_STEP })).await;
+            if let Some(up) = world.node(random.random_range(0..world.size())) {
+                let [from, to] = [(); 2].map(|()| IDS[random.random_range(0..IDS.len())]);
+                asks.push(async move {
+                    let (sender, send) =
+                        (up.cluster.entity::<Notebook>(from), Command::Send { to: to.into(), count: 1 });
+                    up.gone.run_until_cancelled(sender.ask(send)).await;
+                });
+            }
+            // A sealed sender does not answer, so the next command does not wait for this one.
+            let answer = async {
+                while asks.next().await.is_some() {}
+                std::future::pending::<()>().await
+            };
+            _ = tokio::time::timeout(BUSY_PAUSE, answer).await;
         }
     };
     _ = tokio::time::timeout(time, send).await;
