@@ -29,10 +29,11 @@ const SHARDS_MAX: u16 = 6;
 const CANCELLED_SHARE: f64 = 0.3;
 const CANCEL_AFTER_MS: RangeInclusive<u64> = 0..=4_000;
 const POLL: Duration = Duration::from_millis(500);
-/// An attempt to switch takes at most this long.
-const BUSY_FOR: Duration = Duration::from_secs(2);
-/// The time in which the new shards open.
-const OPEN_MS: RangeInclusive<u64> = 20..=200;
+/// The time for which tells are sent after a step of a move.
+const BUSY_FOR: Duration = Duration::from_millis(1_500);
+/// The pause before each repetition of the late tells, while the new shards open.
+const OPEN_MS: RangeInclusive<u64> = 20..=400;
+const TELL_REPEATS: u64 = 4;
 
 const SWITCHES: &str = "move: the cluster switches to more shards";
 const SWITCHES_AGAIN: &str = "move: the cluster switches a second time";
@@ -60,11 +61,11 @@ pub async fn grow_now_and_then(world: &World, points: &Points, end: Instant, see
             }
         }
         // The late tells of the last move are still to come.
-        sleep(Duration::from_millis(*OPEN_MS.end())).await;
+        sleep(Duration::from_millis(TELL_REPEATS * OPEN_MS.end())).await;
     };
     let keep_tells_in_progress = async {
         loop {
-            points.next(Point::AttemptsSwitch).await;
+            points.next_of(&[Point::TracksChanges, Point::SendsChanges, Point::AttemptsSwitch]).await;
             tell_order::send_many(world, BUSY_FOR, &mut for_tells).await;
         }
     };
@@ -134,17 +135,20 @@ async fn grow(world: &World, shards: u16, end: Instant, random: &mut StdRng) -> 
 }
 
 async fn repeat_requests(world: &World, points: &Points, random: &mut StdRng) {
-    loop {
-        let (kind, counter) = match points.next_of(&[Point::SendsInheritance, Point::OpensChild]).await.0 {
-            Point::SendsInheritance => (Late::Chunk, LATE_CHUNKS),
-            _ => {
-                pause(random, OPEN_MS).await;
-                (Late::Tell, LATE_TELLS)
-            }
-        };
+    let repeat = |kind, counter| {
         let running: Vec<String> = (0..world.size()).filter(|i| world.node(*i).is_some()).map(address).collect();
         if world.requests.repeat(kind, &running) > 0 {
             counters::count(counter);
+        }
+    };
+    loop {
+        if points.next_of(&[Point::SendsInheritance, Point::OpensChild]).await.0 == Point::SendsInheritance {
+            repeat(Late::Chunk, LATE_CHUNKS);
+            continue;
+        }
+        for _ in 0..TELL_REPEATS {
+            pause(random, OPEN_MS).await;
+            repeat(Late::Tell, LATE_TELLS);
         }
     }
 }

@@ -19,7 +19,7 @@ const REJECTED_STEP: u64 = 7;
 /// One in this many notes is refused until this time after it was sent.
 const REFUSED_STEP: u64 = 23;
 const REFUSED_MS: u64 = 300;
-const BUSY_PAUSE: Duration = Duration::from_millis(40);
+const BUSY_PAUSE: Duration = Duration::from_millis(80);
 /// The time a healed cluster has to deliver all notes. A clock that was ahead prolongs a refusal.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(300);
 
@@ -44,8 +44,8 @@ struct Taken {
 
 #[derive(Serialize, Deserialize)]
 pub enum Command {
-    Send { to: String, count: u64 },
-    Take { from: String, number: u64, sent_at_ms: u64 },
+    Send { to: String, count: u64, are_refused: bool },
+    Take { from: String, number: u64, refused_until_ms: u64 },
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -64,9 +64,13 @@ impl Entity for Notebook {
 
     fn decide(notes: &Notes, command: Command, context: &Context<'_>) -> Decision<Self> {
         match command {
-            Command::Send { to, count } => {
+            Command::Send { to, count, are_refused } => {
                 let last = notes.sent.get(&to).copied().unwrap_or(0);
-                let note = |number| Command::Take { from: context.id.to_owned(), number, sent_at_ms: context.now_ms };
+                let note = |number: u64| {
+                    let is_refused = are_refused || number.is_multiple_of(REFUSED_STEP);
+                    let refused_until_ms = if is_refused { context.now_ms + REFUSED_MS } else { 0 };
+                    Command::Take { from: context.id.to_owned(), number, refused_until_ms }
+                };
                 let tells = (last + 1..=last + count).map(|number| Effect::tell::<Self>(&to, &note(number)));
                 Decision::accept(vec![Event::Sent { to: to.clone(), count }], ()).with_all(tells)
             }
@@ -77,10 +81,9 @@ impl Entity for Notebook {
                 Decision::reject("in its turn")
             }
             // The runtime refuses a decision with an invalid id.
-            Command::Take { number, sent_at_ms, .. }
-                if number.is_multiple_of(REFUSED_STEP) && context.now_ms < sent_at_ms + REFUSED_MS =>
-            {
-                let invalid = Effect::tell::<Self>("", &Command::Send { to: String::new(), count: 0 });
+            Command::Take { refused_until_ms, .. } if context.now_ms < refused_until_ms => {
+                let invalid =
+                    Effect::tell::<Self>("", &Command::Send { to: String::new(), count: 0, are_refused: false });
                 Decision::accept(Vec::new(), ()).with(invalid)
             }
             Command::Take { from, number, .. } => Decision::accept(vec![Event::Taken { from, number }], ()),
@@ -140,7 +143,8 @@ async fn send_forever(world: Arc<World>, seed: u64) {
         let counts: Vec<u64> = (0..random.random_range(BURST)).map(|_| random.random_range(BURST)).collect();
         let sender = up.cluster.entity::<Notebook>(from);
         // The sender numbers its notes, so the outcome of a command does not matter.
-        let asks = counts.into_iter().map(|count| sender.ask(Command::Send { to: to.to_owned(), count }));
+        let asks =
+            counts.into_iter().map(|count| sender.ask(Command::Send { to: to.to_owned(), count, are_refused: false }));
         tokio::select! {
             biased;
             () = up.gone.cancelled() => {}
@@ -149,7 +153,7 @@ async fn send_forever(world: Arc<World>, seed: u64) {
     }
 }
 
-/// Keeps tells in progress for this time. Each is sent alone.
+/// Keeps tells in progress for this time. Each is refused for a while, and is therefore sent alone.
 pub async fn send_many(world: &World, time: Duration, random: &mut StdRng) {
     let mut asks = FuturesUnordered::new();
     let send = async {
@@ -157,8 +161,10 @@ pub async fn send_many(world: &World, time: Duration, random: &mut StdRng) {
             if let Some(up) = world.node(random.random_range(0..world.size())) {
                 let [from, to] = [(); 2].map(|()| IDS[random.random_range(0..IDS.len())]);
                 asks.push(async move {
-                    let (sender, send) =
-                        (up.cluster.entity::<Notebook>(from), Command::Send { to: to.into(), count: 1 });
+                    let (sender, send) = (
+                        up.cluster.entity::<Notebook>(from),
+                        Command::Send { to: to.into(), count: 1, are_refused: true },
+                    );
                     up.gone.run_until_cancelled(sender.ask(send)).await;
                 });
             }

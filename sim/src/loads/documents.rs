@@ -184,7 +184,9 @@ impl Documents {
             let response = client.write(request, &[status]).await;
             self.acknowledge(&id);
             if !next.is_null() {
-                let is_right = response.body == next && response.version > Some(last);
+                // A new document takes its version from the clock, which can be behind while no majority of clocks agrees.
+                let is_new = response.version.is_some_and(|now| now > last || !exists && !versions.contains(&now));
+                let is_right = response.body == next && is_new;
                 client.expect(is_right, || format!("{id} must be {next} after version {last}, and is {response}"));
                 versions.extend(response.version);
             }
