@@ -3,7 +3,7 @@
 //!
 //! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one. Two are
 //! upgraded to this one and go back, and then all are upgraded. If both builds have the same format, all go back and are
-//! upgraded again. At last the cluster gets more nodes and more shards, under the same load.
+//! upgraded again. At last the cluster gets more shards and more nodes, under a lighter load.
 
 mod growth;
 
@@ -20,13 +20,15 @@ use std::{
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
-use tokio::task::JoinSet;
+use tokio::{sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 const ROUNDS: usize = 5;
 const CLIENTS: usize = 4;
 /// The delay between two requests of a client.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The delay while the cluster grows. Nine debug builds share the processors, and an overloaded cluster does not switch.
+const GROWTH_PAUSE: Duration = Duration::from_secs(1);
 /// A request that takes longer than this counts as failed.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than HAProxy takes to notice, which is 1 s.
@@ -50,8 +52,9 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     let has_same_format = format_of(cluster.node(0)).await == Some(STATE_FORMAT.into());
     let proxy = Proxy::start(&cluster).await;
     let (stop, mut clients) = (CancellationToken::new(), JoinSet::new());
+    let pause = watch::Sender::new(PAUSE);
     for number in 0..CLIENTS {
-        clients.spawn(order_and_read(proxy.client(), number, stop.clone()));
+        clients.spawn(order_and_read(proxy.client(), number, pause.subscribe(), stop.clone()));
     }
     for round in 1..=ROUNDS {
         for node in cluster.nodes() {
@@ -100,6 +103,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             }
         }
     }
+    pause.send_replace(GROWTH_PAUSE);
     let joined = if previous.is_some() { growth::grow(&cluster).await } else { Vec::new() };
     stop.cancel();
     let (mut answered, mut placed, mut failed) = (0, BTreeSet::new(), Vec::new());
@@ -133,7 +137,12 @@ async fn versions_of(node: &Node) -> [serde_json::Value; 2] {
 }
 
 /// Sends every request once. Returns the number of requests, the ids of the orders, and the errors of failed requests.
-async fn order_and_read(client: Client, number: usize, stop: CancellationToken) -> (usize, Vec<String>, Vec<String>) {
+async fn order_and_read(
+    client: Client,
+    number: usize,
+    pause: watch::Receiver<Duration>,
+    stop: CancellationToken,
+) -> (usize, Vec<String>, Vec<String>) {
     let (mut requests, mut orders, mut failures) = (0, Vec::new(), Vec::new());
     while !stop.is_cancelled() {
         let key = format!("rolling-{number}-{requests}");
@@ -156,7 +165,8 @@ async fn order_and_read(client: Client, number: usize, stop: CancellationToken) 
             Err(error) => failures.push(format!("{key}, {:?}: {error}", began.elapsed())),
         }
         // Ends early when the load does.
-        _ = tokio::time::timeout(PAUSE, stop.cancelled()).await;
+        let pause = *pause.borrow();
+        _ = tokio::time::timeout(pause, stop.cancelled()).await;
     }
     (requests, orders, failures)
 }

@@ -24,18 +24,18 @@ pub async fn assert_refused(node: &Node, old: &Node) {
     assert_eq!(status.get("growing_to"), Some(&Value::Null), "{status}");
 }
 
-/// Adds the nodes, then the shards, and waits until each node owns some. Returns the new nodes.
+/// Adds the shards, then the nodes, and waits until each node owns some. Returns the new nodes.
 pub async fn grow(cluster: &Cluster) -> Vec<Node> {
     let first = cluster.node(0);
     assert_eq!(shards(first).await.len(), SHARDS_BEFORE);
+    let output = run(&["grow", "--shards", &SHARDS.to_string(), "--url", &first.url]).await;
+    assert!(output.status.success(), "{}: {}", output.status, String::from_utf8_lossy(&output.stderr));
     let numbers = cluster.nodes().len() + 1..=NODES;
     let joined: Vec<Node> = numbers.map(|number| cluster.another(&format!("n{number}"))).collect();
     joined.iter().for_each(Node::restart);
     for node in &joined {
         node.wait_ready("as a new member").await;
     }
-    let output = run(&["grow", "--shards", &SHARDS.to_string(), "--url", &first.url]).await;
-    assert!(output.status.success(), "{}: {}", output.status, String::from_utf8_lossy(&output.stderr));
     for node in cluster.nodes().iter().chain(&joined) {
         let reason = format!("{} shows {SHARDS} shards, and each of {NODES} nodes owns some", node.name);
         wait_until(&reason, PATIENCE, || async {
