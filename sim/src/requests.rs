@@ -32,6 +32,9 @@ pub enum Late {
     Tell,
 }
 
+/// A request with its sender.
+type Request = (NodeId, Class, Bytes);
+
 /// The shares of a node's requests that are disturbed, each from 0 to 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Shares {
@@ -44,7 +47,7 @@ pub struct Requests {
     /// By the receiver's address.
     shares: Mutex<BTreeMap<String, Shares>>,
     random: Mutex<StdRng>,
-    latest: Mutex<BTreeMap<Late, VecDeque<(NodeId, Class, Bytes)>>>,
+    latest: Mutex<BTreeMap<Late, VecDeque<Request>>>,
     /// By address.
     handlers: Mutex<BTreeMap<String, Weak<dyn Handler>>>,
 }
