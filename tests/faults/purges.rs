@@ -21,7 +21,7 @@ async fn wait_for_a_purge(node: &Node) {
 async fn wait_for_emptied_replicas(founders: &[Node], guest: &Node) {
     let shards = guest.http_get("/admin/v1/shards").await.json();
     for shard in shards["data"].as_array().expect("shards") {
-        let line = format!("deleting the data of a replica that has moved to another node group={}\n", shard["shard"]);
+        let line = format!("deleting the data of a replica that has moved group={}\n", shard["shard"]);
         for (id, node) in (1..).zip(founders) {
             let has_moved = !shard["replicas"].as_array().expect("replicas").contains(&json!(id));
             let reason = format!("{} has deleted its replica only if it has moved: {shard}", node.name);
