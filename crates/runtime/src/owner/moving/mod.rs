@@ -23,10 +23,8 @@ use crate::{
     replication::{Capacity, Machine as _},
 };
 use serde::{Deserialize, Serialize};
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-/// A parent is ready for an attempt if its children had all its changes this long ago.
-const BEHIND_MAX: Duration = Duration::from_millis(500);
 /// A parent with more records of received tells could not hand them over in time.
 const RECEIVED_MAX: usize = 20_000;
 /// A child takes no chunk while the changes of this many checkpoints are not written.
@@ -171,7 +169,7 @@ impl Session {
             self.sending.problem()
         };
         let is_ready = match self.access {
-            Access::Open => self.sending.behind().is_some_and(|behind| behind <= BEHIND_MAX),
+            Access::Open => self.sending.has_caught_up(),
             Access::Sealed => false,
             Access::Filling => true,
         };

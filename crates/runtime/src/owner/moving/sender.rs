@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
     time::Duration,
 };
 use tokio::{
@@ -43,17 +43,17 @@ const PROBLEM_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub struct Sending {
     chunks: AtomicU64,
-    /// The children have all changes before this time.
-    complete_until: Mutex<Option<Instant>>,
+    has_caught_up: AtomicBool,
     problem: Mutex<Option<String>>,
     /// True once the children of a sealed parent have everything.
     is_finished: watch::Sender<bool>,
 }
 
 impl Sending {
-    /// `None` if the children have not caught up in this session.
-    pub(super) fn behind(&self) -> Option<Duration> {
-        self.complete_until.lock().map(|until| until.elapsed())
+    /// True if the last round had room for all changes. Its duration does not count: a busy cluster is slow only until
+    /// its shards are sealed.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Relaxed)
     }
 
     pub(super) fn problem(&self) -> Option<String> {
@@ -75,16 +75,18 @@ struct Sender<'a> {
 /// Returns when a sealed parent has sent everything.
 pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow) {
     let (sending, mut sender) = (&session.sending, Sender { session, of, reader: Reader::from(position) });
-    (*sending.complete_until.lock(), *sending.problem.lock()) = (None, None);
+    sending.has_caught_up.store(false, Ordering::Relaxed);
+    *sending.problem.lock() = None;
     while !*sending.is_finished.borrow() {
         let (began, position) = (Instant::now(), sender.reader.position().clone());
-        match sender.round().await {
+        let round = sender.round().await;
+        sending.has_caught_up.store(round == Ok(true), Ordering::Relaxed);
+        match round {
             Ok(is_complete) => {
                 *sending.problem.lock() = None;
                 if is_complete && session.access == Access::Sealed {
                     sending.is_finished.send_replace(true);
                 } else if is_complete {
-                    *sending.complete_until.lock() = Some(began);
                     sleep(CAUGHT_UP_PAUSE).await;
                 } else if !position.is_catching_up() {
                     // Clients keep their share of the processors and the disks.

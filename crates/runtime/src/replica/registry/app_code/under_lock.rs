@@ -3,7 +3,10 @@
 //! The caller cannot wait for a free thread, and the calls are many. So a call runs in place, and only notes itself in a
 //! slot of its thread, where the watchdog sees it. Code that has blocked once is handed off for its next calls.
 
-use super::{BLOCKING_TICKS, CALLS_AFTER_BLOCKING, Call, Code, Running, SLOW_TICKS, Way, hand_off, runtime_of_worker};
+use super::{
+    BLOCKING_TICKS, CALLS_AFTER_BLOCKING, Call, Code, Running, SLOW_TICKS, TRIAL_CALLS, Way, hand_off,
+    runtime_of_worker,
+};
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
 use std::{
@@ -56,10 +59,12 @@ pub(super) fn tick(runtime: runtime::Id, slow: &mut Vec<(Code, EntityKey)>) -> b
         let Some(call) = slot.as_mut() else { continue };
         call.ticks = call.ticks.saturating_add(1);
         is_blocked |= call.ticks >= BLOCKING_TICKS;
+        // The thread may only have waited for a processor. Each hand-off would then start one more thread.
         if call.ticks == BLOCKING_TICKS {
-            note_blocking(&call.code);
+            note_blocking(&call.code, TRIAL_CALLS);
         }
         if call.ticks == 1 + SLOW_TICKS {
+            note_blocking(&call.code, CALLS_AFTER_BLOCKING);
             slow.push((call.code.clone(), call.entity.clone()));
         }
     }
@@ -74,10 +79,13 @@ fn new_slot() -> Option<Arc<Slot>> {
     Some(slot)
 }
 
-fn note_blocking(code: &Code) {
+/// Hands off at least so many of the next calls.
+fn note_blocking(code: &Code, calls: u32) {
     let mut blocking = BLOCKING.lock();
-    blocking.retain(|(known, _)| known != code);
-    blocking.push((code.clone(), CALLS_AFTER_BLOCKING));
+    match blocking.iter_mut().find(|(known, _)| known == code) {
+        Some((_, left)) => *left = calls.max(*left),
+        None => blocking.push((code.clone(), calls)),
+    }
     ANY_BLOCKING.store(true, Ordering::Relaxed);
 }
 
