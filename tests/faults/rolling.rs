@@ -27,7 +27,7 @@ const ROUNDS: usize = 5;
 const CLIENTS: usize = 4;
 /// The delay between two requests of a client.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The delay while the cluster grows. Nine debug builds share the processors, and an overloaded cluster does not switch.
+/// The delay while the cluster grows. Nine debug builds share the processors, and must have time left for the copy.
 const GROWTH_PAUSE: Duration = Duration::from_secs(1);
 /// A request that takes longer than this counts as failed.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

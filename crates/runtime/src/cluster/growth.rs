@@ -46,7 +46,7 @@ pub struct MoveStatus {
     pub step: MoveStep,
     /// Number of attempts to switch that have begun.
     pub attempts: u32,
-    /// Number of rows that the new shards have got. A row that changes is counted again.
+    /// Number of rows that the new shards have got. Later changes of a row are not counted.
     pub rows_copied: u64,
     /// The rough number of rows to copy, if it is known.
     pub rows_estimated: Option<u64>,

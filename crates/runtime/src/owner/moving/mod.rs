@@ -8,6 +8,7 @@
 //! A session ends whenever the shard's [`Access`] changes. A session that is not open runs no entity, effect or service.
 //! Requests then get `NotOwner`, so their senders wait, and follow the catalog to the shard that serves.
 
+mod pace;
 mod sender;
 
 pub use sender::Sending;
@@ -52,7 +53,7 @@ pub enum MoveAnswer {
 /// The progress of one shard.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Progress {
-    /// Number of rows that the children have committed.
+    /// Number of scanned rows that the children have committed.
     pub rows: u64,
     /// Number of rows that the shard had when its replicas were last compared.
     pub rows_compared: Option<u64>,
@@ -174,7 +175,7 @@ impl Session {
             Access::Filling => true,
         };
         Progress {
-            rows: outflow.as_ref().map_or(0, |outflow| outflow.rows),
+            rows: outflow.as_ref().map_or(0, |outflow| outflow.position.rows),
             rows_compared: self.machine.standing(|standing| standing.digest.map(|digest| digest.rows.rows)),
             is_catching_up: outflow.is_some_and(|outflow| outflow.position.is_catching_up()),
             backlog: backlog.unwrap_or_default(),

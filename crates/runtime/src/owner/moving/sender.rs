@@ -1,12 +1,15 @@
 //! Sends the rows of a parent to its children, in rounds.
 //!
 //! ```text
-//! read some rows ─▶ divide them among the children ─▶ each child commits its chunks ─▶ store the position
+//! read some rows ─▶ divide them among the children ─▶ each child commits its chunks ─▶ store the position ─▶ rest
 //! ```
 //!
 //! A round may be dropped at any point. The next one then begins at the stored position.
 
-use super::{MoveAnswer, MoveAsk};
+use super::{
+    MoveAnswer, MoveAsk,
+    pace::{Pace, ROUND_BYTES_MAX},
+};
 use crate::{
     catalog::Move,
     owner::{Answer, Ask, session::Session},
@@ -27,16 +30,12 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// A round ends when its rows have this size.
-const ROUND_BYTES: usize = 512 << 10;
 /// Maximum size of a chunk with more than one row. A node applies nothing else of that child meanwhile.
 const CHUNK_BYTES: usize = 128 << 10;
 /// Time for which a child is asked before the operator is told.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause of a parent that has caught up. It lets the changes of one entity share a round.
 const CAUGHT_UP_PAUSE: Duration = Duration::from_millis(100);
-/// The longest rest between two rounds of the scan. A slow round may have waited, and not worked.
-const REST_MAX: Duration = Duration::from_millis(500);
 const PROBLEM_PAUSE: Duration = Duration::from_secs(1);
 
 /// The state of a session's sender.
@@ -70,11 +69,13 @@ struct Sender<'a> {
     session: &'a Session,
     of: Move,
     reader: Reader,
+    pace: Pace,
 }
 
 /// Returns when a sealed parent has sent everything.
 pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow) {
-    let (sending, mut sender) = (&session.sending, Sender { session, of, reader: Reader::from(position) });
+    let sending = &session.sending;
+    let mut sender = Sender { session, of, reader: Reader::from(position), pace: Pace::default() };
     sending.has_caught_up.store(false, Ordering::Relaxed);
     *sending.problem.lock() = None;
     while !*sending.is_finished.borrow() {
@@ -88,9 +89,8 @@ pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow
                     sending.is_finished.send_replace(true);
                 } else if is_complete {
                     sleep(CAUGHT_UP_PAUSE).await;
-                } else if !position.is_catching_up() {
-                    // Clients keep their share of the processors and the disks.
-                    sleep(began.elapsed().min(REST_MAX)).await;
+                } else if session.access == Access::Open {
+                    sleep(sender.pace.rest_after(began.elapsed())).await;
                 }
             }
             Err(problem) => {
@@ -122,25 +122,29 @@ impl Sender<'_> {
         if !session.machine.may_send() {
             return Err("its replicas differ".into());
         }
-        let count = rows.len() as u64;
         let sent: Vec<_> = self.divide(rows)?.into_iter().map(|(child, rows)| self.send(child, rows)).collect();
         try_join_all(sent).await?;
         let position = self.reader.position().clone();
         // The switch need not wait for the last position.
         if position != from && !is_last {
-            session.propose_step(Step::Sent { layout: self.of.to.number, position, rows: count }).await;
+            let proposed = Instant::now();
+            session.propose_step(Step::Sent { layout: self.of.to.number, position }).await;
+            self.pace.note_commit(proposed.elapsed());
         }
         Ok(is_complete)
     }
 
     async fn read(&mut self) -> Result<(Vec<Row>, bool), String> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
+        let is_sealed = self.session.access == Access::Sealed;
+        let bytes_max = if is_sealed { ROUND_BYTES_MAX } else { self.pace.next_round_bytes() };
+        self.reader.follow_first();
         loop {
             let before = rows.len();
-            let stepped = self.session.machine.look(|state| self.reader.step(state, &mut rows));
+            let stepped = self.session.machine.look_mut(|state| self.reader.step(state, &mut rows));
             let is_complete = stepped.map_err(|error| error.to_string())?;
             bytes += rows[before..].iter().map(size).sum::<usize>();
-            if is_complete || bytes >= ROUND_BYTES {
+            if is_complete || bytes >= bytes_max {
                 return Ok((rows, is_complete));
             }
             quorate_net::yielding::yield_now().await;
@@ -177,12 +181,12 @@ impl Sender<'_> {
         while let Some(first) = rows.next() {
             let number = session.sending.chunks.fetch_add(1, Ordering::Relaxed);
             let (id, mut bytes) = (ChunkId { session: session.number, number }, size(&first));
-            let mut chunk = Chunk { id, rows: vec![first] };
+            let mut part = vec![first];
             while let Some(row) = rows.next_if(|row| bytes + size(row) <= CHUNK_BYTES) {
                 bytes += size(&row);
-                chunk.rows.push(row);
+                part.push(row);
             }
-            let ask = Ask::Move(MoveAsk::Chunk(chunk));
+            let ask = Ask::Move(MoveAsk::Chunk(Chunk::new(id, &part).map_err(|error| error.to_string())?));
             match session.others.ask(self.of.to.group(child), ask, CHUNK_TIMEOUT).await {
                 Ok(Answer::Move(MoveAnswer::Done)) => {}
                 Ok(_) => return Err(format!("the new shard {child} has rows from a later owner")),

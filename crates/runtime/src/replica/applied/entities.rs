@@ -208,7 +208,7 @@ impl AppliedState {
     }
 
     /// The record of an entity that has changed since its record was written.
-    pub(in crate::replica) fn changed_record(&self, key: &EntityKey) -> Result<Option<Bytes>, Error> {
+    fn changed_record(&self, key: &EntityKey) -> Result<Option<Bytes>, Error> {
         let Some(entity) = self.entities.get(key).filter(|entity| entity.dirty) else { return Ok(None) };
         let known = self.registry.entity_type(&key.entity_type).zip(entity.state.as_ref());
         let state = known.and_then(|(entity_type, state)| entity_type.save(state).ok());

@@ -5,12 +5,12 @@
 
 use super::Row;
 use crate::replica::{
-    applied::{AppliedState, Entity, decode, encode, without_state},
+    applied::{AppliedState, Entity, corrupt, decode, encode, without_state},
     keys, lists,
     overlay::first_event,
 };
 use bytes::Bytes;
-use quorate_entity::EntityKey;
+use quorate_entity::{EntityKey, wire};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
@@ -26,20 +26,46 @@ pub struct ChunkId {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     pub id: ChunkId,
-    pub rows: Vec<Row>,
+    /// The encoded list. A replica borrows the rows from it.
+    rows: Bytes,
 }
 
 /// A child's progress.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Intake {
     last: ChunkId,
     is_open: bool,
+    /// The highest keys of an event and of a record that it has taken. A row with a higher key replaces nothing.
+    last_event: Vec<u8>,
+    last_record: Vec<u8>,
+}
+
+impl Chunk {
+    pub fn new(id: ChunkId, rows: &[Row]) -> Result<Self, Error> {
+        Ok(Self { id, rows: encode(&rows)?.into() })
+    }
+}
+
+impl Intake {
+    /// Notes a row. Returns `true` if it is an event or a record that the child cannot have yet.
+    fn note_new(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
+        let last = match (key.first(), value) {
+            (Some(b'h'), Some(_)) => &mut self.last_event,
+            (Some(b'e'), Some(_)) => &mut self.last_record,
+            _ => return false,
+        };
+        let is_new = key > last.as_slice();
+        if is_new {
+            key.clone_into(last);
+        }
+        is_new
+    }
 }
 
 impl AppliedState {
     /// The last chunk that a child has taken; `None` if it is open.
     pub fn last_chunk(&self) -> Option<ChunkId> {
-        self.moving.intake.map(|intake| intake.last)
+        self.moving.intake.as_ref().map(|intake| intake.last)
     }
 
     /// `None` for an open shard.
@@ -53,10 +79,11 @@ impl AppliedState {
 
     /// Returns `false` if the child lacks its inheritance.
     pub fn open_child(&mut self, at_ms: u64) -> Result<bool, Error> {
-        let Some(intake) = self.moving.intake else { return Ok(true) };
+        let Some(intake) = self.moving.intake.clone() else { return Ok(true) };
         let has_inherited = self.inherit(at_ms)?;
         if has_inherited {
-            self.store_intake(Intake { is_open: true, ..intake })?;
+            self.store_intake(Intake { last: intake.last, is_open: true, ..Intake::default() })?;
+            self.moving.effects.clear();
         }
         Ok(has_inherited)
     }
@@ -65,13 +92,15 @@ impl AppliedState {
         if self.last_chunk().is_none_or(|last| id <= last) {
             return Ok(());
         }
+        let mut intake = self.moving.intake.clone().unwrap_or_default();
+        let rows: Vec<(&[u8], Option<&[u8]>)> = wire::decode_borrowed("chunk", &rows).map_err(corrupt)?;
         for (key, value) in rows {
-            self.take_row(&key, value)?;
+            self.take_row(key, value, intake.note_new(key, value))?;
         }
         // This stores the states that were folded. Nothing reads the entities before the switch.
         self.settle()?;
         self.entities.clear();
-        self.store_intake(Intake { last: id, is_open: false })
+        self.store_intake(Intake { last: id, ..intake })
     }
 
     fn store_intake(&mut self, intake: Intake) -> Result<(), Error> {
@@ -80,16 +109,22 @@ impl AppliedState {
         Ok(())
     }
 
-    fn take_row(&mut self, key: &[u8], value: Option<Bytes>) -> Result<(), Error> {
+    fn take_row(&mut self, key: &[u8], value: Option<&[u8]>, is_new: bool) -> Result<(), Error> {
         if let Some(entity) = keys::parse_entity(key) {
-            return self.keeping_indexes(&entity, |state| state.take_record(&entity, value));
+            return self.keeping_indexes(&entity, |state| state.take_record(&entity, value, is_new));
         }
         match (key.first(), value) {
-            (Some(b'q'), Some(scope)) => self.copy_scope(&scope)?,
+            (Some(b'q'), Some(scope)) => self.copy_scope(scope)?,
             (Some(b'n'), value) => self.take_timer(key, value)?,
+            (Some(b'o'), Some(_)) => {
+                self.moving.effects.insert(key.to_vec());
+                self.set_row(key, value);
+            }
             // Every child gets such a deletion.
-            (Some(b'd' | b'o'), None) if self.overlay.get(key)?.is_none() => {}
-            (_, value) => {
+            (Some(b'o'), None) if !self.moving.effects.remove(key) => {}
+            (Some(b'd'), None) if self.overlay.get(key)?.is_none() => {}
+            _ if is_new => self.set_row(key, value),
+            _ => {
                 if let Some((entity, sequence)) = keys::parse_history(key) {
                     self.overlay.detach_from(&entity, sequence)?;
                 }
@@ -100,24 +135,24 @@ impl AppliedState {
     }
 
     /// Replaces both rows of a timer. Only the one with its name tells the key of the other.
-    fn take_timer(&mut self, key: &[u8], value: Option<Bytes>) -> Result<(), Error> {
+    fn take_timer(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         let timer_key = |name: &[u8]| decode(name).map(|(at_ms, number)| keys::timer(at_ms, number));
         if let Some(name) = self.overlay.get(key)? {
             self.set_row(&timer_key(&name)?, None);
+            self.set_row(key, None);
         }
-        let (name, timer): (Option<Bytes>, Option<Option<Bytes>>) =
-            value.map(|both| decode(&both)).transpose()?.unzip();
-        if let Some(name) = &name {
-            self.set_row(&timer_key(name)?, timer.flatten());
+        if let Some(both) = value {
+            let (name, timer): (Bytes, Option<Bytes>) = decode(both)?;
+            self.set_row(&timer_key(&name)?, timer.as_deref());
+            self.set_row(key, Some(&name));
         }
-        self.set_row(key, name);
         Ok(())
     }
 
-    fn take_record(&mut self, key: &EntityKey, record: Option<Bytes>) -> Result<(), Error> {
+    fn take_record(&mut self, key: &EntityKey, record: Option<&[u8]>, is_new: bool) -> Result<(), Error> {
+        let replacing = record.filter(|_| !is_new).map(without_state).transpose()?;
         // An entity with one event is not expected to have answers that refer to it.
-        if record.as_deref().map(without_state).transpose()?.is_some_and(|(_, events)| events < first_event::EVENTS_MIN)
-        {
+        if replacing.is_some_and(|(_, events)| events < first_event::EVENTS_MIN) {
             self.overlay.detach_from(key, 1)?;
         }
         let known = self.registry.entity_type(&key.entity_type).filter(|known| known.lists_version() > 0).cloned();
@@ -126,8 +161,11 @@ impl AppliedState {
             self.set_row(&keys::entity(key), record);
             return Ok(());
         };
-        self.entity(key)?;
+        if !is_new {
+            self.entity(key)?;
+        }
         let before = match self.entities.remove(key) {
+            _ if is_new => Vec::new(),
             Some(Entity { version, state: Some(state), .. }) => self.unlisted.rows_before(&known, key, version, &state),
             closed => {
                 self.rows_are_wrong(key, closed.is_some_and(|entity| entity.has_unknown_event));
@@ -148,7 +186,7 @@ impl AppliedState {
         Ok(())
     }
 
-    fn set_row(&mut self, key: &[u8], value: Option<Bytes>) {
+    fn set_row(&mut self, key: &[u8], value: Option<&[u8]>) {
         match value {
             Some(value) => self.overlay.replicated().put(key, value),
             None => self.overlay.replicated().delete(key),

@@ -1,7 +1,7 @@
 //! A replica's part in a move to more shards. An old shard is the *parent* of the new shards that get its entities.
 //!
 //! ```text
-//! parent: tracks its changes ─▶ reads all rows, then the changed ones ─▶ is sealed ─▶ reads its inheritance
+//! parent: tracks its changes ─▶ reads all rows and the changed ones ──▶ is sealed ─▶ reads its inheritance
 //! child:                        takes chunks of rows ────────────────────────────────▶ opens with that
 //! ```
 //!
@@ -28,6 +28,7 @@ use bytes::Bytes;
 use child::Intake;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A key, and the row's value or its deletion.
 pub type Row = (Bytes, Option<Bytes>);
@@ -37,8 +38,8 @@ pub type Row = (Bytes, Option<Bytes>);
 pub enum Step {
     /// Makes a parent track its changes.
     Track(Move),
-    /// The children have committed `rows` more rows, and all that comes before the position.
-    Sent { layout: u16, position: Position, rows: u64 },
+    /// The children have committed all that comes before the position.
+    Sent { layout: u16, position: Position },
     /// Makes a parent refuse all changes, unless this attempt has been aborted.
     Seal { layout: u16, attempt: u32 },
     /// The catalog has aborted this attempt, and all before it.
@@ -68,6 +69,8 @@ pub struct Moving {
     pub outflow: Option<Outflow>,
     /// Exists in a child until it opens.
     intake: Option<Intake>,
+    /// The keys of the effects that such a child has. Nearly all deletions that it gets are those of other effects.
+    effects: BTreeSet<Vec<u8>>,
 }
 
 impl Moving {
@@ -88,7 +91,9 @@ impl AppliedState {
     pub(super) fn load_moving(&mut self) -> Result<(), Error> {
         let outflow: Option<Outflow> = self.overlay.get(keys::OUTFLOW)?.map(|row| decode(&row)).transpose()?;
         self.overlay.set_tracking(outflow.as_ref().is_some_and(|outflow| !outflow.is_cancelled));
-        self.moving = Moving { outflow, intake: self.stored_intake()? };
+        let intake = self.stored_intake()?;
+        let effects = if intake.is_some() { self.overlay.scan(b"o", b"p", usize::MAX / 2)? } else { Vec::new() };
+        self.moving = Moving { outflow, intake, effects: effects.into_iter().map(|(key, _)| key).collect() };
         Ok(())
     }
 
@@ -100,7 +105,7 @@ impl AppliedState {
                 detail: "a new shard lacks its inheritance".into(),
             }),
             Step::Track(next) => self.begin_tracking(next),
-            Step::Sent { layout, position, rows } => self.note_sent(layout, position, rows),
+            Step::Sent { layout, position } => self.note_sent(layout, position),
             Step::Seal { layout, attempt } => self.seal(layout, attempt),
             Step::Unseal { layout, attempt, at_ms } => self.unseal(layout, attempt, at_ms),
             Step::Forget { layout, at_ms } => self.forget_move(layout, at_ms),

@@ -24,8 +24,6 @@ pub struct Outflow {
     pub of: Move,
     /// The next owner continues here.
     pub position: Position,
-    /// Number of rows that the children have committed.
-    pub rows: u64,
     /// The last attempt for which the parent was sealed, or which it knows to be aborted.
     pub attempt: u32,
     pub is_sealed: bool,
@@ -54,22 +52,18 @@ impl AppliedState {
         if self.moving.is_under_way() {
             return Ok(());
         }
-        // The scan finds only the entities that have a record.
-        self.settle()?;
         self.overlay.set_tracking(true);
         let position = Position::default();
-        self.store_outflow(Outflow { of, position, rows: 0, attempt: 0, is_sealed: false, is_cancelled: false })
+        self.store_outflow(Outflow { of, position, attempt: 0, is_sealed: false, is_cancelled: false })
     }
 
-    pub(super) fn note_sent(&mut self, layout: u16, position: Position, rows: u64) -> Result<(), Error> {
+    pub(super) fn note_sent(&mut self, layout: u16, position: Position) -> Result<(), Error> {
         let Some(outflow) = self.outflow_to(layout) else { return Ok(()) };
-        if let Some(end) = position.next_tracked() {
-            let mut start = outflow.position.next_tracked().unwrap_or(keys::TRACKED.0).to_vec();
-            while let Some(next) = self.delete_tracked(&start, end)? {
-                start = next;
-            }
+        let mut start = outflow.position.tracked.clone();
+        while let Some(next) = self.delete_tracked(&start, &position.tracked)? {
+            start = next;
         }
-        self.store_outflow(Outflow { position, rows: outflow.rows + rows, ..outflow })
+        self.store_outflow(Outflow { position, ..outflow })
     }
 
     pub(super) fn seal(&mut self, layout: u16, attempt: u32) -> Result<(), Error> {
@@ -89,12 +83,15 @@ impl AppliedState {
 
     pub(super) fn forget_move(&mut self, layout: u16, at_ms: u64) -> Result<(), Error> {
         self.unseal(layout, u32::MAX, at_ms)?;
-        let Some(outflow) = self.moving.outflow.take_if(|outflow| outflow.of.to.number == layout) else {
+        let Some(mut outflow) = self.moving.outflow.take_if(|outflow| outflow.of.to.number == layout) else {
             return Ok(());
         };
         self.overlay.set_tracking(false);
-        match self.delete_tracked(outflow.position.next_tracked().unwrap_or(keys::TRACKED.0), keys::TRACKED.1)? {
-            Some(next) => self.store_outflow(Outflow { position: Position::at(next), is_cancelled: true, ..outflow }),
+        match self.delete_tracked(&outflow.position.tracked, keys::TRACKED.1)? {
+            Some(next) => {
+                outflow.position.tracked = next;
+                self.store_outflow(Outflow { is_cancelled: true, ..outflow })
+            }
             None => {
                 self.overlay.replicated().delete(keys::OUTFLOW);
                 Ok(())

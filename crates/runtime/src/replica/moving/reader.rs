@@ -1,4 +1,7 @@
-//! Reads the rows that a parent sends: first all of them, and then those whose keys it has tracked.
+//! Reads the rows that a parent sends: it scans all of them, and follows the keys that it has tracked.
+//!
+//! The two take turns, so a changed row is read while it is still cached. It is left to the scan if that has yet to
+//! reach it. Only its deletion is always sent, because a former owner may have scanned further than it has stored.
 //!
 //! An entity's record follows the events that it counts, because a child folds those if it cannot use the record's state.
 
@@ -26,9 +29,16 @@ const STEP_BYTES: usize = 128 << 10;
 /// A larger record goes without its state, so that it fits into a log entry.
 const RECORD_BYTES_MAX: usize = 512 << 10;
 
-/// A place in a parent's rows. It is the next key: in one of [`RANGES`], or after the scan among the tracked keys.
+/// A place in a parent's rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Position(Vec<u8>);
+pub struct Position {
+    /// The next key of the scan. It is in none of [`RANGES`] after the scan.
+    scan: Vec<u8>,
+    /// Number of rows that the scan has found.
+    pub rows: u64,
+    /// The key of the next row with tracked keys.
+    pub(super) tracked: Vec<u8>,
+}
 
 /// The children that get a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +52,8 @@ pub enum Receiver {
 pub struct Reader {
     /// All rows before it have been returned.
     position: Position,
+    /// False while it is the scan's turn.
+    is_following: bool,
     /// The tracked keys that have not been returned yet.
     page: Option<Page>,
     /// Number of rows for the next step of the scan. It follows their size.
@@ -60,22 +72,19 @@ struct Page {
 
 impl Default for Position {
     fn default() -> Self {
-        Self(RANGES[0].0.to_vec())
+        Self { scan: RANGES[0].0.to_vec(), rows: 0, tracked: keys::TRACKED.0.to_vec() }
     }
 }
 
 impl Position {
-    pub(super) fn at(key: Vec<u8>) -> Self {
-        Self(key)
-    }
-
     /// True if the scan has ended.
     pub fn is_catching_up(&self) -> bool {
-        self.next_tracked().is_some()
+        range_of(&self.scan).is_none()
     }
 
-    pub(super) fn next_tracked(&self) -> Option<&[u8]> {
-        self.0.starts_with(keys::TRACKED.0).then_some(&self.0)
+    /// True if the scan has yet to reach this key.
+    fn will_scan(&self, key: &[u8]) -> bool {
+        range_of(&self.scan).zip(range_of(key)).is_some_and(|(at, range)| (at, self.scan.as_slice()) <= (range, key))
     }
 }
 
@@ -100,23 +109,33 @@ impl Receiver {
 
 impl Reader {
     pub fn from(position: Position) -> Self {
-        Self { position, page: None, step_rows: 4 }
+        Self { position, is_following: true, page: None, step_rows: 4 }
     }
 
     pub fn position(&self) -> &Position {
         &self.position
     }
 
-    /// Adds the next rows. Returns `true` if the parent had no further changes when the last of them were found.
-    pub fn step(&mut self, state: &AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
-        match RANGES.iter().position(|(start, end)| (*start..*end).contains(&self.position.0.as_slice())) {
+    /// Makes the scan wait until the tracked keys are read.
+    pub fn follow_first(&mut self) {
+        self.is_following = true;
+    }
+
+    /// Adds the next rows. Returns `true` if the parent had no further rows when the last of them were found.
+    pub fn step(&mut self, state: &mut AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
+        match range_of(&self.position.scan).filter(|_| !self.is_following) {
             Some(range) => self.scan(state, range, rows).map(|()| false),
-            None => self.follow(state, rows),
+            None => {
+                self.is_following = !self.follow(state, rows)?;
+                Ok(!self.is_following && self.position.is_catching_up())
+            }
         }
     }
 
-    fn scan(&mut self, state: &AppliedState, range: usize, rows: &mut Vec<Row>) -> Result<(), Error> {
-        let (from, before) = (&self.position.0, rows.len());
+    fn scan(&mut self, state: &mut AppliedState, range: usize, rows: &mut Vec<Row>) -> Result<(), Error> {
+        // This writes the records of the entities that have changed.
+        state.settle()?;
+        let (from, before) = (&self.position.scan, rows.len());
         let found = state.overlay.scan(from, RANGES[range].1, self.step_rows)?;
         let last = found.last().map(|(last, _)| last.clone());
         for (key, value) in found {
@@ -126,35 +145,42 @@ impl Reader {
             // The history of the last entity may go on.
             let end = last.as_deref().map_or(b"f".to_vec(), record_key);
             for (key, record) in state.overlay.scan(&record_key(from), &end, usize::MAX / 2)? {
-                let entity = keys::parse_entity(&key).ok_or_else(|| unreadable(&key))?;
-                rows.push(record_row(&entity, state.changed_record(&entity)?.or(Some(record)))?);
+                rows.push(record_row(key, Some(record))?);
             }
         }
         let bytes: usize = rows[before..].iter().map(size).sum();
         self.step_rows = (self.step_rows * STEP_BYTES / bytes.max(1)).clamp(1, STEP_ROWS.min(self.step_rows * 4));
-        let next_range = RANGES.get(range + 1).map_or(keys::TRACKED.0, |(start, _)| start);
-        self.position = Position(last.map_or(next_range.to_vec(), |last| keys::after(&last)));
+        let next_range = RANGES.get(range + 1).map_or(keys::END, |(start, _)| start);
+        self.position.scan = last.map_or(next_range.to_vec(), |last| keys::after(&last));
+        self.position.rows += (rows.len() - before) as u64;
         Ok(())
     }
 
+    /// Returns `true` after the last tracked key.
     fn follow(&mut self, state: &AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
         let mut page = match self.page.take() {
             Some(page) => page,
-            None => Page::of(state.overlay.scan(&self.position.0, keys::TRACKED.1, STEP_ROWS)?, &self.position)?,
+            None => Page::of(state.overlay.scan(&self.position.tracked, keys::TRACKED.1, STEP_ROWS)?, &self.position)?,
         };
         let mut bytes = 0;
         for _ in 0..STEP_ROWS {
             let row = if let Some(key) = page.keys.pop_first() {
-                let value = state.overlay.get(&key)?;
-                state.portable(key, value)?
+                match state.overlay.get(&key)? {
+                    Some(_) if self.position.will_scan(&key) => continue,
+                    value => state.portable(key, value)?,
+                }
             } else if let Some((entity, tracked)) = page.records.pop_first() {
+                // If the entity is erased later, it is tracked again.
+                if tracked > 0 && self.position.will_scan(&keys::history(&entity, u64::MAX)) {
+                    continue;
+                }
                 match state.record(&entity)? {
-                    (version, record) if version == tracked => record_row(&entity, record)?,
+                    (version, record) if version == tracked => record_row(keys::entity(&entity).into_vec(), record)?,
                     // It has changed again, so it follows its later events.
                     _ => continue,
                 }
             } else {
-                self.position = Position(page.end);
+                self.position.tracked = page.end;
                 return Ok(page.is_last);
             };
             bytes += size(&row);
@@ -170,7 +196,7 @@ impl Reader {
 
 impl Page {
     fn of(tracked: Pairs, from: &Position) -> Result<Self, Error> {
-        let end = tracked.last().map_or(from.0.clone(), |(last, _)| keys::after(last));
+        let end = tracked.last().map_or(from.tracked.clone(), |(last, _)| keys::after(last));
         let mut page = Self { end, is_last: tracked.len() < STEP_ROWS, ..Self::default() };
         for (_, changed) in tracked {
             for key in decode::<Vec<Bytes>>(&changed)? {
@@ -191,8 +217,7 @@ impl AppliedState {
     /// Number of log entries since the first one whose changes the children may lack.
     pub fn move_backlog(&self) -> Result<u64, Error> {
         let Some(outflow) = &self.moving.outflow else { return Ok(0) };
-        let first =
-            self.overlay.scan(outflow.position.next_tracked().unwrap_or(keys::TRACKED.0), keys::TRACKED.1, 1)?;
+        let first = self.overlay.scan(&outflow.position.tracked, keys::TRACKED.1, 1)?;
         let index = first.first().and_then(|(key, _)| keys::parse_tracked(key));
         Ok(index.map_or(0, |index| self.next_index().saturating_sub(index)))
     }
@@ -218,12 +243,17 @@ pub fn size((key, value): &Row) -> usize {
     key.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
-fn record_row(entity: &EntityKey, record: Option<Bytes>) -> Result<Row, Error> {
+/// The place of a key's range in [`RANGES`].
+fn range_of(key: &[u8]) -> Option<usize> {
+    RANGES.iter().position(|(start, end)| (*start..*end).contains(&key))
+}
+
+fn record_row(key: Vec<u8>, record: Option<Bytes>) -> Result<Row, Error> {
     let record = match record {
         Some(record) if record.len() > RECORD_BYTES_MAX => Some(without_state(&record)?.0),
         record => record,
     };
-    Ok((Bytes::copy_from_slice(&keys::entity(entity)), record))
+    Ok((key.into(), record))
 }
 
 /// The key of the record that belongs to a place among the events.

@@ -159,7 +159,7 @@ impl Family {
     /// Sends the rows of one step. Returns `true` if the parent had no more.
     fn send(&mut self) -> bool {
         let mut rows = Vec::new();
-        let is_complete = self.reader.step(&self.parent, &mut rows).expect("readable");
+        let is_complete = self.reader.step(&mut self.parent, &mut rows).expect("readable");
         self.deliver(rows);
         is_complete
     }
@@ -172,7 +172,8 @@ impl Family {
                 Receiver::First => child == 0,
                 Receiver::All => true,
             };
-            let chunk = Chunk { id: self.chunk, rows: rows.iter().filter(is_for_child).cloned().collect() };
+            let rows: Vec<Row> = rows.iter().filter(is_for_child).cloned().collect();
+            let chunk = Chunk::new(self.chunk, &rows).expect("encodes");
             self.sent.push((child, chunk.clone()));
             apply(state, Item::Move(Step::Chunk(chunk)));
         }
@@ -201,12 +202,12 @@ impl Family {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(53), ..Default::default() })]
+    #![proptest_config(ProptestConfig { cases: 96, rng_seed: prop::test_runner::RngSeed::Fixed(53), ..Default::default() })]
 
     #[test]
     fn each_row_ends_in_one_child_with_its_last_value(
         before in vec((0..11_u8, 0..12_u8, any::<u8>()), 0..60),
-        during in vec((0..20_u8, 0..12_u8, any::<u8>()), 0..150),
+        during in vec((0..22_u8, 0..12_u8, any::<u8>()), 0..150),
     ) {
         let mut family = Family::new();
         before.into_iter().for_each(|(kind, id, value)| family.work(kind, id, value));
@@ -215,8 +216,9 @@ proptest! {
             match kind {
                 0..11 => family.work(kind, id, value),
                 11..16 => _ = family.send(),
-                16 => family.step(Step::Sent { layout: 1, position: family.reader.position().clone(), rows: 0 }),
+                16 => family.step(Step::Sent { layout: 1, position: family.reader.position().clone() }),
                 17 => family.change_owner(),
+                18..20 => family.reader.follow_first(),
                 _ => restart(&mut family.children[usize::from(id) % 3]),
             }
         }
@@ -225,6 +227,30 @@ proptest! {
         copied.sort();
         prop_assert_eq!(copied, rows(&mut family.parent).into_iter().collect::<Vec<_>>());
     }
+}
+
+#[test]
+fn rows_that_are_written_ahead_of_the_scan_are_sent_once() {
+    let mut family = Family::new();
+    family.step(Step::Track(MOVE));
+    (0..12).for_each(|id| family.work(3, id, 1));
+    let mut sent = Vec::new();
+    while !family.reader.step(&mut family.parent, &mut sent).expect("readable") {}
+    let keys: BTreeSet<_> = sent.iter().map(|(key, _)| key).collect();
+    // Each entity has an event, a record, an answer with its expiry, and a timer.
+    assert_eq!((sent.len(), keys.len()), (12 * 5, 12 * 5));
+}
+
+#[test]
+fn a_row_that_only_a_former_owner_has_scanned_is_deleted() {
+    let mut family = Family::new();
+    family.work(3, 1, 1);
+    family.step(Step::Track(MOVE));
+    while !family.send() {}
+    family.work(1, 1, 1);
+    family.switch();
+    let copied: BTreeMap<_, _> = family.children.iter_mut().flat_map(rows).collect();
+    assert_eq!(copied, rows(&mut family.parent));
 }
 
 #[test]
