@@ -145,6 +145,7 @@ def main() -> None:
     parser.add_argument("--orders", type=int, default=1_000_000)
     parser.add_argument("--shards", type=int, default=48, help="after the move")
     parser.add_argument("--clients", type=int, default=256, help="that store the orders")
+    parser.add_argument("--share", type=float, default=0.5, help="the load, as a share of the highest rate")
     parser.add_argument("--baseline", type=int, default=30, help="seconds of load before the move")
     parser.add_argument("--move-max", type=int, default=3600, help="seconds after which the move counts as failed")
     parser.add_argument("--binary", default="target/dist/quorate")
@@ -152,6 +153,8 @@ def main() -> None:
     args = parser.parse_args()
     if min(args.orders, args.clients, args.baseline, args.move_max) < 1:
         parser.error("--orders, --clients, --baseline and --move-max must be at least 1")
+    if not 0 < args.share <= 1:
+        parser.error("--share must be above 0, and at most 1")
     if args.shards not in range(12, 1025, 6):
         parser.error("--shards must be a multiple of 6, from 12 to 1020")
     # Each order in progress has a connection.
@@ -162,9 +165,9 @@ def main() -> None:
         nodes.start_all()
         stored, highest = fill(nodes, args.orders, args.clients)
         sample = get(nodes, "/v1/orders?limit=100")["data"]
-        load = Load([web for _, web in nodes.ports], highest / 2)
+        load = Load([web for _, web in nodes.ports], highest * args.share)
         move = asyncio.run(under_load(nodes, load, args))
-        print(f"from 6 to {args.shards} shards, with {stored:,} orders and half of {highest:,.0f} orders per second")
+        print(f"from 6 to {args.shards} shards, with {stored:,} orders and {args.share} of {highest:,.0f} per second")
         show(load, move, args.baseline)
         check_orders(nodes, stored + len(load.confirmed_at), load.failures.total(), sample)
     if load.failures:
