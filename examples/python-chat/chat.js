@@ -14,7 +14,8 @@ async function post(path, form) {
 function onSubmit(id, send) {
   element(id).addEventListener("submit", (event) => {
     event.preventDefault();
-    send(event.target).catch((error) => { element("status").textContent = error.message; });
+    element("error").textContent = "";
+    send(event.target).catch((error) => { element("error").textContent = error.message; });
   });
 }
 

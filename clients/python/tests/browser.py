@@ -30,7 +30,10 @@ class Page:
         return self.evaluate(f"document.querySelector({selector!r}).textContent") or ""
 
     def wait_for(self, selector, text):
-        wait_until(lambda: text in self.text(selector), f"{selector} has {text!r}", timeout=PATIENCE)
+        try:
+            wait_until(lambda: text in self.text(selector), f"{selector} has {text!r}", timeout=PATIENCE)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; it has {self.text(selector)!r}") from None
 
     def call(self, method, **params):
         self._last_id += 1

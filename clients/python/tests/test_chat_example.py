@@ -56,7 +56,7 @@ def test_the_page_ends_with_the_right_text_although_a_worker_and_a_node_are_kill
             page.wait_for("#status", "waiting for approval")
             assert page.text("#text") == DRAFT
             approve("")
-            page.wait_for("#status", "An approval needs a name.")
+            page.wait_for("#error", "An approval needs a name.")
             approve("Ada")
             page.wait_for("#status", "succeeded")
-        assert page.text("#text") == f"{DRAFT}Sent 120 words, approved by Ada."
+        assert (page.text("#text"), page.text("#error")) == (f"{DRAFT}Sent 120 words, approved by Ada.", "")

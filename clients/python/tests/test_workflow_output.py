@@ -96,6 +96,21 @@ async def test_a_reader_that_obeys_retry_has_the_right_text_after_any_crash(app)
     assert any(retries)
 
 
+async def test_a_replay_does_not_report_its_progress_again(quorate_test, app):
+    @app.workflow
+    async def review(ctx):
+        for stage in ("draft", "final", "draft"):
+            ctx.progress(stage)
+            await ctx.sleep("1d")
+            await ctx.sleep("1d")
+
+    async with quorate_test(app) as env:
+        run = await review.start()
+        await env.advance("7d")
+        reported = [item.value async for item in run.output(events=True) if item.type == "progress"]
+        assert reported == ["draft", "final", "draft"]
+
+
 async def test_an_erasure_leaves_no_output_no_reply_and_no_successor(quorate_test, app):
     @app.workflow
     async def chat(ctx):

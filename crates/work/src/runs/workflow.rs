@@ -208,6 +208,8 @@ impl Change<'_> {
                 );
             }
             Op::CancelChild { name } => self.cancel_child(self.child_index(&name)?),
+            // Each replay sets the last value again.
+            Op::Progress(value) if self.workflow().progress.as_ref() == Some(&value) => {}
             Op::Progress(value) => self.emit(Fact::Progressed { value }),
             Op::Emit { step, values } => self.emit_output(&step, values)?,
             Op::Reply { label, answer } => {
