@@ -122,6 +122,10 @@ pub(super) fn seal(run: u64, offset: u64, mut block: Vec<u8>) -> Vec<u8> {
     block
 }
 
+pub(super) fn is_compressed(stored: &[u8]) -> bool {
+    stored.len() >= FIXED && u32_at(stored, 4) & COMPRESSED != 0
+}
+
 /// Returns the plain form of a compressed block, with zeros as its CRC. `None` if its content contradicts its head.
 fn decompress(stored: &[u8]) -> Option<Vec<u8>> {
     let (head, frame) = stored.split_at_checked(COMPRESSED_FIXED)?;
@@ -168,7 +172,7 @@ impl Block {
         if bytes.len() < FIXED || u32_at(&bytes, 0) != crc(run, offset, &bytes) {
             return None;
         }
-        if u32_at(&bytes, 4) & COMPRESSED != 0 {
+        if is_compressed(&bytes) {
             return decompress(&bytes).map(|plain| Self(plain.into()));
         }
         let block = Self(bytes);

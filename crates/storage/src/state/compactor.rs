@@ -6,9 +6,10 @@
 
 use super::{
     StateStore,
+    block::Block,
     engine::grown_by,
     manifest::Partition,
-    merge::{is_worth_compressing, pick},
+    merge::{is_worth_compressing, pick, should_wait},
     merged,
     run::{Run, Source},
     scrub::Scrub,
@@ -105,7 +106,7 @@ impl Work {
 
     fn merge_all(&self, closing: &AtomicBool) -> Result<(), Error> {
         for partition in self.store.partitions() {
-            while !closing.load(Ordering::Relaxed) && self.merge(partition, pick, closing)? {}
+            while !closing.load(Ordering::Relaxed) && self.merge(partition, due_merge, closing)? {}
         }
         Ok(())
     }
@@ -115,7 +116,7 @@ impl Work {
         let mut outcome = Ok(());
         for partition in self.store.partitions() {
             let has_garbage = !self.store.list(partition).iter().all(|run| run.is_clean());
-            if has_garbage && !self.merge(partition, |sizes| Some(0..sizes.len()), closing)? {
+            if has_garbage && !self.merge(partition, |runs| Some(0..runs.len()), closing)? {
                 outcome = Err(no_room(&format!("a copy of the state of group {}", u16::from_be_bytes(partition))));
             }
             // Checkpoints go on, and their runs must not pile up.
@@ -124,22 +125,21 @@ impl Work {
         outcome
     }
 
-    /// Merges the runs of a partition that `pick` selects from their sizes. Returns `false` if it has merged nothing.
+    /// Merges the runs of a partition that `pick` selects. Returns `false` if it has merged nothing.
     fn merge(
         &self,
         partition: Partition,
-        pick: fn(&[u64]) -> Option<Range<usize>>,
+        pick: fn(&[Arc<Run>]) -> Option<Range<usize>>,
         closing: &AtomicBool,
     ) -> Result<bool, Error> {
         let list = self.store.list(partition);
-        let sizes: Vec<u64> = list.iter().map(|run| run.entry.plain_bytes).collect();
-        let Some(range) = pick(&sizes) else { return Ok(false) };
+        let Some(range) = pick(&list) else { return Ok(false) };
         let inputs = &list[range.clone()];
         // More runs make reads slower, but a full disk is worse.
         if !self.space.has_room(grown_by(inputs.iter().map(|run| run.entry.bytes()).sum())) {
             return Ok(false);
         }
-        let compresses = self.store.may_compress() && is_worth_compressing(&sizes, range.clone());
+        let compresses = self.store.may_compress() && is_worth_compressing(&sizes(&list), range.clone());
         let Some(output) = self.write(inputs, range.start == 0, compresses, closing)? else { return Ok(false) };
         if let Some(run) = output.as_ref().filter(|_| range.start == 0) {
             run.set_clean();
@@ -185,6 +185,14 @@ impl Work {
             if closing.load(Ordering::Relaxed) {
                 return Ok(None);
             }
+            let has_no_deletion = |block: &Block| (0..block.len()).all(|at| block.value(at).is_some());
+            if let Some(whole) = pairs.whole_block().filter(|whole| !is_oldest || has_no_deletion(whole.block)) {
+                if let Err(error) = writer.push_block(&whole) {
+                    return unwritable(error);
+                }
+                pairs.skip_block()?;
+                continue;
+            }
             if (value.is_some() || !is_oldest)
                 && let Err(error) = writer.push(key, value)
             {
@@ -199,4 +207,13 @@ impl Work {
     fn check_others(&self) -> Result<(), Error> {
         self.poison.lock().clone().map_or(Ok(()), Err)
     }
+}
+
+fn due_merge(runs: &[Arc<Run>]) -> Option<Range<usize>> {
+    let newest = runs.last()?;
+    pick(&sizes(runs)).filter(|range| !should_wait(range.len(), newest.entry.plain_bytes, newest.opened_at.elapsed()))
+}
+
+fn sizes(runs: &[Arc<Run>]) -> Vec<u64> {
+    runs.iter().map(|run| run.entry.plain_bytes).collect()
 }

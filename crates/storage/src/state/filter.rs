@@ -32,10 +32,14 @@ pub(super) fn may_hold(filter: &[u8], hash: u64) -> bool {
 }
 
 fn probes(hash: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
-    let step = (hash >> 32) | 1;
-    (0..PROBES).map(move |probe| {
-        let bit = hash.wrapping_add(probe.wrapping_mul(step)) % (bytes as u64 * 8);
-        ((bit / 8) as usize, 1 << (bit % 8))
+    let (step, bits) = ((hash >> 32) | 1, bytes as u64 * 8);
+    // Each bit is `sum % bits`. It follows from the one before, because a division takes longer than all the rest.
+    let (mut sum, mut bit, short_step) = (hash, hash % bits, step % bits);
+    (0..PROBES).map(move |_| {
+        let probe = ((bit / 8) as usize, 1 << (bit % 8));
+        sum = sum.wrapping_add(step);
+        bit = if sum < step { sum % bits } else { (bit + short_step).min((bit + short_step).wrapping_sub(bits)) };
+        probe
     })
 }
 
@@ -51,6 +55,17 @@ mod tests {
             assert!(hashes(0..keys).all(|hash| may_hold(&filter, hash)));
             let passed = hashes(10_000..20_000).filter(|hash| may_hold(&filter, *hash)).count();
             assert!(passed < 100, "{passed} of 10000 pass a filter of {keys} by mistake");
+        }
+    }
+
+    #[test]
+    fn the_probes_are_those_that_stored_filters_were_made_with() {
+        let near_overflow = (0..8).map(|steps| u64::MAX - (steps << 32));
+        for hash in (0..200_u8).map(|key| hash(&[key])).chain(near_overflow) {
+            for bytes in [1, 8, 71, 4096] {
+                let bits = (0..PROBES).map(|probe| hash.wrapping_add(probe * ((hash >> 32) | 1)) % (bytes * 8));
+                assert!(probes(hash, bytes as usize).eq(bits.map(|bit| ((bit / 8) as usize, 1 << (bit % 8)))));
+            }
         }
     }
 

@@ -1,11 +1,20 @@
 //! Reads several runs as one, and selects the runs to merge.
 
-use super::{Pair, run::Cursor};
+use super::{
+    Pair,
+    block::SMALL_BLOCK_BYTES,
+    run::{Compressed, Cursor},
+};
 use crate::Error;
-use std::{cmp::Ordering, ops::Range};
+use std::{cmp::Ordering, ops::Range, time::Duration};
 
 /// Minimum number of runs for a merge.
 const RUNS_MIN: usize = 4;
+/// The same during a burst of writes. Each pair is then rewritten less often, and a read looks at more filters.
+const BURST_RUNS_MIN: usize = 12;
+/// A partition has a burst while its newest run has at least this size, and at most this age.
+const BURST_BYTES: u64 = 256 << 10;
+const BURST_AGE: Duration = Duration::from_secs(2);
 /// A merged run stays plain if its partition is more than this many times as large.
 const PLAIN_SHARE: u64 = 32;
 
@@ -15,11 +24,13 @@ pub(super) struct Merge {
     cursors: Vec<Cursor>,
     /// The cursors at the lowest key, newest first.
     lowest: Vec<usize>,
+    /// A cursor at the next higher key. While one cursor stays below it, the others need no comparison.
+    second: Option<usize>,
 }
 
 impl Merge {
     pub fn new(newest_first: Vec<Cursor>) -> Self {
-        let mut merge = Self { lowest: Vec::with_capacity(newest_first.len()), cursors: newest_first };
+        let mut merge = Self { lowest: Vec::with_capacity(newest_first.len()), cursors: newest_first, second: None };
         merge.find_lowest();
         merge
     }
@@ -32,23 +43,48 @@ impl Merge {
 
     pub fn advance(&mut self) -> Result<(), Error> {
         self.lowest.iter().try_for_each(|at| self.cursors[*at].advance())?;
+        if !matches!(self.lowest[..], [only] if self.cursors[only].key().is_some_and(|key| self.is_below_second(key))) {
+            self.find_lowest();
+        }
+        Ok(())
+    }
+
+    /// The compressed block that begins at the current pair, if no other run has a key in its range. A block that is
+    /// half empty does not count, because it should be joined with its neighbours.
+    pub fn whole_block(&self) -> Option<Compressed<'_>> {
+        let [only] = self.lowest[..] else { return None };
+        self.cursors[only].compressed().filter(|Compressed { block, .. }| {
+            block.size() >= SMALL_BLOCK_BYTES / 2 && self.is_below_second(block.key(block.len() - 1))
+        })
+    }
+
+    /// Moves past the block of [`Merge::whole_block`].
+    pub fn skip_block(&mut self) -> Result<(), Error> {
+        self.lowest.iter().try_for_each(|at| self.cursors[*at].next_block())?;
         self.find_lowest();
         Ok(())
     }
 
+    fn is_below_second(&self, key: &[u8]) -> bool {
+        self.second.and_then(|at| self.cursors[at].key()).is_none_or(|second| key < second)
+    }
+
     fn find_lowest(&mut self) {
         self.lowest.clear();
-        let mut lowest = None;
+        let (mut lowest, mut second): (Option<(&[u8], usize)>, _) = (None, None);
         for (at, cursor) in self.cursors.iter().enumerate() {
             let Some(key) = cursor.key() else { continue };
-            match lowest.map_or(Ordering::Less, |lowest| key.cmp(lowest)) {
-                Ordering::Less => self.lowest.clear(),
-                Ordering::Equal => {}
-                Ordering::Greater => continue,
+            match lowest.map_or(Ordering::Less, |(lowest, _)| key.cmp(lowest)) {
+                Ordering::Less => {
+                    second = lowest.replace((key, at));
+                    self.lowest.clear();
+                    self.lowest.push(at);
+                }
+                Ordering::Equal => self.lowest.push(at),
+                Ordering::Greater => second = second.filter(|(second, _)| *second <= key).or(Some((key, at))),
             }
-            lowest = Some(key);
-            self.lowest.push(at);
         }
+        self.second = second.map(|(_, at)| at);
     }
 }
 
@@ -73,6 +109,11 @@ pub(super) fn pick(sizes: &[u64]) -> Option<Range<usize>> {
     (sizes.len() - start >= RUNS_MIN).then_some(start..sizes.len())
 }
 
+/// Returns `true` if a merge of this number of runs should wait for more, given the newest run of the partition.
+pub(super) fn should_wait(runs: usize, newest_bytes: u64, newest_age: Duration) -> bool {
+    runs < BURST_RUNS_MIN && newest_bytes >= BURST_BYTES && newest_age <= BURST_AGE
+}
+
 /// Returns `true` if the merge of these runs is worth compressing. A small run takes little of the disk, and is soon
 /// merged again.
 pub(super) fn is_worth_compressing(sizes: &[u64], merged: Range<usize>) -> bool {
@@ -88,6 +129,13 @@ mod tests {
         assert!(is_worth_compressing(&[1, 1, 1, 1], 0..4));
         assert!(is_worth_compressing(&[100, 1, 1, 1, 1], 1..5));
         assert!(!is_worth_compressing(&[1000, 1, 1, 1, 1], 1..5));
+    }
+
+    #[test]
+    fn a_merge_waits_only_while_large_runs_keep_coming_and_are_few() {
+        let (large, now, later) = (BURST_BYTES, Duration::ZERO, BURST_AGE * 2);
+        assert!(should_wait(11, large, now));
+        assert!(!should_wait(12, large, now) && !should_wait(4, large - 1, now) && !should_wait(4, large, later));
     }
 
     #[test]

@@ -23,6 +23,7 @@
 
 mod block;
 mod compactor;
+mod ends;
 mod engine;
 mod filter;
 #[cfg(any(test, fuzzing))]
@@ -186,7 +187,7 @@ impl StateStore {
 
     /// Completes a new run. `None` if it has no pair.
     fn finish(&self, writer: Writer<'_>) -> io::Result<Option<Arc<Run>>> {
-        Ok(writer.finish()?.map(|entry| Run::new(entry, self.0.files.clone())))
+        Ok(writer.finish()?.map(|(entry, ends)| Run::new(entry, ends, self.0.files.clone())))
     }
 
     fn list(&self, partition: Partition) -> List {

@@ -1,7 +1,8 @@
 //! A run: sorted pairs in a file that never changes. [`super::writer`] has its format.
 
 use super::{
-    block::Block,
+    block::{Block, is_compressed},
+    ends::Ends,
     filter,
     manifest::{Entry, Place},
     run_files::RunFiles,
@@ -12,30 +13,39 @@ use bytes::Bytes;
 use std::{
     ops::Range,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
+    time::Instant,
 };
 
-/// A run that is named by a list, or still read. It holds no data.
+/// A read of a whole run gets this many bytes after each block that it lacks. A compressed block often has only 1 KiB.
+const AHEAD_BYTES: u64 = 32 << 10;
+
+/// A run that is named by a list, or still read. It holds little of its data.
 #[derive(Debug)]
 pub(super) struct Run {
     pub entry: Entry,
+    pub opened_at: Instant,
+    ends: Ends,
     files: Arc<RunFiles>,
+    /// Every lookup needs it. It has a pair for about 2 MB of the run.
+    root: OnceLock<Block>,
     is_merged: AtomicBool,
     is_clean: AtomicBool,
 }
 
 impl Run {
     /// A run whose file is complete and durable.
-    pub fn new(entry: Entry, files: Arc<RunFiles>) -> Arc<Self> {
-        Arc::new(Self { entry, files, is_merged: AtomicBool::new(false), is_clean: AtomicBool::new(false) })
+    pub fn new(entry: Entry, ends: Ends, files: Arc<RunFiles>) -> Arc<Self> {
+        let (root, is_merged, is_clean) = Default::default();
+        Arc::new(Self { entry, opened_at: Instant::now(), ends, files, root, is_merged, is_clean })
     }
 
     /// Opens a run that the manifest names. Reads it only if damage was found in it before.
     pub fn open(entry: Entry, files: Arc<RunFiles>) -> Result<Arc<Self>, Error> {
         files.check_length(&entry)?;
-        let run = Self::new(entry, files);
+        let run = Self::new(entry, Ends::default(), files);
         if run.files.is_suspect(entry.id) {
             let mut cursor = Cursor::seek(run.clone(), b"", Source::File)?;
             while cursor.key().is_some() {
@@ -63,18 +73,26 @@ impl Run {
 
     /// Looks up `key`, which has this hash. `None` if the run does not contain it, `Some(None)` if it is deleted.
     pub fn find(&self, key: &[u8], hash: u64) -> Result<Option<Option<Bytes>>, Error> {
-        let mut place = self.entry.root;
-        for _ in 1..LEVELS {
-            let index = self.files.cached(self.entry.id, place)?;
-            let Some(at) = index.last_upto(key) else { return Ok(None) };
-            let (child, filter) = Place::decode(index.value(at).unwrap_or_default());
-            if !filter::may_hold(filter, hash) {
-                return Ok(None);
-            }
-            place = child;
+        if !self.ends.may_hold(key) {
+            return Ok(None);
         }
-        let found = self.files.cached(self.entry.id, place)?;
-        Ok(found.find(key).map(|value| value.map(Bytes::copy_from_slice)))
+        let Some(index) = self.child(self.root()?, key, hash)? else { return Ok(None) };
+        let Some(data) = self.child(&index, key, hash)? else { return Ok(None) };
+        Ok(data.find(key).map(|value| value.map(Bytes::copy_from_slice)))
+    }
+
+    fn root(&self) -> Result<&Block, Error> {
+        match self.root.get() {
+            Some(root) => Ok(root),
+            None => self.files.read(self.entry.id, self.entry.root).map(|root| self.root.get_or_init(|| root)),
+        }
+    }
+
+    /// The block below `parent` that may lead to the key.
+    fn child(&self, parent: &Block, key: &[u8], hash: u64) -> Result<Option<Block>, Error> {
+        let Some(at) = parent.last_upto(key) else { return Ok(None) };
+        let (place, filter) = Place::decode(parent.value(at).unwrap_or_default());
+        filter::may_hold(filter, hash).then(|| self.files.cached(self.entry.id, place)).transpose()
     }
 }
 
@@ -105,12 +123,30 @@ pub(super) struct Cursor {
     levels: Vec<(Block, usize)>,
     /// The place of the current key in its data block. A merge compares each key several times.
     key: Range<usize>,
+    /// The bytes of the block that was last read from the file.
+    stored: Bytes,
+    /// The offset of the bytes that were read with it and follow it, and these bytes.
+    ahead: (u64, Bytes),
+}
+
+/// A data block that another run can take as it is.
+pub(super) struct Compressed<'a> {
+    pub block: &'a Block,
+    pub stored: &'a [u8],
+    pub filter: &'a [u8],
 }
 
 impl Cursor {
     /// Starts at the first pair whose key is not below `from`.
     pub fn seek(run: Arc<Run>, from: &[u8], source: Source) -> Result<Self, Error> {
-        let mut cursor = Self { run, source, levels: Vec::with_capacity(LEVELS), key: 0..0 };
+        let mut cursor = Self {
+            run,
+            source,
+            levels: Vec::with_capacity(LEVELS),
+            key: 0..0,
+            stored: Bytes::new(),
+            ahead: Default::default(),
+        };
         cursor.descend(from)?;
         Ok(cursor)
     }
@@ -128,6 +164,13 @@ impl Cursor {
     /// Size of the current data block.
     pub fn block_bytes(&self) -> usize {
         self.levels.last().map_or(0, |(block, _)| block.size())
+    }
+
+    /// The current data block, if it is compressed in the file, and the cursor is at its first pair.
+    pub fn compressed(&self) -> Option<Compressed<'_>> {
+        let [.., (index, at), (block, 0)] = self.levels.as_slice() else { return None };
+        let (_, filter) = Place::decode(index.value(*at)?);
+        is_compressed(&self.stored).then_some(Compressed { block, stored: &self.stored, filter })
     }
 
     pub fn advance(&mut self) -> Result<(), Error> {
@@ -154,6 +197,16 @@ impl Cursor {
         Ok(())
     }
 
+    fn read_stored(&mut self, place: Place) -> Result<Bytes, Error> {
+        let (offset, ahead) = &mut self.ahead;
+        if *offset != place.offset || ahead.len() < place.bytes as usize {
+            let left = self.run.entry.bytes().saturating_sub(place.end());
+            *ahead = self.run.files.read_stored(self.run.entry.id, place, left.min(AHEAD_BYTES) as usize)?;
+        }
+        *offset = place.end();
+        Ok(ahead.split_to(place.bytes as usize))
+    }
+
     /// Opens the blocks below the present one, down to the first pair whose key is not below `from`.
     fn descend(&mut self, from: &[u8]) -> Result<(), Error> {
         while self.levels.len() < LEVELS {
@@ -161,7 +214,10 @@ impl Cursor {
             let place = if self.levels.is_empty() { self.run.entry.root } else { child.unwrap_or_default() };
             let block = match self.source {
                 Source::Cache => self.run.files.cached(self.run.entry.id, place)?,
-                Source::File => self.run.files.read(self.run.entry.id, place)?,
+                Source::File => {
+                    self.stored = self.read_stored(place)?;
+                    self.run.files.check(self.run.entry.id, place, self.stored.clone())?
+                }
             };
             let is_data = self.levels.len() + 1 == LEVELS;
             let at = if is_data { block.lower_bound(from) } else { block.last_upto(from).unwrap_or(0) };

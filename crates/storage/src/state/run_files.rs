@@ -12,6 +12,7 @@ use super::{
     manifest::{Entry, Place},
 };
 use crate::{Error, access, pipeline::Poison, recover::unusable};
+use bytes::Bytes;
 use quick_cache::{Weighter, sync::Cache};
 use std::{
     collections::HashSet,
@@ -111,16 +112,24 @@ impl RunFiles {
 
     /// Reads a block from its file and checks it.
     pub fn read(&self, run: u64, place: Place) -> Result<Block, Error> {
+        self.check(run, place, self.read_stored(run, place, 0)?)
+    }
+
+    /// The bytes of a block as its file has them, and this number of the bytes after it.
+    pub fn read_stored(&self, run: u64, place: Place, ahead: usize) -> Result<Bytes, Error> {
         let path = self.path(run);
         let file = match File::open(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&path, &error)),
             file => file,
         };
-        let mut bytes = vec![0; place.bytes as usize];
+        let mut bytes = vec![0; place.bytes as usize + ahead];
         let read = file.and_then(|file| file.read_exact_at(&mut bytes, place.offset));
         read.map_err(|error| self.damaged(run, place, error))?;
-        let block = Block::open(run, place.offset, bytes.into());
-        block.ok_or_else(|| self.damaged(run, place, "the checksum does not match"))
+        Ok(bytes.into())
+    }
+
+    pub fn check(&self, run: u64, place: Place, stored: Bytes) -> Result<Block, Error> {
+        Block::open(run, place.offset, stored).ok_or_else(|| self.damaged(run, place, "the checksum does not match"))
     }
 
     /// Closes the store because of a damaged block, and marks the run, so that the next open reads all of it.

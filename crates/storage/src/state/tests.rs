@@ -87,6 +87,62 @@ fn random_writes_read_back_through_merges_and_reopening() {
     assert_eq!(store.scan(b""..b"~", usize::MAX).unwrap(), all);
 }
 
+fn rising(n: usize) -> Vec<u8> {
+    format!("0:rising {n:06}").into_bytes()
+}
+
+fn wait_for_merges(compactor: &Compactor, store: &StateStore) {
+    compactor.wake();
+    crate::conformance::wait_until("no merge is due", || {
+        merge::pick(&store.list(*b"0:").iter().map(|run| run.entry.plain_bytes).collect::<Vec<_>>()).is_none()
+    });
+}
+
+/// Most blocks of such runs pass through a merge whole.
+#[test]
+fn rising_keys_with_a_few_changes_of_old_ones_read_back_through_merges() {
+    let (dir, mut random, mut model) = (tempfile::tempdir().unwrap(), StdRng::seed_from_u64(5), BTreeMap::new());
+    let (db, store) = open(dir.path());
+    store.allow_format(3);
+    let (compactor, poison) = compactor(dir.path(), &db, &store);
+    for end in (100..=4000).step_by(100) {
+        let old: Vec<usize> = (0..random.random_range(0..3)).map(|_| random.random_range(0..end)).collect();
+        let mut value = |keeps| random.random_bool(keeps).then(|| Bytes::from(vec![random.random::<u8>(); 200]));
+        let mut changes: Vec<StateChange> = (end - 100..end).map(|n| (rising(n), value(0.99))).collect();
+        changes.extend(old.into_iter().map(|n| (rising(n), value(0.5))));
+        store.apply(&changes).unwrap();
+        model.extend(changes);
+        wait_for_merges(&compactor, &store);
+    }
+    assert!(model.iter().all(|(key, value)| store.get(key).unwrap() == *value));
+    let pairs: Vec<_> = model.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    assert_eq!(store.scan(b""..b"~", usize::MAX).unwrap(), pairs);
+    let mut oldest = merged(&store.list(*b"0:")[..1], b"", Source::File).unwrap();
+    while let Some((_, value)) = oldest.pair() {
+        assert!(value.is_some(), "the oldest run has no deletions");
+        oldest.advance().unwrap();
+    }
+    assert!(poison.lock().is_none());
+}
+
+#[test]
+fn a_merge_copies_a_compressed_block_unless_another_run_has_a_key_in_its_range() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_db, store) = open(dir.path());
+    let run = |keys: &[usize]| {
+        let mut writer = store.writer().unwrap().compressing().unwrap();
+        keys.iter().for_each(|n| writer.push(&rising(*n), Some(&[7; 2000])).unwrap());
+        store.finish(writer).unwrap().unwrap()
+    };
+    let runs = [run(&[10, 11, 12, 13, 20, 21, 22, 24, 30, 31, 32, 33, 40, 41, 42, 43, 50]), run(&[23]), run(&[33])];
+    let (mut pairs, mut copied) = (merged(&runs, b"", Source::File).unwrap(), Vec::new());
+    while let Some((key, _)) = pairs.pair() {
+        copied.extend(pairs.whole_block().map(|_| key.to_vec()));
+        pairs.advance().unwrap();
+    }
+    assert_eq!(copied, [rising(10), rising(40)]);
+}
+
 #[test]
 fn merging_leaves_few_runs_and_none_of_the_blocks_of_the_old_ones() {
     let dir = tempfile::tempdir().unwrap();

@@ -10,9 +10,11 @@
 //! only three blocks in memory. Only data blocks are compressed: the others consist mostly of filters.
 
 use super::{
-    block::{BLOCK_BYTES, Builder, SMALL_BLOCK_BYTES},
+    block::{BLOCK_BYTES, Builder, SMALL_BLOCK_BYTES, seal},
+    ends::Ends,
     filter,
     manifest::{Entry, Place},
+    run::Compressed,
     run_files::RunFiles,
 };
 use std::{
@@ -36,6 +38,7 @@ pub(super) struct Writer<'a> {
     levels: [Builder; LEVELS],
     /// Of the keys in the present data block.
     hashes: Vec<u64>,
+    ends: Ends,
     /// The block written last.
     last: Place,
     synced: u64,
@@ -50,8 +53,8 @@ impl<'a> Writer<'a> {
         let (levels, last) = (Default::default(), Place::default());
         // The buffer joins compressed blocks. Full plain ones bypass it.
         let file = BufWriter::with_capacity(BLOCK_BYTES / 2, files.create(id)?);
-        let (hashes, compressor) = (Vec::new(), None);
-        Ok(Self { files, id, file, levels, hashes, last, synced: 0, plain_bytes: 0, compressor, is_complete: false })
+        let (hashes, ends, compressor, is_complete) = (Vec::new(), Ends::empty(), None, false);
+        Ok(Self { files, id, file, levels, hashes, ends, last, synced: 0, plain_bytes: 0, compressor, is_complete })
     }
 
     /// Makes the writer compress its data blocks.
@@ -64,18 +67,36 @@ impl<'a> Writer<'a> {
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         self.add(0, key, value)?;
         self.hashes.push(filter::hash(key));
+        self.ends.push(key);
         Ok(())
     }
 
+    /// Adds the next pairs in key order, without compressing them again.
+    pub fn push_block(&mut self, Compressed { block, stored, filter }: &Compressed<'_>) -> io::Result<()> {
+        self.end_data_block()?;
+        (0..block.len()).for_each(|at| self.ends.push(block.key(at)));
+        self.plain_bytes += block.size() as u64;
+        self.file.write_all(&seal(self.id, self.last.end(), stored.to_vec()))?;
+        self.note_written(0, stored.len(), block.key(0), filter)
+    }
+
+    fn end_data_block(&mut self) -> io::Result<()> {
+        if self.hashes.is_empty() { Ok(()) } else { self.write_block(0) }
+    }
+
     /// Makes the content of the run durable, but not the name of its file. `None` if it has no pair.
-    pub fn finish(mut self) -> io::Result<Option<Entry>> {
-        if self.hashes.is_empty() {
+    pub fn finish(mut self) -> io::Result<Option<(Entry, Ends)>> {
+        self.end_data_block()?;
+        if self.plain_bytes == 0 {
             return Ok(None);
         }
-        (0..LEVELS).try_for_each(|level| self.write_block(level))?;
+        (1..LEVELS).try_for_each(|level| self.write_block(level))?;
         self.flushed()?.sync_all()?;
         self.is_complete = true;
-        Ok(Some(Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes }))
+        Ok(Some((
+            Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes },
+            std::mem::take(&mut self.ends),
+        )))
     }
 
     fn flushed(&mut self) -> io::Result<&File> {
@@ -92,7 +113,6 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes the block of a level, and adds its place to the level above.
     fn write_block(&mut self, level: usize) -> io::Result<()> {
         let first = self.levels[level].first().to_vec();
         let offset = self.last.end();
@@ -103,7 +123,16 @@ impl<'a> Writer<'a> {
             _ => builder.finish(self.id, offset),
         };
         self.file.write_all(block)?;
-        self.last = Place { offset, bytes: block.len() as u32 };
+        let (bytes, filter) = (block.len(), if level == 0 { filter::build(&self.hashes) } else { Vec::new() });
+        if level == 0 {
+            self.hashes.clear();
+        }
+        self.note_written(level, bytes, &first, &filter)
+    }
+
+    /// Adds the place of a block to the level above it.
+    fn note_written(&mut self, level: usize, bytes: usize, first: &[u8], filter: &[u8]) -> io::Result<()> {
+        self.last = Place { offset: self.last.end(), bytes: bytes as u32 };
         if self.last.end() - self.synced >= SYNC_BYTES {
             self.flushed()?.sync_data()?;
             self.synced = self.last.end();
@@ -111,12 +140,7 @@ impl<'a> Writer<'a> {
         if level == ROOT {
             return Ok(());
         }
-        let mut child = self.last.encode().to_vec();
-        if level == 0 {
-            child.extend(filter::build(&self.hashes));
-            self.hashes.clear();
-        }
-        self.add(level + 1, &first, Some(&child))
+        self.add(level + 1, first, Some(&[self.last.encode().as_slice(), filter].concat()))
     }
 }
 
