@@ -216,7 +216,7 @@ declare! {
     /// The number of shards to which the cluster is moving, or 0 while there is no move.
     /// Only the catalog's owner reports the metrics of a move. They are 0 on the other nodes.
     pub const MOVE_SHARDS: &str = "quorate_move_shards", gauge();
-    /// Rows that the present move has sent to the new shards.
+    /// Rows that the scan of the present move has copied to the new shards. Later changes do not count.
     pub const MOVE_ROWS_COPIED: &str = "quorate_move_rows_copied", gauge();
     /// Log entries of the old shards whose changes the present move has not sent yet.
     pub const MOVE_BACKLOG: &str = "quorate_move_backlog_entries", gauge();

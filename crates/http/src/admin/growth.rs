@@ -64,7 +64,7 @@ struct MoveView {
     step: StepView,
     /// Number of attempts to switch to the new shards.
     attempts: u32,
-    /// Number of rows that the new shards have received.
+    /// Number of rows that the scan of the old shards has copied. Later changes do not count.
     rows_copied: u64,
     /// A rough estimate of the rows to copy. `rows_copied` can exceed it.
     rows_estimated: Option<u64>,

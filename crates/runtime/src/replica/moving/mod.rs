@@ -6,7 +6,8 @@
 //! ```
 //!
 //! COPY-IS-WHOLE: a row is either found by the parent's scan, or its key is tracked. A tracked key is sent with the value
-//! that it has then. So the children have the last value of every row once a sealed parent has sent its last key.
+//! that it has then, unless the scan has yet to reach it. So the children have the last value of every row once a sealed
+//! parent has sent its last key.
 
 mod child;
 mod inheritance;
