@@ -68,6 +68,11 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// restore in microseconds. The history has a gap there, and [`Context::version`] is not the number of events: it is
     /// above 0 even for a new entity.
     const SKIPS_UNDONE_VERSIONS: bool = false;
+    /// Only for Quorate's own types. It promises that the type has no invariants, that an entity without events decides
+    /// every command at once, that a new entity rarely changes again soon, and that only the counts of its counted lists
+    /// are read.
+    #[doc(hidden)]
+    const IS_PLAIN_VALUE: bool = false;
 
     /// The result of applying all events. The default value is the state before the first event.
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;

@@ -56,13 +56,30 @@ impl Serialize for JsonText {
 impl<'de> Deserialize<'de> for JsonText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if !deserializer.is_human_readable() {
-            return Arc::deserialize(deserializer).map(Self);
+            return deserializer.deserialize_str(Text);
         }
         let text = Box::<RawValue>::deserialize(deserializer)?;
-        match depth(text.get()) {
+        // Counting is several times as fast as measuring.
+        let brackets = text.get().bytes().filter(|byte| matches!(byte, b'[' | b'{')).count();
+        match if brackets <= DEPTH_MAX { 0 } else { depth(text.get()) } {
             0..=DEPTH_MAX => Ok(Self(text.get().into())),
             depth => Err(D::Error::custom(format!("is nested {depth} levels deep; the limit is {DEPTH_MAX}"))),
         }
+    }
+}
+
+/// Reads the binary form without a `String` in between.
+struct Text;
+
+impl Visitor<'_> for Text {
+    type Value = JsonText;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a string")
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<JsonText, E> {
+        Ok(JsonText(text.into()))
     }
 }
 

@@ -24,7 +24,7 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-const LANES: usize = 4;
+const LANES: usize = 8;
 /// A batch is sent when it has this many documents, or this many bytes.
 const BATCH_DOCUMENTS: usize = 1000;
 const BATCH_BYTES: usize = 192 << 10;

@@ -16,7 +16,10 @@ use super::{
 use crate::{
     replica::{
         entry::{self, Change, Item, Kept, KeyedAnswer},
-        registry::{Accepted, Decided, EntityType, State, app_code::Code},
+        registry::{
+            Accepted, Decided, EntityType, State,
+            app_code::{Call, Code},
+        },
     },
     replication::Capacity,
     request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
@@ -128,11 +131,18 @@ impl EntityActor {
         let Delivery { request, sender, ticket } = delivery;
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
-        // Not a part of the worker's own span, which lasts as long as the session.
-        let span = tracing::info_span!(parent: None, "command", entity = %key, trace_id);
+        let is_quick = actor.is_none() && is_quick_creation(session, &key);
+        let span = match is_quick && cause.is_none() {
+            true => Span::none(),
+            // Not a part of the worker's own span, which lasts as long as the session.
+            false => tracing::info_span!(parent: None, "command", entity = %key, trace_id),
+        };
         let trace = Traceparent::join(cause, &span);
         let code = Code::Decide(key.entity_type.clone());
-        let call = session.machine.app_code().begin(&code, &key).await;
+        let call = match is_quick {
+            true => Call::unwatched(),
+            false => session.machine.app_code().begin(&code, &key).await,
+        };
         if may_have_woken {
             call.release_woken_task();
         }
@@ -402,6 +412,11 @@ impl EntityActor {
         let effects = self.session.outbox.room.claim(request.chain, sent);
         Marks { in_flight: self.in_flight.clone(), cause, key, _effects: effects }
     }
+}
+
+/// True if the entity has no events, and its type then decides every command at once.
+fn is_quick_creation(session: &Session, key: &EntityKey) -> bool {
+    session.machine.registry().is_plain_value(key) && session.machine.version(key).is_ok_and(|version| version == 0)
 }
 
 /// Number of effects for the outbox.

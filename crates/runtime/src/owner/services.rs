@@ -8,6 +8,7 @@
 //! session; callers then continue with the next owner. After a panic it is opened again: see [`supervisor`].
 
 mod indexes;
+mod offers;
 mod supervisor;
 
 pub use indexes::IndexReader;

@@ -234,6 +234,15 @@ impl Session {
         answered.await.unwrap_or(CommandReply::TryAgain)
     }
 
+    /// Like [`Session::command`]. `None` if the command is refused, or would have to wait for room.
+    pub fn offer(self: &Arc<Self>, request: CommandRequest) -> Option<oneshot::Receiver<CommandReply>> {
+        if self.large_commands.is_some() && LargeCommands::must_wait(&request) {
+            return None;
+        }
+        let (permit, (caller, answered)) = (self.admit(&request).ok()?, oneshot::channel());
+        self.scheduler.deliver(self, request, Sender::Caller(caller), permit).ok().map(|()| answered)
+    }
+
     /// Passes an effect of this shard to its entity's actor. If that is impossible now, `tell` is dropped, which leaves
     /// the effect to the outbox.
     pub fn tell(self: &Arc<Self>, request: CommandRequest, tell: LocalTell) {

@@ -222,9 +222,13 @@ impl AppliedState {
             Some(change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
             Some(change) => {
                 let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
+                let is_new = change.base_version == 0;
                 let outcome = self.apply_indexed(change, Self::apply_change)?;
                 if matches!(outcome, Outcome::Changed { .. }) {
                     self.track_entity(&key);
+                    if is_new && self.registry.is_plain_value(&key) {
+                        self.write_through(&key)?;
+                    }
                     changed.push(key);
                 }
                 (effect_numbers, outcome)
@@ -326,7 +330,7 @@ impl AppliedState {
             self.meta.next_effect = before + at;
             match effect {
                 EffectRef::Erase => self.erase(&change.key)?,
-                EffectRef::ForgetHistory if change.events.is_empty() => {}
+                EffectRef::ForgetHistory if change.events.is_empty() || change.base_version == 0 => {}
                 EffectRef::ForgetHistory => self.forget_history(&change.key, version - change.events.len() as u64)?,
                 effect => self.add_effect(&change.key, effect, change.at_ms, chain)?,
             }
@@ -471,5 +475,7 @@ pub fn is_wrong_row(error: &Error) -> bool {
     matches!(error, Error::Corrupt { place, .. } if place.ends_with("applied state"))
 }
 
+#[cfg(test)]
+mod plain_value_tests;
 #[cfg(test)]
 pub mod tests;

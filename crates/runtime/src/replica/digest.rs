@@ -96,9 +96,16 @@ impl DigestScan {
             [b'e', ..] => self.add_entity(key, value),
             // The rows of lists that this build does not have are left over, and nobody reads them.
             [b'l', ..] if keys::parse_type(key).is_none_or(|name| !self.lists.contains_key(name)) => {}
+            [b'l', ..] if self.is_counted_only(key) => {}
             [b'l' | b'q', ..] => self.derived.iter_mut().for_each(|derived| derived.add(key, value)),
             _ => self.shared.add(key, value),
         }
+    }
+
+    /// True for a row of a list that has only counts now. Each replica has kept those from before its own upgrade.
+    fn is_counted_only(&self, key: &[u8]) -> bool {
+        let entity_type = keys::parse_type(key).filter(|_| keys::is_in_counted_list(key));
+        entity_type.and_then(|name| self.registry.entity_type(name)).is_some_and(|known| known.is_plain_value())
     }
 
     fn add_entity(&mut self, key: &[u8], record: &[u8]) {

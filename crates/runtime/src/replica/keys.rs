@@ -257,6 +257,16 @@ pub fn row(entity: &EntityKey, row: &Row) -> Key {
     in_list(&entity.entity_type, row.list, &row.of, [&row.order.to_be_bytes(), entity.id.as_bytes()])
 }
 
+/// The key of the number of rows of a counted list. It has 0xff where a row has the length of its list's name.
+pub fn count(entity_type: &str, list: &str, of: &str) -> Key {
+    join(&[&[b'l', length(entity_type)], entity_type.as_bytes(), &[0xff], list.as_bytes(), &[0], of.as_bytes()])
+}
+
+/// True for a key from [`row`] whose list has a name that begins with `#`.
+pub fn is_in_counted_list(key: &[u8]) -> bool {
+    parse_type(key).is_some_and(|entity_type| matches!(key[2 + entity_type.len()..], [1..=0xfe, b'#', ..]))
+}
+
 /// Order and id of a row in a list.
 pub fn parse_place<'a>(list: &[u8], key: &'a [u8]) -> Option<(u64, &'a str)> {
     let (order, id) = key.strip_prefix(list)?.split_first_chunk::<8>()?;

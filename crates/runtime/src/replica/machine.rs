@@ -503,6 +503,7 @@ impl Machine for ShardMachine {
         }
         self.notify_watchers(&changed);
         self.0.followers.tell(&changed);
+        changed.retain(|key| !self.0.registry.is_plain_value(key));
         self.0.auditor.note(changed);
         if grew {
             self.0.outbox_grew.notify_one();

@@ -61,6 +61,10 @@ pub trait EntityType: Send + Sync + 'static {
     fn state_version(&self) -> u16;
     fn codec(&self) -> codec::Codec;
     fn skips_undone_versions(&self) -> bool;
+    /// See [`Entity::IS_PLAIN_VALUE`].
+    fn is_plain_value(&self) -> bool {
+        false
+    }
     fn exists(&self, state: &State, now_ms: u64) -> bool;
     /// See [`Entity::is_in_progress`].
     fn is_in_progress(&self, _state: &State) -> bool {
@@ -154,6 +158,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn skips_undone_versions(&self) -> bool {
         E::SKIPS_UNDONE_VERSIONS
+    }
+
+    fn is_plain_value(&self) -> bool {
+        E::IS_PLAIN_VALUE
     }
 
     fn exists(&self, state: &State, now_ms: u64) -> bool {
@@ -399,6 +407,11 @@ pub struct AmbiguousType {
 }
 
 impl Registry {
+    /// See [`Entity::IS_PLAIN_VALUE`].
+    pub(crate) fn is_plain_value(&self, key: &EntityKey) -> bool {
+        self.entity_type(&key.entity_type).is_some_and(|entity_type| entity_type.is_plain_value())
+    }
+
     /// Registers an entity type under its `Entity::TYPE`.
     pub fn add_entity<E: Entity>(&mut self) {
         self.add::<E>(None);

@@ -4,7 +4,9 @@
 
 use super::{Command, Document, Reply};
 use futures::{StreamExt as _, stream};
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, NodeHandle, OwnerService, Unavailable};
+use quorate_runtime::cluster::{
+    AskError, AskOptions, Cluster, Idempotency, NodeHandle, OwnedShard, OwnerService, Unavailable,
+};
 use serde::{Deserialize, Serialize};
 use std::{ops::AddAssign, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -17,7 +19,7 @@ const IN_PROGRESS_MAX: usize = 512;
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(50);
 
 /// Takes batches at the owner of one shard.
-pub struct BatchWriter(pub NodeHandle);
+pub struct BatchWriter(pub OwnedShard, pub NodeHandle);
 
 /// Documents of one shard.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,6 +46,12 @@ pub enum Failed {
     Unavailable(Unavailable),
 }
 
+impl Tally {
+    fn of(reply: &Reply, is_replayed: bool) -> Self {
+        Self { created: usize::from(*reply == Reply::Created), replayed: usize::from(is_replayed) }
+    }
+}
+
 impl AddAssign for Tally {
     fn add_assign(&mut self, other: Self) {
         self.created += other.created;
@@ -57,11 +65,21 @@ impl OwnerService for BatchWriter {
     type Reply = Result<Tally, Failed>;
 
     async fn answer(self: Arc<Self>, Batch { puts, idempotency }: Batch) -> Self::Reply {
-        let cluster = self.0.cluster().ok_or(Failed::Unavailable(Unavailable::ShuttingDown))?;
+        let cluster = self.1.cluster().ok_or(Failed::Unavailable(Unavailable::ShuttingDown))?;
         let deadline = Instant::now() + BATCH_TIME_MAX;
-        let stored = stream::iter(puts).map(|(id, command)| put(&cluster, id, command, idempotency.clone(), deadline));
+        let (mut tally, mut failed, mut left) = (Tally::default(), None, Vec::new());
+        for part in puts.chunks(IN_PROGRESS_MAX) {
+            let replies = self.0.offer_all::<Document>(part, idempotency.as_ref(), deadline).await;
+            for (offered, reply) in part.iter().zip(replies) {
+                match reply {
+                    Some((reply, is_replayed)) => tally += Tally::of(&reply, is_replayed),
+                    None => left.push(offered.clone()),
+                }
+            }
+        }
+        // These wait for room, go to another shard, or get their error.
+        let stored = stream::iter(left).map(|(id, command)| put(&cluster, id, command, idempotency.clone(), deadline));
         let mut stored = stored.buffer_unordered(IN_PROGRESS_MAX);
-        let (mut tally, mut failed) = (Tally::default(), None);
         // It waits for all, also after a failure, so that no write of this batch can follow the client's next one.
         while let Some(result) = stored.next().await {
             match result {
@@ -85,10 +103,7 @@ async fn put(
         let left = deadline.saturating_duration_since(Instant::now());
         let options = AskOptions { idempotency: idempotency.clone(), if_version: None, timeout: Some(left) };
         match document.ask_with(command.clone(), options).await {
-            Ok(answer) => {
-                let created = usize::from(answer.reply == Reply::Created);
-                return Ok(Tally { created, replayed: usize::from(answer.replayed) });
-            }
+            Ok(answer) => return Ok(Tally::of(&answer.reply, answer.replayed)),
             Err(AskError::Unavailable(Unavailable::Overloaded { .. })) if left > BATCH_TIME_MAX / 2 => {
                 tokio::time::sleep(OVERLOAD_PAUSE).await;
             }

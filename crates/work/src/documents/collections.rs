@@ -34,7 +34,7 @@ pub fn register(app: Builder) -> Builder {
         node.owner_service(|shard| Arc::new(simple::SimpleFinder(finder::Finder(shard))));
         node.owner_service(|shard| Arc::new(counter::Counter(shard)));
         let handle = node.node();
-        node.owner_service(move |_| Arc::new(BatchWriter(handle.clone())));
+        node.owner_service(move |shard| Arc::new(BatchWriter(shard, handle.clone())));
         node.owner_service(|shard| Arc::new(builder::Progress(shard)));
         node.owner_service(builder::IndexBuilder::open);
         let handle = node.node();

@@ -125,6 +125,7 @@ impl Entity for Document {
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
+    const IS_PLAIN_VALUE: bool = true;
 
     type State = State;
     type Command = Command;

@@ -10,7 +10,7 @@ use crate::replica::{
     keys,
     options::ENTITY_BYTES,
     registry::{
-        State,
+        EntityType, State,
         app_code::{Code, under_lock},
     },
 };
@@ -20,6 +20,7 @@ use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// An entity's applied state. `state` is `None` if its type is not registered, if this build cannot read its history,
 /// or while its rebuild is pending.
@@ -60,6 +61,12 @@ impl Entity {
     /// True if its state is not there yet.
     pub fn needs_rebuild(&self) -> bool {
         self.pending.is_some()
+    }
+
+    /// A state that cannot be encoded is left out.
+    fn record(&self, entity_type: Option<&Arc<dyn EntityType>>) -> EntityRecord {
+        let state = entity_type.zip(self.state.as_ref()).and_then(|(entity_type, state)| entity_type.save(state).ok());
+        EntityRecord { version: self.version, forgotten: self.forgotten, at_ms: self.at_ms, state }
     }
 
     /// Includes the entity in the next checkpoint.
@@ -199,21 +206,12 @@ impl AppliedState {
 
     /// The version of an entity, and its record as the next checkpoint would have it.
     pub(in crate::replica) fn record(&self, key: &EntityKey) -> Result<(u64, Option<Bytes>), Error> {
-        let record = match self.changed_record(key)? {
-            Some(record) => Some(record),
+        let record = match self.entities.get(key).filter(|entity| entity.dirty) {
+            Some(entity) => Some(encode(&entity.record(self.registry.entity_type(&key.entity_type)))?.into()),
             None => self.overlay.get(&keys::entity(key))?,
         };
         let version = record.as_deref().map(decode::<EntityRecord>).transpose()?.map_or(0, |record| record.version);
         Ok((version, record))
-    }
-
-    /// The record of an entity that has changed since its record was written.
-    fn changed_record(&self, key: &EntityKey) -> Result<Option<Bytes>, Error> {
-        let Some(entity) = self.entities.get(key).filter(|entity| entity.dirty) else { return Ok(None) };
-        let known = self.registry.entity_type(&key.entity_type).zip(entity.state.as_ref());
-        let state = known.and_then(|(entity_type, state)| entity_type.save(state).ok());
-        let Entity { version, forgotten, at_ms, .. } = *entity;
-        Ok(Some(encode(&EntityRecord { version, forgotten, at_ms, state })?.into()))
     }
 
     /// Appends the events to the history and folds them into the state.
@@ -263,6 +261,20 @@ impl AppliedState {
             }
         }
         Ok(version)
+    }
+
+    /// Writes the rows and the record of the entity that has changed last, and drops it from the cache. At the next
+    /// checkpoint, that would take longer, because the processor's cache would no longer have the entity.
+    pub(super) fn write_through(&mut self, key: &EntityKey) -> Result<(), Error> {
+        let has_changed = self.entities.get(key).is_some_and(|entity| entity.dirty && entity.state.is_some());
+        if !has_changed || self.with_outdated_rows.pop_if(|last| last == key).is_none() {
+            return Ok(());
+        }
+        self.update_rows_of(key);
+        let Some(entity) = self.entities.remove(key) else { return Ok(()) };
+        let record = entity.record(self.registry.entity_type(&key.entity_type));
+        self.overlay.local().put(keys::entity(key), encode_in_buffer(&record)?);
+        Ok(())
     }
 
     /// Deletes an entity. The next command finds it without events.

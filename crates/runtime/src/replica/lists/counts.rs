@@ -9,9 +9,6 @@ use crate::{
 use quorate_entity::Row;
 use quorate_storage::Error;
 
-/// Stands where a row has the length of its list's name, which is never so long.
-const COUNTS: u8 = 0xff;
-
 impl AppliedState {
     /// Up to `limit` values of a counted list with their numbers of rows, sorted by their bytes: those that begin with
     /// `prefix` and come after `after`. A value without rows is left out.
@@ -22,10 +19,10 @@ impl AppliedState {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<(String, u64)>, Error> {
-        let (all, first) = (key(entity_type, list, ""), key(entity_type, list, prefix));
+        let (all, first) = (keys::count(entity_type, list, ""), keys::count(entity_type, list, prefix).into_vec());
         // No UTF-8 text contains 0xff.
         let end = [first.as_slice(), &[0xff]].concat();
-        let after = after.map(|after| [key(entity_type, list, after), vec![0]].concat());
+        let after = after.map(|after| keys::after(&keys::count(entity_type, list, after)));
         let found = self.scan_rows(&first.max(after.unwrap_or_default()), &end, limit)?;
         let of = |key: &[u8]| String::from_utf8_lossy(&key[all.len()..]).into_owned();
         Ok(found.iter().map(|(key, count)| (of(key), parse(count))).collect())
@@ -36,7 +33,7 @@ impl AppliedState {
         if !row.is_counted() {
             return;
         }
-        let key = key(entity_type, row.list, &row.of);
+        let key = keys::count(entity_type, row.list, &row.of);
         match self.overlay.get(&key).map(|count| count.map_or(0, |count| parse(&count)).saturating_add_signed(change)) {
             Ok(0) => self.overlay.local().delete(key),
             Ok(count) => self.overlay.local().put(key, count.to_be_bytes()),
@@ -48,11 +45,6 @@ impl AppliedState {
             }
         }
     }
-}
-
-fn key(entity_type: &str, list: &str, of: &str) -> Vec<u8> {
-    let (rows, _) = keys::rows_of(entity_type);
-    [rows.as_slice(), &[COUNTS], list.as_bytes(), &[0], of.as_bytes()].concat()
 }
 
 fn parse(count: &[u8]) -> u64 {

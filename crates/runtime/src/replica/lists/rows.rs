@@ -44,14 +44,18 @@ impl AppliedState {
     /// usually nobody reads the rows of the states in between.
     pub fn update_rows(&mut self) {
         for key in std::mem::take(&mut self.with_outdated_rows) {
-            // An erased entity has no rows any more.
-            if let Some(entity) = self.entities.get_mut(&key)
-                && let (Some(before), Some(state)) = (entity.outdated_rows.take(), &entity.state)
-                && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
-            {
-                let after = of(entity_type, &key, entity.version, state);
-                self.set_rows(&key, &before, after);
-            }
+            self.update_rows_of(&key);
+        }
+    }
+
+    pub(in crate::replica) fn update_rows_of(&mut self, key: &EntityKey) {
+        // An erased entity has no rows any more.
+        if let Some(entity) = self.entities.get_mut(key)
+            && let (Some(before), Some(state)) = (entity.outdated_rows.take(), &entity.state)
+            && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
+        {
+            let after = of(entity_type, key, entity.version, state);
+            self.set_rows(key, &before, after);
         }
     }
 
@@ -78,7 +82,10 @@ impl AppliedState {
             self.count_row(&key.entity_type, row, -1);
         }
         for row in after.iter().filter(|row| !before.contains(row)) {
-            self.overlay.local().put_new(keys::row(key, row), Bytes::new());
+            // The deletion above is needed nevertheless, because releases up to 0.1.2 wrote such rows.
+            if !(row.is_counted() && self.registry.is_plain_value(key)) {
+                self.overlay.local().put_new(keys::row(key, row), Bytes::new());
+            }
             self.count_row(&key.entity_type, row, 1);
         }
     }

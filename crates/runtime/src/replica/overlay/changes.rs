@@ -44,6 +44,7 @@ struct Row {
     start: usize,
     key_bytes: u32,
     value_bytes: u32,
+    kind: u8,
     is_deleted: bool,
     /// The store does not contain the row, so a deletion need not reach the store.
     fresh: bool,
@@ -76,12 +77,12 @@ impl Changes {
         self.bytes
     }
 
-    /// All rows, in the order of the buffer: the order of the table would miss the processor's cache for each row. Their
-    /// values keep the whole buffer alive.
+    /// All rows, each kind in the order of the buffer. The order of the table would miss the processor's cache for each row,
+    /// and rising keys are quick to sort. The values keep the whole buffer alive.
     pub fn shared(self: &Arc<Self>) -> impl Iterator<Item = (&[u8], Option<Bytes>)> {
         let buffer = Bytes::from_owner(SharedBuffer(self.clone()));
         let mut rows: Vec<Row> = self.rows.iter().copied().collect();
-        rows.sort_unstable_by_key(|row| row.start);
+        rows.sort_unstable_by_key(|row| u64::from(row.kind) << 56 | row.start as u64);
         rows.into_iter().map(move |row| (&self.buffer[row.key()], row.value().map(|value| buffer.slice(value))))
     }
 
@@ -102,7 +103,8 @@ impl Changes {
         let Self { buffer, rows, hasher, bytes, order } = self;
         let value = change.unwrap_or_default();
         let [key_bytes, value_bytes] = [key, value].map(|part| part.len().try_into().expect("rows are below 4 GiB"));
-        let new = Row { start: buffer.len(), key_bytes, value_bytes, is_deleted: change.is_none(), fresh };
+        let new =
+            Row { start: buffer.len(), key_bytes, value_bytes, kind: kind(key), is_deleted: change.is_none(), fresh };
         buffer.extend_from_slice(key);
         buffer.extend_from_slice(value);
         *bytes += new.whole().len();

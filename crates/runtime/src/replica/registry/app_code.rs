@@ -74,6 +74,7 @@ enum Way<'a> {
     InPlace(&'a Shared, u64),
     HandedOff { shared: &'a Shared, number: u64, _thread: OwnedSemaphorePermit },
     OnlyThread { code: &'a Code, entity: &'a EntityKey, began: Instant },
+    Unwatched,
 }
 
 /// Shared by all nodes on a multi-thread runtime.
@@ -176,6 +177,11 @@ impl AppCode {
 }
 
 impl Call<'_> {
+    /// A call of Quorate's own code that is always short. It runs in place, and waits for no other call.
+    pub fn unwatched() -> Self {
+        Self(Way::Unwatched)
+    }
+
     /// Lets other workers take a task that the caller has woken. Call it before [`Call::run`], unless the caller has
     /// woken no task since it last waited.
     pub fn release_woken_task(&self) {
@@ -190,7 +196,7 @@ impl Call<'_> {
         match self.0 {
             Way::HandedOff { shared, number, .. } => tokio::task::block_in_place(|| shared.time(number, code)),
             Way::InPlace(shared, number) => shared.time(number, code),
-            Way::OnlyThread { .. } => code(),
+            Way::OnlyThread { .. } | Way::Unwatched => code(),
         }
     }
 }
@@ -211,7 +217,7 @@ impl Drop for Call<'_> {
                 code.count_slow(entity);
                 code.log_slow(entity);
             }
-            Way::OnlyThread { .. } => {}
+            Way::OnlyThread { .. } | Way::Unwatched => {}
         }
     }
 }

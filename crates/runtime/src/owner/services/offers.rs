@@ -1,0 +1,59 @@
+//! Gives many commands to the entities of an owned shard, without a search for the owner and a timer for each.
+
+use super::{OwnedShard, key_of};
+use crate::{
+    replication::Machine as _,
+    request::{CausalChain, Cause, CommandReply, CommandRequest, Idempotency},
+};
+use quorate_entity::{Entity, codec, encode_command};
+use quorate_telemetry::names;
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout_at},
+};
+
+impl OwnedShard {
+    /// Offers each command once, and waits for all. A result is the entity's reply, and whether it is a replay.
+    ///
+    /// `None` stands for every other outcome, also an unknown one. So the commands must be safe to repeat.
+    #[doc(hidden)]
+    pub async fn offer_all<E: Entity<Command: Sync>>(
+        &self,
+        commands: &[(String, E::Command)],
+        idempotency: Option<&Idempotency>,
+        deadline: Instant,
+    ) -> Vec<Option<(E::Reply, bool)>> {
+        let (began, mut replies) = (Instant::now(), Vec::with_capacity(commands.len()));
+        if self.0.group.hears_quorum() && !self.0.machine.is_barred() {
+            let offered: Vec<_> = commands.iter().map(|(id, sent)| self.offer::<E>(id, sent, idempotency)).collect();
+            let all = async {
+                for answered in offered {
+                    replies.push(reply_of::<E>(answered).await);
+                }
+            };
+            _ = timeout_at(deadline, all).await;
+        }
+        replies.resize_with(commands.len(), || None);
+        let done = replies.iter().flatten().count();
+        metrics::counter!(names::COMMANDS, "type" => E::TYPE, "outcome" => "done").increment(done as u64);
+        metrics::histogram!(names::COMMAND_SECONDS, "type" => E::TYPE).record_many(began.elapsed().as_secs_f64(), done);
+        replies
+    }
+
+    fn offer<E: Entity>(
+        &self,
+        id: &str,
+        command: &E::Command,
+        idempotency: Option<&Idempotency>,
+    ) -> Option<oneshot::Receiver<CommandReply>> {
+        let key = key_of::<E>(id).ok().filter(|key| self.0.others.group_of(key) == Some(self.0.group_id))?;
+        let request =
+            CommandRequest::new(key, encode_command::<E>(command).ok()?, Cause::Client, CausalChain::default());
+        self.0.offer(CommandRequest { idempotency: idempotency.cloned(), ..request })
+    }
+}
+
+async fn reply_of<E: Entity>(answered: Option<oneshot::Receiver<CommandReply>>) -> Option<(E::Reply, bool)> {
+    let CommandReply::Done { reply, replayed, .. } = answered?.await.ok()? else { return None };
+    Some((codec::decode_as::<E, _>("reply", &reply).ok()?, replayed))
+}
