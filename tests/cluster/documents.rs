@@ -137,7 +137,8 @@ async fn bad_lines_are_named_and_all_others_are_imported() {
 async fn interrupted_import_is_repeated_and_the_last_line_of_an_id_counts() {
     let cluster = Cluster::start_with(1, &["--set", "http.body_bytes_max=8KiB"]).await;
     let node = cluster.node(0);
-    let lines: String = (0..4400).map(|n| format!("{{\"_id\":{},\"n\":{n}}}\n", n % 1500)).collect();
+    // These fill the batch of at least one of the eight lanes.
+    let lines: String = (0..8400).map(|n| format!("{{\"_id\":{},\"n\":{n}}}\n", n % 1500)).collect();
     let mut command = quorate(&["documents", "import", "c", "-", "--url", &node.url]);
     let mut first = command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
     first.stdin.as_mut().expect("a pipe").write_all(lines.as_bytes()).expect("it reads");
@@ -150,7 +151,7 @@ async fn interrupted_import_is_repeated_and_the_last_line_of_an_id_counts() {
     let number = |line: &str| serde_json::from_str::<Value>(line).expect("JSON")["n"].as_u64().expect("a number");
     let mut numbers: Vec<u64> = exported.lines().map(number).collect();
     numbers.sort_unstable();
-    assert_eq!(numbers, (2900..4400).collect::<Vec<_>>());
+    assert_eq!(numbers, (6900..8400).collect::<Vec<_>>());
 }
 
 #[tokio::test]
