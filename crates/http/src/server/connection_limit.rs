@@ -28,6 +28,11 @@ impl ConnectionLimit {
         Self { max, taken: HashMap::new(), clock: Arc::default() }
     }
 
+    /// Number of connections that have a slot.
+    pub fn len(&self) -> usize {
+        self.taken.len()
+    }
+
     /// Finds a slot for a new connection. The connection must close when `close` is cancelled. `None` if
     /// all connections have a request in progress.
     pub fn find(&mut self, close: CancellationToken) -> Option<Arc<Slot>> {

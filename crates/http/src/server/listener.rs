@@ -33,6 +33,10 @@ use tower_http::{
 
 /// Maximum number of connections that get a refusal as a response. Further ones are only closed.
 const REFUSALS_MAX: usize = 64;
+/// Number of replaced connections that may still be open before the server waits for one of them.
+const REPLACED_MAX: usize = 8;
+/// Maximum time of that wait.
+const REPLACED_WAIT: Duration = Duration::from_millis(50);
 /// Pause after `accept` has failed for lack of file descriptors or similar resources.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 static ACCEPT_FAILED: Limited = Limited::new();
@@ -70,7 +74,7 @@ pub async fn serve(
             () = &mut shutdown => break,
             Some(ended) = server.connections.join_next_with_id() => server.limit.free(task_of(ended)),
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => server.take(stream),
+                Ok((stream, _)) => server.admit(stream).await,
                 Err(error) if is_of_one_connection(&error) => {}
                 Err(error) => {
                     if let Some(left_out) = ACCEPT_FAILED.admit() {
@@ -114,6 +118,18 @@ impl Server {
             stopping: CancellationToken::new(),
             send_timeout: options.send_timeout,
             drain_timeout: options.drain_timeout,
+        }
+    }
+
+    /// A replaced connection keeps its descriptor until its task has run. Without the wait, a burst of connections would
+    /// take the descriptors that are reserved for the node's data.
+    async fn admit(&mut self, stream: TcpStream) {
+        self.take(stream);
+        let refused = REFUSALS_MAX - self.refusals.available_permits();
+        if self.connections.len() > self.limit.len() + refused + REPLACED_MAX
+            && let Ok(Some(ended)) = tokio::time::timeout(REPLACED_WAIT, self.connections.join_next_with_id()).await
+        {
+            self.limit.free(task_of(ended));
         }
     }
 

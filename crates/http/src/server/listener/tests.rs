@@ -155,6 +155,21 @@ async fn the_connection_that_has_been_idle_for_longest_gives_way() {
 }
 
 #[tokio::test]
+async fn a_burst_of_connections_does_not_pile_up_replaced_ones() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (mut clients, mut accepted) = (Vec::new(), Vec::new());
+    for _ in 0..60 {
+        clients.push(connect(listener.local_addr().expect("an address")).await);
+        accepted.push(listener.accept().await.expect("a connection").0);
+    }
+    let mut server = Server::new(Router::new(), &Options { connections_max: 4, ..Options::default() }, None);
+    for stream in accepted {
+        server.admit(stream).await;
+        assert!(server.connections.len() <= 4 + REPLACED_MAX, "{} are open", server.connections.len());
+    }
+}
+
+#[tokio::test]
 async fn a_client_that_dribbles_its_head_is_cut_off() {
     let options = Options { header_read_timeout: Duration::from_millis(100), ..Options::default() };
     let running = start(options).await;
