@@ -8,10 +8,11 @@ use quorate_storage::{
 use std::{ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 
 const SYNC_TAKES: Duration = Duration::from_millis(1);
+const BURST_ENDS_AFTER: Duration = Duration::from_millis(2100);
 
 struct Store {
     real: SledStorage,
@@ -27,6 +28,15 @@ pub fn open(dir: &Path) -> Arc<dyn Storage> {
         }
     });
     Arc::new(Store { real: SledStorage::open(dir, &Options::default()).expect("the store opens"), written })
+}
+
+/// Begins the merges that wait for the end of a burst of writes, so that they count. In virtual time, only a write wakes the
+/// thread that merges.
+pub async fn end_bursts(stores: &[Arc<dyn Storage>]) {
+    sleep(BURST_ENDS_AFTER).await;
+    for store in stores {
+        store.write_blocking(Write::State(vec![(b"no key".to_vec(), None)])).expect("the disk takes a write");
+    }
 }
 
 impl Storage for Store {

@@ -19,12 +19,9 @@ use quorate::{
     cluster::{Environment, Phase},
 };
 use quorate_net::{membership, transport};
+use quorate_storage::Storage;
 use serde_json::Value;
-use std::{
-    ops::Range,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{ops::Range, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use workloads::Client;
 
@@ -52,14 +49,17 @@ pub struct Count {
 impl Count {
     /// Returns the totals of all nodes, and the number of operations.
     pub async fn run(&self) -> Value {
-        let nodes = start_nodes(self.nodes, &self.folder).await;
+        let stores: Vec<_> = (0..self.nodes.into()).map(|i| disk::open(&self.folder.join(name(i)))).collect();
+        let nodes = start_nodes(self.nodes, &stores).await;
         let routers: Vec<_> = nodes.iter().map(|node| node.node_router(&quorate::http::Options::default())).collect();
         let clients = (0..self.clients).zip(routers.iter().cycle());
         let mut clients = join_all(clients.map(|(number, router)| Client::new(self.workload, number, router))).await;
         // The first round fills the caches.
         clients = operate(clients, 0..1).await;
+        disk::end_bursts(&stores).await;
         let meter = Meter::start();
         operate(clients, 1..1 + self.rounds).await;
+        disk::end_bursts(&stores).await;
         meter.stop(self.clients * self.rounds)
     }
 }
@@ -71,17 +71,16 @@ async fn operate(clients: Vec<Client>, rounds: Range<usize>) -> Vec<Client> {
     clients
 }
 
-async fn start_nodes(count: u16, folder: &Path) -> Vec<Cluster> {
+async fn start_nodes(count: u16, stores: &[Arc<dyn Storage>]) -> Vec<Cluster> {
     let (network, gossip) = (transport::memory::Network::new(), membership::memory::Network::new(0));
     let mut nodes = Vec::new();
-    for i in 0..count.into() {
+    for (i, storage) in stores.iter().cloned().enumerate() {
         let mut config = Config::for_node(name(i), "");
         config.node.listen = address(i);
         config.node.http = String::new();
         config.node.seeds = (0..count.into()).map(address).collect();
         config.cluster.shards = 2 * count;
         config.shard.checkpoint_interval = CHECKPOINT_INTERVAL;
-        let storage = disk::open(&folder.join(name(i)));
         let environment = Environment { storage, network: network.clone(), gossip: Some(gossip.clone()) };
         let builder = quorate::work::register(quorate::shop::register(Cluster::simulated(config, environment)));
         nodes.push(builder.start().await.expect("a node starts"));
