@@ -11,6 +11,8 @@ use std::{
 /// Client requests from valgrind's `callgrind.h`.
 const START_INSTRUMENTATION: u64 = 0x4354_0004;
 const STOP_INSTRUMENTATION: u64 = 0x4354_0005;
+/// One look can miss a merge, because valgrind lets a thread sleep while another one runs.
+const QUIET_LOOKS: u32 = 10;
 
 static IS_ON: AtomicBool = AtomicBool::new(false);
 static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
@@ -53,11 +55,11 @@ fn wait_for_merges() {
     let is_busy = |thread: &fs::DirEntry| {
         fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") R ") || stat.contains(") D "))
     };
-    loop {
+    let mut quiet_looks = 0;
+    while quiet_looks < QUIET_LOOKS {
         std::thread::sleep(Duration::from_millis(100));
-        if fs::read_dir("/proc/self/task").expect("Linux lists threads").flatten().filter(is_busy).count() <= 1 {
-            return;
-        }
+        let busy = fs::read_dir("/proc/self/task").expect("Linux lists threads").flatten().filter(is_busy).count();
+        quiet_looks = if busy <= 1 { quiet_looks + 1 } else { 0 };
     }
 }
 
