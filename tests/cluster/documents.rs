@@ -137,7 +137,7 @@ async fn bad_lines_are_named_and_all_others_are_imported() {
 async fn interrupted_import_is_repeated_and_the_last_line_of_an_id_counts() {
     let cluster = Cluster::start_with(1, &["--set", "http.body_bytes_max=8KiB"]).await;
     let node = cluster.node(0);
-    // These fill the batch of at least one of the eight lanes.
+    // These fill the batch of at least one of the lanes.
     let lines: String = (0..8400).map(|n| format!("{{\"_id\":{},\"n\":{n}}}\n", n % 1500)).collect();
     let mut command = quorate(&["documents", "import", "c", "-", "--url", &node.url]);
     let mut first = command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");

@@ -5,7 +5,6 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use jiff::{SignedDuration, civil::date};
 use quorate_work::json::JsonText;
 use serde::Deserialize;
-use serde_json::Value;
 
 /// An object with exactly one of these fields.
 #[derive(Deserialize)]
@@ -91,7 +90,13 @@ fn value(wrapper: Wrapper) -> Option<String> {
         Wrapper::Date(Date::Canonical { ms }) => time(ms.parse().ok()?)?,
         Wrapper::Binary(binary) => uuid(&binary)?,
     };
-    Some(Value::from(text).to_string())
+    Some(quoted(&text))
+}
+
+/// The JSON of a text.
+pub fn quoted(text: &str) -> String {
+    // Only a map or a custom type can fail.
+    serde_json::to_string(text).unwrap_or_default()
 }
 
 /// Keeps all digits.

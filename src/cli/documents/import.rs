@@ -1,6 +1,7 @@
 //! Reads a file on one thread, and sends its documents in batches over a few connections, the *lanes*.
 //!
 //! The id of a document chooses its lane, and a lane sends one batch at a time. So the last document with an id counts.
+//! Lanes divide the ids as shards do. So a batch reaches few shards, and rising ids arrive there in order.
 //! The reader waits while a lane is full, which bounds the memory.
 
 use super::{
@@ -12,11 +13,11 @@ use crate::cli::{Failure, output};
 use futures::future::try_join_all;
 use hyper::Method;
 use parking_lot::Mutex;
+use quorate_entity::ShardId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{
     fs::File,
-    hash::{BuildHasher as _, RandomState},
     io::{self, Read},
     mem::take,
     sync::Arc,
@@ -24,7 +25,8 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-const LANES: usize = 8;
+/// The default number of shards. A cluster that has grown has a multiple of it.
+const LANES: u16 = 6;
 /// A batch is sent when it has this many documents, or this many bytes.
 const BATCH_DOCUMENTS: usize = 1000;
 const BATCH_BYTES: usize = 192 << 10;
@@ -92,12 +94,14 @@ fn fill_lanes(
     report: &Mutex<Report>,
 ) -> io::Result<()> {
     let mut lanes: Vec<Lane> = senders.into_iter().map(|sender| Lane { batch: Vec::new(), bytes: 0, sender }).collect();
-    let hasher = RandomState::new();
     records::split(input, &mut |place, record| match record
         .map_err(str::to_owned)
         .and_then(|record| Line::read(record, collection, id_field))
     {
-        Ok(line) => lanes[hasher.hash_one(&line.id) as usize % LANES].add(place, line.entry()),
+        Ok(line) => {
+            let ShardId(lane) = ShardId::of(&[collection, ":", &line.id].concat(), LANES);
+            lanes[usize::from(lane)].add(place, line.entry())
+        }
         Err(detail) => {
             report.lock().refuse(place, &detail);
             Ok(())

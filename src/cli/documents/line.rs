@@ -3,7 +3,7 @@
 //! A line is usually the document itself, with its id in the field `_id`. A document that would not come back from that
 //! form is wrapped: `{"_id": …, "$document": …, "$expires_at": …}`.
 
-use super::extended::{compact, plain};
+use super::extended::{compact, plain, quoted};
 use quorate_entity::EntityKey;
 use quorate_http::time::parse_rfc3339;
 use quorate_work::{
@@ -69,7 +69,7 @@ impl Line {
 
     /// The document as an entry of a batch.
     pub fn entry(&self) -> String {
-        let (id, expiry) = (Value::from(self.id.as_str()).to_string(), self.expiry("expires_at"));
+        let (id, expiry) = (quoted(&self.id), self.expiry("expires_at"));
         [r#"{"id":"#, id.as_str(), r#","document":"#, self.document.as_str(), expiry.as_str(), "}"].concat()
     }
 
@@ -116,7 +116,7 @@ fn checked_id(json: &str, collection: &str) -> Result<String, String> {
         Some(b'-' | b'0'..=b'9') => json.strip_suffix(".0").unwrap_or(json).to_owned(),
         _ => return Err(format!("the id {} is no text and no number; choose another field with --id-field", shown())),
     };
-    match EntityKey::check_id(&id).and(EntityKey::check_id(&format!("{collection}:{id}"))) {
+    match EntityKey::check_id(&id).and(EntityKey::check_id(&[collection, ":", &id].concat())) {
         Ok(()) => Ok(id),
         Err(rule) => Err(format!("the id {} cannot be used: with its collection's name, {rule}", shown())),
     }

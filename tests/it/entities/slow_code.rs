@@ -8,8 +8,12 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use quorate::{
     Builder, Cluster, Context, Decision, Effect, Entity,
-    cluster::{Answer, AskOptions, Consistency, Listing, TaskContext, TaskError},
+    cluster::{Answer, AskOptions, Consistency, Listing, Tap, Tapped, TaskContext, TaskError},
     entity::{Row, TaskOutcome},
+    work::{
+        documents::{self, Document},
+        json::JsonText,
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -141,6 +145,36 @@ async fn blocking_decisions_delay_only_their_own_entities() {
     drop(latch);
     assert_eq!(join_all(blocked.into_iter().map(reply)).await, [1; 6]);
     reaches(nodes.node(0), "slow-timer", TIMERS).await;
+    nodes.shutdown().await;
+}
+
+struct BlockingTap;
+
+impl Tap<Document> for BlockingTap {
+    fn effects(&self, _: &Tapped<'_, Document>) -> Vec<Effect> {
+        latch::pass("tap");
+        Vec::new()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blocking_tap_on_new_documents_delays_only_those_documents() {
+    let nodes = Nodes::start(3, |builder| app(builder).extend(|node| node.tap(Arc::new(BlockingTap)))).await;
+    let (terms, latch) = (nodes.terms(), Latch::close("tap"));
+    let put = |number: usize| {
+        let document = nodes.node(0).entity::<Document>(format!("notes:{number}"));
+        let command = documents::Command::Put { json: JsonText::from_checked("{}"), ttl_ms: None };
+        let patient = AskOptions { timeout: Some(PATIENCE), ..AskOptions::default() };
+        tokio::spawn(async move { document.ask_with(command, patient).await.expect("it is answered").reply })
+    };
+    let blocked: Vec<_> = (0..4).map(put).collect();
+    latch.blocks(4).await;
+    others_are_answered(&nodes).await;
+    assert_eq!(nodes.terms(), terms);
+    drop(latch);
+    for put in blocked {
+        assert_eq!(put.await.expect("no panic"), documents::Reply::Created);
+    }
     nodes.shutdown().await;
 }
 

@@ -196,6 +196,12 @@ impl Cluster {
         self.node().shards()
     }
 
+    /// The number of shards; `None` until this node has joined. Unlike [`Cluster::shards`], it waits for no replica's lock.
+    #[doc(hidden)]
+    pub fn shard_count(&self) -> Option<u16> {
+        self.node().shard_count()
+    }
+
     /// The events of the cluster, as this node sees them.
     pub fn feed(&self) -> &Feed {
         self.node().feed()

@@ -84,6 +84,10 @@ impl Node {
         self.transport.cut_links().into_iter().filter_map(named).collect()
     }
 
+    pub fn shard_count(&self) -> Option<u16> {
+        self.member.get().map(|member| member.router.shards())
+    }
+
     pub fn shards(&self) -> Vec<ShardStatus> {
         self.member.get().map(|member| shards(member, &self.health)).unwrap_or_default()
     }

@@ -179,6 +179,10 @@ impl EntityActor {
         Ok(actor)
     }
 
+    pub fn has_events(&self) -> bool {
+        self.version > 0
+    }
+
     fn start(session: &Arc<Session>, key: &EntityKey) -> Result<Box<Self>, String> {
         let entity_type = session.machine.registry().entity_type(&key.entity_type).ok_or("its type is unknown")?;
         let (version, at_ms, state) = session.machine.entity(key).map_err(|error| error.to_string())?;
@@ -416,7 +420,10 @@ impl EntityActor {
 
 /// True if the entity has no events, and its type then decides every command at once.
 fn is_quick_creation(session: &Session, key: &EntityKey) -> bool {
-    session.machine.registry().is_plain_value(key) && session.machine.version(key).is_ok_and(|version| version == 0)
+    let entity_type = session.machine.registry().entity_type(&key.entity_type);
+    // A tap is an app's code, which may block.
+    entity_type.is_some_and(|known| known.is_plain_value() && !known.has_tap())
+        && session.machine.version(key).is_ok_and(|version| version == 0)
 }
 
 /// Number of effects for the outbox.

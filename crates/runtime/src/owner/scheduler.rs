@@ -180,6 +180,20 @@ impl Scheduler {
         self.state.lock().slots.retain(|_, slot| now.duration_since(slot.last_used) < idle || !slot.is_idle());
     }
 
+    /// Drops the actors of these entities, if they are idle. That of an erased entity stays, because it has the time from
+    /// which new versions must be numbered.
+    pub fn passivate_now<'a>(&self, keys: impl Iterator<Item = &'a EntityKey>) {
+        let slots = &mut self.state.lock().slots;
+        for key in keys {
+            if slots
+                .get(key)
+                .is_some_and(|slot| slot.is_idle() && slot.actor.as_ref().is_some_and(|actor| actor.has_events()))
+            {
+                slots.remove(key);
+            }
+        }
+    }
+
     /// Takes the next command and the actor of its entity. If there is none, the worker becomes idle.
     fn take(&self, worker: &ActorRef<Run>) -> Option<(EntityKey, Option<Box<EntityActor>>, Box<Delivery>)> {
         let mut state = self.state.lock();

@@ -95,6 +95,8 @@ pub struct AppliedState {
     pub(super) indexes: lists::Indexes,
     /// The entities that wait for [`AppliedState::update_rows`].
     pub(super) with_outdated_rows: Vec<EntityKey>,
+    /// It waits for that, too.
+    pub(super) unwritten_count: Option<lists::CountChange>,
     pub registry: Arc<Registry>,
     pub restores: Restores,
     pub(crate) hold: ShardHold,
@@ -137,6 +139,7 @@ impl AppliedState {
             unlisted: lists::Unlisted::default(),
             indexes: lists::Indexes::default(),
             with_outdated_rows: Vec::new(),
+            unwritten_count: None,
             applied_entries,
             current_entry: LogPlace::default(),
             is_in_entry: false,

@@ -4,7 +4,8 @@
 //! The result depends only on the applied state. So every replica comes to the same result without communication, and a
 //! new owner does too: it checks an entity before the entity decides anything.
 //!
-//! Changed entities are checked soon. A sweep checks all stored entities again and again, a bounded number at a time.
+//! Changed entities are checked soon, except plain values such as documents, which have no invariants. A sweep checks all
+//! stored entities again and again, a bounded number at a time.
 //! This module writes nothing. A state that must be rebuilt is checked after its rebuild.
 
 use super::{

@@ -65,6 +65,9 @@ pub trait EntityType: Send + Sync + 'static {
     fn is_plain_value(&self) -> bool {
         false
     }
+    fn has_tap(&self) -> bool {
+        false
+    }
     fn exists(&self, state: &State, now_ms: u64) -> bool;
     /// See [`Entity::is_in_progress`].
     fn is_in_progress(&self, _state: &State) -> bool {
@@ -162,6 +165,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn is_plain_value(&self) -> bool {
         E::IS_PLAIN_VALUE
+    }
+
+    fn has_tap(&self) -> bool {
+        self.tap.is_some()
     }
 
     fn exists(&self, state: &State, now_ms: u64) -> bool {

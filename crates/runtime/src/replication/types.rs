@@ -11,12 +11,17 @@ use openraft::{
     entry::RaftEntry,
 };
 use quorate_storage::EntryRecord;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use std::{fmt, io, sync::Arc};
 
 /// A proposed command: opaque bytes that begin with [`COMMAND_TAG`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Command(pub Bytes);
+pub(crate) struct Command(#[serde(deserialize_with = "copy_bytes")] pub Bytes);
+
+/// bincode would first zero a new buffer, which takes longer than the copy.
+fn copy_bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+    <&[u8]>::deserialize(from).map(Bytes::copy_from_slice)
+}
 
 impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -89,8 +94,8 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let config = CODEC.with_limit::<{ 64 << 20 }>();
-    let (value, read) =
-        bincode::serde::decode_from_slice(bytes, config).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
+    let (value, read) = bincode::serde::borrow_decode_from_slice(bytes, config)
+        .map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
     if read != bytes.len() {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "bytes left over"));
     }

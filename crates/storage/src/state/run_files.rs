@@ -14,12 +14,16 @@ use super::{
 use crate::{Error, access, pipeline::Poison, recover::unusable};
 use bytes::Bytes;
 use quick_cache::{Weighter, sync::Cache};
+use rustix::{
+    buffer::spare_capacity,
+    io::{pread, retry_on_intr},
+};
 use std::{
     collections::HashSet,
     fmt::Display,
     fs::{self, File},
     io::{self, ErrorKind},
-    os::unix::fs::{FileExt as _, OpenOptionsExt as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -122,10 +126,8 @@ impl RunFiles {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&path, &error)),
             file => file,
         };
-        let mut bytes = vec![0; place.bytes as usize + ahead];
-        let read = file.and_then(|file| file.read_exact_at(&mut bytes, place.offset));
-        read.map_err(|error| self.damaged(run, place, error))?;
-        Ok(bytes.into())
+        let read = file.and_then(|file| read_at(&file, place.offset, place.bytes as usize + ahead));
+        read.map(Bytes::from).map_err(|error| self.damaged(run, place, error))
     }
 
     pub fn check(&self, run: u64, place: Place, stored: Bytes) -> Result<Block, Error> {
@@ -154,6 +156,19 @@ impl RunFiles {
     fn suspect_path(&self, run: u64) -> PathBuf {
         self.dir.join(format!("{run}.suspect"))
     }
+}
+
+/// Reads without a zeroed buffer. jemalloc zeroes a large one by returning its pages to the kernel, which is slow.
+fn read_at(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(length);
+    while bytes.len() < length {
+        let at = offset + bytes.len() as u64;
+        if retry_on_intr(|| pread(file, spare_capacity(&mut bytes), at))? == 0 {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+    }
+    bytes.truncate(length);
+    Ok(bytes)
 }
 
 fn create_new(path: &Path) -> io::Result<File> {

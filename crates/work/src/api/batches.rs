@@ -41,6 +41,9 @@ pub fn routes() -> Routes {
 /// Maximum size of the payloads that are sent to a queue at once. One message between nodes has room for twice as much.
 const SEND_BYTES_MAX: usize = 512 << 10;
 
+/// Room for a task in such a message, without its payload or its result.
+const TASK_BYTES: usize = 512;
+
 /// Maximum time for a part of a batch. It has more to do than a single write.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -115,7 +118,7 @@ async fn enqueue_all(
     idempotency: Option<Idempotency>,
 ) -> Result<Vec<(usize, TaskView)>, Problem> {
     let mut done = Vec::with_capacity(tasks.len());
-    for part in parts(tasks, |(_, task)| task.payload.len()) {
+    for part in parts(tasks, |(_, task)| task.payload.len() + TASK_BYTES) {
         let (numbers, tasks): (Vec<_>, Vec<_>) = part.into_iter().unzip();
         let request = Enqueue { queue: queue.clone(), tasks: tasks.clone(), idempotency: idempotency.clone() };
         let answers = dispatcher::enqueue(&api.cluster, request, TIMEOUT).await?;
@@ -127,11 +130,11 @@ async fn enqueue_all(
     Ok(done)
 }
 
-/// Splits tasks or documents into parts that fit into a message between nodes. `json_bytes` is the size of one's JSON.
-pub fn parts<T>(tasks: Vec<T>, json_bytes: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+/// Splits tasks or documents into parts that fit into a message between nodes. `size` is in bytes.
+pub fn parts<T>(tasks: Vec<T>, size: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let (mut parts, mut part_bytes) = (Vec::<Vec<T>>::new(), 0);
     for task in tasks {
-        let bytes = json_bytes(&task) + 512;
+        let bytes = size(&task);
         match parts.last_mut().filter(|_| part_bytes + bytes <= SEND_BYTES_MAX) {
             Some(part) => {
                 part.push(task);
@@ -203,7 +206,7 @@ pub async fn complete(
     let claim = keys::claim(&api, &conditions, &bytes, errors).await?;
     let claimed = claim.as_ref().map(|claim| claim.request.clone());
     let mut completed = Vec::with_capacity(tasks.len());
-    for tasks in parts(tasks, |task| task.result.as_ref().map_or(0, JsonText::len)) {
+    for tasks in parts(tasks, |task| task.result.as_ref().map_or(0, JsonText::len) + TASK_BYTES) {
         let request = Complete { queue: name.clone(), tasks: tasks.clone() };
         let results = dispatcher::complete(&api.cluster, request, claimed.clone(), TIMEOUT).await?;
         completed.extend(tasks.into_iter().zip(results).map(|(task, result)| CompletedTaskView::of(task.id, result)));
@@ -234,7 +237,7 @@ mod tests {
     #[test]
     fn a_large_batch_is_sent_in_parts_and_keeps_its_order() {
         let sizes = [10, SEND_BYTES_MAX, 1, SEND_BYTES_MAX / 2, SEND_BYTES_MAX / 4, SEND_BYTES_MAX / 4];
-        let parts = parts(sizes.to_vec(), |size| *size);
+        let parts = parts(sizes.to_vec(), |size| *size + TASK_BYTES);
         assert_eq!(parts.concat(), sizes);
         assert_eq!(parts.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1, 3, 1]);
     }

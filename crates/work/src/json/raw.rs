@@ -38,9 +38,10 @@ pub fn value_of<'a>(fields: &[Field<'a>], name: &str) -> Option<&'a str> {
 
 /// True if the field has this name, however it is escaped.
 pub fn is_named((written, _): &Field<'_>, name: &str) -> bool {
-    match written.contains('\\') {
+    // An escaped name is longer than the name with its quotes.
+    match written.len() > name.len() + 2 && written.bytes().any(|byte| byte == b'\\') {
         true => serde_json::from_str::<Unescaped>(written).is_ok_and(|found| found.0 == name.as_bytes()),
-        false => written.trim_matches('"') == name,
+        false => written.len() == name.len() + 2 && written[1..].starts_with(name) && !name.contains('\\'),
     }
 }
 
@@ -54,10 +55,23 @@ impl<'de> Visitor<'de> for Object {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Self::Value, A::Error> {
-        let mut fields = Vec::new();
+        let mut fields = Vec::with_capacity(16);
         while let Some((name, value)) = object.next_entry::<&RawValue, &RawValue>()? {
             fields.push((name.get(), value.get()));
         }
         Ok(fields)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_compared_after_its_escapes_are_read() {
+        let is = |written, name| is_named(&(written, "1"), name);
+        assert!(is(r#""id""#, "id") && is(r#""\u0069d""#, "id") && is(r#""\n""#, "\n") && is(r#""\\n""#, r"\n"));
+        assert!(is(r#""""#, "") && is(r#""é""#, "é"));
+        assert!(!is(r#""ids""#, "id") && !is(r#""i""#, "id") && !is(r#""\n""#, r"\n") && !is(r#""a\"""#, "a"));
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     replication::Machine as _,
     request::{CausalChain, Cause, CommandReply, CommandRequest, Idempotency},
 };
-use quorate_entity::{Entity, codec, encode_command};
+use quorate_entity::{Entity, EntityKey, codec, encode_command};
 use quorate_telemetry::names;
 use tokio::{
     sync::oneshot,
@@ -25,13 +25,18 @@ impl OwnedShard {
     ) -> Vec<Option<(E::Reply, bool)>> {
         let (began, mut replies) = (Instant::now(), Vec::with_capacity(commands.len()));
         if self.0.group.hears_quorum() && !self.0.machine.is_barred() {
-            let offered: Vec<_> = commands.iter().map(|(id, sent)| self.offer::<E>(id, sent, idempotency)).collect();
+            let keys: Vec<_> = commands.iter().map(|(id, _)| key_of::<E>(id).ok()).collect();
+            let offered =
+                keys.iter().zip(commands).map(|(key, (_, sent))| self.offer::<E>(key.clone()?, sent, idempotency));
+            let offered: Vec<_> = offered.collect();
             let all = async {
                 for answered in offered {
                     replies.push(reply_of::<E>(answered).await);
                 }
             };
             _ = timeout_at(deadline, all).await;
+            // These actors would otherwise displace those that are in use.
+            self.0.scheduler.passivate_now(keys.iter().flatten());
         }
         replies.resize_with(commands.len(), || None);
         let done = replies.iter().flatten().count();
@@ -42,11 +47,13 @@ impl OwnedShard {
 
     fn offer<E: Entity>(
         &self,
-        id: &str,
+        key: EntityKey,
         command: &E::Command,
         idempotency: Option<&Idempotency>,
     ) -> Option<oneshot::Receiver<CommandReply>> {
-        let key = key_of::<E>(id).ok().filter(|key| self.0.others.group_of(key) == Some(self.0.group_id))?;
+        if self.0.others.group_of(&key) != Some(self.0.group_id) {
+            return None;
+        }
         let request =
             CommandRequest::new(key, encode_command::<E>(command).ok()?, Cause::Client, CausalChain::default());
         self.0.offer(CommandRequest { idempotency: idempotency.cloned(), ..request })

@@ -8,6 +8,15 @@ use crate::{
 };
 use quorate_entity::Row;
 use quorate_storage::Error;
+use std::sync::Arc;
+
+/// The sum of the latest changes of one count. All documents of a batch change the same one.
+pub struct CountChange {
+    entity_type: Arc<str>,
+    list: &'static str,
+    key: keys::Key,
+    change: i64,
+}
 
 impl AppliedState {
     /// Up to `limit` values of a counted list with their numbers of rows, sorted by their bytes: those that begin with
@@ -29,19 +38,32 @@ impl AppliedState {
     }
 
     /// Notes that a row was added (`change` is 1) or removed (-1).
-    pub(super) fn count_row(&mut self, entity_type: &str, row: &Row, change: i64) {
+    pub(super) fn count_row(&mut self, entity_type: &Arc<str>, row: &Row, change: i64) {
         if !row.is_counted() {
             return;
         }
         let key = keys::count(entity_type, row.list, &row.of);
+        match &mut self.unwritten_count {
+            Some(count) if count.key == key => count.change += change,
+            _ => {
+                self.write_count();
+                self.unwritten_count =
+                    Some(CountChange { entity_type: entity_type.clone(), list: row.list, key, change });
+            }
+        }
+    }
+
+    /// Call this before the overlay is read or written as a whole.
+    pub(super) fn write_count(&mut self) {
+        let Some(CountChange { entity_type, list, key, change }) = self.unwritten_count.take() else { return };
         match self.overlay.get(&key).map(|count| count.map_or(0, |count| parse(&count)).saturating_add_signed(change)) {
             Ok(0) => self.overlay.local().delete(key),
             Ok(count) => self.overlay.local().put(key, count.to_be_bytes()),
             Err(error) => {
-                tracing::error!(%error, entity_type, list = row.list, "cannot read the count of a list");
-                self.rows_are_lost(entity_type);
+                tracing::error!(%error, %entity_type, list, "cannot read the count of a list");
+                self.rows_are_lost(&entity_type);
                 let shard = self.overlay.group().shard();
-                self.unlisted.spoil(&entity_type.into(), Unavailable::NoQuorum { shard });
+                self.unlisted.spoil(&entity_type, Unavailable::NoQuorum { shard });
             }
         }
     }

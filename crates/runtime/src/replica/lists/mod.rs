@@ -18,6 +18,7 @@ use crate::request::{Consistency, StoredState, Unavailable};
 use quorate_entity::{GroupId, NodeId, Place};
 use serde::{Deserialize, Serialize};
 
+pub use counts::CountChange;
 pub use indexes::{IndexRow, IndexSet, IndexStep, IndexWalk, Indexes};
 pub use rows::{Versions, of};
 pub use unlisted::Unlisted;

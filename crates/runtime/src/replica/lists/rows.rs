@@ -46,6 +46,7 @@ impl AppliedState {
         for key in std::mem::take(&mut self.with_outdated_rows) {
             self.update_rows_of(&key);
         }
+        self.write_count();
     }
 
     pub(in crate::replica) fn update_rows_of(&mut self, key: &EntityKey) {
@@ -82,7 +83,8 @@ impl AppliedState {
             self.count_row(&key.entity_type, row, -1);
         }
         for row in after.iter().filter(|row| !before.contains(row)) {
-            // The deletion above is needed nevertheless, because releases up to 0.1.2 wrote such rows.
+            // A plain value has only the counts of its counted lists. The loop above still deletes such rows, because
+            // releases up to 0.1.2 wrote them.
             if !(row.is_counted() && self.registry.is_plain_value(key)) {
                 self.overlay.local().put_new(keys::row(key, row), Bytes::new());
             }
@@ -240,6 +242,7 @@ impl AppliedState {
 
     /// Writes all changes and waits for that. Use it only before the replica applies entries.
     fn write_now(&mut self) -> Result<(), Error> {
+        self.write_count();
         let changes = self.overlay.begin_flush();
         let written = self.overlay.storage().write_blocking(Write::State(changes));
         self.overlay.flushed();

@@ -35,6 +35,8 @@ use utoipa::ToSchema;
 
 /// Maximum number of documents in one request.
 const DOCUMENTS_MAX: usize = 1000;
+/// Maximum size of an encoded command without its id and its JSON.
+const OTHER_BYTES_MAX: usize = 32;
 /// Time for the way to an owner and back.
 const MARGIN: Duration = Duration::from_secs(1);
 
@@ -108,17 +110,17 @@ pub async fn put_many(Path(collection): Path<String>, change: Change<PutDocument
     Ok(response)
 }
 
-/// The command for each entity.
-fn commands(collection: &str, documents: Vec<Entry>) -> Result<BTreeMap<String, Command>, Problem> {
+/// The last command for each entity, sorted by id.
+fn commands(collection: &str, documents: Vec<Entry>) -> Result<Vec<(String, Command)>, Problem> {
     if !(1..=DOCUMENTS_MAX).contains(&documents.len()) {
         let detail = format!("must have 1 to {DOCUMENTS_MAX} entries, has {}", documents.len());
         return Err(Problem::field(Code::ValidationFailed, "documents", detail));
     }
-    let mut puts = BTreeMap::new();
+    let mut puts = Vec::with_capacity(documents.len());
     for (number, Entry(PutDocument { id, document: json, expires_at })) in documents.into_iter().enumerate() {
         let wrong =
             |code, field: &str, detail: String| Problem::field(code, format!("documents[{number}].{field}"), detail);
-        let key = format!("{collection}:{id}");
+        let key = [collection, ":", &id].concat();
         let is_valid = EntityKey::check_id(&id).and(EntityKey::check_id(&key));
         is_valid.map_err(|error| wrong(Code::ValidationFailed, "id", error.to_string()))?;
         if json.len() > DOCUMENT_BYTES_MAX {
@@ -130,28 +132,32 @@ fn commands(collection: &str, documents: Vec<Entry>) -> Result<BTreeMap<String, 
             Some(Some(expires_at_ms)) => Command::PutUntil { json, expires_at_ms },
             Some(None) => return Err(wrong(Code::ValidationFailed, "expires_at", "must be an RFC 3339 time".into())),
         };
-        puts.insert(key, command);
+        puts.push((key, command));
     }
+    // The sort is stable, and `dedup_by` keeps the first of equal ones.
+    puts.reverse();
+    puts.sort_by(|(one, _), (other, _)| one.cmp(other));
+    puts.dedup_by(|(one, _), (other, _)| one == other);
     Ok(puts)
 }
 
 /// Sends each owner its documents.
 async fn store(
     cluster: &Cluster,
-    puts: BTreeMap<String, Command>,
+    puts: Vec<(String, Command)>,
     idempotency: Option<Idempotency>,
 ) -> Result<Tally, Failed> {
     // With a wrong number, an owner would only have to pass documents on.
-    let shards = u16::try_from(cluster.shards().len()).unwrap_or(u16::MAX);
+    let shards = cluster.shard_count().unwrap_or(1);
     let mut by_shard = BTreeMap::<ShardId, Vec<(String, Command)>>::new();
     for (id, command) in puts {
         by_shard.entry(ShardId::of(&id, shards)).or_default().push((id, command));
     }
-    let json_bytes = |(_, command): &(String, Command)| match command {
-        Command::Put { json, .. } | Command::PutUntil { json, .. } => json.len(),
+    let bytes = |(id, command): &(String, Command)| match command {
+        Command::Put { json, .. } | Command::PutUntil { json, .. } => id.len() + json.len() + OTHER_BYTES_MAX,
         _ => 0,
     };
-    let batches = by_shard.into_values().flat_map(|puts| parts(puts, json_bytes));
+    let batches = by_shard.into_values().flat_map(|puts| parts(puts, bytes));
     let sent: Vec<_> = batches.map(|puts| send(cluster, Batch { puts, idempotency: idempotency.clone() })).collect();
     let mut tally = Tally::default();
     for stored in join_all(sent).await {

@@ -55,6 +55,17 @@ async fn batch_waits_for_room_in_a_busy_shard_and_its_documents_share_log_entrie
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn batch_does_not_fill_its_shard_with_idle_actors() {
+    let shop = start_on(with_shards(Cluster::in_memory(1), 1), 1).await;
+    batch(&shop, &numbered(1000)).await_answer().await.is(200);
+    // An actor can still be busy just after its answer.
+    let active = shop.cluster.shards()[0].active_entities;
+    assert!(active < 100, "{active} actors");
+    assert_eq!(batch(&shop, &numbered(1000)).await_answer().await.is(200).body["replaced"], 1000);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn batch_with_one_invalid_document_stores_nothing() {
     let shop = start(1).await;
     for (second, status, field) in [
