@@ -44,18 +44,26 @@ def get(nodes: Nodes, path: str) -> Any:
     return body
 
 
+def confirm_orders(nodes: Nodes, seconds: int, clients: int) -> int:
+    """Confirms orders at the highest rate. Returns their number."""
+    load = ["--concurrency", str(clients), "--skus", str(SKUS), "--duration", f"{seconds}s", "--warmup", "0s"]
+    report, _ = quorate(nodes, "bench", "--workload", "checkout", *load, "--json", "-")
+    assert report["succeeded"] and not report["failed"] and not report["unanswered"], report["errors"]
+    return int(report["succeeded"])
+
+
 def fill(nodes: Nodes, orders: int, clients: int) -> tuple[int, float]:
-    """Confirms at least so many orders at the highest rate. Returns their number, and that rate."""
+    """Confirms at least so many orders. Returns their number, and the highest rate with those orders stored."""
     done, seconds, rate = 0, 0, 1000.0
     while done < orders:
         duration = max(2, min(60, round((orders - done) / rate)))
-        load = ["--concurrency", str(clients), "--skus", str(SKUS), "--duration", f"{duration}s", "--warmup", "0s"]
-        report, _ = quorate(nodes, "bench", "--workload", "checkout", *load, "--json", "-")
-        assert report["succeeded"] and not report["failed"] and not report["unanswered"], report["errors"]
-        done, seconds = done + report["succeeded"], seconds + duration
+        done, seconds = done + confirm_orders(nodes, duration, clients), seconds + duration
         rate = done / seconds
         note(f"{done:,} of {orders:,} orders are stored, at {rate:,.0f} per second")
-    return done, rate
+    # The rate falls as the store grows, so its mean would be too high.
+    duration = min(60, seconds)
+    last = confirm_orders(nodes, duration, clients)
+    return done + last, last / duration
 
 
 async def grow(nodes: Nodes, shards: int) -> Move:

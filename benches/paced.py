@@ -4,6 +4,7 @@ The orders are those of `quorate bench --workload checkout`, and need its stock.
 
 import asyncio
 import re
+import secrets
 import time
 from collections import Counter, deque
 
@@ -22,7 +23,7 @@ BODY = (
 )
 HEAD = (
     b"POST /v1/orders HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-type: application/json\r\nprefer: wait=30\r\n"
-    b"idempotency-key: paced-%d\r\ncontent-length: %d\r\n\r\n"
+    b"idempotency-key: paced-%b-%d\r\ncontent-length: %d\r\n\r\n"
 )
 
 
@@ -41,12 +42,14 @@ class Load:
     async def run(self) -> None:
         """Sends orders until `is_stopped` is set, and then waits for their answers."""
         began, ports = time.monotonic(), list(self.idle)
+        # With the keys of an earlier load, the cluster would only repeat its answers.
+        prefix = secrets.token_hex(4).encode()
         async with asyncio.TaskGroup() as connecting:
             while not self.is_stopped:
                 for number in range(self.sent, int((time.monotonic() - began) * self.rate)):
                     self.sent += 1
                     port, body = ports[number % len(ports)], BODY % (number % 256, number % SKUS)
-                    request = HEAD % (number, len(body)) + body
+                    request = HEAD % (prefix, number, len(body)) + body
                     if self.in_progress() > IN_PROGRESS_MAX:
                         self.failures["not sent, because too many were in progress"] += 1
                     elif self.idle[port]:
