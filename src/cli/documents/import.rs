@@ -25,7 +25,8 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-/// The default number of shards. A cluster that has grown has a multiple of it.
+/// Ids are divided among lanes as among shards. So in a cluster with the default number of shards, a request reaches only
+/// one shard.
 const LANES: u16 = 6;
 /// A batch is sent when it has this many documents, or this many bytes.
 const BATCH_DOCUMENTS: usize = 1000;

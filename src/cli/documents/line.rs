@@ -14,7 +14,6 @@ use quorate_work::{
     },
 };
 use serde::Deserialize;
-use serde_json::Value;
 
 pub const ID: &str = "_id";
 const DOCUMENT: &str = "$document";
@@ -55,7 +54,7 @@ impl Line {
 
     /// The line of an export, with its line break.
     pub fn write(&self) -> String {
-        let (id, document) = (Value::from(self.id.as_str()), compact(self.document.as_str()));
+        let (id, document) = (quoted(&self.id), compact(self.document.as_str()));
         let is_reserved = |field: &Field<'_>| raw::is_named(field, ID) || raw::is_named(field, DOCUMENT);
         let is_plain = self.expires_at.is_none()
             && raw::fields(&document).is_ok_and(|fields| !fields.iter().any(is_reserved))
@@ -75,7 +74,7 @@ impl Line {
 
     /// A comma and the field with this name, if the document expires.
     fn expiry(&self, name: &str) -> String {
-        self.expires_at.as_deref().map(|at| format!(r#","{name}":{}"#, Value::from(at))).unwrap_or_default()
+        self.expires_at.as_deref().map(|at| format!(r#","{name}":{}"#, quoted(at))).unwrap_or_default()
     }
 }
 

@@ -95,7 +95,7 @@ pub struct AppliedState {
     pub(super) indexes: lists::Indexes,
     /// The entities that wait for [`AppliedState::update_rows`].
     pub(super) with_outdated_rows: Vec<EntityKey>,
-    /// It waits for that, too.
+    /// The change of a list's count that waits for [`AppliedState::update_rows`].
     pub(super) unwritten_count: Option<lists::CountChange>,
     pub registry: Arc<Registry>,
     pub restores: Restores,
