@@ -271,6 +271,10 @@ impl Storage for Store {
             }
             PurgeStep::DeleteSegments => *self.purge.lock() = Purge::default(),
             PurgeStep::RewriteState => return self.state.submit(Write::State(Vec::new()), done),
+            PurgeStep::DeleteBelow(key) => {
+                let rows = self.scan(&key[..2], &key, usize::MAX).unwrap_or_default();
+                return self.state.submit(Write::State(rows.into_iter().map(|(key, _)| (key, None)).collect()), done);
+            }
             step => panic!("the simulated disk does not know {step:?}"),
         }
         self.flush_journal(done);

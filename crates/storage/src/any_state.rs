@@ -1,10 +1,11 @@
 //! The state store of a directory, whichever [`StateEngine`] it has.
 
 use super::{
-    Done, Error, Options, StateEngine, StateRead,
+    Error, Options, StateEngine, StateRead,
     faults::Faults,
     journal::index::Index,
     pipeline::{Pipeline, Poison, Shared},
+    purge::RewriteRequest,
     recover::{RUNS_DIR, SLED_DIR, SLED_FILE, open_sled, sled_error, unusable},
     sled_state::{self, SledEngine, SledState},
     space::DiskSpace,
@@ -100,7 +101,7 @@ impl OpenedState {
         space: DiskSpace,
         faults: Faults,
         journal: Arc<Shared<Index>>,
-        rewrites: Receiver<Done>,
+        rewrites: Receiver<RewriteRequest>,
         poison: Poison,
     ) -> Result<(AnyState, Pipeline<Nothing>), Error> {
         const THREAD: &str = "storage-state";

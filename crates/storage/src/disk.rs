@@ -12,7 +12,7 @@ use super::{
         record::{Block, corrupt_record},
     },
     pipeline::{Job, NewSegment, Pipeline},
-    purge::no_room,
+    purge::{RewriteRequest, no_room},
     recover::{self, DirLock, Recovered},
     set_aside::delete_set_aside,
     space::DiskSpace,
@@ -46,7 +46,7 @@ pub struct SledStorage {
     table: RecordTable,
     state: AnyState,
     /// The callers that wait for a rewrite of the state.
-    rewrites: Sender<Done>,
+    rewrites: Sender<RewriteRequest>,
     segment_bytes: u64,
     segments_kept: usize,
     kept_for: Duration,
@@ -122,13 +122,24 @@ impl SledStorage {
         if let Err(error) = delete_set_aside(&self.dir) {
             return done(Err(Error::Refused { detail: format!("the store that was set aside stays: {error}") }));
         }
-        if self.space.is_read_only() {
-            return done(Err(no_room("a copy of the state")));
+        self.request_rewrite(RewriteRequest { below: None, done });
+    }
+
+    fn delete_below(&self, key: Vec<u8>, done: Done) {
+        match self.state.engine() {
+            StateEngine::Runs => self.request_rewrite(RewriteRequest { below: Some(key), done }),
+            StateEngine::Sled => done(Err(Error::Refused { detail: "sled deletes only single pairs".into() })),
         }
-        match self.rewrites.try_send(done) {
+    }
+
+    fn request_rewrite(&self, request: RewriteRequest) {
+        if self.space.is_read_only() {
+            return (request.done)(Err(no_room("a copy of the state")));
+        }
+        match self.rewrites.try_send(request) {
             Ok(()) => self.state_pipeline.shared().note(Job::Rewrite),
             Err(error) => {
-                let done = error.into_inner();
+                let done = error.into_inner().done;
                 done(Err(Error::Refused { detail: "the state store takes no further rewrite".into() }));
             }
         }
@@ -205,6 +216,7 @@ impl Storage for SledStorage {
             }
             PurgeStep::DeleteSegments => self.delete_segments(done),
             PurgeStep::RewriteState => self.rewrite_state(done),
+            PurgeStep::DeleteBelow(key) => self.delete_below(key, done),
         }
     }
 }

@@ -7,7 +7,7 @@
 //! Afterwards no file has anything that was deleted or overwritten before the first step. A crash can interrupt each
 //! step. The purge must then begin again.
 
-use super::Error;
+use super::{Done, Error};
 use quorate_entity::GroupId;
 
 /// A step of [`Storage::purge`](super::Storage::purge). No step uses the disk's reserve.
@@ -26,6 +26,16 @@ pub enum PurgeStep {
     /// Writes the state into new files and deletes the old ones, and the store that was set aside. Reads and writes go
     /// on. A pin keeps its old files until it is dropped.
     RewriteState,
+    /// Deletes a group's pairs below this key, and frees their space. The key begins with the group's number. The time
+    /// depends only on the pairs that stay. Nothing may write below the key meanwhile. The engine `sled` refuses it.
+    DeleteBelow(Vec<u8>),
+}
+
+/// A step for the thread that rewrites the state.
+pub(super) struct RewriteRequest {
+    /// The key of [`PurgeStep::DeleteBelow`]; `None` for [`PurgeStep::RewriteState`].
+    pub below: Option<Vec<u8>>,
+    pub done: Done,
 }
 
 pub(super) fn no_room(what: &str) -> Error {

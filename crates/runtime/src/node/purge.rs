@@ -12,7 +12,7 @@ use crate::{
     clock::{ClusterClock, millis},
     owner::ShardHost,
     probe::{self, Point},
-    replica::{generations, overlay::read_generation},
+    replica::{generations, keys, overlay::read_generation},
     replication::emptied,
 };
 use futures::future::join_all;
@@ -68,8 +68,9 @@ impl Purger {
         loop {
             // A last purge far in the future was timed by a wrong clock, so it may be long ago.
             let waiting = last_ms.saturating_sub(half_ms / 2)..last_ms.saturating_add(half_ms);
-            while waiting.contains(&self.clock.now_ms()) && !self.has_retired_rows() {
-                _ = timeout(CLOCK_CHECK_INTERVAL, self.clock.sleep_until(waiting.end)).await;
+            while waiting.contains(&self.clock.now_ms()) && Box::pin(self.free_retired_rows()).await {
+                let check_ms = waiting.end.min(self.clock.now_ms().saturating_add(millis(CLOCK_CHECK_INTERVAL)));
+                _ = timeout(CLOCK_CHECK_INTERVAL, self.clock.sleep_until(check_ms)).await;
             }
             let (began_ms, began) = (self.clock.now_ms(), Instant::now());
             let hurry_ms = last_ms.min(began_ms).saturating_add(half_ms).saturating_add(half_ms / 2);
@@ -87,6 +88,13 @@ impl Purger {
                 }
             }
         }
+    }
+
+    /// Frees the space of the old or the unused copy of a move. Returns `false` if that takes a purge, which rewrites the
+    /// other copy, too, and so slows the clients down.
+    async fn free_retired_rows(&self) -> bool {
+        !self.has_retired_rows()
+            || self.empty_closed_replicas().await.is_ok() && self.delete_unused_rows().await.unwrap_or_default()
     }
 
     /// From `hurry_ms` on, it no longer waits for nodes that are away.
@@ -162,11 +170,13 @@ impl Purger {
         Ok(())
     }
 
-    /// Deletes the rows of emptied replicas, of replaced state, and of snapshots that did not arrive in full.
-    async fn delete_unused_rows(&self) -> io::Result<()> {
+    /// Deletes the rows of emptied replicas, of replaced state, and of snapshots that did not arrive in full. Returns
+    /// `false` if the files keep some of the first two kinds until they are rewritten.
+    async fn delete_unused_rows(&self) -> io::Result<bool> {
         let [shortest, longest] = TRANSFER_SILENCE;
         let silence = (self.options.purge_after / 16).clamp(shortest, longest);
         let deadline = Instant::now() + self.patience().max(silence);
+        let mut is_freed = true;
         for group in self.groups() {
             let in_use = loop {
                 let fitting = self.fitting.lock().await;
@@ -184,9 +194,21 @@ impl Purger {
                 drop(fitting);
                 sleep(POLL_INTERVAL).await;
             };
-            generations::delete(&self.storage, group, 0..in_use).await.map_err(io::Error::other)?;
+            is_freed &= self.delete_generations(group, in_use).await.map_err(io::Error::other)?;
         }
-        Ok(())
+        Ok(is_freed)
+    }
+
+    /// Deletes the generations before `in_use`. Returns `false` if the store has had to delete them row by row.
+    async fn delete_generations(&self, group: GroupId, in_use: u32) -> Result<bool, Error> {
+        let end = keys::prefix(group, in_use);
+        if self.storage.scan(&keys::prefix(group, 0), &end, 1)?.is_empty() {
+            return Ok(true);
+        }
+        match self.step(PurgeStep::DeleteBelow(end)).await {
+            Err(Error::Refused { .. }) => generations::delete(&self.storage, group, 0..in_use).await.map(|()| false),
+            deleted => deleted.map(|()| true),
+        }
     }
 
     /// Deletes all segments that exist now. The replicas drop an entry only after a checkpoint, so the state store then

@@ -15,7 +15,7 @@ use crate::{
     faults::Faults,
     journal::{engine::failed, index::Index},
     pipeline::{Backend, Job, Poison, Shared},
-    purge::no_room,
+    purge::{RewriteRequest, no_room},
     recover::{SLED_FILE, open_sled, sled_error, unusable},
     space::DiskSpace,
     state::Nothing,
@@ -41,7 +41,7 @@ pub(crate) struct SledEngine {
     /// The journal, which notes that a state write is durable.
     pub journal: Arc<Shared<Index>>,
     /// The callers that wait for a rewrite.
-    pub rewrites: Receiver<Done>,
+    pub rewrites: Receiver<RewriteRequest>,
     /// The caller of the rewrite in progress.
     pub waiting: Option<Done>,
 }
@@ -79,7 +79,9 @@ impl Backend for SledEngine {
 impl SledEngine {
     /// Takes one step. The next one waits in the queue, behind the writes that have come meanwhile.
     fn continue_rewrite(&mut self, shared: &Shared<Nothing>) -> Result<(), Error> {
-        let Some(done) = self.waiting.take().or_else(|| self.rewrites.try_recv().ok()) else { return Ok(()) };
+        let Some(done) = self.waiting.take().or_else(|| Some(self.rewrites.try_recv().ok()?.done)) else {
+            return Ok(());
+        };
         match self.writer.rewrite_step() {
             Ok(false) => self.waiting = Some(done),
             Ok(true) => done(Ok(())),

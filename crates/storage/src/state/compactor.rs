@@ -8,13 +8,19 @@ use super::{
     StateStore,
     block::Block,
     engine::grown_by,
-    manifest::Partition,
-    merge::{is_worth_compressing, pick, should_wait},
+    manifest::{Partition, partition},
+    merge::{Merge, is_worth_compressing, pick, should_wait},
     merged,
     run::{Run, Source},
     scrub::Scrub,
 };
-use crate::{Done, Error, journal::engine::failed, pipeline::Poison, purge::no_room, space::DiskSpace};
+use crate::{
+    Error,
+    journal::engine::failed,
+    pipeline::Poison,
+    purge::{RewriteRequest, no_room},
+    space::DiskSpace,
+};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use std::{
     fs::File,
@@ -46,8 +52,8 @@ pub(crate) struct Work {
     /// lost data only to the first sync of each open file.
     pub file: File,
     pub space: DiskSpace,
-    /// The callers that wait for a rewrite of all partitions.
-    pub rewrites: Receiver<Done>,
+    /// The steps of purges that wait.
+    pub rewrites: Receiver<RewriteRequest>,
     pub poison: Poison,
 }
 
@@ -91,8 +97,11 @@ impl Work {
         let (mut scrub, mut scrubbed) = (Scrub::default(), Instant::now());
         while woken.recv_timeout(SCRUB_PAUSE) != Err(RecvTimeoutError::Disconnected) {
             self.merge_all(closing)?;
-            for done in self.rewrites.try_iter() {
-                let rewritten = self.rewrite_all(closing);
+            for RewriteRequest { below, done } in self.rewrites.try_iter() {
+                let rewritten = match below {
+                    Some(key) => self.rewrite(partition(&key), &key, closing),
+                    None => self.rewrite_all(closing),
+                };
                 done(rewritten.clone());
                 rewritten.or_else(|error| if matches!(error, Error::Refused { .. }) { Ok(()) } else { Err(error) })?;
             }
@@ -106,7 +115,7 @@ impl Work {
 
     fn merge_all(&self, closing: &AtomicBool) -> Result<(), Error> {
         for partition in self.store.partitions() {
-            while !closing.load(Ordering::Relaxed) && self.merge(partition, due_merge, closing)? {}
+            while !closing.load(Ordering::Relaxed) && self.merge(partition, due_merge, b"", closing)? {}
         }
         Ok(())
     }
@@ -115,9 +124,11 @@ impl Work {
     fn rewrite_all(&self, closing: &AtomicBool) -> Result<(), Error> {
         let mut outcome = Ok(());
         for partition in self.store.partitions() {
-            let has_garbage = !self.store.list(partition).iter().all(|run| run.is_clean());
-            if has_garbage && !self.merge(partition, |runs| Some(0..runs.len()), closing)? {
-                outcome = Err(no_room(&format!("a copy of the state of group {}", u16::from_be_bytes(partition))));
+            if !self.store.list(partition).iter().all(|run| run.is_clean()) {
+                match self.rewrite(partition, b"", closing) {
+                    refused @ Err(Error::Refused { .. }) => outcome = refused,
+                    rewritten => rewritten?,
+                }
             }
             // Checkpoints go on, and their runs must not pile up.
             self.merge_all(closing)?;
@@ -125,11 +136,21 @@ impl Work {
         outcome
     }
 
-    /// Merges the runs of a partition that `pick` selects. Returns `false` if it has merged nothing.
+    /// Replaces the runs of a partition by one, which has their pairs from the key `from` on.
+    fn rewrite(&self, partition: Partition, from: &[u8], closing: &AtomicBool) -> Result<(), Error> {
+        match self.merge(partition, |runs| Some(0..runs.len()), from, closing)? {
+            true => Ok(()),
+            false => Err(no_room(&format!("a copy of the state of group {}", u16::from_be_bytes(partition)))),
+        }
+    }
+
+    /// Merges the runs of a partition that `pick` selects, and drops their keys below `from`. Returns `false` if it has
+    /// merged nothing.
     fn merge(
         &self,
         partition: Partition,
         pick: fn(&[Arc<Run>]) -> Option<Range<usize>>,
+        from: &[u8],
         closing: &AtomicBool,
     ) -> Result<bool, Error> {
         let list = self.store.list(partition);
@@ -139,8 +160,9 @@ impl Work {
         if !self.space.has_room(grown_by(inputs.iter().map(|run| run.entry.bytes()).sum())) {
             return Ok(false);
         }
+        let pairs = merged(inputs, from, Source::File)?;
         let compresses = self.store.may_compress() && is_worth_compressing(&sizes(&list), range.clone());
-        let Some(output) = self.write(inputs, range.start == 0, compresses, closing)? else { return Ok(false) };
+        let Some(output) = self.write(pairs, range.start == 0, compresses, closing)? else { return Ok(false) };
         if let Some(run) = output.as_ref().filter(|_| range.start == 0) {
             run.set_clean();
         }
@@ -160,12 +182,12 @@ impl Work {
         Ok(true)
     }
 
-    /// Writes the merged pairs of the inputs (oldest first). Deletions are left out if there is no older run. `None` if
-    /// the store closes or the disk fills up in the meantime; `Some(None)` if no pair is left.
+    /// Writes the pairs as a run. Deletions are left out if there is no older run. `None` if the store closes or the disk
+    /// fills up in the meantime; `Some(None)` if no pair is left.
     #[expect(clippy::option_option, reason = "an aborted merge differs from an empty result")]
     fn write(
         &self,
-        inputs: &[Arc<Run>],
+        mut pairs: Merge,
         is_oldest: bool,
         compresses: bool,
         closing: &AtomicBool,
@@ -175,7 +197,6 @@ impl Work {
             ErrorKind::StorageFull => Ok(None),
             _ => Err(failed("a merged run", error)),
         };
-        let mut pairs = merged(inputs, b"", Source::File)?;
         let mut writer = match self.store.writer().and_then(|new| if compresses { new.compressing() } else { Ok(new) })
         {
             Ok(writer) => writer,
@@ -210,8 +231,9 @@ impl Work {
 }
 
 fn due_merge(runs: &[Arc<Run>]) -> Option<Range<usize>> {
-    let newest = runs.last()?;
-    pick(&sizes(runs)).filter(|range| !should_wait(range.len(), newest.entry.plain_bytes, newest.opened_at.elapsed()))
+    let ages = runs.last_chunk()?.each_ref().map(|run| run.opened_at.elapsed());
+    let newest_bytes = runs.last()?.entry.plain_bytes;
+    pick(&sizes(runs)).filter(|range| !should_wait(range.len(), newest_bytes, ages))
 }
 
 fn sizes(runs: &[Arc<Run>]) -> Vec<u64> {

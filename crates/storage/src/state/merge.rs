@@ -12,9 +12,11 @@ use std::{cmp::Ordering, ops::Range, time::Duration};
 const RUNS_MIN: usize = 4;
 /// The same during a burst of writes. Each pair is then rewritten less often, and a read looks at more filters.
 const BURST_RUNS_MIN: usize = 12;
-/// A partition has a burst while its newest run has at least this size, and at most this age.
+/// A partition has a burst while its newest run has at least this size, and the next one is not overdue.
 const BURST_BYTES: u64 = 256 << 10;
-const BURST_AGE: Duration = Duration::from_secs(2);
+/// The next run is overdue after the time that the last ones took together, within these bounds. With many shards, each
+/// one gets a run only now and then, however busy the node is.
+const BURST_PAUSE: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
 /// A merged run stays plain if its partition is more than this many times as large.
 const PLAIN_SHARE: u64 = 32;
 
@@ -109,9 +111,13 @@ pub(super) fn pick(sizes: &[u64]) -> Option<Range<usize>> {
     (sizes.len() - start >= RUNS_MIN).then_some(start..sizes.len())
 }
 
-/// Returns `true` if a merge of this number of runs should wait for more, given the newest run of the partition.
-pub(super) fn should_wait(runs: usize, newest_bytes: u64, newest_age: Duration) -> bool {
-    runs < BURST_RUNS_MIN && newest_bytes >= BURST_BYTES && newest_age <= BURST_AGE
+/// Returns `true` if a merge of this number of runs should wait for more. `ages` are those of the partition's last runs,
+/// oldest first.
+pub(super) fn should_wait(runs: usize, newest_bytes: u64, ages: [Duration; RUNS_MIN]) -> bool {
+    let ([oldest, .., newest], [shortest, longest]) = (ages, BURST_PAUSE);
+    runs < BURST_RUNS_MIN
+        && newest_bytes >= BURST_BYTES
+        && newest <= oldest.saturating_sub(newest).clamp(shortest, longest)
 }
 
 /// Returns `true` if the merge of these runs is worth compressing. A small run takes little of the disk, and is soon
@@ -133,9 +139,16 @@ mod tests {
 
     #[test]
     fn a_merge_waits_only_while_large_runs_keep_coming_and_are_few() {
-        let (large, now, later) = (BURST_BYTES, Duration::ZERO, BURST_AGE * 2);
+        let (large, now, later) = (BURST_BYTES, [Duration::ZERO; 4], [Duration::from_secs(3); 4]);
         assert!(should_wait(11, large, now));
         assert!(!should_wait(12, large, now) && !should_wait(4, large - 1, now) && !should_wait(4, large, later));
+    }
+
+    #[test]
+    fn a_merge_waits_longer_for_runs_that_come_slowly_but_not_beyond_a_minute() {
+        let waits = |ages: [u64; 4]| should_wait(4, BURST_BYTES, ages.map(Duration::from_secs));
+        assert!(waits([60, 50, 40, 30]) && !waits([61, 51, 41, 31]));
+        assert!(waits([900, 600, 300, 60]) && !waits([900, 600, 300, 61]));
     }
 
     #[test]

@@ -148,6 +148,38 @@ fn rewrite_keeps_the_writes_and_pins_of_its_time_and_can_be_interrupted() {
 }
 
 #[test]
+fn pairs_below_a_key_leave_the_files_and_those_of_other_groups_stay() {
+    let key = |group: u16, number: u16| [group.to_be_bytes(), number.to_be_bytes()].concat();
+    let keys = |store: &SledStorage| Vec::from_iter(store.scan(b"", b"z", 9).unwrap().into_iter().map(|(key, _)| key));
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_with(dir.path(), StateEngine::Runs).unwrap();
+    // They fill several blocks, and the last one of those also has a pair that stays.
+    let old =
+        (0..=5000).map(|number| (key(1, number), Some(Bytes::from_static(if number < 5000 { MARK } else { b"" }))));
+    write(&store, Write::State(old.collect())).unwrap();
+    [key(0, 0), key(1, 5001), key(1, 5002), key(2, 0)].iter().for_each(|key| put(&store, key, Some(b"value")));
+    put(&store, &key(1, 5001), None);
+
+    take(&store, PurgeStep::DeleteBelow(key(1, 5000))).unwrap();
+    assert_eq!(marked_files(dir.path()), Vec::<PathBuf>::new());
+    assert_eq!(keys(&store), [key(0, 0), key(1, 5000), key(1, 5002), key(2, 0)]);
+    for group in [1, 3] {
+        take(&store, PurgeStep::DeleteBelow(key(group, u16::MAX))).unwrap();
+    }
+    drop(store);
+    assert_eq!(keys(&open(dir.path()).unwrap()), [key(0, 0), key(2, 0)]);
+}
+
+#[test]
+fn sled_refuses_to_delete_below_a_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_with(dir.path(), StateEngine::Sled).unwrap();
+    put(&store, b"key", Some(b"value"));
+    assert!(matches!(take(&store, PurgeStep::DeleteBelow(b"kez".to_vec())), Err(Error::Refused { .. })));
+    assert_eq!(store.get(b"key").unwrap(), Some("value".into()));
+}
+
+#[test]
 fn forgotten_log_keeps_its_vote_and_begins_anywhere() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path()).unwrap();

@@ -87,6 +87,29 @@ async fn assert_purged(cluster: &Cluster, dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_shards_of_a_move_leave_the_state_and_only_sled_needs_a_purge_for_that() {
+    for engine in [StateEngine::Runs, StateEngine::Sled] {
+        let (dir, (clock, hand)) = (tempfile::tempdir().unwrap(), Clock::movable());
+        let cluster = start(dir.path(), engine, clock).await;
+        mark_and_redact(&cluster, dir.path()).await;
+        let storage = cluster.node().storage.clone();
+        let last_purge = storage.get(KEY).unwrap();
+        cluster.grow(4).await.unwrap();
+        let is_marked = || marked_files(dir.path()).iter().any(|path| !path.starts_with(dir.path().join("journal")));
+        let has_purged = || storage.get(KEY).unwrap() != last_purge;
+        let is_done = || !is_marked() && has_purged() == (engine == StateEngine::Sled);
+        wait_until(Instant::now() + PATIENCE, || {
+            hand.advance(Duration::from_secs(1));
+            is_done()
+        })
+        .await;
+        assert!(is_done(), "{engine}");
+        assert_eq!(cluster.entity::<Note>("note").state(Consistency::Linearizable).await.unwrap().state, "redacted");
+        cluster.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overwritten_text_leaves_all_files_in_time_also_if_the_node_was_stopped() {
     let purge_after = Options::default().purge_after;
     for engine in [StateEngine::Runs, StateEngine::Sled] {
