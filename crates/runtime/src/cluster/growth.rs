@@ -322,7 +322,7 @@ fn status(next: Move, parents: &[Result<Progress, Unavailable>]) -> MoveStatus {
         step,
         attempts: next.attempts,
         rows_copied,
-        rows_estimated: parents.iter().map(|parent| parent.as_ref().ok()?.rows_compared).sum(),
+        rows_estimated: parents.iter().map(|parent| parent.as_ref().ok()?.rows_estimated).sum(),
         backlog: answers().map(|parent| parent.backlog).sum(),
         problems: problems.collect(),
     }

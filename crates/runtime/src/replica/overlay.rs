@@ -22,14 +22,21 @@ pub struct Overlay {
     dirty: Changes,
     /// Changes submitted to the store. They may not be durable or readable there yet.
     flushing: Option<Arc<Changes>>,
-    /// During a move: the keys that the present log entry has changed.
-    tracked: Option<Vec<Bytes>>,
+    /// Exists during a move.
+    tracked: Option<Tracked>,
+}
+
+/// The keys that the present log entry has changed.
+struct Tracked {
+    /// The first bytes of the keys that a [`Writer`] adds.
+    kinds: &'static [u8],
+    keys: Vec<Bytes>,
 }
 
 /// Changes rows: see [`Overlay::replicated`] and [`Overlay::local`].
 pub struct Writer<'a> {
     running_hash: Option<&'a mut RunningHash>,
-    tracked: Option<&'a mut Vec<Bytes>>,
+    tracked: Option<&'a mut Tracked>,
     changes: &'a mut Changes,
 }
 
@@ -52,10 +59,11 @@ impl Writer<'_> {
         self.changes.delete(key.as_ref());
     }
 
-    /// Tracks the rows that a move copies one by one. A timer goes with the row of its name.
     fn track(&mut self, key: &[u8]) {
-        if let (Some(tracked), [b'd' | b'h' | b'i' | b'n' | b'o' | b's' | b'x', ..]) = (&mut self.tracked, key) {
-            tracked.push(Bytes::copy_from_slice(key));
+        if let (Some(tracked), [kind, ..]) = (&mut self.tracked, key)
+            && tracked.kinds.contains(kind)
+        {
+            tracked.keys.push(Bytes::copy_from_slice(key));
         }
     }
 
@@ -137,9 +145,9 @@ impl Overlay {
         Writer { running_hash: None, tracked: None, changes: &mut self.dirty }
     }
 
-    /// Begins or ends the tracking of the replicated rows that change.
-    pub fn set_tracking(&mut self, is_on: bool) {
-        self.tracked = is_on.then(Vec::new);
+    /// Tracks the changes of the replicated rows whose keys begin with one of these bytes. `None` ends the tracking.
+    pub fn set_tracking(&mut self, kinds: Option<&'static [u8]>) {
+        self.tracked = kinds.map(|kinds| Tracked { kinds, keys: self.take_tracked() });
     }
 
     pub fn is_tracking(&self) -> bool {
@@ -149,13 +157,13 @@ impl Overlay {
     /// Tracks a key that is not written through [`Overlay::replicated`].
     pub fn track(&mut self, key: &[u8]) {
         if let Some(tracked) = &mut self.tracked {
-            tracked.push(Bytes::copy_from_slice(key));
+            tracked.keys.push(Bytes::copy_from_slice(key));
         }
     }
 
     /// The keys that were tracked since the last call.
     pub fn take_tracked(&mut self) -> Vec<Bytes> {
-        self.tracked.as_mut().map(std::mem::take).unwrap_or_default()
+        self.tracked.as_mut().map(|tracked| std::mem::take(&mut tracked.keys)).unwrap_or_default()
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {

@@ -55,8 +55,8 @@ pub enum MoveAnswer {
 pub struct Progress {
     /// Number of scanned rows that the children have committed.
     pub rows: u64,
-    /// Number of rows that the shard had when its replicas were last compared.
-    pub rows_compared: Option<u64>,
+    /// The rough number of the shard's rows; `None` until its replicas were compared.
+    pub rows_estimated: Option<u64>,
     /// True if the scan of all rows has ended.
     pub is_catching_up: bool,
     /// Number of log entries whose changes the children may lack.
@@ -174,9 +174,14 @@ impl Session {
             Access::Sealed => false,
             Access::Filling => true,
         };
+        // The rows are assumed to have grown with the log since their last comparison.
+        let (compared, applied) = (self.machine.standing(|standing| standing.digest), self.machine.position());
+        let rows_estimated = compared
+            .zip(applied)
+            .map(|(then, now)| (then.rows.rows as f64 * now.index as f64 / then.index.max(1) as f64) as u64);
         Progress {
             rows: outflow.as_ref().map_or(0, |outflow| outflow.position.rows),
-            rows_compared: self.machine.standing(|standing| standing.digest.map(|digest| digest.rows.rows)),
+            rows_estimated,
             is_catching_up: outflow.is_some_and(|outflow| outflow.position.is_catching_up()),
             backlog: backlog.unwrap_or_default(),
             is_ready: is_ready && problem.is_none(),

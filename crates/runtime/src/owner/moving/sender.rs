@@ -144,7 +144,7 @@ impl Sender<'_> {
             let stepped = self.session.machine.look_mut(|state| self.reader.step(state, &mut rows));
             let is_complete = stepped.map_err(|error| error.to_string())?;
             bytes += rows[before..].iter().map(size).sum::<usize>();
-            if is_complete || bytes >= bytes_max {
+            if is_complete || bytes >= bytes_max || self.session.machine.look(|state| self.reader.waits(state)) {
                 return Ok((rows, is_complete));
             }
             quorate_net::yielding::yield_now().await;

@@ -94,8 +94,15 @@ impl AppliedState {
         }
         let mut intake = self.moving.intake.clone().unwrap_or_default();
         let rows: Vec<(&[u8], Option<&[u8]>)> = wire::decode_borrowed("chunk", &rows).map_err(corrupt)?;
+        let mut last_version = None;
         for (key, value) in rows {
-            self.take_row(key, value, intake.note_new(key, value))?;
+            let is_new = intake.note_new(key, value);
+            match key.first() {
+                Some(b'h') if !is_new => self.release_event(key, &mut last_version)?,
+                // A record may change the version.
+                _ => last_version = None,
+            }
+            self.take_row(key, value, is_new)?;
         }
         // This stores the states that were folded. Nothing reads the entities before the switch.
         self.settle()?;
@@ -123,14 +130,23 @@ impl AppliedState {
             // Every child gets such a deletion.
             (Some(b'o'), None) if !self.moving.effects.remove(key) => {}
             (Some(b'd'), None) if self.overlay.get(key)?.is_none() => {}
-            _ if is_new => self.set_row(key, value),
-            _ => {
-                if let Some((entity, sequence)) = keys::parse_history(key) {
-                    self.overlay.detach_from(&entity, sequence)?;
-                }
-                self.set_row(key, value);
-            }
+            _ => self.set_row(key, value),
         }
+        Ok(())
+    }
+
+    /// Makes sure that no row refers to an event which is about to change. None refers to an event that the entity's
+    /// record does not count yet. `last_version` keeps the record's version for the next event of the same entity.
+    fn release_event(&mut self, key: &[u8], last_version: &mut Option<(EntityKey, u64)>) -> Result<(), Error> {
+        let Some((entity, sequence)) = keys::parse_history(key) else { return Ok(()) };
+        let version = match last_version.take() {
+            Some((last, version)) if last == entity => version,
+            _ => self.record(&entity)?.0,
+        };
+        if sequence <= version {
+            self.overlay.detach_from(&entity, sequence)?;
+        }
+        *last_version = Some((entity, version));
         Ok(())
     }
 
@@ -151,8 +167,8 @@ impl AppliedState {
 
     fn take_record(&mut self, key: &EntityKey, record: Option<&[u8]>, is_new: bool) -> Result<(), Error> {
         let replacing = record.filter(|_| !is_new).map(without_state).transpose()?;
-        // An entity with one event is not expected to have answers that refer to it.
-        if replacing.is_some_and(|(_, events)| events < first_event::EVENTS_MIN) {
+        // An entity with one event or none is not expected to have answers that refer to it.
+        if record.is_none() || replacing.is_some_and(|(_, events)| events < first_event::EVENTS_MIN) {
             self.overlay.detach_from(key, 1)?;
         }
         let known = self.registry.entity_type(&key.entity_type).filter(|known| known.lists_version() > 0).cloned();

@@ -91,7 +91,7 @@ impl Moving {
 impl AppliedState {
     pub(super) fn load_moving(&mut self) -> Result<(), Error> {
         let outflow: Option<Outflow> = self.overlay.get(keys::OUTFLOW)?.map(|row| decode(&row)).transpose()?;
-        self.overlay.set_tracking(outflow.as_ref().is_some_and(|outflow| !outflow.is_cancelled));
+        self.overlay.set_tracking(outflow.as_ref().and_then(Outflow::tracked_kinds));
         let intake = self.stored_intake()?;
         let effects = if intake.is_some() { self.overlay.scan(b"o", b"p", usize::MAX / 2)? } else { Vec::new() };
         self.moving = Moving { outflow, intake, effects: effects.into_iter().map(|(key, _)| key).collect() };

@@ -31,6 +31,12 @@ pub struct Outflow {
     pub is_cancelled: bool,
 }
 
+impl Outflow {
+    pub(super) fn tracked_kinds(&self) -> Option<&'static [u8]> {
+        (!self.is_cancelled).then(|| self.position.tracked_kinds())
+    }
+}
+
 impl AppliedState {
     /// Tracks an entity's record with its present version. Records are not written until the next checkpoint.
     pub(in crate::replica) fn track_entity(&mut self, key: &EntityKey) {
@@ -52,7 +58,6 @@ impl AppliedState {
         if self.moving.is_under_way() {
             return Ok(());
         }
-        self.overlay.set_tracking(true);
         let position = Position::default();
         self.store_outflow(Outflow { of, position, attempt: 0, is_sealed: false, is_cancelled: false })
     }
@@ -86,7 +91,7 @@ impl AppliedState {
         let Some(mut outflow) = self.moving.outflow.take_if(|outflow| outflow.of.to.number == layout) else {
             return Ok(());
         };
-        self.overlay.set_tracking(false);
+        self.overlay.set_tracking(None);
         match self.delete_tracked(&outflow.position.tracked, keys::TRACKED.1)? {
             Some(next) => {
                 outflow.position.tracked = next;
@@ -105,6 +110,7 @@ impl AppliedState {
 
     fn store_outflow(&mut self, outflow: Outflow) -> Result<(), Error> {
         self.overlay.replicated().put(keys::OUTFLOW, encode(&outflow)?);
+        self.overlay.set_tracking(outflow.tracked_kinds());
         self.moving.outflow = Some(outflow);
         Ok(())
     }

@@ -3,9 +3,11 @@
 //! The two take turns, so a changed row is read while it is still cached. It is left to the scan if that has yet to
 //! reach it. Only its deletion is always sent, because a former owner may have scanned further than it has stored.
 //!
+//! The keys of a range are tracked only once the stored position has reached that range, and the scan waits for that.
+//!
 //! An entity's record follows the events that it counts, because a child folds those if it cannot use the record's state.
 
-use super::Row;
+use super::{Outflow, Row};
 use crate::replica::{
     applied::{AppliedState, Outgoing, decode, encode, without_state},
     backup::Pairs,
@@ -19,9 +21,19 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The ranges of the scan, in its order. The definitions of indexes come first, so that no child has to build one. Records
-/// go with the events, and timers with their names.
-const RANGES: [(&[u8], &[u8]); 7] =
-    [(b"q\x00", b"q\x01"), (b"h", b"i"), (b"d", b"e"), (b"i", b"j"), (b"n", b"p"), (b"s", b"t"), (b"x", b"y")];
+/// go with the events, and timers with their names. Timers and effects come last, because most of them live only briefly.
+const RANGES: [(&[u8], &[u8]); 8] = [
+    (b"q\x00", b"q\x01"),
+    (b"h", b"i"),
+    (b"i", b"j"),
+    (b"x", b"y"),
+    (b"s", b"t"),
+    (b"d", b"e"),
+    (b"n", b"o"),
+    (b"o", b"p"),
+];
+/// The first bytes of the keys in the ranges after the first. Definitions and records are always tracked.
+const KINDS: [u8; RANGES.len() - 1] = *b"hixsdno";
 /// Maximum number of rows in one step. The shard applies nothing meanwhile.
 const STEP_ROWS: usize = 128;
 /// The size of the rows that one step aims at, in bytes.
@@ -82,6 +94,11 @@ impl Position {
         range_of(&self.scan).is_none()
     }
 
+    /// The first bytes of the keys in the ranges that the scan has reached.
+    pub(super) fn tracked_kinds(&self) -> &'static [u8] {
+        &KINDS[..range_of(&self.scan).unwrap_or(KINDS.len())]
+    }
+
     /// True if the scan has yet to reach this key.
     fn will_scan(&self, key: &[u8]) -> bool {
         range_of(&self.scan).zip(range_of(key)).is_some_and(|(at, range)| (at, self.scan.as_slice()) <= (range, key))
@@ -121,9 +138,16 @@ impl Reader {
         self.is_following = true;
     }
 
+    /// True if the scan cannot go on until its position is stored.
+    pub fn waits(&self, state: &AppliedState) -> bool {
+        let stored = state.moving.outflow.as_ref().and_then(Outflow::tracked_kinds).unwrap_or_default();
+        stored.len() < self.position.tracked_kinds().len()
+    }
+
     /// Adds the next rows. Returns `true` if the parent had no further rows when the last of them were found.
     pub fn step(&mut self, state: &mut AppliedState, rows: &mut Vec<Row>) -> Result<bool, Error> {
         match range_of(&self.position.scan).filter(|_| !self.is_following) {
+            Some(_) if self.waits(state) => Ok(false),
             Some(range) => self.scan(state, range, rows).map(|()| false),
             None => {
                 self.is_following = !self.follow(state, rows)?;

@@ -159,9 +159,28 @@ impl Family {
     /// Sends the rows of one step. Returns `true` if the parent had no more.
     fn send(&mut self) -> bool {
         let mut rows = Vec::new();
-        let is_complete = self.reader.step(&mut self.parent, &mut rows).expect("readable");
+        let is_complete = self.read(&mut rows);
         self.deliver(rows);
         is_complete
+    }
+
+    fn read(&mut self, rows: &mut Vec<Row>) -> bool {
+        if self.reader.waits(&self.parent) {
+            self.store_position();
+        }
+        self.reader.step(&mut self.parent, rows).expect("readable")
+    }
+
+    fn store_position(&mut self) {
+        self.step(Step::Sent { layout: 1, position: self.reader.position().clone() });
+    }
+
+    /// Sends the rest of the present range, and does not store the position after it.
+    fn send_range(&mut self) {
+        self.send();
+        while !self.reader.waits(&self.parent) {
+            self.send();
+        }
     }
 
     fn deliver(&mut self, rows: Vec<Row>) {
@@ -207,7 +226,7 @@ proptest! {
     #[test]
     fn each_row_ends_in_one_child_with_its_last_value(
         before in vec((0..11_u8, 0..12_u8, any::<u8>()), 0..60),
-        during in vec((0..22_u8, 0..12_u8, any::<u8>()), 0..150),
+        during in vec((0..22_u8, 0..12_u8, any::<u8>()), 0..200),
     ) {
         let mut family = Family::new();
         before.into_iter().for_each(|(kind, id, value)| family.work(kind, id, value));
@@ -216,7 +235,7 @@ proptest! {
             match kind {
                 0..11 => family.work(kind, id, value),
                 11..16 => _ = family.send(),
-                16 => family.step(Step::Sent { layout: 1, position: family.reader.position().clone() }),
+                16 => family.store_position(),
                 17 => family.change_owner(),
                 18..20 => family.reader.follow_first(),
                 _ => restart(&mut family.children[usize::from(id) % 3]),
@@ -235,7 +254,7 @@ fn rows_that_are_written_ahead_of_the_scan_are_sent_once() {
     family.step(Step::Track(MOVE));
     (0..12).for_each(|id| family.work(3, id, 1));
     let mut sent = Vec::new();
-    while !family.reader.step(&mut family.parent, &mut sent).expect("readable") {}
+    while !family.read(&mut sent) {}
     let keys: BTreeSet<_> = sent.iter().map(|(key, _)| key).collect();
     // Each entity has an event, a record, an answer with its expiry, and a timer.
     assert_eq!((sent.len(), keys.len()), (12 * 5, 12 * 5));
@@ -246,8 +265,45 @@ fn a_row_that_only_a_former_owner_has_scanned_is_deleted() {
     let mut family = Family::new();
     family.work(3, 1, 1);
     family.step(Step::Track(MOVE));
-    while !family.send() {}
+    // The second range has the events.
+    (0..2).for_each(|_| family.send_range());
     family.work(1, 1, 1);
+    family.switch();
+    let copied: BTreeMap<_, _> = family.children.iter_mut().flat_map(rows).collect();
+    assert_eq!(copied, rows(&mut family.parent));
+}
+
+#[test]
+fn the_scan_reads_no_range_whose_changes_are_not_tracked() {
+    let mut family = Family::new();
+    family.work(0, 1, 1);
+    family.step(Step::Track(MOVE));
+    let mut sent = Vec::new();
+    (0..20).for_each(|_| assert!(!family.reader.step(&mut family.parent, &mut sent).expect("readable")));
+    assert_eq!(sent, []);
+}
+
+#[test]
+fn timers_and_effects_that_end_before_the_scan_reaches_them_are_not_sent() {
+    let mut family = Family::new();
+    family.step(Step::Track(MOVE));
+    family.send_range();
+    family.store_position();
+    [3, 4, 5].into_iter().for_each(|kind| family.work(kind, 1, 0));
+    let mut sent = Vec::new();
+    while !family.read(&mut sent) {}
+    assert_eq!(sent.iter().map(|(key, _)| key[0]).collect::<BTreeSet<_>>(), BTreeSet::from(*b"ehix"));
+}
+
+#[test]
+fn a_child_can_read_its_rows_after_their_first_event_is_replaced() {
+    let mut family = Family::new();
+    (0..2).for_each(|_| family.work(0, 1, 1));
+    family.step(Step::Track(MOVE));
+    // All rows share a checkpoint, which stores the record and the answers as differences.
+    while !family.send() {}
+    family.children.iter_mut().for_each(restart);
+    [1, 0, 0].into_iter().for_each(|kind| family.work(kind, 1, 2));
     family.switch();
     let copied: BTreeMap<_, _> = family.children.iter_mut().flat_map(rows).collect();
     assert_eq!(copied, rows(&mut family.parent));
