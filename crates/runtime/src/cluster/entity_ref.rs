@@ -296,7 +296,8 @@ fn command_if<'a>(
                 reply => return reply,
             }
             // The last attempt needs time, too: without an answer, its outcome would be unknown.
-            if started.elapsed() > timeout / 2 {
+            let now = tokio::time::Instant::now();
+            if now - started > timeout / 2 && router.extend_for_switch(now) - now <= timeout / 2 {
                 let limit = "the time for a condition on an entity that keeps changing".into();
                 return CommandReply::Unavailable(Unavailable::Overloaded { limit });
             }

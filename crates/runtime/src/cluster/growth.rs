@@ -220,6 +220,13 @@ impl Cluster {
         next.map(|next| next.to.shards)
     }
 
+    /// Returns `deadline`, or a later time if a switch to more shards delays requests. No request times out until 8 seconds
+    /// after a move or an attempt to switch has begun or ended. Use this for a wait of your own that must not fail
+    /// because of a move.
+    pub fn extend_for_switch(&self, deadline: Instant) -> Instant {
+        self.node().membership_of_cluster().map_or(deadline, |member| member.router.extend_for_switch(deadline))
+    }
+
     /// Reads the catalog at its owner. This node's routes are at least as new afterwards.
     fn catalog(&self) -> BoxFuture<'_, Result<(Router, View), Unavailable>> {
         Box::pin(async move {

@@ -257,3 +257,28 @@ async fn a_wait_for_a_change_ends_at_an_owner_that_hands_its_shard_over() {
     assert!(matches!(reply, QueryReply::State(_) | QueryReply::NotOwner { .. }), "{reply:?}");
     cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_do_not_time_out_at_a_switch_to_more_shards() {
+    let one_shard = |config: &mut Config| config.cluster.shards = 1;
+    let cluster = Cluster::in_memory(1).entity::<Tally>().configure(one_shard).start().await.unwrap();
+    let (tally, router) = (cluster.entity::<Tally>("a"), cluster.node().router(PATIENCE).await.unwrap());
+    tally.ask(1_u64).await.unwrap();
+    let before = tokio::time::Instant::now();
+    assert_eq!(cluster.extend_for_switch(before), before);
+
+    cluster.grow(2).await.unwrap();
+    // From the seal on, neither the old shard nor the new ones answer at once.
+    let mut layouts = router.layouts();
+    layouts.wait_for(|now| now.serving == 1 || now.next.is_some_and(|next| next.is_sealing)).await.unwrap();
+    let no_time = AskOptions { timeout: Some(Duration::ZERO), ..AskOptions::default() };
+    assert_eq!(tally.ask_with(2_u64, no_time).await.unwrap().reply, 3);
+    let query = QueryRequest {
+        key: EntityKey::new("tally", "a").unwrap(),
+        query: Query::State,
+        consistency: Consistency::Linearizable,
+    };
+    let read = router.query(query, Duration::ZERO).await;
+    assert!(matches!(&read, Ok(QueryReply::State(stored)) if stored.version == 2), "{read:?}");
+    cluster.shutdown().await;
+}

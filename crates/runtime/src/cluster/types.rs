@@ -14,7 +14,8 @@ pub struct AskOptions {
     pub idempotency: Option<Idempotency>,
     /// Refuse the command unless the entity is at this version.
     pub if_version: Option<u64>,
-    /// Time limit, including retries. `None` uses the configured default.
+    /// Time limit, including retries. `None` uses the configured default. A move to more shards can
+    /// [extend](super::Cluster::extend_for_switch) it.
     pub timeout: Option<Duration>,
 }
 

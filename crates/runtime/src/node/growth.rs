@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep};
 
 const TICK: Duration = Duration::from_millis(250);
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Requests wait during an attempt, so it ends before their usual time limit of 2.5 s.
+/// Requests wait during an attempt, so this bounds their pause.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 /// The pause after an aborted attempt doubles up to this time.
 const ABORT_PAUSE_MAX: Duration = Duration::from_secs(60);

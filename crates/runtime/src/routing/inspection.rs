@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Router {
-    /// Sends a request to a shard's owner. Tries for at most `timeout`.
+    /// Sends a request to a shard's owner. Tries as long as [`Router::command`].
     /// After a switch to more shards, the new shard with this number gets it.
     pub fn ask_shard(&self, shard: ShardId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {
         self.ask_owner(Box::new(move |layout| layout.group(shard)), ask, timeout)
@@ -45,11 +45,14 @@ impl Router {
                     | Ask::Service { .. }
             );
             let may_repeat = !matches!(&request.ask, Ask::Resolve { idempotency: None, .. });
+            // The time limits of a move bound its pause.
+            let is_of_move = matches!(request.ask, Ask::Move(_));
+            let until = |group| if is_of_move { deadline } else { self.deadline_at(group, deadline) };
             let (mut attempt, mut unknown) = (0, false);
             loop {
                 let group = choose(self.layout());
                 request.group = group;
-                match self.try_ask(&request, attempt, deadline).await {
+                match self.try_ask(&request, attempt, until(group)).await {
                     Answer::NotOwner { hint } => self.learn(group, hint),
                     Answer::Unknown if may_repeat => unknown = changes,
                     Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: group.shard() }),
@@ -60,7 +63,7 @@ impl Router {
                     answer => return Ok(answer),
                 }
                 attempt += 1;
-                if !pause(attempt, deadline).await {
+                if !pause(attempt, until(group)).await {
                     let shard = group.shard();
                     return Err(match unknown {
                         true => Unavailable::OutcomeUnknown { shard },

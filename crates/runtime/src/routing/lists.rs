@@ -18,14 +18,14 @@ impl Router {
     pub async fn list(&self, request: &ListRequest, version: u16, deadline: Instant) -> Result<ListPart, Unavailable> {
         let (group, mut attempt) = (request.group, 0);
         loop {
-            match self.try_list(request, version, attempt, deadline).await {
+            match self.try_list(request, version, attempt, self.deadline_at(group, deadline)).await {
                 ListReply::Part(part) => return Ok(part),
                 ListReply::NotOwner { hint } => self.learn(group, hint),
                 ListReply::Unavailable(unavailable) => return Err(unavailable),
             }
             attempt += 1;
             // After a switch to more shards, the caller begins again.
-            if !self.layout().has(group) || !pause(attempt, deadline).await {
+            if !self.layout().has(group) || !pause(attempt, self.deadline_at(group, deadline)).await {
                 return Err(Unavailable::NoQuorum { shard: group.shard() });
             }
         }

@@ -24,6 +24,9 @@ use tokio::{sync::watch, time::Instant};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
+/// No request times out for this long after the catalog has decided a step of a move. That covers the pause of a switch,
+/// and the time in which the shards work off the requests that have waited.
+const SWITCH_GRACE: Duration = Duration::from_secs(8);
 
 /// The placement of every group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,6 +59,8 @@ struct Inner {
     routes: RwLock<Routes>,
     /// A copy of the layouts in `routes`.
     layouts: watch::Sender<Layouts>,
+    /// The end of the last [`SWITCH_GRACE`].
+    grace_end: Mutex<Option<Instant>>,
     measure: Measure,
     hosts: RwLock<HashMap<GroupId, Arc<ShardHost>>>,
     hints: Mutex<HashMap<GroupId, NodeId>>,
@@ -84,6 +89,7 @@ impl Router {
             registry,
             routes: RwLock::default(),
             layouts: watch::Sender::default(),
+            grace_end: Mutex::default(),
             measure,
             hosts: RwLock::default(),
             hints: Mutex::default(),
@@ -114,6 +120,10 @@ impl Router {
         retired.for_each(|host| host.stop_serving());
         let mut present = self.0.routes.write();
         if routes.version >= present.version {
+            // A node's first routes are no step of a move.
+            if present.version > 0 && present.layouts != routes.layouts {
+                *self.0.grace_end.lock() = Some(deadline_after(SWITCH_GRACE));
+            }
             *present = routes;
             let now = &present.layouts;
             self.0.layouts.send_if_modified(|before| std::mem::replace(before, now.clone()) != *now);
@@ -132,6 +142,16 @@ impl Router {
 
     pub fn layouts(&self) -> watch::Receiver<Layouts> {
         self.0.layouts.subscribe()
+    }
+
+    /// Returns `deadline`, or a later time if a switch to more shards delays requests.
+    pub fn extend_for_switch(&self, deadline: Instant) -> Instant {
+        self.0.grace_end.lock().map_or(deadline, |end| end.max(deadline))
+    }
+
+    /// The deadline of a request to this group. A switch does not delay the catalog.
+    pub(super) fn deadline_at(&self, group: GroupId, deadline: Instant) -> Instant {
+        if group == GroupId::CATALOG { deadline } else { self.extend_for_switch(deadline) }
     }
 
     /// Runs something that asks all shards, and again if the cluster has switched to other shards meanwhile.
@@ -214,7 +234,7 @@ impl Router {
         self.layout().shards
     }
 
-    /// Sends a command to its owner. Tries for at most `timeout`.
+    /// Sends a command to its owner. Tries for `timeout`, or until a switch to more shards is over.
     pub fn command(&self, request: CommandRequest, timeout: Duration) -> BoxFuture<'_, CommandReply> {
         self.command_after(None, request, timeout)
     }
@@ -240,7 +260,7 @@ impl Router {
                 };
                 let reply = match first.take() {
                     Some(reply) => reply,
-                    None => self.try_command(group, attempt, &request, deadline).await,
+                    None => self.try_command(group, attempt, &request, self.deadline_at(group, deadline)).await,
                 };
                 match reply {
                     CommandReply::NotOwner { hint } => self.learn(group, hint),
@@ -265,7 +285,7 @@ impl Router {
                     other => return other,
                 }
                 attempt += 1;
-                if !pause(attempt, deadline).await {
+                if !pause(attempt, self.deadline_at(group, deadline)).await {
                     let shard = group.shard();
                     let no_quorum = CommandReply::Unavailable(Unavailable::NoQuorum { shard });
                     return if unknown { CommandReply::Unknown } else { overloaded.unwrap_or(no_quorum) };
@@ -308,16 +328,17 @@ impl Router {
         }
     }
 
-    /// Answers a query. Tries for at most `timeout`.
+    /// Answers a query. Tries as long as [`Router::command`].
     pub fn query(&self, request: QueryRequest, timeout: Duration) -> BoxFuture<'_, Result<QueryReply, Unavailable>> {
         Box::pin(async move {
             let deadline = deadline_after(timeout);
             let mut attempt = 0;
             loop {
                 let group = self.group_of(&request.key)?;
+                let until = self.deadline_at(group, deadline);
                 let reply = match request.consistency {
-                    Consistency::Local => self.try_local(group, attempt, &request, deadline).await,
-                    Consistency::Linearizable => self.try_query(group, attempt, &request, deadline).await,
+                    Consistency::Local => self.try_local(group, attempt, &request, until).await,
+                    Consistency::Linearizable => self.try_query(group, attempt, &request, until).await,
                 };
                 match reply {
                     QueryReply::NotOwner { hint } => self.learn(group, hint),
@@ -325,7 +346,7 @@ impl Router {
                     answer => return Ok(answer),
                 }
                 attempt += 1;
-                if !pause(attempt, deadline).await {
+                if !pause(attempt, self.deadline_at(group, deadline)).await {
                     return Err(Unavailable::NoQuorum { shard: group.shard() });
                 }
             }

@@ -222,8 +222,9 @@ async fn follow(
     done: impl Fn(&reservation::State) -> bool,
 ) -> Option<Snapshot<reservation::State>> {
     let deadline = Instant::now() + api.options.write_timeout;
-    while Instant::now() < deadline {
-        match entity.changed(version, deadline - Instant::now()).await {
+    let left = || api.cluster.extend_for_switch(deadline).saturating_duration_since(Instant::now());
+    while !left().is_zero() {
+        match entity.changed(version, left()).await {
             Ok(found) if done(&found.state) => return Some(found),
             Ok(found) => version = found.version,
             Err(error) => {

@@ -50,7 +50,7 @@ pub(crate) async fn until_committed<E: Entity>(
 
 async fn one(cluster: &Cluster, owner: &Owner, sku: &str, deadline: Instant) {
     let stock = cluster.entity::<Stock>(sku::entity_id(sku));
-    while Instant::now() < deadline {
+    while Instant::now() < cluster.extend_for_switch(deadline) {
         let options = AskOptions { timeout: Some(deadline - Instant::now()), ..AskOptions::default() };
         match stock.ask_with(Command::Commit(owner.clone()), options).await {
             Ok(_) => return,
