@@ -28,6 +28,7 @@ const SPARE_LOGS: u16 = 2_000;
 /// The share of a node's runs in which its disk loses one row of a snapshot, and the chunks that it may be in.
 const LOSES_ROW: (f64, Range<u32>) = (0.15, 0..100);
 const ROW_IS_LOST: &str = "disk loses a row of a snapshot";
+const ROW_BY_ROW: &str = "disk deletes old generations row by row";
 
 /// The time that a flush takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +66,8 @@ pub struct Store {
     state_steps: Weak<Mutex<Steps>>,
     logs: Arc<Mutex<Logs>>,
     purge: Mutex<Purge>,
+    /// False for a store that refuses [`PurgeStep::DeleteBelow`], as sled does.
+    drops_files: bool,
     /// Number of chunks of snapshots that are stored whole before one loses a row.
     whole_chunks: Mutex<Option<u32>>,
     /// The time of the first checkpoint that was requested since the last write of state, and the number of requests.
@@ -89,9 +92,9 @@ struct Purge {
 impl Disk {
     /// Creates an empty disk.
     pub fn new(seed: u64) -> Self {
-        counters::declare(ROW_IS_LOST);
+        [ROW_IS_LOST, ROW_BY_ROW].into_iter().for_each(counters::declare);
         let (mut random, speeds) = (StdRng::seed_from_u64(seed), watch::Sender::new(Speeds::USUAL));
-        let store = Store::open(None, &speeds, &mut random);
+        let store = Store::open(None, seed.is_multiple_of(2), &speeds, &mut random);
         Self { store, speeds, random }
     }
 
@@ -105,18 +108,23 @@ impl Disk {
 
     /// Discards unflushed writes. The old store returns errors from now on.
     pub fn cut_power(&mut self) {
-        self.store = Store::open(Some(&self.store), &self.speeds, &mut self.random);
+        self.store = Store::open(Some(&self.store), self.store.drops_files, &self.speeds, &mut self.random);
     }
 
     /// Discards everything.
     pub fn wipe(&mut self) {
-        self.store = Store::open(None, &self.speeds, &mut self.random);
+        self.store = Store::open(None, self.store.drops_files, &self.speeds, &mut self.random);
     }
 }
 
 impl Store {
     /// An empty store, or one with the durable writes of `crashed`.
-    fn open(crashed: Option<&Self>, speeds: &watch::Sender<Speeds>, random: &mut StdRng) -> Arc<Self> {
+    fn open(
+        crashed: Option<&Self>,
+        drops_files: bool,
+        speeds: &watch::Sender<Speeds>,
+        random: &mut StdRng,
+    ) -> Arc<Self> {
         let mut part = |crashed: Option<&MemoryStorage>, speed: fn(&Speeds) -> Speed| {
             let wake = Arc::new(Notify::new());
             let waker = wake.clone();
@@ -137,6 +145,7 @@ impl Store {
             state_steps,
             logs: Arc::new(Mutex::new(crashed.map(|store| store.logs.lock().clone()).unwrap_or_default())),
             purge: Mutex::default(),
+            drops_files,
             waiting_checkpoints: Mutex::default(),
             whole_chunks: Mutex::new(random.random_bool(LOSES_ROW.0).then(|| random.random_range(LOSES_ROW.1))),
         })
@@ -271,6 +280,10 @@ impl Storage for Store {
             }
             PurgeStep::DeleteSegments => *self.purge.lock() = Purge::default(),
             PurgeStep::RewriteState => return self.state.submit(Write::State(Vec::new()), done),
+            PurgeStep::DeleteBelow(_) if !self.drops_files => {
+                counters::count(ROW_BY_ROW);
+                return done(Err(Error::Refused { detail: "this store has no files to drop".into() }));
+            }
             PurgeStep::DeleteBelow(key) => {
                 let rows = self.scan(&key[..2], &key, usize::MAX).unwrap_or_default();
                 return self.state.submit(Write::State(rows.into_iter().map(|(key, _)| (key, None)).collect()), done);

@@ -42,6 +42,15 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Older builds would let an emptied replica vote for any log.
 const EMPTYING_FORMAT: u16 = 3;
 
+/// The way in which rows were deleted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Deleted {
+    /// Their space is free.
+    Files,
+    /// The files keep some of them until they are rewritten.
+    RowByRow,
+}
+
 pub(super) struct Purger {
     pub member: InCluster,
     pub storage: Arc<dyn Storage>,
@@ -93,8 +102,16 @@ impl Purger {
     /// Frees the space of the old or the unused copy of a move. Returns `false` if that takes a purge, which rewrites the
     /// other copy, too, and so slows the clients down.
     async fn free_retired_rows(&self) -> bool {
-        !self.has_retired_rows()
-            || self.empty_closed_replicas().await.is_ok() && self.delete_unused_rows().await.unwrap_or_default()
+        if !self.has_retired_rows() {
+            return true;
+        }
+        let deleted = async {
+            self.empty_closed_replicas().await?;
+            self.delete_unused_rows().await
+        };
+        let deleted =
+            deleted.await.inspect_err(|error| tracing::warn!(%error, "a purge must delete the retired shards"));
+        deleted.is_ok_and(|deleted| deleted == Deleted::Files)
     }
 
     /// From `hurry_ms` on, it no longer waits for nodes that are away.
@@ -170,13 +187,13 @@ impl Purger {
         Ok(())
     }
 
-    /// Deletes the rows of emptied replicas, of replaced state, and of snapshots that did not arrive in full. Returns
-    /// `false` if the files keep some of the first two kinds until they are rewritten.
-    async fn delete_unused_rows(&self) -> io::Result<bool> {
+    /// Deletes the rows of emptied replicas, of replaced state, and of snapshots that did not arrive in full. The
+    /// result is about the first two kinds.
+    async fn delete_unused_rows(&self) -> io::Result<Deleted> {
         let [shortest, longest] = TRANSFER_SILENCE;
         let silence = (self.options.purge_after / 16).clamp(shortest, longest);
         let deadline = Instant::now() + self.patience().max(silence);
-        let mut is_freed = true;
+        let mut deleted = Deleted::Files;
         for group in self.groups() {
             let in_use = loop {
                 let fitting = self.fitting.lock().await;
@@ -194,20 +211,24 @@ impl Purger {
                 drop(fitting);
                 sleep(POLL_INTERVAL).await;
             };
-            is_freed &= self.delete_generations(group, in_use).await.map_err(io::Error::other)?;
+            if self.delete_generations(group, in_use).await.map_err(io::Error::other)? == Deleted::RowByRow {
+                deleted = Deleted::RowByRow;
+            }
         }
-        Ok(is_freed)
+        Ok(deleted)
     }
 
-    /// Deletes the generations before `in_use`. Returns `false` if the store has had to delete them row by row.
-    async fn delete_generations(&self, group: GroupId, in_use: u32) -> Result<bool, Error> {
+    /// Deletes the generations before `in_use`.
+    async fn delete_generations(&self, group: GroupId, in_use: u32) -> Result<Deleted, Error> {
         let end = keys::prefix(group, in_use);
         if self.storage.scan(&keys::prefix(group, 0), &end, 1)?.is_empty() {
-            return Ok(true);
+            return Ok(Deleted::Files);
         }
         match self.step(PurgeStep::DeleteBelow(end)).await {
-            Err(Error::Refused { .. }) => generations::delete(&self.storage, group, 0..in_use).await.map(|()| false),
-            deleted => deleted.map(|()| true),
+            Err(Error::Refused { .. }) => {
+                generations::delete(&self.storage, group, 0..in_use).await.map(|()| Deleted::RowByRow)
+            }
+            deleted => deleted.map(|()| Deleted::Files),
         }
     }
 
