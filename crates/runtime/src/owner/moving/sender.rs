@@ -141,10 +141,11 @@ impl Sender<'_> {
         self.reader.follow_first();
         loop {
             let before = rows.len();
-            let stepped = self.session.machine.look_mut(|state| self.reader.step(state, &mut rows));
+            let (stepped, waits) =
+                self.session.machine.look_mut(|state| (self.reader.step(state, &mut rows), self.reader.waits(state)));
             let is_complete = stepped.map_err(|error| error.to_string())?;
             bytes += rows[before..].iter().map(size).sum::<usize>();
-            if is_complete || bytes >= bytes_max || self.session.machine.look(|state| self.reader.waits(state)) {
+            if is_complete || bytes >= bytes_max || waits {
                 return Ok((rows, is_complete));
             }
             quorate_net::yielding::yield_now().await;

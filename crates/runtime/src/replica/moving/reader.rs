@@ -1,7 +1,7 @@
 //! Reads the rows that a parent sends: it scans all of them, and follows the keys that it has tracked.
 //!
 //! The two take turns, so a changed row is read while it is still cached. It is left to the scan if that has yet to
-//! reach it. Only its deletion is always sent, because a former owner may have scanned further than it has stored.
+//! reach it. Its deletion is sent nevertheless, because a former owner may have scanned further than it has stored.
 //!
 //! The keys of a range are tracked only once the stored position has reached that range, and the scan waits for that.
 //!
@@ -33,7 +33,14 @@ const RANGES: [(&[u8], &[u8]); 8] = [
     (b"o", b"p"),
 ];
 /// The first bytes of the keys in the ranges after the first. Definitions and records are always tracked.
-const KINDS: [u8; RANGES.len() - 1] = *b"hixsdno";
+const KINDS: [u8; RANGES.len() - 1] = {
+    let (mut kinds, mut range) = ([0; RANGES.len() - 1], 1);
+    while range < RANGES.len() {
+        kinds[range - 1] = RANGES[range].0[0];
+        range += 1;
+    }
+    kinds
+};
 /// Maximum number of rows in one step. The shard applies nothing meanwhile.
 const STEP_ROWS: usize = 128;
 /// The size of the rows that one step aims at, in bytes.
