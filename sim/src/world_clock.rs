@@ -14,6 +14,7 @@ use std::{
         Mutex,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 /// 2026-01-01T00:00:00Z: when every simulated world begins.
@@ -47,6 +48,11 @@ pub fn follow() {
         let elapsed = now - *start.get_or_insert(now);
         ELAPSED_NS.store(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     });
+}
+
+/// Shows a later time to all threads, until the next [`follow`]. No timer of tokio fires because of it.
+pub fn look_ahead(by: Duration) {
+    ELAPSED_NS.fetch_add(u64::try_from(by.as_nanos()).expect("a short time"), Ordering::Relaxed);
 }
 
 /// The virtual time since the world started.

@@ -1,18 +1,22 @@
 //! The real store in virtual time. The world stands still during a write, and learns of its end a fixed time later.
 
+use crate::world_clock;
 use bytes::Bytes;
 use quorate::entity::GroupId;
 use quorate_storage::{
     DiskSpace, Done, EntryRecord, Error, GroupState, Options, SledStorage, StateRead, Storage, Write,
 };
-use std::{ops::Range, path::Path, sync::Arc, time::Duration};
+use std::{fs, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 
 const SYNC_TAKES: Duration = Duration::from_millis(1);
-const BURST_ENDS_AFTER: Duration = Duration::from_millis(2100);
+/// Longer than any merge waits for further runs.
+const BURST_ENDS_AFTER: Duration = Duration::from_secs(600);
+/// One look can miss a merge, because valgrind lets a thread sleep while another one runs.
+const QUIET_LOOKS: u32 = 10;
 
 struct Store {
     real: SledStorage,
@@ -30,12 +34,27 @@ pub fn open(dir: &Path) -> Arc<dyn Storage> {
     Arc::new(Store { real: SledStorage::open(dir, &Options::default()).expect("the store opens"), written })
 }
 
-/// Begins the merges that wait for the end of a burst of writes, so that they count. In virtual time, only a write wakes the
+/// Runs the merges that wait for the end of a burst of writes, so that they count. In virtual time, only a write wakes the
 /// thread that merges.
-pub async fn end_bursts(stores: &[Arc<dyn Storage>]) {
-    sleep(BURST_ENDS_AFTER).await;
+pub fn end_bursts(stores: &[Arc<dyn Storage>]) {
+    world_clock::look_ahead(BURST_ENDS_AFTER);
     for store in stores {
         store.write_blocking(Write::State(vec![(b"no key".to_vec(), None)])).expect("the disk takes a write");
+    }
+    wait_for_merges();
+    world_clock::follow();
+}
+
+/// A store merges its files in real time. Waits until this thread is the only one that runs or waits for a disk.
+fn wait_for_merges() {
+    let is_busy = |thread: &fs::DirEntry| {
+        fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") R ") || stat.contains(") D "))
+    };
+    let mut quiet_looks = 0;
+    while quiet_looks < QUIET_LOOKS {
+        std::thread::sleep(Duration::from_millis(100));
+        let busy = fs::read_dir("/proc/self/task").expect("Linux lists threads").flatten().filter(is_busy).count();
+        quiet_looks = if busy <= 1 { quiet_looks + 1 } else { 0 };
     }
 }
 

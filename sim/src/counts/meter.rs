@@ -5,14 +5,11 @@ use std::{
     alloc::{GlobalAlloc, Layout, System},
     fs,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
-    time::Duration,
 };
 
 /// Client requests from valgrind's `callgrind.h`.
 const START_INSTRUMENTATION: u64 = 0x4354_0004;
 const STOP_INSTRUMENTATION: u64 = 0x4354_0005;
-/// One look can miss a merge, because valgrind lets a thread sleep while another one runs.
-const QUIET_LOOKS: u32 = 10;
 
 static IS_ON: AtomicBool = AtomicBool::new(false);
 static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
@@ -29,7 +26,6 @@ pub struct Meter {
 
 impl Meter {
     pub fn start() -> Self {
-        wait_for_merges();
         let meter = Self { written_bytes: written_bytes(), log_entries: log_entries() };
         IS_ON.store(true, Relaxed);
         tell_callgrind(START_INSTRUMENTATION);
@@ -37,7 +33,6 @@ impl Meter {
     }
 
     pub fn stop(self, operations: usize) -> Value {
-        wait_for_merges();
         tell_callgrind(STOP_INSTRUMENTATION);
         IS_ON.store(false, Relaxed);
         json!({
@@ -47,19 +42,6 @@ impl Meter {
             "written_bytes": written_bytes() - self.written_bytes,
             "log_entries": log_entries() - self.log_entries,
         })
-    }
-}
-
-/// A store merges its files in real time. Waits until this thread is the only one that runs or waits for a disk.
-fn wait_for_merges() {
-    let is_busy = |thread: &fs::DirEntry| {
-        fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") R ") || stat.contains(") D "))
-    };
-    let mut quiet_looks = 0;
-    while quiet_looks < QUIET_LOOKS {
-        std::thread::sleep(Duration::from_millis(100));
-        let busy = fs::read_dir("/proc/self/task").expect("Linux lists threads").flatten().filter(is_busy).count();
-        quiet_looks = if busy <= 1 { quiet_looks + 1 } else { 0 };
     }
 }
 

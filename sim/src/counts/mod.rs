@@ -56,10 +56,10 @@ impl Count {
         let mut clients = join_all(clients.map(|(number, router)| Client::new(self.workload, number, router))).await;
         // The first round fills the caches.
         clients = operate(clients, 0..1).await;
-        disk::end_bursts(&stores).await;
+        disk::end_bursts(&stores);
         let meter = Meter::start();
         operate(clients, 1..1 + self.rounds).await;
-        disk::end_bursts(&stores).await;
+        disk::end_bursts(&stores);
         meter.stop(self.clients * self.rounds)
     }
 }
