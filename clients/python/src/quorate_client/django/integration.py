@@ -46,7 +46,8 @@ class Django(Framework):
     @contextlib.asynccontextmanager
     async def async_attempt(self) -> AsyncIterator[None]:
         """As in a request under ASGI, the first query starts a thread that has the connections of this attempt."""
-        async with ThreadSensitiveContext() as context:
+        # The last asgiref for Python 3.10 has no annotations for this class.
+        async with ThreadSensitiveContext() as context:  # type: ignore[no-untyped-call, unused-ignore]
             try:
                 yield
             finally:
