@@ -34,11 +34,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const JOINS: &str = "operator adds a member";
 const LEAVES: &str = "operator removes a member";
 const REPLACES: &str = "operator replaces a disk";
+const CHANGES_DURING_MOVE: &str = "operator changes the members during a move";
 const HOLDS: &str = "operator holds the cluster";
 
 /// Begins nothing after `end`, and returns when the last change is complete. A world that must grow has no damage.
 pub async fn operate(world: &Arc<World>, points: &Points, end: Instant, must_grow: bool, seed: u64) {
-    [JOINS, LEAVES, REPLACES, HOLDS].into_iter().for_each(counters::declare);
+    [JOINS, LEAVES, REPLACES, CHANGES_DURING_MOVE, HOLDS].into_iter().for_each(counters::declare);
     let mut random = StdRng::seed_from_u64(seed ^ 0x09E4);
     let (of_members, of_holds) = (StdRng::from_rng(&mut random), StdRng::from_rng(&mut random));
     let [changes_members, damages, holds] = [(); 3].map(|()| random.random_bool(WORLDS_SHARE));
@@ -78,13 +79,16 @@ pub async fn operate(world: &Arc<World>, points: &Points, end: Instant, must_gro
 async fn change_members(world: &Arc<World>, end: Instant, damage_share: f64, mut random: StdRng) {
     loop {
         pause(&mut random, PAUSE_MS).await;
-        until(end.saturating_duration_since(Instant::now()), || world.is_settled()).await;
+        until(end.saturating_duration_since(Instant::now()), || world.are_members_settled()).await;
         if Instant::now() >= end {
             return;
         }
         if random.random_bool(damage_share) {
             damage_and_wait(world, &mut random).await;
             continue;
+        }
+        if world.is_growing() {
+            counters::count(CHANGES_DURING_MOVE);
         }
         let members = world.members();
         let (member, spare) = (one_of(&mut random, &members), (0..world.size()).find(|i| !members.contains(i)));

@@ -168,8 +168,18 @@ impl World {
         !slot.is_slow && slot.slow_at.is_none_or(|at| at.elapsed() >= time)
     }
 
-    /// True if all members are ready and know each other, and every shard is on the nodes that it should be on.
+    /// True if the members are settled, and no move to more shards is under way.
     pub fn is_settled(&self) -> bool {
+        self.are_members_settled() && !self.is_growing()
+    }
+
+    pub fn is_growing(&self) -> bool {
+        self.nodes().iter().any(|up| up.cluster.growing_to().is_some())
+    }
+
+    /// True if all members are ready and know each other, and every shard that serves is on the nodes that it should be
+    /// on. Like an operator, this leaves the new shards of a move to the nodes' readiness.
+    pub fn are_members_settled(&self) -> bool {
         let (members, nodes, shards) = (self.members().len(), self.nodes(), usize::from(self.shards()));
         let is_settled = |Up { cluster, .. }: &Up| {
             let (known, me) = (cluster.members(), cluster.status().node);
@@ -183,7 +193,7 @@ impl World {
                 }
             });
             let are_there = known.len() == members && known.iter().all(|one| one.linked && !one.leaving && !one.away);
-            let has_last_shards = cluster.growing_to().is_none() && cluster.shards().len() == shards;
+            let has_last_shards = cluster.shards().len() == shards;
             *cluster.phase().borrow() == Phase::Ready && are_there && is_placed && has_last_shards
         };
         nodes.len() == members && nodes.iter().all(is_settled)

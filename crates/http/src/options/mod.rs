@@ -46,7 +46,7 @@ pub struct Options {
     #[serde(with = "humantime_serde")]
     pub prefer_wait_max: Duration,
     /// The time for which the node tries a write before it responds with `no-quorum` or `outcome-unknown`. The time of
-    /// `Prefer: wait` starts only when the write is acknowledged.
+    /// `Prefer: wait` starts only when the write is acknowledged. A switch to more shards extends the timeout.
     #[serde(with = "humantime_serde")]
     pub write_timeout: Duration,
     /// The time after SIGTERM for which the node still serves requests while `/readyz` fails. A load balancer can then

@@ -297,7 +297,8 @@ fn command_if<'a>(
             }
             // The last attempt needs time, too: without an answer, its outcome would be unknown.
             let now = tokio::time::Instant::now();
-            if now - started > timeout / 2 && router.extend_for_switch(now) - now <= timeout / 2 {
+            let time_left = timeout.saturating_sub(now - started).max(router.extend_for_switch(now) - now);
+            if time_left <= timeout / 2 {
                 let limit = "the time for a condition on an entity that keeps changing".into();
                 return CommandReply::Unavailable(Unavailable::Overloaded { limit });
             }

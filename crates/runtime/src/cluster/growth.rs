@@ -220,9 +220,9 @@ impl Cluster {
         next.map(|next| next.to.shards)
     }
 
-    /// Returns `deadline`, or a later time if a switch to more shards delays requests. No request times out until 8 seconds
-    /// after a move or an attempt to switch has begun or ended. Use this for a wait of your own that must not fail
-    /// because of a move.
+    /// Returns `deadline`, or a later time if a switch to more shards delays requests. That time is 8 seconds
+    /// after a move or an attempt to switch has begun or ended, and the node retries its own requests until then. Use
+    /// this for a wait of your own that must not fail because of a move.
     pub fn extend_for_switch(&self, deadline: Instant) -> Instant {
         self.node().membership_of_cluster().map_or(deadline, |member| member.router.extend_for_switch(deadline))
     }
@@ -338,3 +338,6 @@ fn status(next: Move, parents: &[Result<Progress, Unavailable>]) -> MoveStatus {
 fn catalog_is_silent() -> Unavailable {
     Unavailable::NoQuorum { shard: GroupId::CATALOG.shard() }
 }
+
+#[cfg(test)]
+mod tests;

@@ -63,24 +63,31 @@ async fn start_configured(
     clocks: &[Clock],
     configure: fn(&mut Config),
 ) -> Cluster {
-    let mut registry = Registry::default();
-    registry.add_entity::<Catalog>();
-    registry.add_entity::<Tally>();
-    let registry = Arc::new(registry);
     let mut nodes = Vec::new();
     for ((mut config, storage), clock) in in_memory_configs(storages.len()).into_iter().zip(storages).zip(clocks) {
         configure(&mut config);
-        let links = in_memory_links(network, &config, quorate_net::impairment::Impairments::none());
-        let clock = clock.clone();
-        let engines =
-            Engines { storage: storage.clone(), empty: None, links, gossip: None, clock, faults: None, boot_id: 1 };
-        nodes.push(Node::start(config, (registry.clone(), Services::default()), engines).await.expect("a node starts"));
+        nodes.push(start_node(network, config, Registry::default(), storage.clone(), clock.clone()).await);
     }
     let cluster = Cluster::of(nodes);
     for node in 0..storages.len() {
         cluster.on_node(node).ready(PATIENCE).await.expect("every node gets ready");
     }
     cluster
+}
+
+/// Starts a node that has the catalog and [`Tally`], besides the types in `registry`.
+pub(super) async fn start_node(
+    network: &Network,
+    config: Config,
+    mut registry: Registry,
+    storage: Arc<MemoryStorage>,
+    clock: Clock,
+) -> Arc<Node> {
+    registry.add_entity::<Catalog>();
+    registry.add_entity::<Tally>();
+    let links = in_memory_links(network, &config, quorate_net::impairment::Impairments::none());
+    let engines = Engines { storage, empty: None, links, gossip: None, clock, faults: None, boot_id: 1 };
+    Node::start(config, (Arc::new(registry), Services::default()), engines).await.expect("a node starts")
 }
 
 /// Adds `amount` under a key of its own. Retries until the outcome is known.
@@ -255,30 +262,5 @@ async fn a_wait_for_a_change_ends_at_an_owner_that_hands_its_shard_over() {
     }
     let reply = tokio::time::timeout(PATIENCE, waiting).await.expect("an answer").expect("no panic");
     assert!(matches!(reply, QueryReply::State(_) | QueryReply::NotOwner { .. }), "{reply:?}");
-    cluster.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn requests_do_not_time_out_at_a_switch_to_more_shards() {
-    let one_shard = |config: &mut Config| config.cluster.shards = 1;
-    let cluster = Cluster::in_memory(1).entity::<Tally>().configure(one_shard).start().await.unwrap();
-    let (tally, router) = (cluster.entity::<Tally>("a"), cluster.node().router(PATIENCE).await.unwrap());
-    tally.ask(1_u64).await.unwrap();
-    let before = tokio::time::Instant::now();
-    assert_eq!(cluster.extend_for_switch(before), before);
-
-    cluster.grow(2).await.unwrap();
-    // From the seal on, neither the old shard nor the new ones answer at once.
-    let mut layouts = router.layouts();
-    layouts.wait_for(|now| now.serving == 1 || now.next.is_some_and(|next| next.is_sealing)).await.unwrap();
-    let no_time = AskOptions { timeout: Some(Duration::ZERO), ..AskOptions::default() };
-    assert_eq!(tally.ask_with(2_u64, no_time).await.unwrap().reply, 3);
-    let query = QueryRequest {
-        key: EntityKey::new("tally", "a").unwrap(),
-        query: Query::State,
-        consistency: Consistency::Linearizable,
-    };
-    let read = router.query(query, Duration::ZERO).await;
-    assert!(matches!(&read, Ok(QueryReply::State(stored)) if stored.version == 2), "{read:?}");
     cluster.shutdown().await;
 }

@@ -431,8 +431,17 @@ impl Node {
 
     /// True if every shard has an owner, and if this node's replicas vote and have applied an entry of the owner's
     /// term. So in a rolling restart that waits for readiness, no shard lacks two replicas at a time.
+    ///
+    /// The node must vote in the new shards of a move, too, or the next lost disk could end their quorum. They need no
+    /// owner, so that a stuck move does not keep a restarted node from serving.
     fn is_caught_up(&self) -> bool {
         let Some(member) = self.member.get() else { return false };
+        let routes = member.router.routes();
+        // A barred replica may have lost the list of voters, and its refill may need the next node's upgrade.
+        let votes = |host: &ShardHost| host.group().is_voter() || host.machine().is_barred();
+        let votes_in_new_shards = (routes.layouts.next.iter().flat_map(|next| next.to.groups()))
+            .filter(|group| routes.placements.get(group).is_some_and(|placement| placement.is_on(member.node)))
+            .all(|group| member.router.host(group).is_some_and(|host| votes(&host)));
         let is_wanted = |host: &Arc<ShardHost>| {
             member.router.placement(host.group().id()).is_some_and(|placement| placement.is_on(member.node))
         };
@@ -440,14 +449,11 @@ impl Node {
             let leadership = host.leadership();
             let applied_term = host.machine().progress().borrow().0;
             let served = !leadership.is_me || host.is_serving() || host.machine().is_restoring();
-            // A barred replica may have lost the list of voters, and its refill may need the next node's upgrade.
-            let votes = host.group().is_voter() || host.machine().is_barred();
-            leadership.leader.is_some() && applied_term >= leadership.term && served && votes
+            leadership.leader.is_some() && applied_term >= leadership.term && served && votes(host)
         });
-        let routes = member.router.routes();
         // A node without replicas is ready if it reaches another node.
         let has_use = !member.router.hosts().is_empty() || self.links().values().any(|link| link.up);
-        replicas_fine && has_use && !routes.placements.is_empty()
+        replicas_fine && votes_in_new_shards && has_use && !routes.placements.is_empty()
     }
 
     /// The router to the entities. Waits until the node has joined, but no longer than `timeout`.

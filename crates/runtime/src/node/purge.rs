@@ -105,13 +105,17 @@ impl Purger {
         if !self.has_retired_rows() {
             return true;
         }
-        let deleted = async {
+        let deletion = async {
             self.empty_closed_replicas().await?;
             self.delete_unused_rows().await
         };
-        let deleted =
-            deleted.await.inspect_err(|error| tracing::warn!(%error, "a purge must delete the retired shards"));
-        deleted.is_ok_and(|deleted| deleted == Deleted::Files)
+        match deletion.await {
+            Ok(way) => way == Deleted::Files,
+            Err(error) => {
+                tracing::warn!(%error, "the shards that a move has retired cannot be deleted; a purge tries again");
+                false
+            }
+        }
     }
 
     /// From `hurry_ms` on, it no longer waits for nodes that are away.

@@ -10,6 +10,7 @@ use std::time::Duration;
 pub struct Options {
     /// The time for which a node tries a linearizable read, a list, or a command that a Rust program sends through the
     /// library. The caller then gets an error. Writes over HTTP use `http.write_timeout` instead.
+    /// A switch to more shards extends this time.
     #[serde(with = "humantime_serde")]
     pub command_timeout: Duration,
     /// The maximum number of clients' commands in progress per shard. Further ones get 429 `overloaded`.

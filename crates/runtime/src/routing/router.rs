@@ -24,8 +24,9 @@ use tokio::{sync::watch, time::Instant};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
-/// No request times out for this long after the catalog has decided a step of a move. That covers the pause of a switch,
-/// and the time in which the shards work off the requests that have waited.
+/// Requests are retried until this long after the catalog has decided a step of a move. That covers the pause of a
+/// switch, and the time in which the shards work off the requests that have waited. An attempt that is already waiting
+/// for its owner keeps its deadline.
 const SWITCH_GRACE: Duration = Duration::from_secs(8);
 
 /// The placement of every group.
