@@ -36,6 +36,16 @@ const DISPUTE_PATIENCE: Duration = Duration::from_secs(8);
 const DAMAGES: &str = "rows of a replica are changed";
 const LOSES_PROGRESS: &str = "a replica loses its position";
 const CHOOSES: &str = "operator chooses between replicas";
+const COUNTERS: [&str; 3] = [DAMAGES, LOSES_PROGRESS, CHOOSES];
+/// The points that the product reaches only with a damaged replica.
+const POINTS: [Point; 6] = [
+    Point::Disputes,
+    Point::IsBarred,
+    Point::IsOutvoted,
+    Point::LeadsBarred,
+    Point::OpensBarred,
+    Point::RefillsBehindLog,
+];
 
 /// Counts its commands.
 pub struct Canary;
@@ -57,9 +67,14 @@ impl Entity for Canary {
     }
 }
 
+/// True for a counter that stays at 0 in every world without damage.
+pub fn is_needed_for(counter: &str) -> bool {
+    COUNTERS.contains(&counter) || POINTS.iter().any(|point| counter.ends_with(&format!(" {point:?}")))
+}
+
 /// No replica may be barred unless a fault has damaged it. Otherwise its refill would hide a bug.
 pub async fn watch_verdicts(world: Arc<World>, points: &Points) {
-    [DAMAGES, LOSES_PROGRESS, CHOOSES].into_iter().for_each(counters::declare);
+    COUNTERS.into_iter().for_each(counters::declare);
     let is_sound = |slot: &usize| groups(&world).into_iter().all(|group| !is_marked(&world, *slot, group));
     let outvoted = async {
         loop {

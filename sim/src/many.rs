@@ -1,6 +1,6 @@
 //! Runs many worlds, each isolated in its own process. Reports the results in seed order.
 
-use crate::{Args, counters::Counters, summary::Summary};
+use crate::{Args, counters::Counters, damage, summary::Summary};
 use std::{
     collections::BTreeMap,
     io::{IsTerminal, Write},
@@ -162,7 +162,10 @@ impl Tally {
             println!("error: a violation was expected");
             return ExitCode::FAILURE;
         }
-        let unreached = self.counters.at_zero().join(", ");
+        let mut unreached = self.counters.at_zero();
+        // A world that must grow has no damage.
+        unreached.retain(|counter| !(args.grow && damage::is_needed_for(counter)));
+        let unreached = unreached.join(", ");
         if !args.expect_violation && !unreached.is_empty() {
             if *worlds >= WORLDS_FOR_COUNTERS {
                 println!("error: no world has reached these counters: {unreached}");
