@@ -24,6 +24,8 @@ from peers.common import until
 # The load runs for these seconds before the baseline, and after the move.
 WARM_UP, AFTERMATH = 5, 10
 PROGRESS_EVERY = 5
+# The run ends at this number of failed requests, because an overloaded cluster does not recover while the load lasts.
+FAILED_MAX = 10_000
 
 
 @dataclass(frozen=True)
@@ -66,7 +68,7 @@ def fill(nodes: Nodes, orders: int, clients: int) -> tuple[int, float]:
     return done + last, last / duration
 
 
-async def grow(nodes: Nodes, shards: int) -> Move:
+async def grow(nodes: Nodes, shards: int, load: Load) -> Move:
     """Runs `quorate grow`, and watches the move until the new shards serve."""
     began, attempts, arguments = time.monotonic(), 1, ["grow", "--shards", str(shards), "--url", nodes.url(0)]
     command = await asyncio.create_subprocess_exec(nodes.binary, *arguments, stdout=sys.stderr)
@@ -74,6 +76,8 @@ async def grow(nodes: Nodes, shards: int) -> Move:
         while True:
             if command.returncode:
                 raise RuntimeError(f"`quorate grow` has ended with the code {command.returncode}")
+            if load.failures.total() >= FAILED_MAX:
+                raise RuntimeError(f"the move has overloaded the cluster; requests failed: {dict(load.failures)}")
             status, growth = await asyncio.to_thread(nodes.call, 0, "GET", "/admin/v1/growth", timeout=30)
             if status == 200 and growth["shards"] == shards:
                 return Move(began, time.monotonic(), attempts)
@@ -102,7 +106,7 @@ async def under_load(nodes: Nodes, load: Load, args: argparse.Namespace) -> Move
         note(f"taking the baseline at {load.rate:,.0f} orders per second")
         await asyncio.sleep(WARM_UP + args.baseline)
         note(f"growing to {args.shards} shards")
-        move = await asyncio.wait_for(grow(nodes, args.shards), args.move_max)
+        move = await asyncio.wait_for(grow(nodes, args.shards, load), args.move_max)
         await asyncio.sleep(AFTERMATH)
         return move
     finally:
