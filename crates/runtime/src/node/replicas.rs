@@ -13,7 +13,7 @@ use crate::{
     owner::{Parts, ShardHost, comparison::Scans},
     probe::{self, Point},
     replica::ShardMachine,
-    replication::{Group, Machine, tidy_closed},
+    replication::{Group, Machine, founding::store_voters, tidy_closed},
     request::Consistency,
 };
 use quorate_entity::GroupId;
@@ -25,11 +25,11 @@ use tokio::{sync::watch, time::MissedTickBehavior};
 const TICK: Duration = Duration::from_millis(500);
 /// Time limit for a change of voters. After it the change is reconsidered, because its quorum may be gone.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time that the creator of a group waits for links to its replicas. With links, the first election finds its
+/// Maximum time that the preferred owner of a new group waits for links to its replicas. With links, the first election finds its
 /// voters and no second one is necessary.
 const LINK_PATIENCE: Duration = Duration::from_secs(1);
-/// Time after which another replica creates the group if its preferred owner has not.
-const INITIALIZE_PATIENCE: Duration = Duration::from_secs(3);
+/// Time after which the other replicas of a new group stand for election, if its preferred owner has not won.
+const FIRST_ELECTION_PATIENCE: Duration = Duration::from_secs(3);
 
 impl Node {
     /// Opens the replicas that belong on this node, closes those that no group depends on any more, and opens refilled ones again.
@@ -58,6 +58,13 @@ impl Node {
         let (options, log_options) = self.config().replica_options(shards);
         let machine = self.open_machine(id, options.entities_cached)?;
         machine.keep_receipts(self.config().shard.receipts_kept);
+        let founding = view.founding(id).filter(|founding| founding.is_on(member.node));
+        let is_new = match founding {
+            Some(founding) => store_voters(&self.storage, id, &machine, &founding.replicas)
+                .await
+                .map_err(|error| format!("group {} cannot be created: {error}", id.0))?,
+            None => false,
+        };
         let peers = member.peers.clone();
         let replica = Arc::new(machine.clone());
         let (storage, alive) = (self.storage.clone(), self.tasks.token());
@@ -86,8 +93,8 @@ impl Node {
         let host = ShardHost::start(parts, Arc::new(member.router.clone()));
         member.router.add_host(host.clone());
         host.spawn(comparison::watch(member.clone(), host.clone(), self.config().shard.audit_interval));
-        if let Some(founding) = view.founding(id).filter(|founding| founding.is_on(member.node)) {
-            self.spawn(initialize(group.clone(), founding.clone(), self.transport.links()));
+        if let Some(founding) = founding.filter(|_| is_new) {
+            self.spawn(elect_first_leader(group.clone(), founding.clone(), self.transport.links()));
         }
         if id != GroupId::CATALOG {
             self.spawn(events::follow_leader(self.feed.clone(), member.clone(), group.clone()));
@@ -162,22 +169,19 @@ fn check_refillable(host: &ShardHost, view: &View) -> Result<(), String> {
     }
 }
 
-/// Creates a group. The preferred owner does this at once, the other replicas only if it does not.
-async fn initialize(group: Arc<Group>, founding: Placement, mut links: watch::Receiver<LinkView>) {
-    if founding.preferred == group.me() {
-        let others = || founding.replicas.iter().filter(|replica| **replica != group.me());
-        let all_up = |links: &LinkView| others().all(|replica| is_up(links, *replica));
-        // Without the links, the election is repeated until there is a majority.
-        let _ = tokio::time::timeout(LINK_PATIENCE, links.wait_for(all_up)).await;
-    } else {
-        tokio::time::sleep(INITIALIZE_PATIENCE).await;
-    }
-    while !group.is_initialized().await {
-        if let Err(error) = group.initialize(&founding.replicas).await {
-            tracing::warn!(group = group.id().0, error, "a group cannot be created");
-            return;
+/// Starts the first election of a group. The preferred owner does this at once, the other replicas only if it does not.
+async fn elect_first_leader(group: Arc<Group>, founding: Placement, mut links: watch::Receiver<LinkView>) {
+    let turn = async {
+        if founding.preferred == group.me() {
+            let others = || founding.replicas.iter().filter(|replica| **replica != group.me());
+            let all_up = |links: &LinkView| others().all(|replica| is_up(links, *replica));
+            // Without the links, the election is repeated until there is a majority.
+            let _ = tokio::time::timeout(LINK_PATIENCE, links.wait_for(all_up)).await;
+        } else {
+            tokio::time::sleep(FIRST_ELECTION_PATIENCE).await;
         }
-    }
+    };
+    group.stand_after(turn).await;
 }
 
 /// Moves the groups that this node leads to the replicas that the catalog names, one group after the other. A new

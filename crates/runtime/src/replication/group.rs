@@ -8,12 +8,13 @@ use super::{
     machine::{Machine, Position},
     network::{Appended, Factory, PeerClient, RpcKind, Transfer, check_append},
     pacing::Pacing,
+    proposal::is_alone,
     quiet::Quiet,
     read_barrier::{LeaderCheck, ReadBarrier},
     rest::Rest,
     state_machine::StateMachine,
     transfer::{Incoming, Outgoing, SnapshotChunk, decompress},
-    types::{Command, Types, decode, encode, position},
+    types::{Types, decode, encode},
 };
 use crate::{
     catalog::LogEnd,
@@ -23,8 +24,7 @@ use bytes::Bytes;
 use openraft::{
     Config, Instant as _, Raft, ServerState, SnapshotPolicy,
     async_runtime::watch::WatchReceiver,
-    errors::{ClientWriteError, InitializeError, RaftError},
-    impls::OneshotResponder,
+    errors::{InitializeError, RaftError},
     raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
 };
 use quorate_entity::{GroupId, NodeId};
@@ -55,7 +55,7 @@ pub struct Group {
     pub(super) rest: Rest,
     leadership: watch::Receiver<Leadership>,
     /// A leader that has heard from no quorum for this long accepts no writes.
-    silence_max: Duration,
+    pub(super) silence_max: Duration,
     pub(super) voted_term: VotedTerm,
     leader_check: Arc<LeaderCheck>,
     read_barrier: ReadBarrier,
@@ -94,23 +94,6 @@ pub struct Lag {
     pub matched: BTreeMap<NodeId, u64>,
 }
 
-/// The reason why a proposal was not confirmed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ProposeError {
-    /// The command is certainly not in the log.
-    #[error("this node does not lead the group")]
-    NotLeader {
-        /// The leader, if this node knows one.
-        leader: Option<NodeId>,
-    },
-    /// The command may be in the log, or may still get there.
-    #[error("the outcome is unknown: leadership was lost")]
-    Unknown,
-    /// The replica has stopped permanently: storage failed, or it was shut down.
-    #[error("the replica has stopped: {0}")]
-    Stopped(String),
-}
-
 /// The reason why a replica cannot serve a linearizable read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
@@ -120,30 +103,6 @@ pub enum ReadError {
     /// The replica has stopped permanently, with the reason.
     #[error("the replica has stopped: {0}")]
     Stopped(String),
-}
-
-/// A proposal in progress.
-pub struct Proposed {
-    result: openraft::alias::OneshotReceiverOf<Types, WriteResult>,
-    began: Instant,
-}
-
-type WriteResult = openraft::raft::ClientWriteResult<Types>;
-
-impl Proposed {
-    /// Waits until the entry is committed and applied here. Returns its position and the machine's reply.
-    pub async fn done(self) -> Result<(Position, Bytes), ProposeError> {
-        match self.result.await {
-            Ok(Ok(response)) => {
-                metrics::histogram!("quorate_commit_seconds").record(self.began.elapsed());
-                Ok((position(&response.log_id), response.data.0))
-            }
-            Ok(Err(ClientWriteError::ForwardToLeader(to))) => {
-                Err(ProposeError::NotLeader { leader: to.leader_id.map(NodeId) })
-            }
-            Ok(Err(_)) | Err(_) => Err(ProposeError::Unknown),
-        }
-    }
 }
 
 impl Group {
@@ -272,9 +231,8 @@ impl Group {
     pub fn hears_quorum(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let is_alone = || metrics.membership_config.membership().voter_ids().nth(1).is_none();
         metrics.last_quorum_acked.is_none_or(|acked| acked.elapsed() < self.silence_max)
-            || is_alone()
+            || is_alone(&metrics)
             || self.rest.quorum(&metrics, self.silence_max).is_some()
     }
 
@@ -306,18 +264,6 @@ impl Group {
         let metrics = metrics.borrow_watched();
         let acknowledged = metrics.replication.as_ref()?.get(&node.0)?.as_ref()?.index();
         (log.term <= metrics.current_term && log.last < acknowledged).then_some(acknowledged)
-    }
-
-    /// Passes a command (beginning with [`super::COMMAND_TAG`]) to Raft. Commands enter the log in the order in which
-    /// these calls return.
-    pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
-        let (responder, result) = OneshotResponder::new_pair();
-        let began = Instant::now();
-        self.wake().await;
-        match self.raft.client_write_ff(Command(command), Some(responder)).await {
-            Ok(()) => Ok(Proposed { result, began }),
-            Err(fatal) => Err(ProposeError::Stopped(fatal.to_string())),
-        }
     }
 
     /// Returns once a quorum has confirmed, after the call began, that this node leads, and once this replica has

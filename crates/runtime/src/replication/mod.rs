@@ -14,6 +14,7 @@
 pub(crate) mod capacity;
 mod compaction;
 pub(crate) mod emptied;
+pub(crate) mod founding;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub(crate) mod group;
@@ -23,6 +24,7 @@ pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod options;
 mod pacing;
+mod proposal;
 pub(crate) mod quiet;
 pub(crate) mod read_barrier;
 pub(crate) mod replicas;
@@ -35,11 +37,12 @@ pub(crate) mod transfer;
 pub(crate) mod types;
 
 pub use capacity::Capacity;
-pub use group::{Group, Lag, Leadership, ProposeError, Proposed, ReadError};
+pub use group::{Group, Lag, Leadership, ReadError};
 pub use log_store::log_end;
 pub use machine::{Applied, CommittedEntry, EntryKind, Machine, Position, RowSum, SnapshotSink, SnapshotSource};
 pub use network::{PeerClient, RpcKind, Service, parse_raft};
 pub use options::Options;
+pub use proposal::{ProposeError, Proposed};
 pub use replicas::tidy_closed;
 
 /// First byte of every command for [`Group::propose`]. It distinguishes commands from blank and membership entries.

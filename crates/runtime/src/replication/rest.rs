@@ -34,7 +34,7 @@ use tokio::time::Instant;
 pub(super) struct Rest {
     heartbeat: Duration,
     election_min: Duration,
-    lease: Duration,
+    pub lease: Duration,
     is_allowed: bool,
     state: Arc<Mutex<State>>,
 }

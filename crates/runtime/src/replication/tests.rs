@@ -2,6 +2,7 @@
 
 use super::{
     COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind, emptied,
+    founding::store_voters,
     network::{Appended, Transfer},
     parse_raft,
     transfer::{SnapshotChunk, SnapshotEnd},
@@ -174,6 +175,41 @@ async fn lost_transfer_of_leadership_ends_in_an_election() {
         next.raft.wait(Some(PATIENCE)).applied_index_at_least(Some(2), "the entry of the new term").await.unwrap();
         next.read_barrier().await.unwrap();
     }
+}
+
+async fn found_on(storage: &Arc<dyn Storage>) -> bool {
+    let machine = ShardMachine::open(GroupId(3), storage.clone(), Arc::new(Registry::default()), 100).unwrap();
+    store_voters(storage, GroupId(3), &machine, &NODES).await.unwrap()
+}
+
+#[tokio::test]
+async fn founders_elect_a_leader_although_their_first_candidate_is_lost() {
+    let (network, mut groups) = (Network::new(), Vec::new());
+    for node in &NODES[1..] {
+        let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new());
+        assert!(found_on(&storage).await);
+        let group = start_on(&network, *node, storage).await;
+        let ask = VoteRequest::<Types>::new(Vote::new(1, NODES[0].0), Some(at(0, 0)));
+        let answer = group.handle(RpcKind::Vote, encode(&ask).unwrap().into()).await.unwrap();
+        assert!(decode::<VoteResponse<Types>>(&answer).unwrap().vote_granted);
+        groups.push(group);
+    }
+    assert_eq!(leader_after(&groups, 1).await.voters(), NODES);
+}
+
+/// Nodes of earlier releases create a group with `initialize`.
+#[tokio::test]
+async fn founder_stores_the_entry_of_initialize_and_only_in_a_new_replica() {
+    let [stored, initialized] = [(); 2].map(|()| Arc::new(MemoryStorage::new()) as Arc<dyn Storage>);
+    assert!(found_on(&stored).await);
+    start_on(&Network::new(), NODES[0], initialized.clone()).await.initialize(&NODES).await.unwrap();
+    let first = |storage: &Arc<dyn Storage>| storage.entries(GroupId(3), 0..1).unwrap();
+    assert_eq!(first(&stored), first(&initialized));
+    assert!(!found_on(&stored).await);
+
+    emptied::note_log_end(&stored, GroupId(3)).await.unwrap();
+    stored.write(Write::Truncate { group: GroupId(3), from: 0 }).await.unwrap();
+    assert!(!found_on(&stored).await, "an emptied replica must not begin a second log");
 }
 
 #[tokio::test]

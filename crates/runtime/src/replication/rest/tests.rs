@@ -6,7 +6,7 @@ use crate::{
         entry::{Pack, Proposal},
     },
     replication::{
-        Group, Options, PeerClient, RpcKind, Service, heartbeats, parse_raft,
+        Group, Options, PeerClient, ProposeError, RpcKind, Service, heartbeats, parse_raft,
         types::{Types, decode, encode},
     },
 };
@@ -44,6 +44,7 @@ struct Node {
     raft_requests: AtomicUsize,
     heartbeats: AtomicUsize,
     loses_transfers: AtomicBool,
+    is_deaf: AtomicBool,
 }
 
 struct Requests(Arc<Node>);
@@ -52,6 +53,9 @@ impl Handler for Requests {
     fn handle(&self, from: NodeId, _: Class, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let node = self.0.clone();
         Box::pin(async move {
+            if node.is_deaf.load(SeqCst) {
+                return Err("lost".into());
+            }
             let (service, body) = node.peers.get().ok_or("not started")?.open(request)?;
             if service == Service::Heartbeats {
                 node.heartbeats.fetch_add(1, SeqCst);
@@ -73,9 +77,10 @@ impl Handler for Requests {
 
 impl Node {
     async fn start(network: &Network, me: NodeId, options: &Options) -> Arc<Self> {
-        let (peers, groups, raft_requests, heartbeats, loses_transfers) = Default::default();
+        let (peers, groups, raft_requests, heartbeats, loses_transfers, is_deaf) = Default::default();
         let (options, storage) = (options.clone(), Arc::new(MemoryStorage::new()));
-        let node = Arc::new(Self { me, options, storage, peers, groups, raft_requests, heartbeats, loses_transfers });
+        let node =
+            Arc::new(Self { me, options, storage, peers, groups, raft_requests, heartbeats, loses_transfers, is_deaf });
         let transport = network.join(me.to_string(), me.to_string(), Arc::new(Requests(node.clone())));
         transport
             .set_peers(me, NODES.map(|node| Peer { node, name: node.to_string(), address: node.to_string() }).into());
@@ -213,6 +218,31 @@ async fn leader_of_a_resting_group_is_replaced_when_it_is_dead_or_cut_off_in_any
         wait_until("the old leader takes no writes", || !old.group().hears_quorum()).await;
     }))
     .await;
+}
+
+#[tokio::test]
+async fn write_outlasts_a_gap_in_the_lease_but_not_a_lost_quorum() {
+    let lease = Duration::from_secs(3);
+    let [node, others @ ..] = start(&Network::new(), &Options { election_max: lease, ..Options::default() }).await;
+    let leader = node.group();
+    wait_until("the leader has a lease", || leader.lag().applied_index > 0).await;
+    others.iter().for_each(|other| other.group().raft.runtime_config().elect(false));
+    let be_deaf = |is_deaf| others.iter().for_each(|other| other.is_deaf.store(is_deaf, SeqCst));
+    let index = write(&leader).await;
+
+    be_deaf(true);
+    tokio::time::sleep(lease + lease / 16).await;
+    let answer_again = async {
+        tokio::time::sleep(lease / 16).await;
+        be_deaf(false);
+    };
+    assert_eq!(tokio::join!(write(&leader), answer_again).0, index + 1);
+
+    be_deaf(true);
+    tokio::time::sleep(lease + lease / 16).await;
+    let proposed = leader.propose(Pack::new(Proposal::default()).finish()).await.unwrap();
+    assert_eq!(proposed.done().await, Err(ProposeError::NotLeader { leader: None }));
+    assert_eq!(leader.lag().last_log_index, index + 1);
 }
 
 #[tokio::test]
