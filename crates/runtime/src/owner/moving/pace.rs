@@ -1,7 +1,8 @@
 //! Makes a copy give way to clients.
 //!
 //! A parent's commits take longer when work piles up anywhere on its nodes. So the sender rests longer while they are
-//! late, and less otherwise, as LEDBAT (RFC 6817) does for transfers in the background.
+//! late, and less otherwise, as LEDBAT (RFC 6817) does for transfers in the background. While they show an overload, it
+//! sends almost nothing.
 
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ pub(super) const ROUND_BYTES_MAX: usize = 512 << 10;
 /// A commit is late if it takes this much longer than the fastest one. That leaves room for larger log entries, with
 /// which the clients' work gets cheaper.
 const DELAY_MAX: Duration = Duration::from_millis(150);
+/// A commit that takes this much longer shows an overload.
+const OVERLOAD_DELAY: Duration = Duration::from_millis(500);
 /// Bounds of a rest, as multiples of its round.
 const FACTOR_MIN: f64 = 0.5;
 const FACTOR_MAX: f64 = 8.0;
@@ -40,6 +43,14 @@ impl Pace {
         self.fastest = self.fastest.min(took);
         let change = if took > self.fastest + DELAY_MAX { 1.5 } else { 0.85 };
         self.factor = (self.factor * change).clamp(FACTOR_MIN, FACTOR_MAX);
+        if took > self.fastest + OVERLOAD_DELAY {
+            self.back_off();
+        }
+    }
+
+    /// Makes the rounds begin again with their first size.
+    pub fn back_off(&mut self) {
+        self.round_bytes = FIRST_ROUND_BYTES;
     }
 
     pub fn rest_after(&self, round: Duration) -> Duration {
@@ -59,5 +70,15 @@ mod tests {
             pace.rest_after(Duration::from_millis(500)).as_millis()
         };
         assert_eq!([rest_ms(300), rest_ms(500), rest_ms(400)], [250, 4000, 250]);
+    }
+
+    #[test]
+    fn rounds_stay_small_during_an_overload_and_grow_after_it() {
+        let mut pace = Pace::default();
+        let mut next_kib = |commit_ms| {
+            pace.note_commit(Duration::from_millis(commit_ms));
+            pace.next_round_bytes() >> 10
+        };
+        assert_eq!([10, 400, 400, 600, 600, 400, 10].map(&mut next_kib), [4, 8, 16, 4, 4, 8, 16]);
     }
 }

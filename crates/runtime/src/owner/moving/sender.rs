@@ -98,6 +98,7 @@ pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow
                     tracing::warn!(shard = %session.shard, problem, "the move to more shards waits");
                 }
                 sender.reader = Reader::from(position);
+                sender.pace.back_off();
                 sleep(PROBLEM_PAUSE).await;
             }
         }
