@@ -38,9 +38,9 @@ const TICK: Duration = Duration::from_millis(50);
 const BLOCKING_TICKS: u32 = 2;
 /// A call is reported after this number of further ticks: 250 ms.
 const SLOW_TICKS: u32 = 5;
-/// Number of calls that are handed off before code runs in place.
+/// Number of calls that are handed off before code runs in place, and after it has blocked for a shorter time.
 const TRIAL_CALLS: u32 = 100;
-/// Number of calls that are handed off after code has blocked.
+/// Number of calls that are handed off after a slow one has run in place.
 const CALLS_AFTER_BLOCKING: u32 = 10_000;
 /// Other calls should not wait for one that takes this long.
 const LONG_CALL: Duration = Duration::from_millis(1);
@@ -91,7 +91,7 @@ struct State {
     /// Number of further calls that may run in place.
     free_workers: usize,
     busy_workers: usize,
-    /// True if the watchdog saw a call block at its last tick.
+    /// True if the watchdog saw a call block in place at its last tick.
     is_blocked: bool,
     last_number: u64,
     running: foldhash::HashMap<u64, Running>,
@@ -111,6 +111,7 @@ struct Running {
     entity: EntityKey,
     /// The number of times that the watchdog has seen the call.
     ticks: u32,
+    is_in_place: bool,
 }
 
 /// The past behaviour of a piece of code.
@@ -149,7 +150,7 @@ impl AppCode {
         };
         shared.next_call.notify_one();
         let thread = threads.acquire_owned().await.expect("the semaphore is never closed");
-        let number = shared.state.lock().add(code, entity);
+        let number = shared.state.lock().add(code, entity, false);
         Call(Way::HandedOff { shared, number, _thread: thread })
     }
 
@@ -270,8 +271,9 @@ impl Shared {
 
     fn time<R>(&self, number: u64, code: impl FnOnce() -> R) -> R {
         let (began, result) = (Instant::now(), code());
-        if began.elapsed() >= LONG_CALL {
-            self.state.lock().note_long(number);
+        let took = began.elapsed();
+        if took >= LONG_CALL {
+            self.state.lock().note_long(number, took);
         }
         result
     }
@@ -294,7 +296,7 @@ impl State {
         if is_fast && self.free_workers > 0 {
             self.free_workers -= 1;
             self.busy_workers += 1;
-            return Admission::InPlace(self.add(code, entity));
+            return Admission::InPlace(self.add(code, entity, true));
         }
         if is_fast && self.busy_workers > 0 && !self.is_blocked {
             return Admission::Later;
@@ -303,33 +305,42 @@ impl State {
         Admission::HandedOff(record.threads.clone())
     }
 
-    fn note_long(&mut self, number: u64) {
+    fn note_long(&mut self, number: u64, took: Duration) {
         if let Some(record) = self.running.get(&number).and_then(|call| self.records.get_mut(&call.code)) {
-            record.calls_to_hand_off = (record.calls_to_hand_off + CALLS_AFTER_LONG).min(CALLS_AFTER_BLOCKING);
+            let calls_min = if took >= TICK * BLOCKING_TICKS { TRIAL_CALLS } else { 0 };
+            record.calls_to_hand_off =
+                (record.calls_to_hand_off + CALLS_AFTER_LONG).clamp(calls_min, CALLS_AFTER_BLOCKING);
         }
     }
 
-    fn add(&mut self, code: &Code, entity: &EntityKey) -> u64 {
+    fn add(&mut self, code: &Code, entity: &EntityKey, is_in_place: bool) -> u64 {
         self.last_number += 1;
-        self.running.insert(self.last_number, Running { code: code.clone(), entity: entity.clone(), ticks: 0 });
+        let call = Running { code: code.clone(), entity: entity.clone(), ticks: 0, is_in_place };
+        self.running.insert(self.last_number, call);
         self.last_number
     }
 
     /// Counts a tick. Returns `true` if a call blocks, and the calls that have become slow.
+    ///
+    /// Only a call in place causes hand-offs here. Any other has just woken a thread, and may be waiting for a processor.
+    /// More hand-offs would start more threads, and so make more calls wait.
     fn tick(&mut self) -> (bool, Vec<(Code, EntityKey)>) {
         let (mut is_blocked, mut slow) = (false, Vec::new());
+        self.is_blocked = false;
         for call in self.running.values_mut() {
             call.ticks = call.ticks.saturating_add(1);
-            if call.ticks >= BLOCKING_TICKS
+            is_blocked |= call.ticks >= BLOCKING_TICKS;
+            if call.is_in_place
+                && call.ticks >= BLOCKING_TICKS
                 && let Some(record) = self.records.get_mut(&call.code)
             {
-                (is_blocked, record.calls_to_hand_off) = (true, CALLS_AFTER_BLOCKING);
+                let calls = if call.ticks > SLOW_TICKS { CALLS_AFTER_BLOCKING } else { TRIAL_CALLS };
+                (self.is_blocked, record.calls_to_hand_off) = (true, calls.max(record.calls_to_hand_off));
             }
             if call.ticks == 1 + SLOW_TICKS {
                 slow.push((call.code.clone(), call.entity.clone()));
             }
         }
-        self.is_blocked = is_blocked;
         (is_blocked, slow)
     }
 }

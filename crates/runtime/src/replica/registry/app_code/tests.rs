@@ -77,6 +77,21 @@ async fn code_that_has_blocked_is_reported_once_and_handed_off() {
 }
 
 #[tokio::test]
+async fn handed_off_call_that_waits_for_a_processor_causes_no_further_hand_off() {
+    let (code, entity) = (Code::Decide("probe".into()), entity());
+    let app_code = trusting(&code).await;
+    shared(&app_code).state.lock().records.get_mut(&code).expect("known code").calls_to_hand_off = 1;
+    let waits = app_code.begin(&code, &entity).await;
+    assert!(!is_in_place(&waits));
+    for _ in 0..=SLOW_TICKS {
+        shared(&app_code).state.lock().tick();
+    }
+    let next = app_code.begin(&code, &entity).await;
+    assert!(is_in_place(&next));
+    assert!(app_code.begin(&code, &entity).now_or_never().is_none(), "it waits for the worker");
+}
+
+#[tokio::test]
 async fn blocked_code_takes_a_limited_number_of_threads() {
     let (code, other, entity) = (Code::Rebuild("probe".into()), Code::Handler("mail".into()), entity());
     let app_code = trusting(&code).await;

@@ -42,7 +42,7 @@ pub fn run<R>(kind: fn(Arc<str>) -> Code, entity: &EntityKey, work: impl FnOnce(
             return work();
         };
         let has_blocked = has_blocked(&code);
-        *slot.lock() = Some(Running { code, entity: entity.clone(), ticks: 0 });
+        *slot.lock() = Some(Running { code, entity: entity.clone(), ticks: 0, is_in_place: !has_blocked });
         let result = if has_blocked { hand_off(work) } else { work() };
         *slot.lock() = None;
         result
