@@ -68,7 +68,7 @@ impl Entity for Canary {
 }
 
 /// True for a counter that stays at 0 in every world without damage.
-pub fn is_needed_for(counter: &str) -> bool {
+pub fn needs_damage(counter: &str) -> bool {
     COUNTERS.contains(&counter) || POINTS.iter().any(|point| counter.ends_with(&format!(" {point:?}")))
 }
 

@@ -164,7 +164,7 @@ impl Tally {
         }
         let mut unreached = self.counters.at_zero();
         // A world that must grow has no damage.
-        unreached.retain(|counter| !(args.grow && damage::is_needed_for(counter)));
+        unreached.retain(|counter| !(args.grow && damage::needs_damage(counter)));
         let unreached = unreached.join(", ");
         if !args.expect_violation && !unreached.is_empty() {
             if *worlds >= WORLDS_FOR_COUNTERS {

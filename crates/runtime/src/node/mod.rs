@@ -439,18 +439,16 @@ impl Node {
         let routes = member.router.routes();
         // A barred replica may have lost the list of voters, and its refill may need the next node's upgrade.
         let votes = |host: &ShardHost| host.group().is_voter() || host.machine().is_barred();
-        let votes_in_new_shards = (routes.layouts.next.iter().flat_map(|next| next.to.groups()))
-            .filter(|group| routes.placements.get(group).is_some_and(|placement| placement.is_on(member.node)))
+        let is_here = |group: &GroupId| routes.placements.get(group).is_some_and(|wanted| wanted.is_on(member.node));
+        let votes_in_new_shards = (routes.layouts.next.iter().flat_map(|next| next.to.groups()).filter(is_here))
             .all(|group| member.router.host(group).is_some_and(|host| votes(&host)));
-        let is_wanted = |host: &Arc<ShardHost>| {
-            member.router.placement(host.group().id()).is_some_and(|placement| placement.is_on(member.node))
-        };
-        let replicas_fine = member.router.serving_hosts().iter().filter(|host| is_wanted(host)).all(|host| {
-            let leadership = host.leadership();
-            let applied_term = host.machine().progress().borrow().0;
-            let served = !leadership.is_me || host.is_serving() || host.machine().is_restoring();
-            leadership.leader.is_some() && applied_term >= leadership.term && served && votes(host)
-        });
+        let replicas_fine =
+            member.router.serving_hosts().iter().filter(|host| is_here(&host.group().id())).all(|host| {
+                let leadership = host.leadership();
+                let applied_term = host.machine().progress().borrow().0;
+                let served = !leadership.is_me || host.is_serving() || host.machine().is_restoring();
+                leadership.leader.is_some() && applied_term >= leadership.term && served && votes(host)
+            });
         // A node without replicas is ready if it reaches another node.
         let has_use = !member.router.hosts().is_empty() || self.links().values().any(|link| link.up);
         replicas_fine && votes_in_new_shards && has_use && !routes.placements.is_empty()
