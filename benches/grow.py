@@ -77,7 +77,11 @@ async def grow(nodes: Nodes, shards: int, load: Load) -> Move:
             if command.returncode:
                 raise RuntimeError(f"`quorate grow` has ended with the code {command.returncode}")
             if load.failures.total() >= FAILED_MAX:
-                raise RuntimeError(f"the move has overloaded the cluster; requests failed: {dict(load.failures)}")
+                rate = rate_between(load.confirmed_at, began, time.monotonic())
+                raise RuntimeError(
+                    f"the move has overloaded the cluster: it confirmed {rate:,.0f} orders per second on average, "
+                    f"and these requests failed: {dict(load.failures)}"
+                )
             status, growth = await asyncio.to_thread(nodes.call, 0, "GET", "/admin/v1/growth", timeout=30)
             if status == 200 and growth["shards"] == shards:
                 return Move(began, time.monotonic(), attempts)
