@@ -21,7 +21,7 @@ use std::{
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
-use tokio::task::JoinHandle;
+use tokio::{sync::Notify, task::JoinHandle};
 
 /// The fault applied to one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub enum Fault {
     LostAfter,
     /// Accepts the event and responds after this delay.
     Late(Duration),
+    /// Accepts the event and responds after [`Receiver::release`].
+    Held,
     /// Responds with 429 and this `Retry-After`.
     Busy(&'static str),
     /// Accepts the event and responds with 200, but never ends the body.
@@ -64,6 +66,7 @@ struct Desk {
     temper: Mutex<Box<Temper>>,
     seen: Mutex<BTreeMap<String, u32>>,
     taken: Mutex<Vec<Taken>>,
+    released: Notify,
 }
 
 impl Receiver {
@@ -73,8 +76,8 @@ impl Receiver {
 
     pub fn open_at(door: Door, temper: impl Fn(&Value, u32) -> Fault + Send + Sync + 'static) -> Self {
         let url = format!("{}/hooks?of=shop", door.url());
-        let desk =
-            Arc::new(Desk { temper: Mutex::new(Box::new(temper)), seen: Mutex::default(), taken: Mutex::default() });
+        let temper: Mutex<Box<Temper>> = Mutex::new(Box::new(temper));
+        let desk = Arc::new(Desk { temper, seen: Mutex::default(), taken: Mutex::default(), released: Notify::new() });
         let shared = desk.clone();
         let serving = tokio::spawn(door.serve(move |stream| {
             let desk = shared.clone();
@@ -93,6 +96,11 @@ impl Receiver {
     /// Sets the faults for later requests.
     pub fn change_temper(&self, temper: impl Fn(&Value, u32) -> Fault + Send + Sync + 'static) {
         *self.desk.temper.lock().expect("not poisoned") = Box::new(temper);
+    }
+
+    /// Answers one request that is held.
+    pub fn release(&self) {
+        self.desk.released.notify_one();
     }
 
     /// The accepted requests in arrival order, including duplicates.
@@ -189,6 +197,10 @@ impl Desk {
             Fault::LostAfter => {
                 take(taken);
                 return Err(io::Error::other("lost on purpose"));
+            }
+            Fault::Held => {
+                take(taken);
+                self.released.notified().await;
             }
             Fault::Late(after) => {
                 take(taken);

@@ -13,7 +13,10 @@ use quorate::{
     entity::Retry,
     shop::{
         gateway::Sandbox,
-        webhooks::announcement::{Announcement, Notice},
+        webhooks::{
+            announcement::{Announcement, Notice},
+            delivery::{self, Delivery},
+        },
     },
 };
 use quorate_client::outbound::Trust;
@@ -396,21 +399,62 @@ async fn retry_after_is_obeyed_within_its_limit_also_in_the_middle_of_a_round() 
     shop.stop().await;
 }
 
+/// Waits until the order is confirmed, and its delivery knows all of its events.
+async fn until_all_events_wait(shop: &Shop, endpoint: &Value, id: &str) {
+    shop.wait_until(&format!("/v1/orders/{id}"), "it is confirmed", |body| body["status"] == "confirmed").await;
+    let events = shop.get(&format!("/v1/orders/{id}/events?limit=100")).await_answer().await.is(200).body;
+    let confirmed = events["data"].as_array().expect("a list").iter().find(|event| event["type"] == ORDER[3]);
+    let last = confirmed.and_then(|event| event["sequence"].as_u64()).expect("a number");
+    let delivery = shop.cluster.entity::<Delivery>(delivery::id(endpoint["id"].as_str().expect("an id"), "order", id));
+    let mut version = 0;
+    loop {
+        let found = delivery.changed(version, super::PATIENCE).await.expect("the delivery");
+        if found.state.last >= last {
+            return;
+        }
+        assert!(found.version > version, "the delivery is not told of event {last}: {:?}", found.state);
+        version = found.version;
+    }
+}
+
+/// Disables and enables the endpoint, and ships the order. Returns all events that the receiver has got of it.
+async fn events_after_reenabling(shop: &Shop, endpoint: &Value, receiver: &Receiver, id: &str) -> Vec<String> {
+    change(shop, endpoint, json!({"disabled": true})).await.is(200);
+    receiver.change_temper(|_, _| Fault::None);
+    change(shop, endpoint, json!({"disabled": false})).await.is(200);
+    receiver.release();
+    shop.send("POST", &format!("/v1/orders/{id}/fulfillments")).text("{}").await_answer().await.is(200);
+    receiver.wait_until("a later event arrives", |it| it.types_of(id).iter().any(|it| it == "order.fulfilled")).await;
+    shop.wait_until("/admin/v1/tasks", "the old job has ended", |body| body["data"] == json!([])).await;
+    receiver.types_of(id)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn events_that_wait_in_a_pause_are_dropped_although_the_endpoint_is_enabled_again() {
     let shop = shop(1, 10_000).await;
     let receiver = Receiver::open(|_, _| Fault::Busy("3")).await;
     let endpoint = register(&shop, &receiver, &["order.*"]).await;
     let id = place(&shop, 0, "o-1").await;
-    shop.wait_until(&format!("/v1/orders/{id}"), "all events wait", |body| body["status"] == "confirmed").await;
+    until_all_events_wait(&shop, &endpoint, &id).await;
     paused_delivery(&shop, &endpoint).await;
-    change(&shop, &endpoint, json!({"disabled": true})).await.is(200);
-    receiver.change_temper(|_, _| Fault::None);
-    change(&shop, &endpoint, json!({"disabled": false})).await.is(200);
-    shop.send("POST", &format!("/v1/orders/{id}/fulfillments")).text("{}").await_answer().await.is(200);
-    receiver.wait_until("a later event arrives", |it| !it.types_of(&id).is_empty()).await;
-    shop.wait_until("/admin/v1/tasks", "the old job has ended", |body| body["data"] == json!([])).await;
-    assert_eq!(receiver.types_of(&id), ["order.fulfilled"]);
+    assert_eq!(events_after_reenabling(&shop, &endpoint, &receiver, &id).await, ["order.fulfilled"]);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn events_that_wait_behind_a_request_are_dropped_although_the_endpoint_is_enabled_again() {
+    let shop = shop(1, 10_000).await;
+    let receiver = Receiver::open(|_, _| Fault::Refused(500)).await;
+    let endpoint = register(&shop, &receiver, &["order.*"]).await;
+    let id = place(&shop, 0, "o-1").await;
+    until_all_events_wait(&shop, &endpoint, &id).await;
+    // The attempt in progress may have read the history before its last events.
+    let attempts = |it: &Receiver| it.seen().values().sum::<u32>();
+    let before = attempts(&receiver);
+    receiver.wait_until("a later attempt was made", |it| attempts(it) > before).await;
+    receiver.change_temper(|_, _| Fault::Held);
+    receiver.wait_until("the first event is being sent", |it| !it.taken().is_empty()).await;
+    assert_eq!(events_after_reenabling(&shop, &endpoint, &receiver, &id).await, [ORDER[0], "order.fulfilled"]);
     shop.stop().await;
 }
 

@@ -55,9 +55,6 @@ impl Sender {
     /// attempt of the next round.
     pub async fn send(&self, round: Round) -> Result<Progress, TaskError> {
         let cluster = self.node.cluster().ok_or_else(|| again("the node has not started"))?;
-        if self.is_dropped(&cluster, &round).await? {
-            return Ok(Progress::Stopped);
-        }
         match round.subject_type.as_str() {
             Order::TYPE => self.send_of::<Order>(&cluster, &round).await,
             Payment::TYPE => self.send_of::<Payment>(&cluster, &round).await,
@@ -67,21 +64,9 @@ impl Sender {
         }
     }
 
-    /// True if the round was ended before its endpoint was enabled again: see `waiting::drop_all`.
-    async fn is_dropped(&self, cluster: &Cluster, round: &Round) -> Result<bool, TaskError> {
-        let endpoint = self.endpoint(cluster, &round.endpoint).await?;
-        if endpoint.is_none_or(|endpoint| endpoint.since_ms == endpoint.created_at_ms) {
-            return Ok(false);
-        }
-        let delivery =
-            cluster.entity::<Delivery>(delivery::id(&round.endpoint, &round.subject_type, &round.subject_id));
-        let present = delivery.state(Consistency::Linearizable).await.map_err(again)?.state.round;
-        Ok(present.is_none_or(|present| (present.after, present.from) != (round.after, round.from)))
-    }
-
     /// Sends a test event once: somebody is waiting for the result.
     async fn send_test(&self, cluster: &Cluster, round: &Round) -> Result<Progress, TaskError> {
-        let Some(endpoint) = self.endpoint(cluster, &round.endpoint).await? else { return Ok(Progress::Stopped) };
+        let Some(endpoint) = self.endpoint(cluster, round, &mut None).await? else { return Ok(Progress::Stopped) };
         let (id, now_ms) = (format!("evt_test_{}", round.subject_id), cluster.now_ms());
         let body = events::test_body(&id, now_ms, &endpoint);
         Ok(match self.post(&endpoint, Message { id, body }, cluster).await {
@@ -94,6 +79,7 @@ impl Sender {
         let begun = Instant::now();
         let (mut state, mut reached, mut too_old, mut sent_from) = (E::State::default(), round.after, false, None);
         let (mut skip, mut moved, mut sent) = (round.skip, false, Vec::new());
+        let mut checked_since = None;
         let history = history::<E>(cluster, &round.subject_id).await?;
         if history.is_empty() {
             // The retention has deleted the subject.
@@ -105,7 +91,9 @@ impl Sender {
                 continue;
             }
             // Look it up for every event: it may have been disabled meanwhile.
-            let Some(endpoint) = self.endpoint(cluster, &round.endpoint).await? else { return Ok(Progress::Stopped) };
+            let Some(endpoint) = self.endpoint(cluster, round, &mut checked_since).await? else {
+                return Ok(Progress::Stopped);
+            };
             if let Some(word) = word.filter(|word| endpoint.wants(&type_of::<E>(word))) {
                 if recorded.sequence < round.from && recorded.at_ms < endpoint.since_ms {
                     too_old = true;
@@ -141,10 +129,22 @@ impl Sender {
         Ok(Progress::Reached { reached, sent_from, sent })
     }
 
-    /// The endpoint, if it still exists and is enabled.
-    async fn endpoint(&self, cluster: &Cluster, id: &str) -> Result<Option<Endpoint>, TaskError> {
+    /// The endpoint, if it still exists, is enabled, and has not dropped the round. `checked_since` is the endpoint's
+    /// `since_ms` at the last call for this round: the endpoint may be disabled and enabled between two calls.
+    async fn endpoint(
+        &self,
+        cluster: &Cluster,
+        round: &Round,
+        checked_since: &mut Option<u64>,
+    ) -> Result<Option<Endpoint>, TaskError> {
         let endpoints = copy::current(&self.copy, cluster).await.map_err(again)?;
-        Ok(endpoints.iter().find(|endpoint| endpoint.id == id && endpoint.enabled).cloned())
+        let found = endpoints.iter().find(|endpoint| endpoint.id == round.endpoint && endpoint.enabled);
+        let Some(endpoint) = found else { return Ok(None) };
+        let before = checked_since.replace(endpoint.since_ms).unwrap_or(endpoint.created_at_ms);
+        if endpoint.since_ms != before && is_dropped(cluster, round).await? {
+            return Ok(None);
+        }
+        Ok(Some(endpoint.clone()))
     }
 
     async fn post(&self, endpoint: &Endpoint, message: Message, cluster: &Cluster) -> Result<(), Refusal> {
@@ -177,6 +177,13 @@ impl Sender {
             Err(error) => Err(Refusal::without_answer(error.to_string())),
         }
     }
+}
+
+/// True if the round was ended before its endpoint was enabled again: see `waiting::drop_all`.
+async fn is_dropped(cluster: &Cluster, round: &Round) -> Result<bool, TaskError> {
+    let delivery = cluster.entity::<Delivery>(delivery::id(&round.endpoint, &round.subject_type, &round.subject_id));
+    let present = delivery.state(Consistency::Linearizable).await.map_err(again)?.state.round;
+    Ok(present.is_none_or(|present| (present.after, present.from) != (round.after, round.from)))
 }
 
 async fn history<E: Folded>(cluster: &Cluster, id: &str) -> Result<Vec<Recorded<E::Event>>, TaskError> {
