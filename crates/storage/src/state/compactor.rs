@@ -9,7 +9,7 @@ use super::{
     block::Block,
     engine::grown_by,
     manifest::{Partition, partition},
-    merge::{Merge, is_worth_compressing, pick, should_wait},
+    merge::{Merge, is_worth_compressing, pick, rest_after, should_wait},
     merged,
     run::{Run, Source},
     scrub::Scrub,
@@ -36,6 +36,8 @@ use std::{
 
 /// Time between two steps of the scrub.
 const SCRUB_PAUSE: Duration = Duration::from_secs(1);
+/// Interval at which the thread checks whether its rest must end.
+const REST_STEP: Duration = Duration::from_millis(20);
 
 /// A running compactor. Dropping it stops the merge in progress and waits for the thread.
 pub(super) struct Compactor {
@@ -96,7 +98,7 @@ impl Work {
     fn run(&self, woken: &Receiver<()>, closing: &AtomicBool) -> Result<(), Error> {
         let (mut scrub, mut scrubbed) = (Scrub::default(), Instant::now());
         while woken.recv_timeout(SCRUB_PAUSE) != Err(RecvTimeoutError::Disconnected) {
-            self.merge_all(closing)?;
+            self.merge_all(closing, |took| self.rest(took, closing))?;
             for RewriteRequest { below, done } in self.rewrites.try_iter() {
                 let rewritten = match below {
                     Some(key) => self.rewrite(partition(&key), &key, closing),
@@ -113,11 +115,30 @@ impl Work {
         Ok(())
     }
 
-    fn merge_all(&self, closing: &AtomicBool) -> Result<(), Error> {
+    /// Runs the merges that are due, and calls `after_each` with the time that each one took.
+    fn merge_all(&self, closing: &AtomicBool, after_each: impl Fn(Duration)) -> Result<(), Error> {
         for partition in self.store.partitions() {
-            while !closing.load(Ordering::Relaxed) && self.merge(partition, due_merge, b"", closing)? {}
+            let mut began = Instant::now();
+            while !closing.load(Ordering::Relaxed) && self.merge(partition, due_merge, b"", closing)? {
+                after_each(began.elapsed());
+                began = Instant::now();
+            }
         }
         Ok(())
+    }
+
+    /// Leaves the processor to the clients' requests after a merge. A purge ends the rest.
+    fn rest(&self, merge: Duration, closing: &AtomicBool) {
+        let mut rested = Duration::ZERO;
+        while !closing.load(Ordering::Relaxed) && self.rewrites.is_empty() {
+            let partitions: Vec<_> =
+                self.store.partitions().into_iter().map(|at| sizes(&self.store.list(at))).collect();
+            rested += REST_STEP;
+            if rested > rest_after(merge, &partitions) {
+                return;
+            }
+            std::thread::sleep(REST_STEP);
+        }
     }
 
     /// Leaves no deleted or overwritten pair in any run that exists now. A partition without room is left as it is.
@@ -131,7 +152,7 @@ impl Work {
                 }
             }
             // Checkpoints go on, and their runs must not pile up.
-            self.merge_all(closing)?;
+            self.merge_all(closing, |_| ())?;
         }
         outcome
     }

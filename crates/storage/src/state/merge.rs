@@ -17,6 +17,14 @@ const BURST_BYTES: u64 = 256 << 10;
 /// The next run is overdue after the time that the last ones took together, within these bounds. With many shards, each
 /// one gets a run only now and then, however busy the node is.
 const BURST_PAUSE: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
+/// A store with more partitions than this rests between merges. Partitions that fill at one rate are all due at once, and
+/// their merges would take a whole processor for minutes.
+const FEW_PARTITIONS: usize = 16;
+/// A rest lasts this many times as long as the merge before it, and at most for `REST_MAX`.
+const REST_FACTOR: u32 = 2;
+const REST_MAX: Duration = Duration::from_secs(5);
+/// There is no rest while a merge of this number of runs is due.
+const OVERDUE_RUNS: usize = 2 * BURST_RUNS_MIN;
 /// A merged run stays plain if its partition is more than this many times as large.
 const PLAIN_SHARE: u64 = 32;
 
@@ -120,6 +128,15 @@ pub(super) fn should_wait(runs: usize, newest_bytes: u64, ages: [Duration; RUNS_
         && newest <= oldest.saturating_sub(newest).clamp(shortest, longest)
 }
 
+/// The rest after a merge that took this long. `partitions` has the sizes of each partition's runs.
+pub(super) fn rest_after(merge: Duration, partitions: &[Vec<u64>]) -> Duration {
+    let is_overdue = |sizes: &Vec<u64>| pick(sizes).is_some_and(|due| due.len() >= OVERDUE_RUNS);
+    if partitions.len() <= FEW_PARTITIONS || partitions.iter().any(is_overdue) {
+        return Duration::ZERO;
+    }
+    REST_MAX.min(merge * REST_FACTOR)
+}
+
 /// Returns `true` if the merge of these runs is worth compressing. A small run takes little of the disk, and is soon
 /// merged again.
 pub(super) fn is_worth_compressing(sizes: &[u64], merged: Range<usize>) -> bool {
@@ -149,6 +166,16 @@ mod tests {
         let waits = |ages: [u64; 4]| should_wait(4, BURST_BYTES, ages.map(Duration::from_secs));
         assert!(waits([60, 50, 40, 30]) && !waits([61, 51, 41, 31]));
         assert!(waits([900, 600, 300, 60]) && !waits([900, 600, 300, 61]));
+    }
+
+    #[test]
+    fn merges_rest_only_with_many_partitions_and_while_none_is_overdue() {
+        let rest_s = |merge_s, partitions: usize, runs_of_last| {
+            let mut sizes = vec![vec![1; 12]; partitions - 1];
+            sizes.push(vec![1; runs_of_last]);
+            rest_after(Duration::from_secs(merge_s), &sizes).as_secs()
+        };
+        assert_eq!([rest_s(1, 17, 23), rest_s(60, 17, 23), rest_s(1, 16, 23), rest_s(1, 17, 24)], [2, 5, 0, 0]);
     }
 
     #[test]
