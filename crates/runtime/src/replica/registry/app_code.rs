@@ -38,7 +38,7 @@ const TICK: Duration = Duration::from_millis(50);
 const BLOCKING_TICKS: u32 = 2;
 /// A call is reported after this number of further ticks: 250 ms.
 const SLOW_TICKS: u32 = 5;
-/// Number of calls that are handed off before code runs in place, and after it has blocked for a shorter time.
+/// Number of calls that are handed off before code runs in place, and after a call that blocked but was not slow.
 const TRIAL_CALLS: u32 = 100;
 /// Number of calls that are handed off after a slow one has run in place.
 const CALLS_AFTER_BLOCKING: u32 = 10_000;
@@ -288,6 +288,16 @@ impl Shared {
     }
 }
 
+impl Running {
+    /// Number of calls that are handed off because this one blocks.
+    ///
+    /// A handed-off call has just woken a thread, and may only be waiting for a processor. Many more hand-offs would start
+    /// more threads, and so make more calls wait.
+    fn hand_offs(&self) -> u32 {
+        if self.is_in_place && self.ticks > SLOW_TICKS { CALLS_AFTER_BLOCKING } else { TRIAL_CALLS }
+    }
+}
+
 impl State {
     fn admit(&mut self, code: &Code, entity: &EntityKey) -> Admission {
         let new = || Record { calls_to_hand_off: TRIAL_CALLS, threads: Arc::new(Semaphore::new(HANDED_OFF_MAX)) };
@@ -321,9 +331,7 @@ impl State {
     }
 
     /// Counts a tick. Returns `true` if a call blocks, and the calls that have become slow.
-    ///
-    /// Only a call in place causes hand-offs here. Any other has just woken a thread, and may be waiting for a processor.
-    /// More hand-offs would start more threads, and so make more calls wait.
+    /// Only a call in place causes hand-offs here. [`State::note_long`] judges the others by the time in their own code.
     fn tick(&mut self) -> (bool, Vec<(Code, EntityKey)>) {
         let (mut is_blocked, mut slow) = (false, Vec::new());
         self.is_blocked = false;
@@ -334,8 +342,7 @@ impl State {
                 && call.ticks >= BLOCKING_TICKS
                 && let Some(record) = self.records.get_mut(&call.code)
             {
-                let calls = if call.ticks > SLOW_TICKS { CALLS_AFTER_BLOCKING } else { TRIAL_CALLS };
-                (self.is_blocked, record.calls_to_hand_off) = (true, calls.max(record.calls_to_hand_off));
+                (self.is_blocked, record.calls_to_hand_off) = (true, call.hand_offs().max(record.calls_to_hand_off));
             }
             if call.ticks == 1 + SLOW_TICKS {
                 slow.push((call.code.clone(), call.entity.clone()));

@@ -152,3 +152,10 @@ async fn work_of_a_local_set_runs_in_place() {
     let task = local.spawn_local(async { hand_off(|| 7) });
     assert_eq!(local.run_until(task).await.expect("no panic"), 7);
 }
+
+#[test]
+fn only_a_slow_call_in_place_causes_many_hand_offs() {
+    let code = || Code::Evolve("order".into());
+    let after = |ticks, is_in_place| Running { code: code(), entity: entity(), ticks, is_in_place }.hand_offs();
+    assert_eq!([after(2, true), after(6, true), after(6, false)], [100, 10_000, 100]);
+}

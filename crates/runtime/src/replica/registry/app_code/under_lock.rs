@@ -3,10 +3,7 @@
 //! The caller cannot wait for a free thread, and the calls are many. So a call runs in place, and only notes itself in a
 //! slot of its thread, where the watchdog sees it. Code that has blocked once is handed off for its next calls.
 
-use super::{
-    BLOCKING_TICKS, CALLS_AFTER_BLOCKING, Call, Code, Running, SLOW_TICKS, TRIAL_CALLS, Way, hand_off,
-    runtime_of_worker,
-};
+use super::{BLOCKING_TICKS, Call, Code, Running, SLOW_TICKS, Way, hand_off, runtime_of_worker};
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
 use std::{
@@ -59,12 +56,10 @@ pub(super) fn tick(runtime: runtime::Id, slow: &mut Vec<(Code, EntityKey)>) -> b
         let Some(call) = slot.as_mut() else { continue };
         call.ticks = call.ticks.saturating_add(1);
         is_blocked |= call.ticks >= BLOCKING_TICKS;
-        // The thread may only have waited for a processor. Each hand-off would then start one more thread.
-        if call.ticks == BLOCKING_TICKS {
-            note_blocking(&call.code, TRIAL_CALLS);
+        if call.ticks >= BLOCKING_TICKS {
+            note_blocking(&call.code, call.hand_offs());
         }
         if call.ticks == 1 + SLOW_TICKS {
-            note_blocking(&call.code, CALLS_AFTER_BLOCKING);
             slow.push((call.code.clone(), call.entity.clone()));
         }
     }
