@@ -25,8 +25,8 @@ use tokio::{sync::watch, time::MissedTickBehavior};
 const TICK: Duration = Duration::from_millis(500);
 /// Time limit for a change of voters. After it the change is reconsidered, because its quorum may be gone.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time that the preferred owner of a new group waits for links to its replicas. With links, the first election finds its
-/// voters and no second one is necessary.
+/// Maximum time that the preferred owner of a new group waits for links to its replicas. With links, the first election
+/// finds its voters and no second one is necessary.
 const LINK_PATIENCE: Duration = Duration::from_secs(1);
 /// Time after which the other replicas of a new group stand for election, if its preferred owner has not won.
 const FIRST_ELECTION_PATIENCE: Duration = Duration::from_secs(3);
@@ -181,7 +181,7 @@ async fn elect_first_leader(group: Arc<Group>, founding: Placement, mut links: w
             tokio::time::sleep(FIRST_ELECTION_PATIENCE).await;
         }
     };
-    group.stand_after(turn).await;
+    group.elect_after(turn).await;
 }
 
 /// Moves the groups that this node leads to the replicas that the catalog names, one group after the other. A new

@@ -34,7 +34,7 @@ pub(crate) async fn store_voters(
 
 impl Group {
     /// Lets a new replica stand for election when `turn` ends. It starts no election before, unless it has had a leader.
-    pub(crate) async fn stand_after(&self, turn: impl Future<Output = ()>) {
+    pub(crate) async fn elect_after(&self, turn: impl Future<Output = ()>) {
         self.raft.runtime_config().elect(false);
         let mut leadership = self.leadership();
         let is_my_turn = tokio::select! {

@@ -1,7 +1,7 @@
-//! Passes commands to openraft, and carries them over a gap in its lease.
+//! Passes commands to openraft, and repeats those that it refuses because its lease has expired.
 //!
 //! openraft refuses a write if no quorum has answered a request that was sent within `election_max`. Under a heavy load,
-//! answers can be that late while the leader stays in office. A refusal ends the owner's session, and repeating its work
+//! answers can be that late although no other node has become the leader. A refusal ends the owner's session, and repeating its work
 //! would keep the load heavy. So the command waits for the next answers, and is passed again.
 
 use super::{
@@ -22,7 +22,7 @@ use openraft::{
     raft::ClientWriteResult,
 };
 use quorate_entity::NodeId;
-use std::pin::Pin;
+use std::{pin::Pin, time::Duration};
 use tokio::time::{Instant, timeout};
 
 /// The reason why a proposal was not confirmed.
@@ -99,7 +99,7 @@ impl Group {
     fn is_lease_safe(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        metrics.last_quorum_acked.is_none_or(|at| at.elapsed() < self.rest.lease / 2) || is_alone(&metrics)
+        !is_half_over(self.rest.lease, &metrics) || is_alone(&metrics)
     }
 
     /// Returns `true` if openraft has refused the command for lack of a lease, and has a lease again. Gives up when this
@@ -120,6 +120,11 @@ impl Group {
         }
         false
     }
+}
+
+/// True if more than half of openraft's lease has passed.
+pub(super) fn is_half_over(lease: Duration, metrics: &RaftMetrics<Types>) -> bool {
+    metrics.last_quorum_acked.is_some_and(|at| at.elapsed() > lease / 2)
 }
 
 /// True for the only voter of a group.

@@ -191,7 +191,7 @@ impl Group {
         self.rest.state.lock().used_at = Instant::now();
         let lease = self.rest.lease;
         let is_asleep = move |metrics: &RaftMetrics<Types>| {
-            metrics.state == ServerState::Leader && metrics.last_quorum_acked.is_some_and(|at| at.elapsed() > lease / 2)
+            metrics.state == ServerState::Leader && super::proposal::is_half_over(lease, metrics)
         };
         let mut metrics = self.raft.metrics();
         let quorum = {

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 /// A round ends when its rows have a certain size. It doubles from the first of these to the second, so that the fastest
-/// commit is known before the copy delays any.
+/// commit is known before the copy delays any. An overload or a failed round sets it back to the first.
 const FIRST_ROUND_BYTES: usize = 4 << 10;
 pub(super) const ROUND_BYTES_MAX: usize = 512 << 10;
 /// A commit is late if it takes this much longer than the fastest one. That leaves room for larger log entries, with
