@@ -51,11 +51,11 @@ class Nodes(Servers):
     def url(self, i):
         return f"http://127.0.0.1:{self.ports[i][1]}"
 
-    def call(self, i, method, path, body=None, timeout=5.0):
+    def call(self, i, method, path, body=None, timeout=5.0, headers=None):
         connection = http.client.HTTPConnection("127.0.0.1", self.ports[i][1], timeout=timeout)
         try:
             connection.request(method, path, json.dumps(body) if body is not None else None,
-                               {"content-type": "application/json"})
+                               {"content-type": "application/json", **(headers or {})})
             answer = connection.getresponse()
             return answer.status, json.loads(answer.read() or b"null")
         finally:
