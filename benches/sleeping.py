@@ -17,10 +17,9 @@ from pathlib import Path
 from typing import Any
 
 from local import Nodes
-from peers.common import environment, output, until
+from peers.common import output, until
+from python_app import ROOT, PythonApp
 
-ROOT = Path(__file__).resolve().parent.parent
-CLIENT = ROOT / "clients/python"
 PROGRAM = ROOT / "benches/sleeping_workflows.py"
 SETTLE_SECONDS = 15
 
@@ -57,18 +56,15 @@ def main() -> None:
     parser.add_argument("--binary", default="target/dist/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
-    python = environment(ROOT / "target/sleeping", CLIENT, version=(CLIENT / "pyproject.toml").read_text())
+    app = PythonApp(PROGRAM)
     with Nodes(args.binary, ["http.drain_delay=0s"], args.folder) as nodes:
         nodes.start_all()
         nodes.all_shards_owned()
-        # The client of this checkout takes precedence over the installed copy, which may be older.
-        env = {"QUORATE_URL": ",".join(map(nodes.url, range(3))), "PYTHONPATH": str(CLIENT / "src")}
-        command = python.parent / "quorate-worker", f"{PROGRAM.stem}:app", "--concurrency=128"
-        worker = nodes.start("worker", *command, env=env, cwd=PROGRAM.parent)
+        worker = app.start_worker(nodes, concurrency=128)
 
         def run(number: int, sleep: str, status: str) -> None:
             began = time.monotonic()
-            output(python, PROGRAM, str(number), sleep, env=env)
+            output(app.python, PROGRAM, str(number), sleep, env=app.variables(nodes))
             until(f"{number} workflows are {status}", lambda: count(nodes, status) == number, 3600)
             print(f"{number:,} workflows are {status} after {time.monotonic() - began:.0f} s", file=sys.stderr)
 

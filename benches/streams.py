@@ -12,15 +12,13 @@ import json
 import shutil
 import statistics
 import time
-from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
 from local import Nodes
-from peers.common import environment, until
+from peers.common import until
+from python_app import ROOT, PythonApp
 
-ROOT = Path(__file__).resolve().parent.parent
-CLIENT = ROOT / "clients/python"
 PROGRAM = ROOT / "benches/streams_workflows.py"
 RUNS = "/v1/workflows/stream"
 PATIENCE_SECONDS = 120
@@ -73,16 +71,13 @@ def main() -> None:
     args = parser.parse_args()
     if args.runs < 2 or args.rate < 1 or args.seconds < 1:
         parser.error("--runs must be at least 2, and --rate and --seconds at least 1")
-    python = environment(ROOT / "target/streams", CLIENT, version=(CLIENT / "pyproject.toml").read_text())
+    app = PythonApp(PROGRAM)
     count = args.rate * args.seconds
     with Nodes(args.binary, ["http.drain_delay=0s"], args.folder) as nodes:
         nodes.start_all()
         nodes.all_shards_owned()
         until("the kind is paused", lambda: nodes.call(0, "PUT", "/v1/queues/stream", {"paused": True})[0] == 200)
-        # The client of this checkout takes precedence over the installed copy, which may be older.
-        env = {"QUORATE_URL": ",".join(map(nodes.url, range(3))), "PYTHONPATH": str(CLIENT / "src")}
-        command = python.parent / "quorate-worker", f"{PROGRAM.stem}:app", f"--concurrency={args.runs}"
-        nodes.start("worker", *command, env=env, cwd=PROGRAM.parent)
+        app.start_worker(nodes, concurrency=args.runs)
         for key in range(args.runs):
             status, body = nodes.call(0, "PUT", f"{RUNS}/{key}", {"input": {"count": count, "rate": args.rate}})
             if status != 201:

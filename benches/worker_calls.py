@@ -16,10 +16,8 @@ from pathlib import Path
 from uuid import uuid4
 
 from local import Nodes
-from peers.common import environment
+from python_app import ROOT, PythonApp
 
-ROOT = Path(__file__).resolve().parent.parent
-CLIENT = ROOT / "clients/python"
 PROGRAM = ROOT / "benches/worker_calls_app.py"
 FEW_STEPS, MANY_STEPS = 3, 13
 # After the last result, the worker still reports it and asks for more work.
@@ -46,7 +44,7 @@ def expect_result(nodes: Nodes, path: str, expected: int) -> None:
         raise SystemExit(f"error: {path} has not ended with {expected}: {body}; the logs are in {nodes.folder}")
 
 
-def traced(trace: Path, operation: Callable[[], None], clients: int, count: int) -> list[tuple[str, str]]:
+def calls_during(trace: Path, operation: Callable[[], None], clients: int, count: int) -> list[tuple[str, str]]:
     """The names and arguments of the worker's calls during `count` operations."""
     with trace.open(errors="replace") as lines, ThreadPoolExecutor(clients) as threads:
         lines.read()
@@ -55,11 +53,13 @@ def traced(trace: Path, operation: Callable[[], None], clients: int, count: int)
         return CALL.findall(lines.read())
 
 
-def counted(calls: list[tuple[str, str]]) -> Counter[str]:
+def count_by_kind(calls: list[tuple[str, str]]) -> Counter[str]:
     """The calls by name. Those that send are requests to a node, or messages to the other process."""
 
     def kind(name: str, arguments: str) -> str:
-        return name if name != "sendto" else "request" if REQUEST.match(arguments) else "message"
+        if name != "sendto":
+            return name
+        return "request" if REQUEST.match(arguments) else "message"
 
     return Counter(kind(*call) for call in calls)
 
@@ -78,21 +78,19 @@ def main() -> None:
     args = parser.parse_args()
     if not shutil.which("strace"):
         parser.error("counting needs strace")
-    python = environment(ROOT / "target/worker_calls", CLIENT, version=(CLIENT / "pyproject.toml").read_text())
+    app = PythonApp(PROGRAM)
     with Nodes(args.binary, ["http.drain_delay=0s"], count=1) as nodes:
         nodes.start_all()
         trace = nodes.folder / "trace"
         trace.touch()
         # With -D, the worker is the started process, so it gets the signal to stop.
-        strace = "strace", "-D", "-f", "-qq", "-o", trace
-        worker = python.parent / "quorate-worker", f"{PROGRAM.stem}:app", f"--concurrency={max(args.clients, 16)}"
-        # The client of this checkout takes precedence over the installed copy, which may be older.
-        env = {"QUORATE_URL": nodes.url(0), "PYTHONPATH": str(CLIENT / "src")}
-        nodes.start("worker", *strace, *worker, env=env, cwd=PROGRAM.parent)
+        strace = "strace", "-D", "-f", "-qq", "-o", str(trace)
+        app.start_worker(nodes, concurrency=max(args.clients, 16), wrapper=strace)
 
         def measure(operation: Callable[[], None]) -> Counter[str]:
-            traced(trace, operation, args.clients, args.clients)  # It opens connections, and imports modules.
-            return counted(traced(trace, operation, args.clients, args.count))
+            # The first operations open connections and import modules, so they do not count.
+            calls_during(trace, operation, args.clients, args.clients)
+            return count_by_kind(calls_during(trace, operation, args.clients, args.count))
 
         print(" " * 24, *(f"{column:>14}" for column in ("requests", "messages", "system calls")), "  most frequent")
         show("task", measure(lambda: run_task(nodes)), args.count)
