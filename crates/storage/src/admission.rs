@@ -1,7 +1,7 @@
 //! Checks writes when they are submitted, against the group's present state. Both implementations use the same checks,
 //! so neither the journal nor its replay ever meets a gap.
 
-use super::{EntryRecord, Error, StateChange, Write};
+use super::{EntryRecord, Error, SharedChange, pipeline::Job};
 use quorate_entity::GroupId;
 use std::ops::Range;
 
@@ -25,31 +25,31 @@ pub(super) struct Bounds {
 }
 
 /// Approximate memory that a waiting write uses, in bytes; at least 1.
-pub(super) fn weight(write: &Write) -> usize {
+pub(super) fn weight(write: &Job) -> usize {
     const FIXED: usize = 64;
     FIXED
         + match write {
-            Write::Append { entries, .. } => entries.iter().map(|e| e.payload.len() + FIXED).sum(),
-            Write::Truncate { .. } => 0,
-            Write::Vote { vote: mark, .. } | Write::Purge { mark, .. } => mark.len(),
-            Write::State(changes) => {
+            Job::Append { entries, .. } => entries.iter().map(|e| e.payload.len() + FIXED).sum(),
+            Job::Truncate { .. } | Job::StateReached(_) | Job::NewSegment(_) | Job::Rewrite => 0,
+            Job::Vote { vote: mark, .. } | Job::Purge { mark, .. } => mark.len(),
+            Job::State(changes) => {
                 changes.iter().map(|(k, v)| k.len() + v.as_ref().map_or(0, |v| v.len()) + FIXED).sum()
             }
         }
 }
 
 /// Refuses a write that violates its contract. The error says how.
-pub(super) fn check(write: &Write, weight: usize, bounds: impl FnOnce(GroupId) -> Bounds) -> Result<(), Error> {
+pub(super) fn check(write: &Job, weight: usize, bounds: impl FnOnce(GroupId) -> Bounds) -> Result<(), Error> {
     at_most("the write", weight, WRITE_BYTES_MAX)?;
     match write {
-        Write::Append { group, entries } => check_append(*group, entries, bounds(*group)),
-        Write::Truncate { .. } => Ok(()),
-        Write::Vote { vote, .. } => at_most("the vote", vote.len(), MARK_BYTES_MAX),
-        Write::Purge { group, upto, mark } => {
+        Job::Append { group, entries } => check_append(*group, entries, bounds(*group)),
+        Job::Truncate { .. } | Job::StateReached(_) | Job::NewSegment(_) | Job::Rewrite => Ok(()),
+        Job::Vote { vote, .. } => at_most("the vote", vote.len(), MARK_BYTES_MAX),
+        Job::Purge { group, upto, mark } => {
             check_purge(*group, *upto, bounds(*group))?;
             at_most("the purge mark", mark.len(), MARK_BYTES_MAX)
         }
-        Write::State(changes) => changes.iter().try_for_each(check_change),
+        Job::State(changes) => changes.iter().try_for_each(check_change),
     }
 }
 
@@ -83,7 +83,7 @@ fn check_purge(group: GroupId, upto: u64, bounds: Bounds) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_change((key, value): &StateChange) -> Result<(), Error> {
+fn check_change((key, value): &SharedChange) -> Result<(), Error> {
     at_most("the key", key.len(), STATE_KEY_BYTES_MAX)?;
     at_most("the value", value.as_ref().map_or(0, |v| v.len()), STATE_VALUE_BYTES_MAX)
 }

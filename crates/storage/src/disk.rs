@@ -1,7 +1,7 @@
 //! The store on disk: the journal in segment files, the state in files of sorted runs or in sled.
 
 use super::{
-    Done, EntryRecord, Error, GroupState, Options, PurgeStep, StateEngine, StateRead, Storage, Write,
+    Done, EntryRecord, Error, GroupState, Options, PurgeStep, SharedChange, StateEngine, StateRead, Storage, Write,
     any_state::AnyState,
     faults::Faults,
     format,
@@ -170,6 +170,10 @@ impl Storage for SledStorage {
             Write::State(_) => self.state_pipeline.submit(write, done),
             _ => self.journal_pipeline.submit(write, done),
         }
+    }
+
+    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+        self.state_pipeline.submit(Job::State(changes), done);
     }
 
     fn group(&self, group: GroupId) -> GroupState {

@@ -97,6 +97,9 @@ pub struct EntryRecord {
 /// A put (`Some`) or a deletion (`None`) in the state store.
 pub type StateChange = (Vec<u8>, Option<Bytes>);
 
+/// A [`StateChange`] whose key may share a buffer with others. A checkpoint would otherwise allocate for each row.
+pub type SharedChange = (Bytes, Option<Bytes>);
+
 /// A write to the journal or to the state store.
 #[derive(Debug, Clone)]
 pub enum Write {
@@ -138,6 +141,12 @@ pub enum Write {
     /// Change the state store. The change is atomic once it is durable; until then, a reader may see a part of it. Of
     /// two changes to one key, the later one counts.
     State(Vec<StateChange>),
+}
+
+impl From<Vec<SharedChange>> for Write {
+    fn from(changes: Vec<SharedChange>) -> Self {
+        Self::State(changes.into_iter().map(|(key, value)| (key.to_vec(), value)).collect())
+    }
 }
 
 /// The state of one group in the journal.
@@ -212,6 +221,11 @@ pub trait Storage: StateRead {
     /// Queues a write and returns at once. Blocks only while the bounded queue is full.
     fn submit(&self, write: Write, done: Done);
 
+    /// Queues changes like a [`Write::State`]. By default, it copies their keys.
+    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+        self.submit(changes.into(), done);
+    }
+
     /// Submits a write and blocks the thread until it is durable.
     fn write_blocking(&self, write: Write) -> Result<(), Error> {
         let (tx, rx) = std::sync::mpsc::channel();
@@ -262,10 +276,19 @@ pub trait Storage: StateRead {
 impl dyn Storage {
     /// Submits a write and waits until it is durable.
     pub async fn write(&self, write: Write) -> Result<(), Error> {
-        let (tx, rx) = tokio::sync::oneshot::channel();
-        self.submit(write, Box::new(move |result| drop(tx.send(result))));
-        rx.await.unwrap_or_else(|_| Err(writer_is_gone()))
+        until_done(|done| self.submit(write, done)).await
     }
+
+    /// Submits changes of the state store and waits until they are durable.
+    pub async fn write_state(&self, changes: Vec<SharedChange>) -> Result<(), Error> {
+        until_done(|done| self.submit_state(changes, done)).await
+    }
+}
+
+async fn until_done(submit: impl FnOnce(Done)) -> Result<(), Error> {
+    let (tx, rx) = tokio::sync::oneshot::channel();
+    submit(Box::new(move |result| drop(tx.send(result))));
+    rx.await.unwrap_or_else(|_| Err(writer_is_gone()))
 }
 
 fn writer_is_gone() -> Error {

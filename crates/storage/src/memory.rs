@@ -4,7 +4,7 @@
 //! see, and to the simulated disk when it is flushed.
 
 use super::{
-    Done, EntryRecord, Error, GroupState, Options, StateChange, StateRead, Storage, Write,
+    Done, EntryRecord, Error, GroupState, Options, SharedChange, StateRead, Storage, Write,
     admission::Bounds,
     faults::Faults,
     pipeline::{self, Backend, Job, Pipeline, Poison, Shared, View},
@@ -67,12 +67,12 @@ impl Contents {
         }
     }
 
-    fn change_state(&mut self, changes: &[StateChange]) {
+    fn change_state(&mut self, changes: &[SharedChange]) {
         for (key, value) in changes {
             match value {
-                // A copy, because the value may keep the buffer of a whole checkpoint alive.
-                Some(value) => self.state.insert(key.clone(), Bytes::copy_from_slice(value)),
-                None => self.state.remove(key),
+                // Copies, because key and value may keep the buffer of a whole checkpoint alive.
+                Some(value) => self.state.insert(key.to_vec(), Bytes::copy_from_slice(value)),
+                None => self.state.remove(&key[..]),
             };
         }
     }

@@ -14,7 +14,7 @@
 //!
 //! In a simulation, [`Steps`] replaces the thread.
 
-use super::{Done, EntryRecord, Error, Options, StateChange, Write, admission};
+use super::{Done, EntryRecord, Error, Options, SharedChange, Write, admission};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_entity::GroupId;
@@ -44,7 +44,7 @@ pub(super) enum Job {
         upto: u64,
         mark: Bytes,
     },
-    State(Vec<StateChange>),
+    State(Vec<SharedChange>),
     /// The state store is durable up to this epoch.
     StateReached(u64),
     /// Ends the journal's segment after this group commit.
@@ -82,7 +82,7 @@ impl From<Write> for Job {
             Write::Truncate { group, from } => Job::Truncate { group, from },
             Write::Vote { group, vote } => Job::Vote { group, vote },
             Write::Purge { group, upto, mark } => Job::Purge { group, upto, mark },
-            Write::State(changes) => Job::State(changes),
+            Write::State(changes) => Job::State(changes.into_iter().map(|(key, value)| (key.into(), value)).collect()),
         }
     }
 }
@@ -152,14 +152,14 @@ impl<V: View> Shared<V> {
         look(&mut self.queue.lock().view)
     }
 
-    fn submit(&self, write: Write, done: Done) {
-        let weight = admission::weight(&write);
+    fn submit(&self, job: Job, done: Done) {
+        let weight = admission::weight(&job);
         let mut queue = self.queue.lock();
         self.wait_for_room(&mut queue, weight);
         let poisoned = self.poison.lock().clone();
         let job = match poisoned {
             Some(error) => Err(error),
-            None => admission::check(&write, weight, |group| queue.view.bounds(group)).map(|()| Job::from(write)),
+            None => admission::check(&job, weight, |group| queue.view.bounds(group)).map(|()| job),
         };
         self.push(queue, job, weight, done);
     }
@@ -277,8 +277,8 @@ impl<V: View> Pipeline<V> {
         (Self { shared: shared.clone(), writer: None }, Steps { shared, backend })
     }
 
-    pub fn submit(&self, write: Write, done: Done) {
-        self.shared.submit(write, done);
+    pub fn submit(&self, write: impl Into<Job>, done: Done) {
+        self.shared.submit(write.into(), done);
     }
 
     pub fn shared(&self) -> Arc<Shared<V>> {

@@ -4,7 +4,7 @@ use crate::world_clock;
 use bytes::Bytes;
 use quorate::entity::GroupId;
 use quorate_storage::{
-    DiskSpace, Done, EntryRecord, Error, GroupState, Options, SledStorage, StateRead, Storage, Write,
+    DiskSpace, Done, EntryRecord, Error, GroupState, Options, SharedChange, SledStorage, StateRead, Storage, Write,
 };
 use std::{fs, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::{
@@ -62,6 +62,13 @@ impl Storage for Store {
     fn submit(&self, write: Write, done: Done) {
         self.real.write_blocking(write).expect("the disk takes a write");
         // The receiver ends only with the runtime.
+        let _ = self.written.send((Instant::now(), done));
+    }
+
+    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+        let (ended, result) = std::sync::mpsc::channel();
+        self.real.submit_state(changes, Box::new(move |result| drop(ended.send(result))));
+        result.recv().expect("the store answers").expect("the disk takes a write");
         let _ = self.written.send((Instant::now(), done));
     }
 

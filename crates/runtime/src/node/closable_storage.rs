@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_entity::GroupId;
-use quorate_storage::{DiskSpace, Done, EntryRecord, Error, GroupState, PurgeStep, StateRead, Storage, Write};
+use quorate_storage::{
+    DiskSpace, Done, EntryRecord, Error, GroupState, PurgeStep, SharedChange, StateRead, Storage, Write,
+};
 use std::{ops::Range, sync::Arc};
 
 /// Passes all calls to a store until it is closed. After that, reads and writes fail.
@@ -43,6 +45,13 @@ impl Storage for ClosableStorage {
     fn submit(&self, write: Write, done: Done) {
         match self.open.read_recursive().as_deref() {
             Some(storage) => storage.submit(write, done),
+            None => done(Err(closed())),
+        }
+    }
+
+    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+        match self.open.read_recursive().as_deref() {
+            Some(storage) => storage.submit_state(changes, done),
             None => done(Err(closed())),
         }
     }

@@ -7,7 +7,7 @@ use super::{keys, running_hash::RunningHash};
 use bytes::Bytes;
 use changes::Changes;
 use quorate_entity::GroupId;
-use quorate_storage::{Error, StateChange, StateRead, Storage};
+use quorate_storage::{Error, SharedChange, StateChange, StateRead, Storage};
 use std::{collections::BTreeMap, sync::Arc};
 
 pub struct Overlay {
@@ -228,12 +228,12 @@ impl Overlay {
     }
 
     /// Takes the changes out for one atomic write. Call [`Overlay::flushed`] before the next call.
-    pub fn begin_flush(&mut self) -> Vec<StateChange> {
+    pub fn begin_flush(&mut self) -> Vec<SharedChange> {
         assert!(self.flushing.is_none(), "one flush at a time");
         let next = Changes::with_room_of(&self.dirty);
         let changes = Arc::new(std::mem::replace(&mut self.dirty, next));
         self.flushing = Some(changes.clone());
-        let mut stored: Vec<StateChange> = changes.shared().map(|(key, change)| (self.full(key), change)).collect();
+        let mut stored = changes.shared(&self.prefix);
         self.subtract_first_events(&mut stored);
         stored
     }
@@ -267,7 +267,7 @@ pub fn read_generation(storage: &dyn Storage, group: GroupId) -> Result<u32, Err
 mod tests {
     use super::*;
     use proptest::{collection::vec, prelude::*};
-    use quorate_storage::{MemoryStorage, Write};
+    use quorate_storage::MemoryStorage;
 
     /// Keys with two different first bytes.
     fn key(key: u8) -> Vec<u8> {
@@ -320,9 +320,9 @@ mod tests {
         let mut model = BTreeMap::new();
         let (mut is_flushing, mut on_its_way) = (false, None);
         let mut pins: Vec<(Overlay, BTreeMap<Vec<u8>, Bytes>)> = Vec::new();
-        let write = |changes: Option<Vec<StateChange>>| {
+        let write = |changes: Option<Vec<SharedChange>>| {
             if let Some(changes) = changes {
-                futures::executor::block_on(storage.write(Write::State(changes))).expect("written");
+                futures::executor::block_on(storage.write_state(changes)).expect("written");
             }
         };
         for (at, step) in steps.into_iter().enumerate() {

@@ -11,7 +11,7 @@ use super::{
     rewrite::{self, Rewrite},
 };
 use crate::{
-    Done, Error, StateChange,
+    Done, Error,
     faults::Faults,
     journal::{engine::failed, index::Index},
     pipeline::{Backend, Job, Poison, Shared},
@@ -20,6 +20,7 @@ use crate::{
     space::DiskSpace,
     state::Nothing,
 };
+use bytes::Bytes;
 use crossbeam_channel::Receiver;
 use std::{
     fs::File,
@@ -139,9 +140,12 @@ impl Writer {
     }
 
     /// Shows changes to readers, and makes them durable in the redo file. Of two changes to a key, the later counts.
-    pub(super) fn begin<'a>(&mut self, changes: impl IntoIterator<Item = &'a StateChange>) -> Result<Record, Error> {
+    pub(super) fn begin<'a, K: AsRef<[u8]> + 'a>(
+        &mut self,
+        changes: impl IntoIterator<Item = &'a (K, Option<Bytes>)>,
+    ) -> Result<Record, Error> {
         let mut layer = Layer::new();
-        layer.extend(changes.into_iter().cloned());
+        layer.extend(changes.into_iter().map(|(key, value)| (key.as_ref().to_vec(), value.clone())));
         let layer = Arc::new(layer);
         let pins = self.state.begin_write(layer.clone());
         self.root.epoch += 1;

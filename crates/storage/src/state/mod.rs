@@ -41,7 +41,7 @@ mod writer;
 pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
 
-use super::{Error, StateChange, journal::engine::failed, pipeline::Poison, recover::unusable};
+use super::{Error, journal::engine::failed, pipeline::Poison, recover::unusable};
 use bytes::Bytes;
 use manifest::{Partition, Root, decode_list, encode_list, list_key, partition};
 use merge::Merge;
@@ -156,8 +156,12 @@ impl StateStore {
     }
 
     /// Applies changes atomically. They are durable after the next sync of sled.
-    pub fn apply<'a>(&self, changes: impl IntoIterator<Item = &'a StateChange>) -> Result<(), Error> {
-        let mut pairs: Vec<Pair<'_>> = changes.into_iter().map(|(key, value)| (&key[..], value.as_deref())).collect();
+    pub fn apply<'a, K: AsRef<[u8]> + 'a>(
+        &self,
+        changes: impl IntoIterator<Item = &'a (K, Option<Bytes>)>,
+    ) -> Result<(), Error> {
+        let mut pairs: Vec<Pair<'_>> =
+            changes.into_iter().map(|(key, value)| (key.as_ref(), value.as_deref())).collect();
         // The sort is stable, so the changes of one key keep their order.
         pairs.sort_by_key(|(key, _)| *key);
         let mut fresh = Vec::new();

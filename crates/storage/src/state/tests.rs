@@ -1,6 +1,7 @@
 //! Compares the state store with a map, with merges and reopening in between.
 
 use super::*;
+use crate::StateChange;
 use crate::{DiskSpace, Options, StateRead as _, faults::Faults, pipeline::Poison};
 use compactor::{Compactor, Work};
 use rand::{RngExt, SeedableRng, rngs::StdRng};

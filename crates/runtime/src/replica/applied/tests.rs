@@ -13,7 +13,7 @@ fn state() -> AppliedState {
 pub fn checkpoint(state: &mut AppliedState) {
     state.prepare_checkpoint(u64::MAX).expect("encodes");
     let changes = state.overlay.begin_flush();
-    futures::executor::block_on(state.overlay.storage().clone().write(Write::State(changes))).expect("written");
+    futures::executor::block_on(state.overlay.storage().clone().write(Write::from(changes))).expect("written");
     state.overlay.flushed();
     state.shrink_cache(0);
 }

@@ -244,7 +244,7 @@ impl AppliedState {
     fn write_now(&mut self) -> Result<(), Error> {
         self.write_count();
         let changes = self.overlay.begin_flush();
-        let written = self.overlay.storage().write_blocking(Write::State(changes));
+        let written = self.overlay.storage().write_blocking(Write::from(changes));
         self.overlay.flushed();
         written
     }

@@ -77,9 +77,9 @@ impl ShardMachine {
 
     /// The state must not overtake the removal of entries that were never committed. After a crash, the log would
     /// contradict the state.
-    async fn write_after_log(&self, changes: Vec<quorate_storage::StateChange>) -> Result<(), Error> {
+    async fn write_after_log(&self, changes: Vec<quorate_storage::SharedChange>) -> Result<(), Error> {
         self.0.storage.write(Write::Append { group: self.0.group, entries: Vec::new() }).await?;
-        self.0.storage.write(Write::State(changes)).await
+        self.0.storage.write_state(changes).await
     }
 
     pub(super) async fn open_source(self) -> Result<Option<Box<dyn SnapshotSource>>, Error> {
@@ -175,7 +175,8 @@ impl ShardMachine {
             refill = Some(Refill { bar, at_ms: crate::clock::now_ms(), old_rows, new_rows: sum });
         }
         let stored = Stored { generation, bar: None, origin, refill };
-        self.write_after_log(vec![generations::switch(group, generation), stored.change(group)?]).await?;
+        let changes = [generations::switch(group, generation), stored.change(group)?];
+        self.write_after_log(changes.map(|(key, value)| (key.into(), value)).into()).await?;
         if bar.is_some() {
             metrics::counter!(names::REPLICAS_REFILLED).increment(1);
             tracing::warn!(group = group.0, refill = ?stored.refill, "a barred replica has been refilled");

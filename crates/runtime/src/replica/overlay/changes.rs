@@ -11,6 +11,7 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};
+use quorate_storage::SharedChange;
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::BuildHasher,
@@ -78,12 +79,19 @@ impl Changes {
     }
 
     /// All rows, each kind in the order of the buffer. The order of the table would miss the processor's cache for each row,
-    /// and rising keys are quick to sort. The values keep the whole buffer alive.
-    pub fn shared(self: &Arc<Self>) -> impl Iterator<Item = (&[u8], Option<Bytes>)> {
+    /// and rising keys are quick to sort. Each key gets the prefix. The values keep the whole buffer alive.
+    pub fn shared(self: &Arc<Self>, prefix: &[u8]) -> Vec<SharedChange> {
         let buffer = Bytes::from_owner(SharedBuffer(self.clone()));
         let mut rows: Vec<Row> = self.rows.iter().copied().collect();
         rows.sort_unstable_by_key(|row| u64::from(row.kind) << 56 | row.start as u64);
-        rows.into_iter().map(move |row| (&self.buffer[row.key()], row.value().map(|value| buffer.slice(value))))
+        let key_bytes = |row: &Row| prefix.len() + row.key().len();
+        let mut keys = Vec::with_capacity(rows.iter().map(key_bytes).sum());
+        for row in &rows {
+            keys.extend_from_slice(prefix);
+            keys.extend_from_slice(&self.buffer[row.key()]);
+        }
+        let mut keys = Bytes::from(keys);
+        rows.iter().map(|row| (keys.split_to(key_bytes(row)), row.value().map(|value| buffer.slice(value)))).collect()
     }
 
     /// Deletes a row. A fresh row is forgotten, because the store does not contain it.

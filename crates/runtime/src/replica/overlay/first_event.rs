@@ -18,7 +18,7 @@ use crate::replica::keys;
 use bytes::Bytes;
 use foldhash::HashMap;
 use quorate_entity::{EntityKey, Versioned, wire};
-use quorate_storage::{Error, STATE_VALUE_BYTES_MAX, StateChange, StateRead};
+use quorate_storage::{Error, STATE_VALUE_BYTES_MAX, SharedChange, StateRead};
 use zstd::zstd_safe::{CCtx, CParameter, DCtx};
 
 const MARK: u8 = 0xff;
@@ -73,7 +73,7 @@ impl Overlay {
     }
 
     /// Replaces states and answers in the changes of a checkpoint by differences, where that saves space.
-    pub(super) fn subtract_first_events(&self, changes: &mut [StateChange]) {
+    pub(super) fn subtract_first_events(&self, changes: &mut [SharedChange]) {
         if self.storage.format().is_some_and(|format| format < FORMAT) {
             return;
         }
