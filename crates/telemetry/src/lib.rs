@@ -22,6 +22,8 @@ pub mod names;
 mod otlp;
 #[cfg(feature = "prometheus")]
 mod process;
+#[doc(hidden)]
+pub mod series;
 pub mod trace;
 
 #[cfg(feature = "prometheus")]

@@ -22,7 +22,7 @@ use axum::{
 };
 use futures::FutureExt;
 use quorate_runtime::cluster::Phase;
-use quorate_telemetry::{Traceparent, names};
+use quorate_telemetry::{Traceparent, counter, histogram, names};
 use std::{panic::AssertUnwindSafe, time::Instant};
 use tokio::sync::watch;
 use tracing::{Span, field};
@@ -101,10 +101,9 @@ fn render_problem(response: &mut Response, trace: &Trace, has_key: bool) {
 
 /// Counts by the route's template and not by its path, so that no client can create new time series.
 fn count(route: Option<&MatchedPath>, status: StatusCode, started: Instant) {
-    let route = route.map_or_else(|| "(none)".to_owned(), |route| route.as_str().to_owned());
-    let status = status.as_str().to_owned();
-    metrics::counter!(names::HTTP_REQUESTS, "route" => route.clone(), "status" => status).increment(1);
-    metrics::histogram!(names::HTTP_REQUEST_SECONDS, "route" => route).record(started.elapsed().as_secs_f64());
+    let route = route.map_or("(none)", MatchedPath::as_str);
+    counter!(names::HTTP_REQUESTS, "route" => route, "status" => status.as_str()).increment(1);
+    histogram!(names::HTTP_REQUEST_SECONDS, "route" => route).record(started.elapsed().as_secs_f64());
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::{
 use futures::future::BoxFuture;
 use quorate_entity::{Condition, Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
 use quorate_net::supervision::guard;
-use quorate_telemetry::Traceparent;
+use quorate_telemetry::{Traceparent, counter, histogram};
 use serde::de::DeserializeOwned;
 use std::{marker::PhantomData, time::Duration};
 
@@ -365,8 +365,8 @@ fn counted<E: Entity>(
     took: Duration,
 ) -> Result<Answer<E::Reply>, AskError<E::Rejection>> {
     let outcome = answer.as_ref().err().map_or("done", outcome_label);
-    metrics::counter!("quorate_commands_total", "type" => E::TYPE, "outcome" => outcome).increment(1);
-    metrics::histogram!("quorate_command_seconds", "type" => E::TYPE).record(took.as_secs_f64());
+    counter!("quorate_commands_total", "type" => E::TYPE, "outcome" => outcome).increment(1);
+    histogram!("quorate_command_seconds", "type" => E::TYPE).record(took.as_secs_f64());
     answer
 }
 

@@ -28,7 +28,7 @@ use crate::{
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned};
 use quorate_net::supervision::{self, Panicked};
-use quorate_telemetry::Traceparent;
+use quorate_telemetry::{Traceparent, counter, gauge};
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,
@@ -156,16 +156,15 @@ impl Attempts {
 
     /// Runs attempts until there is a result or no attempt is left.
     async fn work(&mut self) -> Result<Vec<u8>, String> {
-        let handler = self.queued.task.handler.clone();
         let registry = self.session.machine.registry();
-        if let (None, Some(fallback)) = (registry.handler(&handler), registry.fallback().cloned()) {
+        if let (None, Some(fallback)) = (registry.handler(&self.queued.task.handler), registry.fallback().cloned()) {
             return self.work_elsewhere(fallback).await;
         }
         loop {
             if self.queued.attempts >= self.policy.attempts_max {
                 return Err(self.queued.last_error.take().unwrap_or_else(|| "no attempts are allowed".into()));
             }
-            let waiting = Gauged::new("quorate_task_queue_depth", &handler);
+            let waiting = Gauged::new("quorate_task_queue_depth", &self.queued.task.handler);
             let Some(turn) = self.turn().await else {
                 self.session.machine.hold().until_off().await;
                 return Err(self.too_late());
@@ -178,7 +177,7 @@ impl Attempts {
             }
             drop(waiting);
             let attempt = {
-                let _running = Gauged::new("quorate_tasks_running", &handler);
+                let _running = Gauged::new("quorate_tasks_running", &self.queued.task.handler);
                 let _listed = Listed::new(&self.session, self.number);
                 self.attempt(turn).await
             };
@@ -315,8 +314,7 @@ impl Attempts {
             Err(_) => Err(TaskError::Retry(format!("no result within {limit:?}"))),
         };
         let label = if outcome.is_ok() { "succeeded" } else { "failed" };
-        let handler = task.handler.clone();
-        metrics::counter!("quorate_tasks_total", "handler" => handler, "outcome" => label).increment(1);
+        counter!("quorate_tasks_total", "handler" => task.handler.as_str(), "outcome" => label).increment(1);
         outcome
     }
 
@@ -426,7 +424,7 @@ struct Gauged(metrics::Gauge);
 
 impl Gauged {
     fn new(name: &'static str, handler: &str) -> Self {
-        let gauge = metrics::gauge!(name, "handler" => handler.to_owned());
+        let gauge = gauge!(name, "handler" => handler);
         gauge.increment(1.0);
         Self(gauge)
     }
