@@ -7,10 +7,11 @@
 //! Without the feature `otlp`, spans have no ids of their own. The context is then passed on as it came, so that logs
 //! still show the trace id.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use std::{
     fmt::{self, Write as _},
     future::Future,
+    io,
     str::FromStr,
 };
 use tokio::task::futures::TaskLocalFuture;
@@ -27,8 +28,7 @@ tokio::task_local! {
 pub struct TraceId(pub(crate) u128);
 
 /// The header `traceparent: 00-<trace id>-<parent span>-<flags>`. It is serialized as that text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Traceparent {
     /// The trace that the work belongs to, the same on every node.
     pub trace_id: TraceId,
@@ -127,6 +127,35 @@ impl TryFrom<String> for Traceparent {
 
     fn try_from(text: String) -> Result<Self, Invalid> {
         Self::parse(&text)
+    }
+}
+
+impl Serialize for Traceparent {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let mut text = [0; HEADER_BYTES];
+        io::Write::write_fmt(&mut &mut text[..], format_args!("{self}")).map_err(ser::Error::custom)?;
+        to.serialize_str(str::from_utf8(&text).map_err(ser::Error::custom)?)
+    }
+}
+
+impl<'de> Deserialize<'de> for Traceparent {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_str(Header)
+    }
+}
+
+/// Reads a [`Traceparent`] without a `String` in between.
+struct Header;
+
+impl de::Visitor<'_> for Header {
+    type Value = Traceparent;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Traceparent, E> {
+        Traceparent::parse(text).map_err(E::custom)
     }
 }
 

@@ -13,7 +13,7 @@ use axum::{
 };
 use quorate_entity::{Condition, Versions};
 use quorate_telemetry::Traceparent;
-use std::{sync::Arc, time::Duration};
+use std::{fmt, io::Write as _, sync::Arc, time::Duration};
 
 /// Request header: requests with the same key make their change only once.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -121,7 +121,17 @@ fn if_none_match(headers: &HeaderMap) -> Result<Option<Versions>, Problem> {
 
 /// `"<version>"`.
 pub fn etag(version: u64) -> HeaderValue {
-    HeaderValue::from_str(&format!("\"{version}\"")).unwrap_or_else(|_| HeaderValue::from_static("\"0\""))
+    formatted(format_args!("\"{version}\"")).unwrap_or_else(|| HeaderValue::from_static("\"0\""))
+}
+
+/// A header's value, with one allocation if it is short. `None` if the text has a control character.
+pub(crate) fn formatted(text: fmt::Arguments<'_>) -> Option<HeaderValue> {
+    let mut buffer = [0; 128];
+    let mut free = &mut buffer[..];
+    match free.write_fmt(text).map(|()| free.len()) {
+        Ok(unused) => HeaderValue::from_bytes(&buffer[..buffer.len() - unused]).ok(),
+        Err(_) => HeaderValue::from_str(&text.to_string()).ok(),
+    }
 }
 
 /// The time that `Prefer: wait=N` asks to wait, at most `longest`. Preferences that are not understood
@@ -157,8 +167,8 @@ impl Trace {
     pub fn within(context: Traceparent, headers: &HeaderMap) -> Self {
         let request_id = headers.get(REQUEST_ID).filter(|id| is_sane_request_id(id)).cloned();
         let request_id = request_id.unwrap_or_else(|| {
-            let fresh = format!("req_{:032x}", rand::random::<u128>());
-            HeaderValue::from_str(&fresh).unwrap_or_else(|_| HeaderValue::from_static("req_0"))
+            let fresh = formatted(format_args!("req_{:032x}", rand::random::<u128>()));
+            fresh.unwrap_or_else(|| HeaderValue::from_static("req_0"))
         });
         Self { trace_id: context.trace_id.to_string().into(), request_id }
     }
@@ -187,6 +197,15 @@ pub fn mark_replayed(response: &mut Response) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_formatted_value_is_whole_at_any_length_and_has_no_line_break() {
+        for length in [0, 127, 128, 5000] {
+            let text = "x".repeat(length);
+            assert_eq!(formatted(format_args!("/{text}")).expect("valid"), format!("/{text}"));
+            assert_eq!(formatted(format_args!("{text}\n")), None);
+        }
+    }
 
     fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
         let value = |text: &str| HeaderValue::from_bytes(text.as_bytes()).expect("a header value");

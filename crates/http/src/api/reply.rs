@@ -54,7 +54,7 @@ pub fn deleted<T: Serialize>(body: &T, replayed: bool, receipt: Option<Receipt>)
 #[must_use]
 pub fn with_receipt(mut response: Response, receipt: Option<Receipt>) -> Response {
     if let Some(receipt) = receipt
-        && let Ok(value) = HeaderValue::from_str(&receipt.to_string())
+        && let Some(value) = headers::formatted(format_args!("{receipt}"))
     {
         response.headers_mut().insert(RECEIPT, value);
     }

@@ -4,13 +4,13 @@ use super::{
     Api,
     change::Change,
     extract::{Params, entity_id},
-    headers::{PREFERENCE_APPLIED, prefer_wait},
+    headers::{PREFERENCE_APPLIED, formatted, prefer_wait},
     problem::{Code, Problem},
     reply::{self, Read},
 };
 use axum::{
     extract::FromRequestParts,
-    http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
+    http::{HeaderMap, StatusCode, header, request::Parts},
     response::Response,
 };
 use quorate_entity::Entity;
@@ -146,7 +146,7 @@ pub fn no_answer<E: Shown>(id: &str) -> Problem {
 
 /// Adds the `Location` header with the path of a new resource.
 pub fn add_location(response: &mut Response, route: &str, id: &str) {
-    if let Ok(location) = HeaderValue::from_str(&format!("{route}/{id}")) {
+    if let Some(location) = formatted(format_args!("{route}/{id}")) {
         response.headers_mut().insert(header::LOCATION, location);
     }
 }
@@ -154,7 +154,7 @@ pub fn add_location(response: &mut Response, route: &str, id: &str) {
 /// Confirms the wait that `Prefer` requested.
 pub fn add_waited(response: &mut Response, wait: Option<Duration>) {
     if let Some(wait) = wait
-        && let Ok(applied) = HeaderValue::from_str(&format!("wait={}", wait.as_secs()))
+        && let Some(applied) = formatted(format_args!("wait={}", wait.as_secs()))
     {
         response.headers_mut().insert(PREFERENCE_APPLIED, applied);
     }

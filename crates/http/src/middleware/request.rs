@@ -31,8 +31,7 @@ use tracing::{Span, field};
 pub async fn wrap(State(phase): State<watch::Receiver<Phase>>, mut request: Request, next: Next) -> Response {
     let started = Instant::now();
     let route = request.extensions().get::<MatchedPath>().cloned();
-    // Without the query: it may contain data that must not be logged.
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let (method, uri) = (request.method().clone(), request.uri().clone());
     let (span, context) = span_of(&request, route.as_ref());
     let trace = Trace::within(context, request.headers());
     request.extensions_mut().insert(trace.clone());
@@ -57,7 +56,8 @@ pub async fn wrap(State(phase): State<watch::Receiver<Phase>>, mut request: Requ
     }
     let status = response.status();
     span.record("status", status.as_u16());
-    tracing::debug!(method = %method, path = %path, %status, elapsed = ?started.elapsed(), "answered");
+    // Without the query: it may contain data that must not be logged.
+    tracing::debug!(method = %method, path = %uri.path(), %status, elapsed = ?started.elapsed(), "answered");
     count(route.as_ref(), status, started);
     response
 }
