@@ -10,7 +10,10 @@ mod tail;
 
 pub use tail::Tail;
 
-use super::{Entity, wire};
+use super::{
+    Entity,
+    wire::{self, Buffer},
+};
 use checked::{Checked, TOO_DEEP};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -97,7 +100,7 @@ pub struct Versioned {
 
 /// Encodes a value in the default codec, MessagePack.
 pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    check_size(VALUE_BYTES_MAX, what, message_pack::encode(what, value, LEVELS_MAX)?)
+    check_size(VALUE_BYTES_MAX, what, message_pack::encode(what, value, LEVELS_MAX)?.to_vec())
 }
 
 /// Decodes a value that is written in the default codec, MessagePack.
@@ -110,7 +113,7 @@ impl Codec {
     pub fn encode<T: Serialize + ?Sized>(self, what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
         match self {
             Self::MessagePack => encode(what, value),
-            Self::Bincode => check_size(VALUE_BYTES_MAX, what, bincode(what, value, LEVELS_MAX)?),
+            Self::Bincode => check_size(VALUE_BYTES_MAX, what, bincode(what, value, LEVELS_MAX)?.to_vec()),
         }
     }
 
@@ -127,22 +130,28 @@ impl Codec {
     }
 }
 
-fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) -> Result<Vec<u8>, Error> {
-    wire::encode_any_size(what, &Checked::<T, false>(value, levels))
+fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) -> Result<Buffer, Error> {
+    Buffer::encode(what, &Checked::<T, false>(value, levels))
 }
 
 /// Encodes a value of an entity type, like [`Codec::encode`]. The codec is known at compile time, so the compiler
 /// generates no code for the other one. This halves the code of the shop.
 pub fn encode_as<E: Entity, T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    check_size(VALUE_BYTES_MAX, what, encode_levels::<E, T>(what, value, LEVELS_MAX)?)
+    check_size(VALUE_BYTES_MAX, what, encode_levels::<E, T>(what, value, LEVELS_MAX)?.to_vec())
 }
 
 /// Encodes a state of at most [`STATE_STORED_BYTES_MAX`]. Refuses one that is nested too deeply to be decoded again.
 pub fn encode_state<E: Entity>(state: &E::State) -> Result<Vec<u8>, Error> {
+    encode_state_in_buffer::<E>(state).map(|buffer| buffer.to_vec())
+}
+
+/// Like [`encode_state`], without an allocation.
+#[doc(hidden)]
+pub fn encode_state_in_buffer<E: Entity>(state: &E::State) -> Result<Buffer, Error> {
     let bytes = match encode_levels::<E, _>("state", state, LEVELS_DECODED) {
         Err(too_deep) if too_deep.is_too_deep() => {
             let bytes = encode_levels::<E, _>("state", state, LEVELS_MAX)?;
-            decode_as::<E, E::State>("state", &bytes).map_err(|_| too_deep)?;
+            decode_as::<E, E::State>("state", bytes.as_ref()).map_err(|_| too_deep)?;
             bytes
         }
         bytes => bytes?,
@@ -169,7 +178,7 @@ fn encode_levels<E: Entity, T: Serialize + ?Sized>(
     what: &'static str,
     value: &T,
     levels: u16,
-) -> Result<Vec<u8>, Error> {
+) -> Result<Buffer, Error> {
     if const { E::CODEC.has_names() } {
         message_pack::encode(what, value, levels)
     } else {
@@ -182,10 +191,10 @@ pub fn decode_as<E: Entity, T: DeserializeOwned>(what: &'static str, bytes: &[u8
     if const { E::CODEC.has_names() } { message_pack::decode(what, bytes) } else { wire::decode(what, bytes) }
 }
 
-pub(super) fn check_size(limit: usize, what: &'static str, bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
-    match bytes.len() <= limit {
-        true => Ok(bytes),
-        false => Err(Error::TooLarge { what, bytes: bytes.len(), limit }),
+pub(super) fn check_size<B: AsRef<[u8]>>(limit: usize, what: &'static str, encoded: B) -> Result<B, Error> {
+    match encoded.as_ref().len() {
+        bytes if bytes <= limit => Ok(encoded),
+        bytes => Err(Error::TooLarge { what, bytes, limit }),
     }
 }
 

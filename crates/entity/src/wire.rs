@@ -10,7 +10,7 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::cell::Cell;
+use std::cell::RefCell;
 
 const CONFIG: Configuration = standard();
 
@@ -58,12 +58,14 @@ fn explain_decode(error: &DecodeError) -> String {
 
 /// The largest buffer that a thread keeps for its next value, in bytes.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
+/// A row contains a state, which contains its tail.
+const BUFFERS_KEPT: usize = 3;
 
 thread_local! {
-    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+    static BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Encoded bytes in the thread's buffer, which is used again after the drop.
+/// Encoded bytes in a buffer of the thread, which is used again after the drop.
 #[doc(hidden)]
 pub struct Buffer(pub(super) Vec<u8>);
 
@@ -77,9 +79,8 @@ impl Buffer {
         }
     }
 
-    /// Leaves an empty buffer to the thread, so other values can be encoded meanwhile.
     pub(super) fn take() -> Self {
-        Self(BUFFER.take())
+        Self(BUFFERS.with_borrow_mut(Vec::pop).unwrap_or_default())
     }
 
     pub(super) fn to_vec(&self) -> Vec<u8> {
@@ -97,7 +98,11 @@ impl Drop for Buffer {
     fn drop(&mut self) {
         if self.0.capacity() <= BUFFER_BYTES_KEPT {
             self.0.clear();
-            BUFFER.set(std::mem::take(&mut self.0));
+            BUFFERS.with_borrow_mut(|kept| {
+                if kept.len() < BUFFERS_KEPT {
+                    kept.push(std::mem::take(&mut self.0));
+                }
+            });
         }
     }
 }

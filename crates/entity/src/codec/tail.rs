@@ -4,13 +4,14 @@
 //! [`Tail`] writes nothing while its value is the default, and the end of the input reads as the default. An older node
 //! can therefore read every state that no newer kind of event has changed.
 
+use super::{LEVELS_MAX, VALUE_BYTES_MAX, check_size, message_pack};
 use crate::codec;
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{self, DeserializeOwned, SeqAccess, Visitor},
     ser,
 };
-use serde_bytes::ByteBuf;
+use serde_bytes::{ByteBuf, Bytes};
 use std::{
     fmt,
     marker::PhantomData,
@@ -46,7 +47,9 @@ impl<T: Serialize + Default + PartialEq> Serialize for Tail<T> {
         } else if self.0 == T::default() {
             to.serialize_unit()
         } else {
-            (PRESENT, ByteBuf::from(codec::encode("tail", &self.0).map_err(ser::Error::custom)?)).serialize(to)
+            let tail = message_pack::encode("tail", &self.0, LEVELS_MAX);
+            let tail = tail.and_then(|tail| check_size(VALUE_BYTES_MAX, "tail", tail)).map_err(ser::Error::custom)?;
+            (PRESENT, Bytes::new(tail.as_ref())).serialize(to)
         }
     }
 }

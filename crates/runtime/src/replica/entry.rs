@@ -7,7 +7,7 @@
 
 mod borrowed;
 
-pub use borrowed::{ChangeRef, EffectRef};
+pub use borrowed::{ChangeRef, EffectRef, EventRef};
 
 use super::{
     applied::feed::FeedStep,

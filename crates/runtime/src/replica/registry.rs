@@ -16,7 +16,7 @@ use crate::request::Unavailable;
 use futures::future::BoxFuture;
 use quorate_entity::{
     Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask, Versioned, codec, compare,
-    decode_command, decode_event, decode_payload, encode_command, encode_payload,
+    decode_command, decode_event, decode_payload, encode_command, encode_payload, wire::Buffer,
 };
 use quorate_net::supervision::guard;
 use serde::{Serialize, de::DeserializeOwned};
@@ -76,7 +76,11 @@ pub trait EntityType: Send + Sync + 'static {
     fn empty(&self) -> State;
     fn copy(&self, state: &State) -> State;
     /// Encodes a state. Fails if that is impossible or the result is too large; the history is then folded instead.
-    fn save(&self, state: &State) -> Result<Versioned, codec::Error>;
+    fn save(&self, state: &State) -> Result<Versioned, codec::Error> {
+        Ok(Versioned { version: self.state_version(), bytes: self.save_in_buffer(state)?.as_ref().to_vec() })
+    }
+    /// Like `save`, for a caller that does not keep the bytes.
+    fn save_in_buffer(&self, state: &State) -> Result<Buffer, codec::Error>;
     /// True if the state has more than this number of levels.
     fn is_deeper(&self, state: &State, levels: u16) -> bool;
     /// True if two states are equal, as far as serde shows.
@@ -190,9 +194,8 @@ impl<E: Entity> EntityType for Typed<E> {
         }
     }
 
-    fn save(&self, state: &State) -> Result<Versioned, codec::Error> {
-        let bytes = coded::<E, _>("encode", || codec::encode_state::<E>(self.state(state)?))?;
-        Ok(Versioned { version: E::STATE_VERSION, bytes })
+    fn save_in_buffer(&self, state: &State) -> Result<Buffer, codec::Error> {
+        coded::<E, _>("encode", || codec::encode_state_in_buffer::<E>(self.state(state)?))
     }
 
     fn is_deeper(&self, state: &State, levels: u16) -> bool {
@@ -228,18 +231,18 @@ impl<E: Entity> EntityType for Typed<E> {
                 let (rejection, _) = read_back::<E, _>("rejection", &rejection, context.id)?;
                 Ok(Decided::Reject(rejection))
             }
-            Decision::Accept { events, mut effects, reply } => {
+            Decision::Accept { mut events, mut effects, reply } => {
                 if let Some(tap) = self.tap.as_ref().filter(|_| !events.is_empty()) {
                     effects.extend(tap.effects(&Tapped { context, state, events: &events }));
                 }
-                let (mut encoded, mut decoded) = (Vec::with_capacity(events.len()), Vec::with_capacity(events.len()));
-                for event in &events {
-                    let (bytes, event) = read_back::<E, _>("event", event, context.id)?;
+                let mut encoded = Vec::with_capacity(events.len());
+                for event in &mut events {
+                    let (bytes, decoded) = read_back::<E, E::Event>("event", event, context.id)?;
                     encoded.push(Versioned { version: E::EVENT_VERSION, bytes });
-                    decoded.push(event);
+                    *event = decoded;
                 }
                 let (reply, _) = read_back::<E, _>("reply", &reply, context.id)?;
-                Ok(Decided::Accept(Accepted { events: encoded, read_back: Box::new(decoded), effects, reply }))
+                Ok(Decided::Accept(Accepted { events: encoded, read_back: Box::new(events), effects, reply }))
             }
         }
     }

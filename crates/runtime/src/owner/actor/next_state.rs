@@ -114,8 +114,8 @@ impl EntityActor {
 
     /// `None` if the state is nested too deeply.
     fn measure(&self, state: &State) -> Option<usize> {
-        match self.entity_type.save(state) {
-            Ok(saved) => Some(saved.bytes.len()),
+        match self.entity_type.save_in_buffer(state) {
+            Ok(saved) => Some(saved.as_ref().len()),
             Err(codec::Error::TooLarge { bytes, .. }) => Some(bytes),
             Err(error) if error.is_too_deep() => None,
             // A state that cannot be encoded is never stored, so it has no limit. This size makes attempts rare.

@@ -6,7 +6,7 @@ pub use rebuild::{PendingRebuilds, Rebuild};
 
 use super::{AppliedState, decode, encode, encode_in_buffer};
 use crate::replica::{
-    entry::{self, ChangeRef},
+    entry::{self, ChangeRef, EventRef},
     keys,
     options::ENTITY_BYTES,
     registry::{
@@ -76,12 +76,12 @@ impl Entity {
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct EntityRecord {
+pub struct EntityRecord<S = Versioned> {
     version: u64,
     /// The first events, up to this number, are deleted.
     forgotten: u64,
     at_ms: u64,
-    state: Option<Versioned>,
+    state: Option<S>,
 }
 
 impl EntityRecord {
@@ -301,12 +301,11 @@ impl AppliedState {
         let mut unstored = Vec::new();
         for (key, entity) in self.entities.iter_mut().filter(|(_, e)| e.dirty) {
             let entity_type = self.registry.entity_type(&key.entity_type);
-            let state = match (entity_type, &entity.state) {
-                (Some(entity_type), Some(state)) => {
-                    entity_type.save(state).map_err(|error| unstored.push((key.clone(), error))).ok()
-                }
-                _ => None,
-            };
+            let saved = entity_type.zip(entity.state.as_ref()).and_then(|(entity_type, state)| {
+                let bytes = entity_type.save_in_buffer(state).map_err(|error| unstored.push((key.clone(), error)));
+                Some((entity_type.state_version(), bytes.ok()?))
+            });
+            let state = saved.as_ref().map(|(version, bytes)| EventRef { version: *version, bytes: bytes.as_ref() });
             entity.stored_bytes = state.as_ref().map_or(0, |state| state.bytes.len());
             let Entity { version, forgotten, at_ms, .. } = *entity;
             let record = EntityRecord { version, forgotten, at_ms, state };
@@ -340,7 +339,7 @@ impl AppliedState {
 /// An entity's record without its state, which follows from the history, and the number of its events. That number
 /// includes the versions that were skipped after a restore.
 pub fn without_state(record: &[u8]) -> Result<(Bytes, u64), Error> {
-    let record = EntityRecord { state: None, ..decode(record)? };
+    let record: EntityRecord = EntityRecord { state: None, ..decode(record)? };
     Ok((encode(&record)?.into(), record.version.saturating_sub(record.forgotten)))
 }
 
