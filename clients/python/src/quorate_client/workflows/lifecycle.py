@@ -40,7 +40,7 @@ def begin(definition: WorkflowDef[..., Any], playback: Playback, origin: Origin)
     context = Workflow(definition, playback, origin["key"], origin["code_version"] or definition.version)
     playback.journal.input = origin["input"]
     playback.loop.hash_base = zlib.crc32(origin["key"].encode())
-    with playback.loop.entered():
+    with playback.loop:
         main = playback.main = asyncio.create_task(_run(definition, playback, context, origin["input"]))
     return main
 

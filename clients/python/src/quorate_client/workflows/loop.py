@@ -14,7 +14,7 @@ import logging
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Generator
 from types import FrameType
 from typing import Any, NoReturn, cast
 
@@ -53,25 +53,28 @@ class WorkflowLoop(_EventLoop):  # type: ignore[misc]
         self._ready = collections.deque[asyncio.Handle]()
         self._idle: list[asyncio.Future[None]] = []
         self._thread: int | None = None
+        self._outer_task: asyncio.Task[Any] | None = None
         self._is_stopped = False
 
     # For `Playback`
 
-    @contextlib.contextmanager
-    def entered(self) -> Iterator[None]:
+    def __enter__(self) -> None:
         """Makes it the running loop, in the middle of a task of the worker's loop."""
-        task = asyncio.current_task()
+        task = self._outer_task = asyncio.current_task(self.outer)
         if task is not None:
             asyncio._leave_task(self.outer, task)
         asyncio._set_running_loop(self)
         self._thread = threading.get_ident()
-        try:
-            yield
-        finally:
-            self._thread = None
-            asyncio._set_running_loop(self.outer)
-            if task is not None:
-                asyncio._enter_task(self.outer, task)
+
+    def __exit__(self, *_: object) -> None:
+        task, self._outer_task, self._thread = self._outer_task, None, None
+        asyncio._set_running_loop(self.outer)
+        if task is not None:
+            asyncio._enter_task(self.outer, task)
+
+    @property
+    def has_work(self) -> bool:
+        return bool(self._ready or self._idle)
 
     def run_until_idle(self) -> None:
         for _ in range(CALLBACKS_MAX):
@@ -232,14 +235,15 @@ class _Watched(Coroutine[Any, Any, Any]):
         return awaited
 
 
-_ENTRANCES = (_Watched.send.__code__, _Watched.throw.__code__, WorkflowLoop.run_until_idle.__code__)
+_ENTRANCES = {id(function.__code__) for function in (_Watched.send, _Watched.throw, WorkflowLoop.run_until_idle)}
+"""The hash of a code object is slow."""
 
 
 def present_site() -> Site:
     """The calls that have led here, within the present task."""
     site = []
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and not any(frame.f_code is entrance for entrance in _ENTRANCES):
+    while frame is not None and id(frame.f_code) not in _ENTRANCES:
         site.append((frame.f_code.co_filename, frame.f_lineno))
         frame = frame.f_back
     return tuple(site)

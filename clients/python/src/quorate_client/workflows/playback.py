@@ -149,11 +149,12 @@ class Playback:
 
     async def catch_up(self) -> None:
         """Gives the function the outcomes that it has asked for, until it waits for another one or has ended."""
-        with self.loop.entered():
-            self.loop.run_until_idle()
-            while self._ready and self.mismatch is None:
-                self._deliver(heapq.heappop(self._ready)[1])
+        if self._ready or self.loop.has_work:
+            with self.loop:
                 self.loop.run_until_idle()
+                while self._ready and self.mismatch is None:
+                    self._deliver(heapq.heappop(self._ready)[1])
+                    self.loop.run_until_idle()
         if self.main is not None and not self.main.done() and not self.is_closed:
             self._check_waits()
 
@@ -161,7 +162,7 @@ class Playback:
         """Cancels the function. Whatever it does while it unwinds, nothing is recorded."""
         if not self.is_closed:
             self.is_closed = True
-            with self.loop.entered():
+            with self.loop:
                 for operation in self.unresolved.values():
                     operation.close()
                 self.loop.cancel_all()

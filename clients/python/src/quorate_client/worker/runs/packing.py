@@ -99,6 +99,8 @@ class Packing:
         return [*self._steps(pieces), *notes, op | {"workflow": child}, *self._sends(pieces, to)]
 
     def _steps(self, values: dict[str, Any]) -> list[Op]:
+        if not values:
+            return []
         return self._new({"op": "step", "name": name, "value": value} for name, value in values.items())
 
     def _sends(self, pieces: Pieces, to: dict[str, str]) -> list[Op]:
