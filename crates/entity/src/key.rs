@@ -1,6 +1,7 @@
 //! The key of an entity.
 
-use serde::{Deserialize, Deserializer, Serialize, de};
+use crate::shared::{self, Text};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::{cell::RefCell, fmt, sync::Arc};
 
 /// The longest entity id, in bytes.
@@ -18,7 +19,7 @@ pub struct EntityKey {
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub entity_type: Arc<str>,
     /// Identifies the entity within its type: visible ASCII characters, without `/`.
-    #[serde(deserialize_with = "read_id")]
+    #[serde(deserialize_with = "shared::text")]
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub id: Arc<str>,
 }
@@ -73,25 +74,6 @@ fn shared_type(name: &str) -> Arc<str> {
 
 fn read_type<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
     from.deserialize_str(Text(shared_type))
-}
-
-fn read_id<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
-    from.deserialize_str(Text(|id| id.into()))
-}
-
-/// Reads a text without a `String` in between. Every replica reads the key of every change.
-struct Text(fn(&str) -> Arc<str>);
-
-impl de::Visitor<'_> for Text {
-    type Value = Arc<str>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a string")
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<Arc<str>, E> {
-        Ok(self.0(text))
-    }
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ mod key;
 mod list;
 mod published;
 #[doc(hidden)]
+pub mod shared;
+#[doc(hidden)]
 mod task;
 #[doc(hidden)]
 pub mod wire;

@@ -18,7 +18,7 @@ use super::{
     applied_entries::{AppliedEntryIndex, LogPlace},
     backup::Restores,
     dead_letters::shorten,
-    entry::{self, ChangeRef, EffectRef, Item, Kept, KeyedAnswer, Outcome, Proposal},
+    entry::{self, ChangeRef, EffectRef, Item, Kept, KeyRef, KeyedAnswer, Outcome, Proposal},
     hold::{ShardHold, Stage},
     keys, lists,
     moving::{Access, Moving, Step},
@@ -102,7 +102,7 @@ pub struct AppliedState {
     pub(crate) hold: ShardHold,
     pub(crate) moving: Moving,
     pub(crate) feed: feed::AppliedFeed,
-    pub entities: HashMap<EntityKey, Entity>,
+    pub entities: hashbrown::HashMap<EntityKey, Entity, foldhash::fast::RandomState>,
     rebuilds: entities::PendingRebuilds,
     received: HashMap<GroupId, ReceivedEffects>,
 }
@@ -148,7 +148,7 @@ impl AppliedState {
             hold: ShardHold::default(),
             moving: Moving::default(),
             feed: feed::AppliedFeed::default(),
-            entities: HashMap::default(),
+            entities: hashbrown::HashMap::default(),
             rebuilds: entities::PendingRebuilds::default(),
             received: HashMap::default(),
         };
@@ -221,7 +221,7 @@ impl AppliedState {
     pub(super) fn apply_encoded(&mut self, item: &[u8], changed: &mut Vec<EntityKey>) -> Result<Outcome, Error> {
         let (index, group, before) = (self.current_entry.index, self.overlay.group(), self.meta.next_effect);
         let unreadable = |error| unreadable_entry(index, group, &error);
-        let (effect_numbers, outcome) = match ChangeRef::of(item).map_err(unreadable)? {
+        let (effect_numbers, outcome) = match ChangeRef::of(item, |key| self.shared_key(key)).map_err(unreadable)? {
             Some(change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
             Some(change) => {
                 let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
@@ -400,7 +400,7 @@ impl AppliedState {
         chain: CausalChain,
     ) -> Result<(), Error> {
         match effect {
-            EffectRef::Tell { entity_type, id, command } => match EntityKey::new(entity_type, id) {
+            EffectRef::Tell { entity_type, id, command } => match self.shared_key(KeyRef { entity_type, id }) {
                 Ok(to) => self.add_outgoing(from, Delivery::Tell { to, command }, chain)?,
                 // Owners refuse such decisions before they are proposed: see `Registry::check_effect`.
                 Err(error) => tracing::error!(entity = %from, %error, "an effect names no entity and is dropped"),

@@ -7,7 +7,7 @@
 
 mod borrowed;
 
-pub use borrowed::{ChangeRef, EffectRef, EventRef};
+pub use borrowed::{ChangeRef, EffectRef, EventRef, KeyRef};
 
 use super::{
     applied::feed::FeedStep,

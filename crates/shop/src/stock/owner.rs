@@ -16,9 +16,9 @@ use std::sync::Arc;
 #[serde(rename_all = "snake_case")]
 pub enum Owner {
     /// An order, by its id.
-    Order(Arc<str>),
+    Order(#[serde(deserialize_with = "quorate_entity::shared::text")] Arc<str>),
     /// A standalone reservation, by its id.
-    Reservation(Arc<str>),
+    Reservation(#[serde(deserialize_with = "quorate_entity::shared::text")] Arc<str>),
 }
 
 /// A stock's answer to an owner. `done` is the number of legs in the chain before the one that the answer is about.

@@ -6,7 +6,7 @@ pub use rebuild::{PendingRebuilds, Rebuild};
 
 use super::{AppliedState, decode, encode, encode_in_buffer};
 use crate::replica::{
-    entry::{self, ChangeRef, EventRef},
+    entry::{self, ChangeRef, EventRef, KeyRef},
     keys,
     options::ENTITY_BYTES,
     registry::{
@@ -15,7 +15,7 @@ use crate::replica::{
     },
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, Row, Versioned};
+use quorate_entity::{EntityKey, InvalidId, Row, Versioned};
 use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
@@ -129,6 +129,15 @@ impl AppliedState {
                 Ok(entity)
             }
             None => Err(Error::Poisoned { detail: format!("entity {key} vanished from the cache") }),
+        }
+    }
+
+    /// The key of an entity. It needs no allocation if the entity is cached.
+    pub(super) fn shared_key(&self, key: KeyRef<'_>) -> Result<EntityKey, InvalidId> {
+        EntityKey::check_id(key.id)?;
+        match self.entities.get_key_value(&key) {
+            Some((cached, _)) => Ok(cached.clone()),
+            None => EntityKey::new(key.entity_type, key.id),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use super::KeyedAnswer;
 use crate::request::{CausalChain, Cause};
-use quorate_entity::{EntityKey, Task, TimedTask, Versioned, codec, wire};
+use quorate_entity::{EntityKey, InvalidId, Task, TimedTask, Versioned, codec, wire};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use smallvec::{Array, SmallVec};
 use std::{fmt, marker::PhantomData};
@@ -14,8 +14,8 @@ use std::{fmt, marker::PhantomData};
 const CHANGE_TAG: u8 = 0;
 
 #[derive(Debug, Deserialize)]
-pub struct ChangeRef<'a> {
-    pub key: EntityKey,
+pub struct ChangeRef<'a, K = EntityKey> {
+    pub key: K,
     pub base_version: u64,
     pub at_ms: u64,
     #[serde(borrow, deserialize_with = "read_list")]
@@ -25,6 +25,19 @@ pub struct ChangeRef<'a> {
     pub cause: Cause,
     pub chain: CausalChain,
     pub answer: Option<KeyedAnswer>,
+}
+
+/// An [`EntityKey`], with the same hash.
+#[derive(Clone, Copy, Hash, Deserialize)]
+pub struct KeyRef<'a> {
+    pub entity_type: &'a str,
+    pub id: &'a str,
+}
+
+impl hashbrown::Equivalent<EntityKey> for KeyRef<'_> {
+    fn equivalent(&self, key: &EntityKey) -> bool {
+        *self.id == *key.id && *self.entity_type == *key.entity_type
+    }
 }
 
 /// A [`Versioned`].
@@ -50,9 +63,17 @@ pub enum EffectRef<'a> {
 }
 
 impl<'a> ChangeRef<'a> {
-    /// Decodes an item if it is an [`super::Item::Change`].
-    pub fn of(item: &'a [u8]) -> Result<Option<Self>, codec::Error> {
-        item.strip_prefix(&[CHANGE_TAG]).map(|change| wire::decode_borrowed("log item", change)).transpose()
+    /// Decodes an item if it is an [`super::Item::Change`]. `key_of` can share a key that is in memory already.
+    pub fn of(
+        item: &'a [u8],
+        key_of: impl FnOnce(KeyRef<'a>) -> Result<EntityKey, InvalidId>,
+    ) -> Result<Option<Self>, codec::Error> {
+        let Some(change) = item.strip_prefix(&[CHANGE_TAG]) else { return Ok(None) };
+        let ChangeRef::<KeyRef<'a>> { key, base_version, at_ms, events, effects, cause, chain, answer } =
+            wire::decode_borrowed("log item", change)?;
+        // A committed change is applied whatever its id.
+        let key = key_of(key).unwrap_or_else(|_| EntityKey { entity_type: key.entity_type.into(), id: key.id.into() });
+        Ok(Some(Self { key, base_version, at_ms, events, effects, cause, chain, answer }))
     }
 
     /// See [`quorate_entity::Effect::start_version`].
@@ -100,6 +121,14 @@ mod tests {
     use quorate_entity::Effect;
 
     #[test]
+    fn borrowed_key_finds_its_entity() {
+        let keys = ["order", "payment"].map(|entity_type| (EntityKey::new(entity_type, "a").unwrap(), entity_type));
+        let entities: hashbrown::HashMap<_, _, foldhash::fast::RandomState> = keys.into_iter().collect();
+        assert_eq!(entities.get(&KeyRef { entity_type: "payment", id: "a" }), Some(&"payment"));
+        assert_eq!(entities.get(&KeyRef { entity_type: "payment", id: "b" }), None);
+    }
+
+    #[test]
     fn borrowed_change_has_every_field_and_every_kind_of_effect() {
         let (task, command) = (Task::new("mail", "tag", 7), Versioned { version: 2, bytes: vec![1, 2] });
         let change = Change {
@@ -123,11 +152,12 @@ mod tests {
             answer: None,
         };
         let item = encode(&Item::Change(change.clone())).unwrap();
-        let borrowed = ChangeRef::of(&item).unwrap().unwrap();
+        let new_key = |key: KeyRef<'_>| EntityKey::new(key.entity_type, key.id);
+        let borrowed = ChangeRef::of(&item, new_key).unwrap().unwrap();
         let shown = format!("{borrowed:?}").replace("ChangeRef", "Change").replace("EventRef", "Versioned");
         assert_eq!(shown, format!("{change:?}"));
         assert_eq!(borrowed.wanted_start(), 77);
-        assert!(ChangeRef::of(&item[..item.len() - 1]).is_err());
-        assert!(ChangeRef::of(&encode(&Item::EffectsDone(vec![0])).unwrap()).unwrap().is_none());
+        assert!(ChangeRef::of(&item[..item.len() - 1], new_key).is_err());
+        assert!(ChangeRef::of(&encode(&Item::EffectsDone(vec![0])).unwrap(), new_key).unwrap().is_none());
     }
 }
