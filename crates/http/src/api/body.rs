@@ -21,6 +21,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const DISCARD_MAX: Duration = Duration::from_secs(2);
 /// Number of bytes that are decompressed at a time.
 const PART_BYTES: usize = 16 * 1024;
+/// A body arrives in blocks of this size, so that any other body can use its memory after a refusal. Buffers that grow
+/// would leave holes of all sizes, and the process would take three times `http.body_memory_max`.
+const BLOCK_BYTES: usize = 64 * 1024;
 
 /// Bounds of request bodies.
 #[derive(Debug, Clone)]
@@ -67,7 +70,7 @@ impl Limits {
             match read
                 .map_err(|error| Problem::new(Code::BadRequest, format!("the body is not valid gzip: {error}")))?
             {
-                0 => return Ok(Bytes::from_owner(collected)),
+                0 => return Ok(collected.join()),
                 length => self.add(&mut collected, &part[..length])?,
             }
             // A large body must not hold up the other tasks of this thread.
@@ -104,20 +107,20 @@ impl Limits {
             let Ok(part) = frame.into_data() else { continue };
             self.add(&mut collected, &part)?;
         }
-        Ok(Bytes::from_owner(collected))
+        Ok(collected.join())
     }
 
     fn nothing(&self) -> Result<Collected, Problem> {
-        Ok(Collected { bytes: Vec::new(), memory: self.memory.take(0)? })
+        Ok(Collected { full: Vec::new(), last: Vec::new(), memory: self.memory.take(0)? })
     }
 
     fn add(&self, collected: &mut Collected, part: &[u8]) -> Result<(), Problem> {
-        if collected.bytes.len() + part.len() > self.body_bytes_max {
+        if collected.memory.num_permits() + part.len() > self.body_bytes_max {
             return Err(self.too_large());
         }
         self.memory.take_more(&mut collected.memory, part.len())?;
         // Copied, because a small part can keep the whole buffer alive that it was read into.
-        collected.bytes.extend_from_slice(part);
+        collected.push(part);
         Ok(())
     }
 
@@ -146,11 +149,50 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
 
 /// The received part of a body, with its share of the memory.
 struct Collected {
-    bytes: Vec<u8>,
+    /// The blocks before the last one.
+    full: Vec<Vec<u8>>,
+    last: Vec<u8>,
+    /// One permit for each byte.
     memory: OwnedSemaphorePermit,
 }
 
-impl AsRef<[u8]> for Collected {
+impl Collected {
+    fn push(&mut self, mut part: &[u8]) {
+        while !part.is_empty() {
+            if self.last.len() == BLOCK_BYTES {
+                self.full.push(std::mem::replace(&mut self.last, Vec::with_capacity(BLOCK_BYTES)));
+            }
+            let (fitting, rest) = part.split_at(part.len().min(BLOCK_BYTES - self.last.len()));
+            let needed = self.last.len() + fitting.len();
+            if needed > self.last.capacity() {
+                self.last.reserve_exact(needed.max(2 * self.last.len()).min(BLOCK_BYTES) - self.last.len());
+            }
+            self.last.extend_from_slice(fitting);
+            part = rest;
+        }
+    }
+
+    /// There is room for the copy, because a body leaves as much memory free as it takes.
+    fn join(self) -> Bytes {
+        let Self { mut full, last, memory } = self;
+        let bytes = match full.is_empty() {
+            true => last,
+            false => {
+                full.push(last);
+                full.concat()
+            }
+        };
+        Bytes::from_owner(Whole { bytes, _memory: memory })
+    }
+}
+
+/// A complete body, with its share of the memory.
+struct Whole {
+    bytes: Vec<u8>,
+    _memory: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Whole {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -239,6 +281,22 @@ mod tests {
         for body in stalling.into_iter().filter(|body| body.is_finished()) {
             let refused = body.await.expect("no panic").expect_err("no room");
             assert_eq!((refused.code, refused.retry_after_s), (Code::BodyMemoryFull, Some(1)));
+        }
+    }
+
+    #[test]
+    fn body_takes_at_most_one_block_more_than_it_counts_and_keeps_its_order() {
+        let limits = Limits { body_bytes_max: usize::MAX, ..limits(1 << 30) };
+        let body: Vec<u8> = (0..5 * BLOCK_BYTES + 1).map(|at| (at % 251) as u8).collect();
+        for part_bytes in [7, 40_000, BLOCK_BYTES, body.len()] {
+            let mut collected = limits.nothing().expect("there is room");
+            for part in body.chunks(part_bytes) {
+                limits.add(&mut collected, part).expect("there is room");
+                let blocks = collected.full.iter().chain([&collected.last]).map(Vec::capacity);
+                assert!(blocks.clone().all(|bytes| bytes <= BLOCK_BYTES));
+                assert!(blocks.sum::<usize>() < collected.memory.num_permits() + BLOCK_BYTES);
+            }
+            assert!(collected.join() == body, "parts of {part_bytes} bytes");
         }
     }
 
