@@ -5,7 +5,10 @@ use super::{
     problem::{Code, Problem},
 };
 use crate::options::Options;
-use axum::{extract::FromRequestParts, http::request::Parts};
+use axum::{
+    extract::FromRequestParts,
+    http::{Method, Uri, request::Parts},
+};
 use quorate_entity::{Condition, Versions};
 use quorate_runtime::cluster::{AskOptions, Idempotency};
 
@@ -18,8 +21,8 @@ pub struct Conditions {
     /// [`Conditions::condition`].
     pub if_version: Option<u64>,
     condition: Condition,
-    method: String,
-    path: String,
+    method: Method,
+    uri: Uri,
 }
 
 impl<S: Sync> FromRequestParts<S> for Conditions {
@@ -31,8 +34,8 @@ impl<S: Sync> FromRequestParts<S> for Conditions {
             key,
             if_version: condition.if_version(),
             condition,
-            method: parts.method.to_string(),
-            path: parts.uri.path().to_owned(),
+            method: parts.method.clone(),
+            uri: parts.uri.clone(),
         })
     }
 }
@@ -69,7 +72,7 @@ impl Conditions {
     pub fn ask_options(&self, body: &[u8], options: &Options) -> AskOptions {
         let idempotency = self.key.as_ref().map(|key| Idempotency {
             key: key.clone(),
-            fingerprint: identity::fingerprint_of_bytes(&self.method, &self.path, body),
+            fingerprint: identity::fingerprint_of_bytes(self.method.as_str(), self.uri.path(), body),
         });
         AskOptions { idempotency, if_version: self.if_version, timeout: Some(options.write_timeout) }
     }

@@ -139,6 +139,9 @@ fn is_json(headers: &HeaderMap) -> Result<(), Problem> {
         return refuse("the body has no content-type; send application/json".into());
     };
     let text = value.to_str().unwrap_or_default();
+    if text == "application/json" {
+        return Ok(());
+    }
     let mut parts = text.split(';').map(str::trim);
     let essence = parts.next().unwrap_or_default().to_ascii_lowercase();
     let json = essence == "application/json"
@@ -246,6 +249,10 @@ fn fill(body: &mut Value, path: &str, value: Option<Value>) -> bool {
 
 /// Reads JSON. An error names the place.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+    // Tracking the path allocates for each member, so only a body with an error is read that way.
+    if let Ok(value) = serde_json::from_slice(bytes) {
+        return Ok(value);
+    }
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
         let path = error.path().to_string();

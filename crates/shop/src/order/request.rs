@@ -298,17 +298,25 @@ fn check_total(checks: &mut Checks, items: &[Item], adjustments: &[Adjustment], 
     total.ok()
 }
 
+/// The index of an item and one of its fields. It becomes a text only for an error.
+struct ItemField(usize, &'static str);
+
+impl From<ItemField> for String {
+    fn from(ItemField(at, field): ItemField) -> Self {
+        format!("items[{at}].{field}")
+    }
+}
+
 /// The items and their names.
 fn check_items(checks: &mut Checks, items: Vec<ItemForm>) -> (Vec<Item>, Vec<Option<String>>) {
     if items.is_empty() || items.len() > LINES_MAX {
         checks.wrong("items", format!("must have 1 to {LINES_MAX} lines, has {}", items.len()));
     }
     let item = |(at, item): (usize, ItemForm)| {
-        let sku = checks.sku(format!("items[{at}].sku"), &item.sku);
-        let quantity = checks.range(format!("items[{at}].quantity"), item.quantity, 1, QUANTITY_MAX);
-        let unit_price = checks.range(format!("items[{at}].unit_price"), item.unit_price, 0, AMOUNT_MAX);
-        let name =
-            item.name.and_then(|name| checks.optional_text(format!("items[{at}].name"), Some(name), NAME_CHARS_MAX));
+        let sku = checks.sku(ItemField(at, "sku"), &item.sku);
+        let quantity = checks.range(ItemField(at, "quantity"), item.quantity, 1, QUANTITY_MAX);
+        let unit_price = checks.range(ItemField(at, "unit_price"), item.unit_price, 0, AMOUNT_MAX);
+        let name = item.name.and_then(|name| checks.optional_text(ItemField(at, "name"), Some(name), NAME_CHARS_MAX));
         (Item { sku, quantity: quantity as u32, unit_price }, name)
     };
     // Report errors for at most `LINES_MAX` lines, even if the body has far more.
