@@ -6,7 +6,7 @@ use super::{
     pacing::Pacing,
     rest::Rest,
     transfer::Outgoing,
-    types::{LogId, SnapshotData, Types, decode, position},
+    types::{LogId, SnapshotData, Types, decode, encode_into, position},
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
@@ -21,7 +21,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use quorate_entity::{ClusterId, GroupId, NodeId, wire::Buffer};
+use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Error, Transport, is_up};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{io, sync::Arc, time::Duration};
@@ -91,11 +91,17 @@ impl PeerClient {
         timeout: Duration,
         write_body: impl FnOnce(&mut BytesMut) + Send,
     ) -> Result<Bytes, Error> {
+        let mut request = self.header(service);
+        write_body(&mut request);
+        self.transport.request(to, class, request.freeze(), timeout).await
+    }
+
+    /// The beginning of a request, with room for a small body.
+    fn header(&self, service: Service) -> BytesMut {
         let mut request = BytesMut::with_capacity(256);
         request.put_u128(self.cluster.0);
         request.put_u8(service as u8);
-        write_body(&mut request);
-        self.transport.request(to, class, request.freeze(), timeout).await
+        request
     }
 
     /// Splits a request into service and body; refuses other clusters' requests.
@@ -248,13 +254,12 @@ impl Network {
         argument: &A,
         timeout: Duration,
     ) -> Result<R, Unreachable<Types>> {
-        let body = Buffer::encode("request", argument).map_err(|e| unreachable(&e))?;
-        let group = self.factory.group;
-        let reply = self.factory.peers.request(self.target, class, Service::Raft, timeout, move |out| {
-            out.put_u16(group.0);
-            out.put_u8(kind);
-            out.extend_from_slice(body.as_ref());
-        });
+        let Factory { peers, group, .. } = &self.factory;
+        let mut request = peers.header(Service::Raft);
+        request.put_u16(group.0);
+        request.put_u8(kind);
+        encode_into(argument, &mut request).map_err(|e| unreachable(&e))?;
+        let reply = peers.transport.request(self.target, class, request.freeze(), timeout);
         let reply = reply.await.map_err(|e| unreachable(&e))?;
         decode(&reply).map_err(|e| unreachable(&e))
     }

@@ -1,8 +1,8 @@
 //! Passes commands to openraft, and repeats those that it refuses because its lease has expired.
 //!
-//! openraft refuses a write if no quorum has answered a request that was sent within `election_max`. Under a heavy load,
-//! answers can be that late although no other node has become the leader. A refusal ends the owner's session, and repeating its work
-//! would keep the load heavy. So the command waits for the next answers, and is passed again.
+//! openraft refuses a write if no quorum has answered a request that was sent within `election_max`. Under a heavy
+//! load, answers can be that late although no other node has become the leader. A refusal ends the owner's session, and
+//! repeating its work would keep the load heavy. So the command waits for the next answers, and is passed again.
 
 use super::{
     Group, Position,

@@ -4,7 +4,8 @@ use super::{
     COMMAND_TAG,
     machine::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink},
 };
-use bytes::Bytes;
+use bincode::enc::write::SizeWriter;
+use bytes::{BufMut as _, Bytes, BytesMut};
 use openraft::{
     EntryPayload, RaftTypeConfig, Vote,
     alias::{DefaultEntryOf, LogIdOf, StoredMembershipOf},
@@ -90,6 +91,14 @@ const CODEC: bincode::config::Configuration = bincode::config::standard();
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     bincode::serde::encode_to_vec(value, CODEC).map_err(io::Error::other)
+}
+
+/// Appends what [`encode`] returns. It measures the value first, so that log entries are copied only once.
+pub(crate) fn encode_into<T: Serialize>(value: &T, out: &mut BytesMut) -> io::Result<()> {
+    let mut size = SizeWriter::default();
+    bincode::serde::encode_into_writer(value, &mut size, CODEC).map_err(io::Error::other)?;
+    out.reserve(size.bytes_written);
+    bincode::serde::encode_into_std_write(value, &mut out.writer(), CODEC).map(drop).map_err(io::Error::other)
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
