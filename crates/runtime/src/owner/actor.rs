@@ -38,6 +38,9 @@ use std::{
 };
 use tracing::{Span, field};
 
+/// The decoded events of a larger item are not kept until its commit, because no limit counts their memory.
+const DECODED_BYTES_MAX: usize = 4 << 10;
+
 /// A command for the actor.
 pub struct Delivery {
     pub request: CommandRequest,
@@ -339,9 +342,10 @@ impl EntityActor {
         let (cause, chain) = (request.cause, request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
         let item = Item::Change(change);
-        let encoded = self.encode(&item)?;
+        let mut encoded = self.encode(&item)?;
         let Item::Change(change) = item else { unreachable!("the item was made from a change") };
         self.evolve(&change, &read_back, encoded.item.len())?;
+        encoded.events = (encoded.item.len() <= DECODED_BYTES_MAX).then_some(read_back);
         (self.version, self.at_ms) = (version, at_ms);
         if is_erased {
             self.version = 0;
@@ -399,7 +403,9 @@ impl EntityActor {
     fn encode(&self, item: &Item) -> Result<Encoded, Unavailable> {
         let (effect_numbers, is_empty) = (item.effect_numbers(), item.is_empty());
         let bytes = match entry::encode(item) {
-            Ok(item) if item.len() <= ITEM_BYTES_MAX => return Ok(Encoded { item, effect_numbers, is_empty }),
+            Ok(item) if item.len() <= ITEM_BYTES_MAX => {
+                return Ok(Encoded { item, effect_numbers, is_empty, events: None });
+            }
             Ok(item) => item.len(),
             Err(codec::Error::TooLarge { bytes, .. }) => bytes,
             Err(error) => return Err(Unavailable::Invalid { detail: error.to_string() }),

@@ -16,6 +16,7 @@ use crate::{
     replica::{
         ShardMachine,
         entry::{self, Item, Outcome, Pack, Proposal},
+        registry::Events,
     },
     replication::{Group, Position, ProposeError, Proposed},
     request::{CommandReply, Receipt},
@@ -89,6 +90,7 @@ enum Work {
     Change {
         item: Vec<u8>,
         is_empty: bool,
+        events: Option<Events>,
         answer: Answer,
         pending_reply: PendingReply,
         /// Held until the change is committed or has failed.
@@ -115,18 +117,20 @@ pub struct Encoded {
     pub item: Vec<u8>,
     pub effect_numbers: u64,
     pub is_empty: bool,
+    /// The decoded events of a change, for the replica on this node.
+    pub events: Option<Events>,
 }
 
 impl Submitter {
     /// Returns the last effect number before the item; `None` if the session is over.
     pub async fn propose(
         &self,
-        Encoded { item, effect_numbers, is_empty }: Encoded,
+        Encoded { item, effect_numbers, is_empty, events }: Encoded,
         answer: Answer,
         pending_reply: PendingReply,
         marks: Marks,
     ) -> Option<u64> {
-        self.submit(effect_numbers, Work::Change { item, is_empty, answer, pending_reply, _marks: marks }).await
+        self.submit(effect_numbers, Work::Change { item, is_empty, events, answer, pending_reply, _marks: marks }).await
     }
 
     /// If the proposer is gone, dropping the work tells its sender.
@@ -231,7 +235,7 @@ impl Proposer {
             // Let other tasks that are ready submit their items first. Under load, that makes entries larger. Otherwise
             // it costs nothing.
             quorate_net::yielding::yield_now().await;
-            let (mut pack, works) = proposer.gather(first, &mut queue, &mut held_over);
+            let (mut pack, mut works) = proposer.gather(first, &mut queue, &mut held_over);
             let (done, next_tail) = watch::channel(None);
             let before = std::mem::replace(&mut tail, next_tail);
             let proposed = match pack.count {
@@ -248,6 +252,9 @@ impl Proposer {
                     metrics::counter!("quorate_proposals_total").increment(1);
                     metrics::histogram!("quorate_proposal_batch_size").record(works.len() as f64);
                     let hash = crc32c::crc32c(&command);
+                    let mut events = Vec::with_capacity(works.len());
+                    events.extend(works.iter_mut().filter(|work| work.item().is_some()).map(Work::take_events));
+                    proposer.machine.decoded().keep(proposal, hash, events);
                     Some((proposer.group.propose(command).await, hash))
                 }
             };
@@ -389,6 +396,10 @@ impl Work {
             Self::Change { item, .. } | Self::Upkeep { item, .. } => Some(item),
             Self::Barrier { .. } | Self::Pause(_) => None,
         }
+    }
+
+    fn take_events(&mut self) -> Option<Events> {
+        if let Self::Change { events, .. } = self { events.take() } else { None }
     }
 
     /// The span of the change's commit, if it is traced.

@@ -23,7 +23,7 @@ use super::{
     keys, lists,
     moving::{Access, Moving, Step},
     overlay::Overlay,
-    registry::{Registry, app_code::hand_off},
+    registry::{Events, Registry, app_code::hand_off},
     running_hash::RunningHash,
 };
 use crate::{
@@ -102,7 +102,7 @@ pub struct AppliedState {
     pub(crate) hold: ShardHold,
     pub(crate) moving: Moving,
     pub(crate) feed: feed::AppliedFeed,
-    pub entities: hashbrown::HashMap<EntityKey, Entity, foldhash::fast::RandomState>,
+    pub entities: HashMap<EntityKey, Entity>,
     rebuilds: entities::PendingRebuilds,
     received: HashMap<GroupId, ReceivedEffects>,
 }
@@ -148,7 +148,7 @@ impl AppliedState {
             hold: ShardHold::default(),
             moving: Moving::default(),
             feed: feed::AppliedFeed::default(),
-            entities: hashbrown::HashMap::default(),
+            entities: HashMap::default(),
             rebuilds: entities::PendingRebuilds::default(),
             received: HashMap::default(),
         };
@@ -214,11 +214,16 @@ impl AppliedState {
 
     #[cfg(test)]
     pub fn apply(&mut self, item: Item) -> Result<Outcome, Error> {
-        self.apply_encoded(&encode(&item)?, &mut Vec::new())
+        self.apply_encoded(&encode(&item)?, None, &mut Vec::new())
     }
 
     /// Applies an item of the present entry. Adds the entity that it changes to `changed`.
-    pub(super) fn apply_encoded(&mut self, item: &[u8], changed: &mut Vec<EntityKey>) -> Result<Outcome, Error> {
+    pub(super) fn apply_encoded(
+        &mut self,
+        item: &[u8],
+        decoded: Option<Events>,
+        changed: &mut Vec<EntityKey>,
+    ) -> Result<Outcome, Error> {
         let (index, group, before) = (self.current_entry.index, self.overlay.group(), self.meta.next_effect);
         let unreadable = |error| unreadable_entry(index, group, &error);
         let (effect_numbers, outcome) = match ChangeRef::of(item, |key| self.shared_key(key)).map_err(unreadable)? {
@@ -226,7 +231,7 @@ impl AppliedState {
             Some(change) => {
                 let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
                 let is_new = change.base_version == 0;
-                let outcome = self.apply_indexed(change, Self::apply_change)?;
+                let outcome = self.apply_indexed(ChangeRef { decoded, ..change }, Self::apply_change)?;
                 if matches!(outcome, Outcome::Changed { .. }) {
                     self.track_entity(&key);
                     if is_new && self.registry.is_plain_value(&key) {

@@ -208,6 +208,8 @@ impl Proposal {
 }
 
 const HEAD_BYTES: usize = 17;
+/// The items of an entry are rarely smaller than this on average.
+const USUAL_ITEM_BYTES: usize = 128;
 
 /// Packs encoded items into one command.
 pub struct Pack {
@@ -272,7 +274,7 @@ pub fn split(command: &[u8]) -> Result<(Proposal, Vec<&[u8]>), codec::Error> {
     let (session, rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no session"))?;
     let (number, mut rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no number"))?;
     let proposal = Proposal { session: u64::from_le_bytes(*session), number: u64::from_le_bytes(*number) };
-    let mut encoded = Vec::new();
+    let mut encoded = Vec::with_capacity(rest.len() / USUAL_ITEM_BYTES + 1);
     while !rest.is_empty() {
         let (length, body) = rest.split_first_chunk::<4>().ok_or_else(|| malformed("half a length"))?;
         let length = u32::from_le_bytes(*length) as usize;

@@ -1,6 +1,7 @@
 //! The replicated state machine of a shard: applies packed entries, and lets others read the result.
 
 mod barring;
+mod decoded;
 mod rebuilds;
 mod snapshots;
 mod state_lock;
@@ -25,10 +26,12 @@ use crate::{
     request::{Receipt, StoredEvent, StoredState},
 };
 use bytes::Bytes;
+use decoded::DecodedEvents;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, GroupId, ShardId};
 use quorate_storage::{Error, StateRead, Storage};
+use smallvec::SmallVec;
 use state_lock::StateLock;
 use std::{
     collections::HashMap,
@@ -65,7 +68,7 @@ struct Inner {
     auditor: Auditor,
     /// Number of entities that an operator has stopped. If it is 0, a command needs no further check.
     stopped_count: AtomicUsize,
-    watchers: Mutex<foldhash::HashMap<EntityKey, Vec<oneshot::Sender<()>>>>,
+    watchers: Mutex<foldhash::HashMap<EntityKey, SmallVec<[oneshot::Sender<()>; 1]>>>,
     followers: Followers,
     /// Term and index of the last applied entry.
     progress: watch::Sender<(u64, u64)>,
@@ -79,10 +82,9 @@ struct Inner {
     /// Notified when a checkpoint is durable.
     flushed: Notify,
     /// The spans of commits whose entries were proposed here and are not applied yet.
-    commits: Commits,
+    commits: Mutex<HashMap<Proposal, Vec<Span>>>,
+    decoded: DecodedEvents,
 }
-
-type Commits = Mutex<HashMap<Proposal, Vec<Span>>>;
 
 /// The result of looking up a log entry in a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,6 +144,7 @@ impl ShardMachine {
             access,
             flushed: Notify::new(),
             commits: Mutex::default(),
+            decoded: DecodedEvents::default(),
         }))
     }
 
@@ -284,6 +287,10 @@ impl ShardMachine {
         // Entries of earlier sessions are never applied.
         waiting.retain(|earlier, _| earlier.session == proposal.session);
         waiting.insert(proposal, commits);
+    }
+
+    pub(crate) fn decoded(&self) -> &DecodedEvents {
+        &self.0.decoded
     }
 
     /// Passes the applied state to `with`. Keep it short: nothing is applied meanwhile.
@@ -432,7 +439,7 @@ impl ShardMachine {
             barring::skip_entry(state, committed);
             return Ok(None);
         }
-        match apply_entry(state, committed, changed, &self.0.commits) {
+        match apply_entry(state, committed, changed, &self.0) {
             Err(error) if is_wrong_row(&error) => {
                 self.bar_until_restart(state, self.generation(), error.to_string());
                 state.meta.progress.position = Some(position);
@@ -568,7 +575,7 @@ fn apply_entry(
     state: &mut AppliedState,
     committed: CommittedEntry,
     changed: &mut Vec<EntityKey>,
-    commits: &Commits,
+    Inner { commits, decoded, .. }: &Inner,
 ) -> Result<Bytes, Error> {
     let position = committed.position;
     let entry_hash = match &committed.kind {
@@ -596,8 +603,9 @@ fn apply_entry(
             let mut outcomes = vec![Outcome::Refused { actual: 0 }; refused];
             outcomes.reserve(items.len());
             changed.reserve(items.len());
+            let mut decoded = decoded.take(proposal, entry_hash).into_iter();
             for item in items.into_iter().filter(|_| refused == 0) {
-                outcomes.push(state.apply_encoded(item, changed)?);
+                outcomes.push(state.apply_encoded(item, decoded.next().flatten(), changed)?);
             }
             entry::encode_outcomes(&outcomes)
         }

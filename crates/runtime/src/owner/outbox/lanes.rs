@@ -15,6 +15,7 @@ use crate::{
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
+use smallvec::SmallVec;
 use std::{
     collections::{BTreeMap, hash_map::Entry},
     time::Duration,
@@ -52,8 +53,10 @@ struct State {
     /// Number of tells that a held-back tell [`blocks`], by their root.
     blocked: HashMap<u32, usize>,
     /// Each is notified when the tell with its number is settled.
-    watchers: HashMap<u64, Vec<oneshot::Sender<()>>>,
+    watchers: Watchers,
 }
+
+type Watchers = HashMap<u64, SmallVec<[oneshot::Sender<()>; 1]>>;
 
 #[derive(Default)]
 struct Lane {
@@ -257,7 +260,7 @@ impl Lane {
     }
 }
 
-fn notify(watchers: &mut HashMap<u64, Vec<oneshot::Sender<()>>>, number: u64) {
+fn notify(watchers: &mut Watchers, number: u64) {
     for watcher in watchers.remove(&number).into_iter().flatten() {
         // The watcher may no longer wait.
         let _ = watcher.send(());

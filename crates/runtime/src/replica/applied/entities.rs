@@ -135,7 +135,7 @@ impl AppliedState {
     /// The key of an entity. It needs no allocation if the entity is cached.
     pub(super) fn shared_key(&self, key: KeyRef<'_>) -> Result<EntityKey, InvalidId> {
         EntityKey::check_id(key.id)?;
-        match self.entities.get_key_value(&key) {
+        match self.entities.get_key_value(key.lookup()) {
             Some((cached, _)) => Ok(cached.clone()),
             None => EntityKey::new(key.entity_type, key.id),
         }
@@ -243,8 +243,10 @@ impl AppliedState {
         }
         if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
             let buffer = &mut self.event;
-            let evolve =
-                || change.events.iter().try_for_each(|event| entity_type.evolve(state, event.copy_into(buffer)));
+            let evolve = || match &change.decoded {
+                Some(events) => entity_type.evolve_decided(state, events),
+                None => change.events.iter().try_for_each(|event| entity_type.evolve(state, event.copy_into(buffer))),
+            };
             let folded = under_lock::run(Code::Evolve, &change.key, || guard("evolve", entity_type.name(), evolve));
             if !matches!(folded, Ok(Ok(()))) {
                 tracing::error!(entity = %change.key, version, "an event cannot be folded; the entity is closed");

@@ -4,11 +4,19 @@
 //! the ones that an owner encodes, but own only what the applied state keeps.
 
 use super::KeyedAnswer;
-use crate::request::{CausalChain, Cause};
+use crate::{
+    replica::registry::Events,
+    request::{CausalChain, Cause},
+};
 use quorate_entity::{EntityKey, InvalidId, Task, TimedTask, Versioned, codec, wire};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use smallvec::{Array, SmallVec};
-use std::{fmt, marker::PhantomData};
+use std::{
+    borrow::Borrow,
+    fmt,
+    hash::{Hash, Hasher},
+    marker::PhantomData,
+};
 
 /// The first byte of an encoded [`super::Item::Change`].
 const CHANGE_TAG: u8 = 0;
@@ -25,20 +33,61 @@ pub struct ChangeRef<'a, K = EntityKey> {
     pub cause: Cause,
     pub chain: CausalChain,
     pub answer: Option<KeyedAnswer>,
+    /// The same events, if this node has decided them and has kept their decoded form.
+    #[serde(skip)]
+    pub decoded: Option<Events>,
 }
 
 /// An [`EntityKey`], with the same hash.
-#[derive(Clone, Copy, Hash, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Deserialize)]
 pub struct KeyRef<'a> {
     pub entity_type: &'a str,
     pub id: &'a str,
 }
 
-impl hashbrown::Equivalent<EntityKey> for KeyRef<'_> {
-    fn equivalent(&self, key: &EntityKey) -> bool {
-        *self.id == *key.id && *self.entity_type == *key.entity_type
+impl<'a> KeyRef<'a> {
+    /// The form in which it finds an [`EntityKey`] in a map.
+    pub fn lookup(&self) -> &(dyn AnyKey + 'a) {
+        self
     }
 }
+
+/// A [`KeyRef`] or an [`EntityKey`]. A map can be searched only with a type that its keys lend.
+pub trait AnyKey {
+    fn parts(&self) -> KeyRef<'_>;
+}
+
+impl AnyKey for KeyRef<'_> {
+    fn parts(&self) -> KeyRef<'_> {
+        *self
+    }
+}
+
+impl AnyKey for EntityKey {
+    fn parts(&self) -> KeyRef<'_> {
+        KeyRef { entity_type: &self.entity_type, id: &self.id }
+    }
+}
+
+impl<'a> Borrow<dyn AnyKey + 'a> for EntityKey {
+    fn borrow(&self) -> &(dyn AnyKey + 'a) {
+        self
+    }
+}
+
+impl Hash for dyn AnyKey + '_ {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.parts().hash(hasher);
+    }
+}
+
+impl PartialEq for dyn AnyKey + '_ {
+    fn eq(&self, other: &Self) -> bool {
+        self.parts() == other.parts()
+    }
+}
+
+impl Eq for dyn AnyKey + '_ {}
 
 /// A [`Versioned`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -69,11 +118,11 @@ impl<'a> ChangeRef<'a> {
         key_of: impl FnOnce(KeyRef<'a>) -> Result<EntityKey, InvalidId>,
     ) -> Result<Option<Self>, codec::Error> {
         let Some(change) = item.strip_prefix(&[CHANGE_TAG]) else { return Ok(None) };
-        let ChangeRef::<KeyRef<'a>> { key, base_version, at_ms, events, effects, cause, chain, answer } =
+        let ChangeRef::<KeyRef<'a>> { key, base_version, at_ms, events, effects, cause, chain, answer, decoded } =
             wire::decode_borrowed("log item", change)?;
         // A committed change is applied whatever its id.
         let key = key_of(key).unwrap_or_else(|_| EntityKey { entity_type: key.entity_type.into(), id: key.id.into() });
-        Ok(Some(Self { key, base_version, at_ms, events, effects, cause, chain, answer }))
+        Ok(Some(Self { key, base_version, at_ms, events, effects, cause, chain, answer, decoded }))
     }
 
     /// See [`quorate_entity::Effect::start_version`].
@@ -123,9 +172,9 @@ mod tests {
     #[test]
     fn borrowed_key_finds_its_entity() {
         let keys = ["order", "payment"].map(|entity_type| (EntityKey::new(entity_type, "a").unwrap(), entity_type));
-        let entities: hashbrown::HashMap<_, _, foldhash::fast::RandomState> = keys.into_iter().collect();
-        assert_eq!(entities.get(&KeyRef { entity_type: "payment", id: "a" }), Some(&"payment"));
-        assert_eq!(entities.get(&KeyRef { entity_type: "payment", id: "b" }), None);
+        let entities: foldhash::HashMap<_, _> = keys.into_iter().collect();
+        assert_eq!(entities.get(KeyRef { entity_type: "payment", id: "a" }.lookup()), Some(&"payment"));
+        assert_eq!(entities.get(KeyRef { entity_type: "payment", id: "b" }.lookup()), None);
     }
 
     #[test]
@@ -155,7 +204,7 @@ mod tests {
         let new_key = |key: KeyRef<'_>| EntityKey::new(key.entity_type, key.id);
         let borrowed = ChangeRef::of(&item, new_key).unwrap().unwrap();
         let shown = format!("{borrowed:?}").replace("ChangeRef", "Change").replace("EventRef", "Versioned");
-        assert_eq!(shown, format!("{change:?}"));
+        assert_eq!(shown.replace(", decoded: None", ""), format!("{change:?}"));
         assert_eq!(borrowed.wanted_start(), 77);
         assert!(ChangeRef::of(&item[..item.len() - 1], new_key).is_err());
         assert!(ChangeRef::of(&encode(&Item::EffectsDone(vec![0])).unwrap(), new_key).unwrap().is_none());
