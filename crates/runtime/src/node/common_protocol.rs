@@ -27,8 +27,7 @@ impl Node {
 }
 
 fn common_protocol(members: &MemberStatuses, storage: &dyn Storage) -> u16 {
-    let versions: Vec<_> = members.all().into_iter().map(|member| member.protocol).collect();
-    lowest(&versions, || stored_protocol(storage))
+    lowest(&members.protocols(), || stored_protocol(storage))
 }
 
 fn stored_protocol(storage: &dyn Storage) -> u16 {

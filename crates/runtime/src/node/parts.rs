@@ -71,6 +71,10 @@ impl KnownView {
         self.0.read().clone().unwrap_or_else(View::empty)
     }
 
+    pub fn member_ids<C: FromIterator<NodeId>>(&self) -> C {
+        self.0.read().iter().flat_map(|view| &view.members).map(|member| member.node).collect()
+    }
+
     pub fn members(&self) -> Vec<Member> {
         self.0.read().as_ref().map(|view| view.members.clone()).unwrap_or_default()
     }

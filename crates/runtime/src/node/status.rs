@@ -14,11 +14,14 @@ use quorate_net::{
     membership,
     transport::{self, LinkView, PROTOCOLS, Transport, is_up},
 };
+use smallvec::SmallVec;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The version of this software.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// A list of this many members needs no allocation.
+const USUAL_MEMBERS_MAX: usize = 16;
 
 /// True if the member runs another version than this node.
 fn is_other(member: &MemberStatus) -> bool {
@@ -112,6 +115,22 @@ impl MemberStatuses {
         self.gossip.as_ref().map(|view| view.borrow().clone()).unwrap_or_default()
     }
 
+    /// The protocol version of each member. Requests need it, so it copies neither the catalog nor the links.
+    pub fn protocols(&self) -> SmallVec<[Option<u16>; USUAL_MEMBERS_MAX]> {
+        let members: SmallVec<[NodeId; USUAL_MEMBERS_MAX]> = self.view.member_ids();
+        let links = self.transport.links();
+        let links = links.borrow();
+        members.into_iter().map(|member| self.protocol_of(member, &links)).collect()
+    }
+
+    /// `None` if no link has shown it.
+    fn protocol_of(&self, member: NodeId, links: &LinkView) -> Option<u16> {
+        match Some(member) == self.me {
+            true => Some(*PROTOCOLS.end()),
+            false => links.get(&member).map(|link| link.version).filter(|version| *version > 0),
+        }
+    }
+
     pub fn all(&self) -> Vec<MemberStatus> {
         let (links, gossip, view) = (self.links(), self.gossip(), self.view.get());
         let clocks = self.clocks.read().clone();
@@ -142,10 +161,7 @@ impl MemberStatuses {
                     true => Some(VERSION.into()),
                     false => gossip_record.map(|seen| seen.record.version.clone()),
                 },
-                protocol: match is_self {
-                    true => Some(*PROTOCOLS.end()),
-                    false => links.get(&member.node).map(|link| link.version).filter(|version| *version > 0),
-                },
+                protocol: self.protocol_of(member.node, &links),
                 clock_ahead_ms: clocks.ahead_ms(member.node),
             }
         };
