@@ -13,7 +13,8 @@
 //! | [`openapi`] | the description of all routes, and `/docs` |
 //! | `admin`, [`console`], `feed` | the routes for operators, the pages for people, and the feed of changes |
 //! | `server` | [`serve`]: connections, their limit, slow clients, TLS, and the orderly shutdown |
-//! | `middleware`, [`auth`] | request ids, panics, metrics, CORS and unknown paths; access tokens |
+//! | `middleware` | request ids, panics, metrics, CORS and unknown paths |
+//! | [`auth`] | access tokens |
 //! | [`mod@routes`] | declares routes with their description |
 //! | `api` | [`Api`], and all that handlers use: [`problem`], [`extract`], [`reply`], `resource`, `lists`, `table`, `sse` |
 //! | `options` | [`Options`] |
@@ -44,7 +45,7 @@ pub use routes::{App, Routes};
 pub use server::serve;
 
 use axum::{Router, middleware::from_fn_with_state};
-use middleware::{cors, fallback, request};
+use middleware::{fallback, request};
 use quorate_runtime::Cluster;
 use serde_json::Value;
 use std::sync::LazyLock;
@@ -144,31 +145,17 @@ impl Interface {
         !self.cluster.publishable_types().is_empty()
     }
 
-    fn finish(self, mut router: Router<Api>) -> Router {
+    fn finish(self, router: Router<Api>) -> Router {
         // Before the first request is counted.
         quorate_telemetry::metrics();
         let has_feed = self.has_feed();
         let Self { cluster, options, config, app, body_memory } = self;
-        let phase = cluster.phase();
-        let trusted = cors::Trusted::of(&options.trusted_origins);
-        router = router.layer(from_fn_with_state(trusted.clone(), cors::refuse_cross_site));
-        if let Some(guard) = auth::Guard::of(&options.tokens) {
-            router = router.layer(from_fn_with_state(guard, auth::check));
-        }
-        if !options.trusted_origins.is_empty() {
-            // Around the access check: a browser asks without a token whether it may send one.
-            router = router.layer(from_fn_with_state(trusted, cors::cors));
-        }
+        let gate = request::Gate::new(cluster.phase(), &options);
         let texts = api::Texts {
             config,
             description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),
             console: console::Document::new(&app.console).0,
         };
-        router.layer(from_fn_with_state(phase, request::wrap)).with_state(Api::new(
-            cluster,
-            options,
-            body_memory,
-            texts,
-        ))
+        router.layer(from_fn_with_state(gate, request::wrap)).with_state(Api::new(cluster, options, body_memory, texts))
     }
 }

@@ -344,5 +344,10 @@ async fn pages_of_a_trusted_site_can_read_answers_and_send_changes() {
     // The browser can also read error responses.
     let refused = shop.get("/v1/inventory/mug").header("origin", site).await_answer().await.is(401);
     assert_eq!(refused.header("access-control-allow-origin"), site);
+    // The token is checked before the site.
+    let foreign = || shop.send("PUT", "/v1/inventory/mug").header("origin", other).json(&json!({"on_hand": 2}));
+    assert_eq!(foreign().await_answer().await.is(401).header("vary"), "origin");
+    let (status, code, _) = foreign().header("authorization", "Bearer token-of-the-trusted-site").problem().await;
+    assert_eq!((status, code.as_str()), (403, "cross-site"));
     shop.stop().await;
 }

@@ -6,12 +6,12 @@
 //! ```
 //!
 //! - `access` is the table of the access that each route requires. The probes and the console's page require none.
-//! - [`check`] runs inside the middleware for request ids, and before everything else. Nothing of a request is read before
+//! - The check runs inside the middleware for request ids, and before everything else. Nothing of a request is read before
 //!   the caller is known, and all paths get the same answer, except for axum's `allow` header.
 //!
 //! Invariants: requests are compared with digests, in constant time; a token is never shown; tokens that
-//! cannot be used let nobody in, unless others were in use before. Without tokens there is no such layer
-//! and no cost per request, and `local` guards administration.
+//! cannot be used let nobody in, unless others were in use before. Without tokens there is no such check,
+//! and `local` guards administration.
 
 #[doc(hidden)]
 pub mod access;
@@ -67,6 +67,19 @@ impl Guard {
         Some(Self { tokens, _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))) })
     }
 
+    /// The response to a request that may not pass. Otherwise it removes the token that it has checked.
+    pub(crate) fn refusal(&self, request: &mut Request) -> Option<Response> {
+        let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return None };
+        match self.admit(request.headers(), needs) {
+            Ok(name) if needs == Role::Admin => log_admin(&name, request),
+            Ok(_) => {}
+            Err(refusal) => return Some(refusal.answer(request)),
+        }
+        // Nothing after this needs the token, so nothing can show it.
+        request.headers_mut().remove(header::AUTHORIZATION);
+        None
+    }
+
     /// The name of the token, if its role suffices.
     fn admit(&self, headers: &HeaderMap, needs: Role) -> Result<Arc<str>, Refusal> {
         let tokens = self.tokens.current();
@@ -78,19 +91,12 @@ impl Guard {
     }
 }
 
-/// The layer around every route.
+/// The access check as a layer, for routes outside of an [`Interface`](crate::Interface).
 pub async fn check(State(guard): State<Guard>, mut request: Request, next: Next) -> Response {
-    let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else {
-        return next.run(request).await;
-    };
-    match guard.admit(request.headers(), needs) {
-        Ok(name) if needs == Role::Admin => log_admin(&name, &request),
-        Ok(_) => {}
-        Err(refusal) => return refusal.answer(&request),
+    match guard.refusal(&mut request) {
+        Some(refusal) => refusal,
+        None => next.run(request).await,
     }
-    // Nothing after this needs the token, so nothing can show it.
-    request.headers_mut().remove(header::AUTHORIZATION);
-    next.run(request).await
 }
 
 /// Logs who changed the cluster as an administrator.
@@ -258,6 +264,22 @@ mod tests {
             assert_eq!(response.status().as_u16(), status);
             assert_eq!(response.headers()[header::WWW_AUTHENTICATE], challenge);
         }
+    }
+
+    #[tokio::test]
+    async fn the_layer_refuses_a_request_without_a_token_and_hides_the_token_from_the_route() {
+        use tower::ServiceExt as _;
+        let sees_token = async |headers: HeaderMap| headers.contains_key(header::AUTHORIZATION).to_string();
+        let router = axum::Router::new().route("/v1/orders", axum::routing::get(sees_token));
+        let router = router.layer(axum::middleware::from_fn_with_state(guard(), check));
+        let send = async |tokens: &[&str]| {
+            let mut request = Request::get("/v1/orders").body(axum::body::Body::empty()).expect("a request");
+            *request.headers_mut() = headers(tokens);
+            router.clone().oneshot(request).await.expect("infallible")
+        };
+        assert_eq!(send(&[]).await.status(), 401);
+        let body = send(&[&format!("Bearer {READER}")]).await.into_body();
+        assert_eq!(axum::body::to_bytes(body, 16).await.expect("a short body"), "false");
     }
 
     #[tokio::test]

@@ -9,12 +9,10 @@
 
 use crate::api::problem::{Code, Problem};
 use axum::{
-    extract::{Request, State},
-    http::{HeaderMap, HeaderValue, Method, StatusCode, header, uri::Authority},
-    middleware::Next,
+    extract::Request,
+    http::{HeaderMap, HeaderName, HeaderValue, Method, header, uri::Authority},
     response::{IntoResponse, Response},
 };
-use std::sync::Arc;
 
 const FETCH_SITE: &str = "sec-fetch-site";
 
@@ -23,9 +21,8 @@ const EXPOSED_HEADERS: &str = "etag, location, retry-after, idempotent-replayed,
 /// Time for which a browser remembers that it can send changes.
 const PREFLIGHT_SECONDS: &str = "600";
 
-/// The other sites whose pages can use the API. Cheap to clone.
-#[derive(Clone)]
-pub struct Trusted(Arc<[String]>);
+/// The other sites whose pages can use the API.
+pub struct Trusted(Vec<String>);
 
 impl Trusted {
     pub fn of(origins: &[String]) -> Self {
@@ -39,44 +36,57 @@ impl Trusted {
     }
 }
 
-/// The layer that lets pages of trusted sites read answers. It also answers a browser that asks before it sends a
-/// change or a token (a preflight).
+/// The headers that let a page of a trusted site read the response to one request.
 ///
 /// The `CorsLayer` of tower-http takes every `OPTIONS` request for a preflight. With it, callers without a token would
 /// get 200 instead of 401, and the `OPTIONS` routes of an app would get no request.
-pub async fn cors(State(trusted): State<Trusted>, request: Request, next: Next) -> Response {
-    let origin = request.headers().get(header::ORIGIN).filter(|_| trusted.includes(request.headers())).cloned();
-    let asked = request.headers().get(header::ACCESS_CONTROL_REQUEST_METHOD).cloned();
-    let asked_headers = request.headers().get(header::ACCESS_CONTROL_REQUEST_HEADERS).cloned();
-    let is_preflight = request.method() == Method::OPTIONS && asked.is_some() && origin.is_some();
-    let mut response = if is_preflight { StatusCode::NO_CONTENT.into_response() } else { next.run(request).await };
-    let headers = response.headers_mut();
-    headers.append(header::VARY, HeaderValue::from_static("origin"));
-    let Some(origin) = origin else { return response };
-    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
-    if is_preflight {
-        let allowed = [
-            (header::ACCESS_CONTROL_ALLOW_METHODS, asked),
-            (header::ACCESS_CONTROL_ALLOW_HEADERS, asked_headers),
-            (header::ACCESS_CONTROL_MAX_AGE, Some(HeaderValue::from_static(PREFLIGHT_SECONDS))),
-        ];
-        headers.extend(allowed.into_iter().filter_map(|(name, value)| Some((name, value?))));
-    }
-    response
+pub struct Cors {
+    headers: Vec<(HeaderName, HeaderValue)>,
+    /// A browser asks whether it may send a change or a token. The request is not for a route.
+    pub is_preflight: bool,
 }
 
-/// The layer around every route that refuses changes for other sites.
-pub async fn refuse_cross_site(State(trusted): State<Trusted>, request: Request, next: Next) -> Response {
-    let is_read = [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method());
-    let (headers, authority) = (request.headers(), request.uri().authority().map(Authority::as_str));
-    match is_read || trusted.includes(headers) || is_from_here(headers, authority) {
-        true => next.run(request).await,
-        false => {
-            let detail = "the request comes from a page of another web site; send it from a page that this node serves, or from a program other than a browser";
-            Problem::new(Code::CrossSite, detail).into_response()
+impl Cors {
+    /// `None` if no site is trusted.
+    pub fn of(trusted: &Trusted, request: &Request) -> Option<Self> {
+        if trusted.0.is_empty() {
+            return None;
+        }
+        let given = |name| request.headers().get(name).cloned();
+        let Some(origin) = given(header::ORIGIN).filter(|_| trusted.includes(request.headers())) else {
+            return Some(Self { headers: Vec::new(), is_preflight: false });
+        };
+        let mut headers = vec![
+            (header::ACCESS_CONTROL_ALLOW_ORIGIN, origin),
+            (header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS)),
+        ];
+        let asked = given(header::ACCESS_CONTROL_REQUEST_METHOD).filter(|_| request.method() == Method::OPTIONS);
+        let is_preflight = asked.is_some();
+        if let Some(method) = asked {
+            headers.push((header::ACCESS_CONTROL_ALLOW_METHODS, method));
+            let asked_headers = given(header::ACCESS_CONTROL_REQUEST_HEADERS);
+            headers.extend(asked_headers.map(|asked| (header::ACCESS_CONTROL_ALLOW_HEADERS, asked)));
+            headers.push((header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(PREFLIGHT_SECONDS)));
+        }
+        Some(Self { headers, is_preflight })
+    }
+
+    pub fn add_to(self, response: &mut Response) {
+        let headers = response.headers_mut();
+        headers.append(header::VARY, HeaderValue::from_static("origin"));
+        for (name, value) in self.headers {
+            headers.insert(name, value);
         }
     }
+}
+
+/// The response to a change that a page of another site has sent.
+pub fn cross_site_refusal(trusted: &Trusted, request: &Request) -> Option<Response> {
+    let is_read = [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method());
+    let (headers, authority) = (request.headers(), request.uri().authority().map(Authority::as_str));
+    let detail = "the request comes from a page of another web site; send it from a page that this node serves, or from a program other than a browser";
+    let may_pass = is_read || trusted.includes(headers) || is_from_here(headers, authority);
+    (!may_pass).then(|| Problem::new(Code::CrossSite, detail).into_response())
 }
 
 fn is_from_here(headers: &HeaderMap, authority: Option<&str>) -> bool {
@@ -93,7 +103,6 @@ fn is_from_here(headers: &HeaderMap, authority: Option<&str>) -> bool {
 mod tests {
     use super::*;
     use crate::options::wrong_origins;
-    use axum::http::{HeaderName, HeaderValue};
 
     fn sent(pairs: &[(&'static str, &'static str)]) -> bool {
         let pair = |(name, value): &(&'static str, &'static str)| {

@@ -1,4 +1,4 @@
-//! The layers around the routes, and the responses to requests without a route.
+//! The layer around the routes, and the responses to requests without a route.
 
 pub mod cors;
 pub mod fallback;

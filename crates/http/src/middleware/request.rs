@@ -1,17 +1,22 @@
-//! The middleware around every route: it handles request and trace ids, renders problems, catches panics,
-//! and counts requests.
+//! The middleware around every route: it handles request and trace ids, checks access, renders problems, catches
+//! panics, and counts requests.
 //!
 //! ```text
-//! request ── request id, trace id ──▶ route ──▶ response or problem ── rendered, ids added ──▶ client
-//!                                       └─ panic ─▶ 500 `internal`            └─▶ metrics
+//! request ── ids, CORS, token, site ──▶ route ──▶ response or problem ── rendered, ids added ──▶ client
+//!                                         └─ panic ─▶ 500 `internal`            └─▶ metrics
 //! ```
 //!
 //! It is one function and not a stack of layers, because each layer of the usual kind costs a boxed
 //! future per request.
 
-use crate::api::{
-    headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
-    problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
+use super::cors::{self, Cors, Trusted};
+use crate::{
+    api::{
+        headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
+        problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
+    },
+    auth::Guard,
+    options::Options,
 };
 use axum::{
     body::Body,
@@ -23,12 +28,42 @@ use axum::{
 use futures::FutureExt;
 use quorate_runtime::cluster::Phase;
 use quorate_telemetry::{Traceparent, counter, histogram, names};
-use std::{panic::AssertUnwindSafe, time::Instant};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Instant};
 use tokio::sync::watch;
 use tracing::{Span, field};
 
+/// The state of the middleware.
+pub struct Gate {
+    phase: watch::Receiver<Phase>,
+    trusted: Trusted,
+    /// `None` without tokens.
+    guard: Option<Guard>,
+}
+
+impl Gate {
+    pub fn new(phase: watch::Receiver<Phase>, options: &Options) -> Arc<Self> {
+        Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard: Guard::of(&options.tokens) })
+    }
+
+    /// Passes a request to its route, unless it is refused.
+    async fn pass(&self, mut request: Request, next: Next) -> Response {
+        let cors = Cors::of(&self.trusted, &request);
+        // Before the access check: a browser asks without a token whether it may send one.
+        let answer = cors.as_ref().filter(|cors| cors.is_preflight).map(|_| StatusCode::NO_CONTENT.into_response());
+        let answer = answer.or_else(|| self.guard.as_ref()?.refusal(&mut request));
+        let mut response = match answer.or_else(|| cors::cross_site_refusal(&self.trusted, &request)) {
+            Some(answer) => answer,
+            None => next.run(request).await,
+        };
+        if let Some(cors) = cors {
+            cors.add_to(&mut response);
+        }
+        response
+    }
+}
+
 /// Wraps a route; see the module.
-pub async fn wrap(State(phase): State<watch::Receiver<Phase>>, mut request: Request, next: Next) -> Response {
+pub async fn wrap(State(gate): State<Arc<Gate>>, mut request: Request, next: Next) -> Response {
     let started = Instant::now();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let (method, uri) = (request.method().clone(), request.uri().clone());
@@ -38,7 +73,7 @@ pub async fn wrap(State(phase): State<watch::Receiver<Phase>>, mut request: Requ
     let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
 
     let outcome =
-        Traceparent::run(Some(context), span.clone(), AssertUnwindSafe(next.run(request)).catch_unwind()).await;
+        Traceparent::run(Some(context), span.clone(), AssertUnwindSafe(gate.pass(request, next)).catch_unwind()).await;
     let _in_request = span.enter();
     let mut response = outcome.unwrap_or_else(|panic| {
         quorate_net::supervision::report("route", route.as_ref().map_or("", MatchedPath::as_str), &*panic);
@@ -50,7 +85,7 @@ pub async fn wrap(State(phase): State<watch::Receiver<Phase>>, mut request: Requ
     if let Ok(trace_id) = HeaderValue::from_str(&trace.trace_id) {
         headers.insert(TRACE_ID, trace_id);
     }
-    if *phase.borrow() == Phase::Draining {
+    if *gate.phase.borrow() == Phase::Draining {
         // The client's next request then needs a new connection, which a load balancer opens to another node.
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
@@ -139,7 +174,7 @@ mod tests {
             .route("/bare", get(|| async { (StatusCode::IM_A_TEAPOT, "short and stout") }))
             .method_not_allowed_fallback(fallback::method_not_allowed)
             .fallback(fallback::route_not_found)
-            .layer(axum::middleware::from_fn_with_state(watch::channel(phase).1, wrap))
+            .layer(axum::middleware::from_fn_with_state(Gate::new(watch::channel(phase).1, &Options::default()), wrap))
             .with_state(limits)
     }
 
