@@ -16,6 +16,11 @@ use quorate_runtime::cluster::{Consistency, Receipt};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+/// Most bodies of responses are smaller, in bytes.
+const USUAL_BODY_BYTES: usize = 1 << 10;
+/// Most responses have fewer headers, with those that the middleware adds.
+const USUAL_HEADERS: usize = 12;
+
 /// A page of a list.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct List<T> {
@@ -31,9 +36,24 @@ pub fn consistency(params: &mut Params) -> Result<Consistency, Problem> {
     Ok(params.choice("consistency", &words)?.unwrap_or_default())
 }
 
+/// Like [`Json`], whose buffer begins with 128 bytes, so that it grows several times for a usual entity.
+#[doc(hidden)]
+pub fn json<T: Serialize>(body: &T) -> Response {
+    let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);
+    if serde_json::to_writer(&mut bytes, body).is_err() {
+        // It fails in the same way, and answers with 500.
+        return Json(body).into_response();
+    }
+    let mut response = Response::new(bytes.into());
+    // A map that grows would move its headers.
+    response.headers_mut().reserve(USUAL_HEADERS);
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}
+
 /// The response to a write. A replay repeats the first response, and is marked as a replay.
 pub fn written<T: Serialize>(status: StatusCode, body: &T, version: u64, replayed: bool) -> Response {
-    let mut response = (status, Json(body)).into_response();
+    let mut response = (status, json(body)).into_response();
     response.headers_mut().insert(header::ETAG, headers::etag(version));
     if replayed {
         mark_replayed(&mut response);
@@ -43,7 +63,7 @@ pub fn written<T: Serialize>(status: StatusCode, body: &T, version: u64, replaye
 
 /// The response to a deletion. What is deleted has no version.
 pub fn deleted<T: Serialize>(body: &T, replayed: bool, receipt: Option<Receipt>) -> Response {
-    let mut response = Json(body).into_response();
+    let mut response = json(body);
     if replayed {
         mark_replayed(&mut response);
     }
@@ -82,7 +102,7 @@ impl Read<'_> {
         let mut response = if headers::not_modified(self.request, self.version) {
             StatusCode::NOT_MODIFIED.into_response()
         } else {
-            Json(body).into_response()
+            json(body)
         };
         let headers = response.headers_mut();
         headers.insert(header::ETAG, headers::etag(self.version));
@@ -102,6 +122,19 @@ mod tests {
 
     fn read(request: &HeaderMap, consistency: Consistency) -> Response {
         Read { request, consistency, version: 7, applied_index: 42 }.respond(&json!({}))
+    }
+
+    #[tokio::test]
+    async fn json_answers_as_axum_does_for_any_size_and_for_a_value_that_is_no_json() {
+        async fn assert_same(body: &impl Serialize) {
+            let (ours, theirs) = (json(body), Json(body).into_response());
+            assert_eq!((ours.status(), ours.headers()), (theirs.status(), theirs.headers()));
+            let bytes = |response: Response| axum::body::to_bytes(response.into_body(), usize::MAX);
+            assert_eq!(bytes(ours).await.expect("in memory"), bytes(theirs).await.expect("in memory"));
+        }
+        assert_same(&json!({"name": "Zoë"})).await;
+        assert_same(&"x".repeat(3 * USUAL_BODY_BYTES)).await;
+        assert_same(&std::collections::BTreeMap::from([((1, 2), 3)])).await;
     }
 
     #[test]

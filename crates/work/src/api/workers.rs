@@ -21,10 +21,10 @@ use crate::{
     },
 };
 use axum::{
-    Extension, Json as JsonBody,
+    Extension,
     extract::{Path, State},
     http::Uri,
-    response::{IntoResponse, Response},
+    response::Response,
 };
 use futures::future::join_all;
 use quorate_http::{
@@ -107,7 +107,7 @@ pub async fn lease(
     let idempotency = conditions.ask_options(&bytes, &api.options).idempotency;
     let Leased { tasks, replayed } = long_poll::lease(&api, &name, value, idempotency, draining).await?;
     let tasks = tasks.into_iter().map(LeasedTaskView::from).collect();
-    let mut response = JsonBody(LeasedTasks { tasks }).into_response();
+    let mut response = reply::json(&LeasedTasks { tasks });
     if replayed {
         reply::mark_replayed(&mut response);
     }

@@ -17,16 +17,13 @@ use crate::{
         view::leased::EntryView,
     },
 };
-use axum::{
-    Json,
-    response::{IntoResponse, Response},
-};
+use axum::response::Response;
 use futures::future::join_all;
 use quorate_http::{
     Api, Routes,
     change::Change,
     problem::{Code, Problem},
-    routes,
+    reply, routes,
     time::rfc3339,
 };
 use quorate_runtime::cluster::Consistency;
@@ -118,7 +115,7 @@ async fn commit(change: Change<CommitRuns>) -> Result<Response, Problem> {
     answers.extend(join_all(sends).await.into_iter().flatten());
     answers.sort_unstable_by_key(|(place, _)| *place);
     let results = ids.into_iter().zip(answers).map(|(id, (_, answer))| result(id, answer));
-    let mut response = Json(CommitResults { results: results.collect() }).into_response();
+    let mut response = reply::json(&CommitResults { results: results.collect() });
     if let Some(kind) = first_kind {
         forwarded::mark(&api, &kind, &mut response).await;
     }

@@ -16,11 +16,8 @@ use crate::{
     runs::{commit::Commit, view::leased::LeasedRun},
     tasks::{id::checked, request::LeaseTasks},
 };
-use axum::{
-    Extension, Json,
-    response::{IntoResponse, Response},
-};
-use quorate_http::{Api, Draining, Routes, change::Change, identity::random_id, problem::Problem, routes};
+use axum::{Extension, response::Response};
+use quorate_http::{Api, Draining, Routes, change::Change, identity::random_id, problem::Problem, reply, routes};
 use quorate_runtime::cluster::Idempotency;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -75,7 +72,7 @@ async fn lease(draining: Option<Extension<Draining>>, change: Change<LeaseRuns>)
     require_runs(&api)?;
     let asked = LeaseTasks { worker, max, wait, lease };
     let runs: Vec<owner::LeasedRun> = long_poll::lease(&api, &kind, asked, Some(idempotency), draining).await?;
-    let mut response = Json(LeasedRuns { runs: runs.into_iter().map(|run| run.json).collect() }).into_response();
+    let mut response = reply::json(&LeasedRuns { runs: runs.into_iter().map(|run| run.json).collect() });
     forwarded::mark(&api, &kind, &mut response).await;
     Ok(response)
 }
