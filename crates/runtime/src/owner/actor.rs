@@ -5,11 +5,13 @@
 //! an uncommitted result: the proposer sends a reply, also a rejection, only after everything that it was decided on is
 //! committed.
 
+mod in_flight;
 mod next_state;
 
+pub use in_flight::{InFlight, Marks};
+
 use super::{
-    local_tells,
-    outbox::{self, Claim},
+    local_tells, outbox,
     proposer::{Answer, Encoded, ITEM_BYTES_MAX, PendingReply, Sender},
     session::Session,
 };
@@ -25,16 +27,12 @@ use crate::{
     request::{Cause, CommandReply, CommandRequest, Idempotency, Unavailable},
 };
 use next_state::StateSize;
-use parking_lot::Mutex;
 use quorate_entity::{Condition, Context, Effect, EntityKey, codec};
 use quorate_net::supervision::guard;
 use quorate_telemetry::Traceparent;
-use std::{
-    collections::HashSet,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
 };
 use tracing::{Span, field};
 
@@ -61,38 +59,10 @@ impl Drop for Ticket {
     }
 }
 
-/// The causes and idempotency keys of uncommitted changes.
-#[derive(Default)]
-pub struct InFlight {
-    causes: HashSet<(u16, u64)>,
-    keys: HashSet<String>,
-}
-
-/// The marks of one change in [`InFlight`]. They are removed when the change is committed or has failed.
-pub struct Marks {
-    in_flight: Arc<Mutex<InFlight>>,
-    cause: Option<(u16, u64)>,
-    key: Option<String>,
-    _effects: Option<Claim>,
-}
-
-impl Drop for Marks {
-    fn drop(&mut self) {
-        let mut in_flight = self.in_flight.lock();
-        if let Some(cause) = &self.cause {
-            in_flight.causes.remove(cause);
-        }
-        if let Some(key) = &self.key {
-            in_flight.keys.remove(key);
-        }
-    }
-}
-
 pub struct EntityActor {
     key: EntityKey,
     entity_type: Arc<dyn EntityType>,
     session: Arc<Session>,
-    in_flight: Arc<Mutex<InFlight>>,
     state: State,
     version: u64,
     /// The shard's version floor; 0 unless it was restored.
@@ -197,7 +167,6 @@ impl EntityActor {
             key: key.clone(),
             entity_type: entity_type.clone(),
             session: session.clone(),
-            in_flight: Arc::default(),
             state,
             version,
             version_floor: session.machine.look(|state| state.restores.version_floor()),
@@ -294,13 +263,9 @@ impl EntityActor {
     /// Looks up the command's cause and key. Returns the first answer again, or `TryAgain` while the first command is
     /// in progress.
     fn known_before(&self, request: &CommandRequest) -> Result<Option<CommandReply>, quorate_storage::Error> {
-        let in_flight = self.in_flight.lock();
-        let cause = cause_mark(&request.cause);
-        let key = request.idempotency.as_ref().map(|i| &i.key);
-        if cause.is_some_and(|c| in_flight.causes.contains(&c)) || key.is_some_and(|k| in_flight.keys.contains(k)) {
+        if self.session.in_flight.has(request) {
             return Ok(Some(CommandReply::TryAgain));
         }
-        drop(in_flight);
         if request.cause != Cause::Client && self.session.machine.look(|state| state.is_settled(&request.cause))? {
             return Ok(Some(CommandReply::Duplicate));
         }
@@ -414,13 +379,7 @@ impl EntityActor {
     }
 
     fn mark(&self, request: &CommandRequest, sent: usize) -> Marks {
-        let cause = cause_mark(&request.cause);
-        let key = request.idempotency.as_ref().map(|i| i.key.clone());
-        let mut in_flight = self.in_flight.lock();
-        in_flight.causes.extend(cause);
-        in_flight.keys.extend(key.clone());
-        let effects = self.session.outbox.room.claim(request.chain, sent);
-        Marks { in_flight: self.in_flight.clone(), cause, key, _effects: effects }
+        self.session.in_flight.add(request, self.session.outbox.room.claim(request.chain, sent))
     }
 }
 
@@ -436,18 +395,6 @@ fn is_quick_creation(session: &Session, key: &EntityKey) -> bool {
 fn sent(effects: &[Effect]) -> usize {
     let is_sent = |effect: &&Effect| matches!(effect, Effect::Tell { .. } | Effect::Task(_) | Effect::TimedTask(_));
     effects.iter().filter(is_sent).count()
-}
-
-/// Identifies a cause: an effect by source and number, timers and tasks by sources that no group uses.
-fn cause_mark(cause: &Cause) -> Option<(u16, u64)> {
-    const TIMERS: u16 = u16::MAX - 1;
-    const TASKS: u16 = u16::MAX - 2;
-    match cause {
-        Cause::Client => None,
-        Cause::Effect { source, number, .. } => Some((source.0, *number)),
-        Cause::Timer { number, .. } => Some((TIMERS, *number)),
-        Cause::Task { number, .. } => Some((TASKS, *number)),
-    }
 }
 
 fn storage_failed(error: &quorate_storage::Error) -> CommandReply {

@@ -2,6 +2,7 @@
 
 use super::{
     OtherShards,
+    actor::InFlight,
     feed::{self, OwnedFeed},
     gauges,
     host::OwnerLost,
@@ -60,6 +61,7 @@ pub struct Session {
     pub(super) feed: OwnedFeed,
     pub(super) running: TaskTracker,
     pub(super) scheduler: Scheduler,
+    pub(super) in_flight: InFlight,
     /// Empty before they are opened and after the session has ended.
     pub(super) services: Mutex<OpenServices>,
     lost: OwnerLost,
@@ -151,6 +153,7 @@ impl Session {
             feed: OwnedFeed::default(),
             running,
             scheduler,
+            in_flight: InFlight::default(),
             services: Mutex::default(),
             lost: lost.clone(),
         });

@@ -1,0 +1,95 @@
+//! The causes and idempotency keys of a session's uncommitted changes. A repeated command must wait for their commit,
+//! because the applied state does not know them yet.
+
+use crate::{
+    owner::outbox::Claim,
+    request::{Cause, CommandRequest},
+};
+use foldhash::HashSet;
+use parking_lot::Mutex;
+use quorate_entity::{EntityKey, GroupId};
+use std::sync::Arc;
+
+/// All entities of a session share it, because most of them get too few commands to be worth a set of their own.
+#[derive(Default)]
+pub struct InFlight(Arc<Mutex<HashSet<Mark>>>);
+
+/// A cause has only one receiver. An idempotency key counts for one entity.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Mark {
+    Effect(GroupId, u64),
+    Timer(u64),
+    Task(u64),
+    Key(EntityKey, Arc<str>),
+}
+
+/// The marks of one change. They are removed when the change is committed or has failed.
+pub struct Marks {
+    all: Arc<Mutex<HashSet<Mark>>>,
+    own: [Option<Mark>; 2],
+    _effects: Option<Claim>,
+}
+
+impl InFlight {
+    /// True if an uncommitted change has the cause or the idempotency key of this command.
+    pub fn has(&self, request: &CommandRequest) -> bool {
+        marks_of(request).iter().flatten().any(|mark| self.0.lock().contains(mark))
+    }
+
+    /// Marks the change of this command. The result also holds the claim of its effects.
+    pub fn add(&self, request: &CommandRequest, effects: Option<Claim>) -> Marks {
+        let own = marks_of(request);
+        own.iter().flatten().for_each(|mark| _ = self.0.lock().insert(mark.clone()));
+        Marks { all: self.0.clone(), own, _effects: effects }
+    }
+}
+
+impl Drop for Marks {
+    fn drop(&mut self) {
+        self.own.iter().flatten().for_each(|mark| _ = self.all.lock().remove(mark));
+    }
+}
+
+fn marks_of(request: &CommandRequest) -> [Option<Mark>; 2] {
+    let cause = match request.cause {
+        Cause::Client => None,
+        Cause::Effect { source, number, .. } => Some(Mark::Effect(source, number)),
+        Cause::Timer { number, .. } => Some(Mark::Timer(number)),
+        Cause::Task { number, .. } => Some(Mark::Task(number)),
+    };
+    [cause, request.idempotency.as_ref().map(|given| Mark::Key(request.key.clone(), given.key.as_str().into()))]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::{CausalChain, Idempotency};
+    use quorate_entity::Versioned;
+
+    fn request(id: &str, cause: Cause, key: Option<&str>) -> CommandRequest {
+        let (entity, command) = (EntityKey::new("order", id).unwrap(), Versioned { version: 1, bytes: Vec::new() });
+        let idempotency = key.map(|key| Idempotency { key: key.into(), fingerprint: [0; 16] });
+        CommandRequest { idempotency, ..CommandRequest::new(entity, command, cause, CausalChain::default()) }
+    }
+
+    #[test]
+    fn only_the_same_command_waits_and_only_until_the_first_has_ended() {
+        let effect = |source, number| Cause::Effect { source: GroupId(source), number, done_below: 0 };
+        let requests = [
+            request("a", Cause::Client, Some("k1")),
+            request("a", Cause::Client, Some("k2")),
+            request("b", Cause::Client, Some("k1")),
+            request("a", effect(1, 7), None),
+            request("a", effect(2, 7), None),
+            request("a", effect(1, 8), None),
+            request("a", Cause::Timer { at_ms: 5, number: 7 }, None),
+            request("a", Cause::Task { number: 7, dead: None }, None),
+        ];
+        let in_flight = InFlight::default();
+        for first in &requests {
+            let _marks = in_flight.add(first, None);
+            assert!(requests.iter().all(|later| in_flight.has(later) == std::ptr::eq(later, first)), "{first:?}");
+        }
+        assert!(in_flight.0.lock().is_empty());
+    }
+}
