@@ -34,7 +34,13 @@ impl EntityKey {
     pub fn new(entity_type: impl AsRef<str>, id: impl Into<Arc<str>>) -> Result<Self, InvalidId> {
         let id = id.into();
         Self::check_id(&id)?;
-        Ok(Self { entity_type: shared_type(entity_type.as_ref()), id })
+        Ok(Self::unchecked(entity_type.as_ref(), id))
+    }
+
+    /// Like [`EntityKey::new`], for an id from the log.
+    #[doc(hidden)]
+    pub fn unchecked(entity_type: &str, id: impl Into<Arc<str>>) -> Self {
+        Self { entity_type: shared_type(entity_type), id: id.into() }
     }
 
     /// Checks that an id can name an entity.

@@ -12,8 +12,7 @@ use utoipa::ToSchema;
 pub const AMOUNT_MAX: i64 = 999_999_999_999_999;
 
 /// An ISO 4217 currency in circulation; always one of the table.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Currency([u8; 3]);
 
 /// A whole number of minor units (cents for USD, yen for JPY) of an ISO 4217 currency.
@@ -136,6 +135,12 @@ impl TryFrom<String> for Currency {
 impl Serialize for Currency {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.code())
+    }
+}
+
+impl<'de> Deserialize<'de> for Currency {
+    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        quorate_entity::shared::parsed(from)
     }
 }
 

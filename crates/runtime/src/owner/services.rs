@@ -24,6 +24,7 @@ use crate::{
         applied::AppliedState,
         changed_entities::{Changed, ChangedEntities},
         dead_letters::{EffectId, LETTERS_MAX},
+        entry::KeyRef,
         hold::Stage,
         keys,
     },
@@ -129,8 +130,9 @@ impl OwnedShard {
         id: &str,
         look: impl FnOnce(&E::State) -> R,
     ) -> Result<Option<(u64, R)>, Unavailable> {
-        let key = key_of::<E>(id)?;
+        EntityKey::check_id(id).map_err(invalid)?;
         let found = self.0.machine.look(|state| {
+            let key = state.shared_key(KeyRef { entity_type: E::TYPE, id });
             state.with_entity(&key, |entity| {
                 Ok(match &entity.state {
                     _ if entity.version == 0 => Ok(None),
@@ -275,10 +277,10 @@ impl ChangesOf {
 }
 
 fn key_of<E: Entity>(id: &str) -> Result<EntityKey, Unavailable> {
-    EntityKey::new(E::TYPE, id).map_err(|error| Unavailable::Invalid { detail: error.to_string() })
+    EntityKey::new(E::TYPE, id).map_err(invalid)
 }
 
-fn invalid(error: codec::Error) -> Unavailable {
+fn invalid(error: impl ToString) -> Unavailable {
     Unavailable::Invalid { detail: error.to_string() }
 }
 

@@ -331,7 +331,7 @@ impl AppliedState {
         self.note_in_feed(&change, version);
         self.take_cause(&change.cause, change.at_ms)?;
         if let Some(answer) = change.answer {
-            self.keep_answer(&change.key, answer)?;
+            self.write_answer(&change.key, answer, false)?;
         }
         let (chain, before) = (self.next_link(change.chain), self.meta.next_effect);
         for (at, effect) in (0..).zip(change.effects) {
@@ -370,7 +370,7 @@ impl AppliedState {
         };
         Ok(is_settled
             || match &change.answer {
-                Some(answer) => self.answer(&change.key, &answer.idempotency_key)?.is_some(),
+                Some(answer) => self.answer(&change.key, answer.idempotency_key)?.is_some(),
                 None => false,
             })
     }
@@ -405,8 +405,11 @@ impl AppliedState {
         chain: CausalChain,
     ) -> Result<(), Error> {
         match effect {
-            EffectRef::Tell { entity_type, id, command } => match self.shared_key(KeyRef { entity_type, id }) {
-                Ok(to) => self.add_outgoing(from, Delivery::Tell { to, command }, chain)?,
+            EffectRef::Tell { entity_type, id, command } => match EntityKey::check_id(id) {
+                Ok(()) => {
+                    let to = self.shared_key(KeyRef { entity_type, id });
+                    self.add_outgoing(from, Delivery::Tell { to, command }, chain)?;
+                }
                 // Owners refuse such decisions before they are proposed: see `Registry::check_effect`.
                 Err(error) => tracing::error!(entity = %from, %error, "an effect names no entity and is dropped"),
             },

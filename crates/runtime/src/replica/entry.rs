@@ -7,7 +7,7 @@
 
 mod borrowed;
 
-pub use borrowed::{ChangeRef, EffectRef, EventRef, KeyRef};
+pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, VersionedRef};
 
 use super::{
     applied::feed::FeedStep,

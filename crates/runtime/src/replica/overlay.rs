@@ -5,7 +5,7 @@ pub mod first_event;
 
 use super::{keys, running_hash::RunningHash};
 use bytes::Bytes;
-use changes::Changes;
+use changes::{Change, Changes};
 use quorate_entity::GroupId;
 use quorate_storage::{Error, SharedChange, StateChange, StateRead, Storage};
 use std::{collections::BTreeMap, sync::Arc};
@@ -167,12 +167,23 @@ impl Overlay {
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        match self.dirty.get(key).or_else(|| self.flushing.as_ref()?.get(key)) {
-            Some(change) => Ok(change.map(Bytes::copy_from_slice)),
-            None => {
-                self.reads.get(&keys::join(&[&self.prefix, key]))?.map(|stored| self.whole_row(key, stored)).transpose()
-            }
-        }
+        self.changed(key).map_or_else(|| self.stored(key), |change| Ok(change.map(Bytes::copy_from_slice)))
+    }
+
+    /// Like [`Overlay::get`], but passes the row to `read` and does not copy it.
+    pub(crate) fn read<R>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> R) -> Result<Option<R>, Error> {
+        Ok(match self.changed(key) {
+            Some(change) => change.map(read),
+            None => self.stored(key)?.as_deref().map(read),
+        })
+    }
+
+    fn changed(&self, key: &[u8]) -> Option<Change<'_>> {
+        self.dirty.get(key).or_else(|| self.flushing.as_ref()?.get(key))
+    }
+
+    fn stored(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.reads.get(&keys::join(&[&self.prefix, key]))?.map(|stored| self.whole_row(key, stored)).transpose()
     }
 
     /// Up to `limit` pairs with `start <= key < end`, in key order.

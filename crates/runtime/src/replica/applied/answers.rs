@@ -3,7 +3,7 @@
 use super::{AppliedState, decode, encode_in_buffer};
 use crate::replica::{
     applied_entries::LogPlace,
-    entry::{Kept, KeyedAnswer},
+    entry::{AnswerRef, Kept, KeyedAnswer},
     keys,
 };
 use quorate_entity::EntityKey;
@@ -15,16 +15,25 @@ impl AppliedState {
     }
 
     pub(super) fn keep(&mut self, entity: &EntityKey, kept: Kept) -> Result<(), Error> {
-        let KeyedAnswer { idempotency_key, expires_at_ms, .. } = &kept.answer;
-        let expiry = keys::answer_expiry(*expires_at_ms, entity, idempotency_key);
-        self.overlay.replicated().put(keys::answer(entity, idempotency_key), encode_in_buffer(&kept)?);
+        self.write_answer(entity, (&kept.answer).into(), kept.rejected)
+    }
+
+    pub(super) fn write_answer(
+        &mut self,
+        entity: &EntityKey,
+        answer: AnswerRef<'_>,
+        rejected: bool,
+    ) -> Result<(), Error> {
+        let expiry = keys::answer_expiry(answer.expires_at_ms, entity, answer.idempotency_key);
+        // The pair has the bytes of a `Kept`.
+        let kept = encode_in_buffer(&(answer, rejected))?;
+        self.overlay.replicated().put(keys::answer(entity, answer.idempotency_key), kept);
         self.overlay.replicated().put(expiry, encode_in_buffer(&self.current_entry)?);
         Ok(())
     }
 
     pub fn answer(&self, entity: &EntityKey, idempotency_key: &str) -> Result<Option<Kept>, Error> {
-        let kept = self.overlay.get(&keys::answer(entity, idempotency_key))?;
-        kept.map(|bytes| decode(&bytes)).transpose()
+        self.overlay.read(&keys::answer(entity, idempotency_key), decode)?.transpose()
     }
 
     /// The log entry of the change that this answer belongs to; `None` if it was restored from a backup.

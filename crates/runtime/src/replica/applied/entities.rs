@@ -6,7 +6,7 @@ pub use rebuild::{PendingRebuilds, Rebuild};
 
 use super::{AppliedState, decode, encode, encode_in_buffer};
 use crate::replica::{
-    entry::{self, ChangeRef, EventRef, KeyRef},
+    entry::{self, ChangeRef, KeyRef, VersionedRef},
     keys,
     options::ENTITY_BYTES,
     registry::{
@@ -15,7 +15,7 @@ use crate::replica::{
     },
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, InvalidId, Row, Versioned};
+use quorate_entity::{EntityKey, Row, Versioned, codec, wire::Buffer};
 use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
@@ -63,10 +63,16 @@ impl Entity {
         self.pending.is_some()
     }
 
-    /// A state that cannot be encoded is left out.
-    fn record(&self, entity_type: Option<&Arc<dyn EntityType>>) -> EntityRecord {
-        let state = entity_type.zip(self.state.as_ref()).and_then(|(entity_type, state)| entity_type.save(state).ok());
-        EntityRecord { version: self.version, forgotten: self.forgotten, at_ms: self.at_ms, state }
+    /// Its encoded state, with the version of that form. `None` if it has no state.
+    fn save(&self, entity_type: Option<&Arc<dyn EntityType>>) -> Result<Option<(u16, Buffer)>, codec::Error> {
+        let Some((entity_type, state)) = entity_type.zip(self.state.as_ref()) else { return Ok(None) };
+        Ok(Some((entity_type.state_version(), entity_type.save_in_buffer(state)?)))
+    }
+
+    /// Its encoded record, with the result of [`Entity::save`]. Callers leave out a state that cannot be encoded.
+    fn record(&self, state: Option<(u16, Buffer)>) -> Result<Buffer, Error> {
+        let state = state.as_ref().map(|(version, bytes)| VersionedRef { version: *version, bytes: bytes.as_ref() });
+        encode_in_buffer(&EntityRecord { version: self.version, forgotten: self.forgotten, at_ms: self.at_ms, state })
     }
 
     /// Includes the entity in the next checkpoint.
@@ -132,12 +138,11 @@ impl AppliedState {
         }
     }
 
-    /// The key of an entity. It needs no allocation if the entity is cached.
-    pub(super) fn shared_key(&self, key: KeyRef<'_>) -> Result<EntityKey, InvalidId> {
-        EntityKey::check_id(key.id)?;
+    /// The key of an entity, whatever its id. It needs no allocation if the entity is cached.
+    pub(crate) fn shared_key(&self, key: KeyRef<'_>) -> EntityKey {
         match self.entities.get_key_value(key.lookup()) {
-            Some((cached, _)) => Ok(cached.clone()),
-            None => EntityKey::new(key.entity_type, key.id),
+            Some((cached, _)) => cached.clone(),
+            None => EntityKey::unchecked(key.entity_type, key.id),
         }
     }
 
@@ -162,8 +167,7 @@ impl AppliedState {
     }
 
     fn load_entity(&self, key: &EntityKey) -> Result<Entity, Error> {
-        let record: Option<EntityRecord> =
-            self.overlay.get(&keys::entity(key))?.map(|bytes| decode(&bytes)).transpose()?;
+        let record: Option<EntityRecord> = self.overlay.read(&keys::entity(key), decode)?.transpose()?;
         let (version, forgotten, at_ms, stored) =
             record.map_or((0, 0, 0, None), |r| (r.version, r.forgotten, r.at_ms, r.state));
         let Some(entity_type) = self.registry.entity_type(&key.entity_type) else {
@@ -216,7 +220,10 @@ impl AppliedState {
     /// The version of an entity, and its record as the next checkpoint would have it.
     pub(in crate::replica) fn record(&self, key: &EntityKey) -> Result<(u64, Option<Bytes>), Error> {
         let record = match self.entities.get(key).filter(|entity| entity.dirty) {
-            Some(entity) => Some(encode(&entity.record(self.registry.entity_type(&key.entity_type)))?.into()),
+            Some(entity) => {
+                let state = entity.save(self.registry.entity_type(&key.entity_type)).unwrap_or(None);
+                Some(Bytes::copy_from_slice(entity.record(state)?.as_ref()))
+            }
             None => self.overlay.get(&keys::entity(key))?,
         };
         let version = record.as_deref().map(decode::<EntityRecord>).transpose()?.map_or(0, |record| record.version);
@@ -283,8 +290,8 @@ impl AppliedState {
         }
         self.update_rows_of(key);
         let Some(entity) = self.entities.remove(key) else { return Ok(()) };
-        let record = entity.record(self.registry.entity_type(&key.entity_type));
-        self.overlay.local().put(keys::entity(key), encode_in_buffer(&record)?);
+        let state = entity.save(self.registry.entity_type(&key.entity_type)).unwrap_or(None);
+        self.overlay.local().put(keys::entity(key), entity.record(state)?);
         Ok(())
     }
 
@@ -311,16 +318,12 @@ impl AppliedState {
     pub(super) fn write_entities(&mut self) -> Result<(), Error> {
         let mut unstored = Vec::new();
         for (key, entity) in self.entities.iter_mut().filter(|(_, e)| e.dirty) {
-            let entity_type = self.registry.entity_type(&key.entity_type);
-            let saved = entity_type.zip(entity.state.as_ref()).and_then(|(entity_type, state)| {
-                let bytes = entity_type.save_in_buffer(state).map_err(|error| unstored.push((key.clone(), error)));
-                Some((entity_type.state_version(), bytes.ok()?))
+            let state = entity.save(self.registry.entity_type(&key.entity_type)).unwrap_or_else(|error| {
+                unstored.push((key.clone(), error));
+                None
             });
-            let state = saved.as_ref().map(|(version, bytes)| EventRef { version: *version, bytes: bytes.as_ref() });
-            entity.stored_bytes = state.as_ref().map_or(0, |state| state.bytes.len());
-            let Entity { version, forgotten, at_ms, .. } = *entity;
-            let record = EntityRecord { version, forgotten, at_ms, state };
-            self.overlay.local().put(keys::entity(key), encode_in_buffer(&record)?);
+            entity.stored_bytes = state.as_ref().map_or(0, |(_, bytes)| bytes.as_ref().len());
+            self.overlay.local().put(keys::entity(key), entity.record(state)?);
             entity.dirty = false;
         }
         // One log line per checkpoint, not one per entity.

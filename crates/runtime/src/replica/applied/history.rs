@@ -23,9 +23,9 @@ impl AppliedState {
         match self.entities.get(key) {
             Some(entity) if entity.version.saturating_sub(after) <= LATEST_EVENTS_MAX => {
                 for sequence in first.max(entity.forgotten + 1)..=entity.version {
-                    if let Some(record) = self.overlay.get(&keys::history(key, sequence))?
-                        && !page.add(sequence, &record)?
-                    {
+                    let added =
+                        self.overlay.read(&keys::history(key, sequence), |record| page.add(sequence, record))?;
+                    if added.transpose()? == Some(false) {
                         break;
                     }
                 }

@@ -8,7 +8,7 @@ use crate::{
     replica::registry::Events,
     request::{CausalChain, Cause},
 };
-use quorate_entity::{EntityKey, InvalidId, Task, TimedTask, Versioned, codec, wire};
+use quorate_entity::{EntityKey, Task, TimedTask, Versioned, codec, wire};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use smallvec::{Array, SmallVec};
 use std::{
@@ -27,12 +27,13 @@ pub struct ChangeRef<'a, K = EntityKey> {
     pub base_version: u64,
     pub at_ms: u64,
     #[serde(borrow, deserialize_with = "read_list")]
-    pub events: SmallVec<[EventRef<'a>; 4]>,
+    pub events: SmallVec<[VersionedRef<'a>; 4]>,
     #[serde(borrow, deserialize_with = "read_list")]
     pub effects: SmallVec<[EffectRef<'a>; 2]>,
     pub cause: Cause,
     pub chain: CausalChain,
-    pub answer: Option<KeyedAnswer>,
+    #[serde(borrow)]
+    pub answer: Option<AnswerRef<'a>>,
     /// The same events, if this node has decided them and has kept their decoded form.
     #[serde(skip)]
     pub decoded: Option<Events>,
@@ -46,13 +47,14 @@ pub struct KeyRef<'a> {
 }
 
 impl<'a> KeyRef<'a> {
-    /// The form in which it finds an [`EntityKey`] in a map.
+    /// Pass the result to `get` of a map whose keys are [`EntityKey`]s.
     pub fn lookup(&self) -> &(dyn AnyKey + 'a) {
         self
     }
 }
 
-/// A [`KeyRef`] or an [`EntityKey`]. A map can be searched only with a type that its keys lend.
+/// The common form of a [`KeyRef`] and an [`EntityKey`]. A map's `get` needs [`Borrow`], and an `EntityKey` can
+/// implement that for this trait, but not for a `KeyRef`.
 pub trait AnyKey {
     fn parts(&self) -> KeyRef<'_>;
 }
@@ -91,10 +93,28 @@ impl Eq for dyn AnyKey + '_ {}
 
 /// A [`Versioned`].
 #[derive(Debug, Serialize, Deserialize)]
-pub struct EventRef<'a> {
+pub struct VersionedRef<'a> {
     pub version: u16,
     #[serde(borrow, with = "serde_bytes")]
     pub bytes: &'a [u8],
+}
+
+/// A [`KeyedAnswer`].
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct AnswerRef<'a> {
+    pub idempotency_key: &'a str,
+    pub fingerprint: [u8; 16],
+    #[serde(borrow, with = "serde_bytes")]
+    pub reply: &'a [u8],
+    pub version: u64,
+    pub expires_at_ms: u64,
+}
+
+impl<'a> From<&'a KeyedAnswer> for AnswerRef<'a> {
+    fn from(answer: &'a KeyedAnswer) -> Self {
+        let &KeyedAnswer { ref idempotency_key, fingerprint, ref reply, version, expires_at_ms } = answer;
+        Self { idempotency_key, fingerprint, reply, version, expires_at_ms }
+    }
 }
 
 /// A [`quorate_entity::Effect`].
@@ -113,16 +133,11 @@ pub enum EffectRef<'a> {
 
 impl<'a> ChangeRef<'a> {
     /// Decodes an item if it is an [`super::Item::Change`]. `key_of` can share a key that is in memory already.
-    pub fn of(
-        item: &'a [u8],
-        key_of: impl FnOnce(KeyRef<'a>) -> Result<EntityKey, InvalidId>,
-    ) -> Result<Option<Self>, codec::Error> {
+    pub fn of(item: &'a [u8], key_of: impl FnOnce(KeyRef<'a>) -> EntityKey) -> Result<Option<Self>, codec::Error> {
         let Some(change) = item.strip_prefix(&[CHANGE_TAG]) else { return Ok(None) };
         let ChangeRef::<KeyRef<'a>> { key, base_version, at_ms, events, effects, cause, chain, answer, decoded } =
             wire::decode_borrowed("log item", change)?;
-        // A committed change is applied whatever its id.
-        let key = key_of(key).unwrap_or_else(|_| EntityKey { entity_type: key.entity_type.into(), id: key.id.into() });
-        Ok(Some(Self { key, base_version, at_ms, events, effects, cause, chain, answer, decoded }))
+        Ok(Some(Self { key: key_of(key), base_version, at_ms, events, effects, cause, chain, answer, decoded }))
     }
 
     /// See [`quorate_entity::Effect::start_version`].
@@ -132,7 +147,7 @@ impl<'a> ChangeRef<'a> {
     }
 }
 
-impl EventRef<'_> {
+impl VersionedRef<'_> {
     /// Copies the event into a buffer that is used again.
     pub fn copy_into<'b>(&self, buffer: &'b mut Versioned) -> &'b Versioned {
         buffer.version = self.version;
@@ -198,13 +213,19 @@ mod tests {
             ],
             cause: Cause::Timer { at_ms: 5, number: 6 },
             chain: CausalChain { root: 1, length: 2 },
-            answer: None,
+            answer: Some(KeyedAnswer {
+                idempotency_key: "k1".into(),
+                fingerprint: [7; 16],
+                reply: vec![1, 0, 1],
+                version: 9,
+                expires_at_ms: 1 << 41,
+            }),
         };
         let item = encode(&Item::Change(change.clone())).unwrap();
-        let new_key = |key: KeyRef<'_>| EntityKey::new(key.entity_type, key.id);
+        let new_key = |key: KeyRef<'_>| EntityKey::new(key.entity_type, key.id).unwrap();
         let borrowed = ChangeRef::of(&item, new_key).unwrap().unwrap();
-        let shown = format!("{borrowed:?}").replace("ChangeRef", "Change").replace("EventRef", "Versioned");
-        assert_eq!(shown.replace(", decoded: None", ""), format!("{change:?}"));
+        let shown = format!("{borrowed:?}").replace("ChangeRef", "Change").replace("VersionedRef", "Versioned");
+        assert_eq!(shown.replace("AnswerRef", "KeyedAnswer").replace(", decoded: None", ""), format!("{change:?}"));
         assert_eq!(borrowed.wanted_start(), 77);
         assert!(ChangeRef::of(&item[..item.len() - 1], new_key).is_err());
         assert!(ChangeRef::of(&encode(&Item::EffectsDone(vec![0])).unwrap(), new_key).unwrap().is_none());

@@ -56,7 +56,7 @@ impl AppliedState {
     /// Call this before the overlay is read or written as a whole.
     pub(super) fn write_count(&mut self) {
         let Some(CountChange { entity_type, list, key, change }) = self.unwritten_count.take() else { return };
-        match self.overlay.get(&key).map(|count| count.map_or(0, |count| parse(&count)).saturating_add_signed(change)) {
+        match self.overlay.read(&key, parse).map(|count| count.unwrap_or(0).saturating_add_signed(change)) {
             Ok(0) => self.overlay.local().delete(key),
             Ok(count) => self.overlay.local().put(key, count.to_be_bytes()),
             Err(error) => {
