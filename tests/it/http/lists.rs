@@ -283,11 +283,19 @@ async fn orders_are_found_by_number_sku_metadata_and_several_statuses() {
     shop.stock("mug", 5).await;
     let mut confirmed = order("mug", 1);
     confirmed["metadata"] = json!({"channel": "web"});
+    shop.stock("cup", 5).await;
+    let line = |sku| json!({"sku": sku, "quantity": 1, "unit_price": 100});
+    confirmed["items"] = json!([line("mug"), line("cup"), line("mug")]);
     let place = shop.send("POST", "/v1/orders").key("a").header("prefer", "wait=15").json(&confirmed);
     let placed = place.await_answer().await.is(201);
     let (id, number) = (placed.text("id").to_owned(), placed.text("number").to_lowercase());
     let rejected = place_many(&shop, "cus_2", 2).await;
-    for query in [format!("number={number}"), "sku=mug".into(), "metadata=channel%3Dweb&status=confirmed".into()] {
+    for query in [
+        format!("number={number}"),
+        "sku=mug".into(),
+        "sku=cup".into(),
+        "metadata=channel%3Dweb&status=confirmed".into(),
+    ] {
         assert_eq!(all(&shop, &format!("/v1/orders?{query}"), 2).await, [id.as_str()], "{query}");
     }
     let mut both = rejected;

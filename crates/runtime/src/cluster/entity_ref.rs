@@ -239,7 +239,7 @@ impl<E: Entity> EntityRef<E> {
         let state = match state.filter(|state| state.version == E::STATE_VERSION).map(decode) {
             Some(Ok(Ok(state))) => state,
             // The entity has no events, or the owner runs another build, or cannot encode the state.
-            _ => self.refold(router, version, consistency).await?,
+            _ => Box::pin(self.refold(router, version, consistency)).await?,
         };
         Ok(Snapshot { state, version, applied_index })
     }

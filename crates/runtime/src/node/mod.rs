@@ -464,7 +464,7 @@ impl Node {
         }
         let mut phase = self.phase.subscribe();
         // A timeout is detected below.
-        let _ = tokio::time::timeout(timeout, phase.wait_for(|p| *p != Phase::Joining)).await;
+        let _ = Box::pin(tokio::time::timeout(timeout, phase.wait_for(|p| *p != Phase::Joining))).await;
         let member = self.member.get().ok_or(Unavailable::NoQuorum { shard: ShardId(0) })?;
         Ok(member.router.clone())
     }

@@ -86,8 +86,8 @@ impl Outbox {
     }
 
     /// Has these effects removed from the outbox, with the next record of deliveries.
-    async fn note(&self, numbers: Vec<u64>) {
-        for number in numbers {
+    async fn note(&self, numbers: &[u64]) {
+        for &number in numbers {
             // The receiver lives as long as the session.
             let _ = self.done.send(number).await;
             if self.done.max_capacity() - self.done.capacity() >= DONE_MAX {

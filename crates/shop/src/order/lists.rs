@@ -28,10 +28,10 @@ impl State {
         if self.later.redacted_at_ms.is_none() {
             rows.push(Row::new(CUSTOMER, details.customer_id.clone(), order));
         }
-        let mut skus: Vec<&str> = details.items.iter().map(|item| item.sku.as_str()).collect();
-        skus.sort_unstable();
-        skus.dedup();
-        rows.extend(skus.into_iter().map(|sku| Row::new(SKU, sku.to_owned(), order)));
+        let first_sku = rows.len();
+        rows.extend(details.items.iter().map(|item| Row::new(SKU, item.sku.clone(), order)));
+        rows[first_sku..].sort_unstable_by(|one, other| one.of.cmp(&other.of));
+        rows.dedup();
         rows.extend(details.metadata.iter().map(|(key, value)| Row::new(METADATA, format!("{key}={value}"), order)));
         rows.extend(details.contact.email.iter().map(|email| Row::new(EMAIL, email.to_lowercase(), order)));
         if self.is_taking_back() {

@@ -158,10 +158,12 @@ impl StateStore {
     /// Applies changes atomically. They are durable after the next sync of sled.
     pub fn apply<'a, K: AsRef<[u8]> + 'a>(
         &self,
-        changes: impl IntoIterator<Item = &'a (K, Option<Bytes>)>,
+        changes: impl IntoIterator<Item = &'a (K, Option<Bytes>), IntoIter: Clone>,
     ) -> Result<(), Error> {
-        let mut pairs: Vec<Pair<'_>> =
-            changes.into_iter().map(|(key, value)| (key.as_ref(), value.as_deref())).collect();
+        let changes = changes.into_iter();
+        // An iterator over several writes has no size hint, so `collect` would grow the list many times.
+        let mut pairs: Vec<Pair<'_>> = Vec::with_capacity(changes.clone().count());
+        pairs.extend(changes.map(|(key, value)| (key.as_ref(), value.as_deref())));
         // The sort is stable, so the changes of one key keep their order.
         pairs.sort_by_key(|(key, _)| *key);
         let mut fresh = Vec::new();

@@ -18,8 +18,12 @@ pub const KIND_STATUS: &str = "#kind_status";
 /// Workflows, by the version of their code.
 pub const CODE_VERSION: &str = "code_version";
 
+/// A leased workflow has this many rows.
+const USUAL_ROWS: usize = 7;
+
 pub(super) fn of(state: &State) -> Vec<Row> {
-    let mut rows = Vec::from_iter(state.due_at_ms().map(|at_ms| Row::new(DUE, "", at_ms)));
+    let mut rows = Vec::with_capacity(USUAL_ROWS);
+    rows.extend(state.due_at_ms().map(|at_ms| Row::new(DUE, "", at_ms)));
     let Some(of) = state.run_type().filter(|_| state.exists()) else { return rows };
     let (kind, status, newest) = (of_kind(of, &state.kind), state.status(), newest_first(state.created_at_ms));
     rows.extend([

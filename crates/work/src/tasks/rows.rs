@@ -24,6 +24,9 @@ pub const DUE: &str = "due";
 /// The task that has a unique key and has not ended.
 pub const UNIQUE: &str = "unique";
 
+/// A leased task has this many rows.
+const USUAL_ROWS: usize = 6;
+
 pub(super) fn of(state: &State) -> Vec<Row> {
     let Some(spec) = &state.spec else { return Vec::new() };
     let due = state.due_at_ms().map(|at_ms| Row::new(DUE, "", at_ms));
@@ -31,12 +34,13 @@ pub(super) fn of(state: &State) -> Vec<Row> {
         return Vec::from_iter(due);
     }
     let (queue, status, newest) = (&spec.queue, state.status(), u64::MAX - spec.sequence);
-    let mut rows = vec![
+    let mut rows = Vec::with_capacity(USUAL_ROWS);
+    rows.extend([
         Row::new(ALL, "", newest),
         Row::new(QUEUE, queue.clone(), newest),
         Row::new(STATUS, status.name(), newest),
         Row::new(QUEUE_STATUS, queue_status(queue, status), state.queued_since_ms().unwrap_or(newest)),
-    ];
+    ]);
     rows.extend(due);
     rows.extend(state.ready_place().map(|place| match &state.later.key {
         Some(key) => Row::new(READY_WITH_KEY, lane(queue, rank_of(place), key), place),

@@ -6,7 +6,7 @@
 use super::{
     Permit,
     batch::{COMMAND_BYTES_MAX, TELLS_MAX},
-    lanes::Pair,
+    lanes::{Numbers, Pair},
 };
 use crate::{
     owner::{local_tells::LocalTell, retry_limit::refusal, session::Session, tasks},
@@ -38,7 +38,7 @@ struct Batch {
 /// The first tells of a lane, during its delivery.
 struct Front {
     pair: Pair,
-    numbers: Vec<u64>,
+    numbers: Numbers,
     /// Empty if the first one has left the outbox.
     tells: Vec<(Tell, Permit)>,
 }
@@ -110,7 +110,7 @@ impl Front {
         self.tells.clear();
         self.numbers.truncate(settled);
         session.outbox.lanes.end_delivery(&self.pair, &self.numbers);
-        session.outbox.note(self.numbers).await;
+        session.outbox.note(&self.numbers).await;
     }
 }
 

@@ -56,6 +56,9 @@ struct State {
     watchers: Watchers,
 }
 
+/// The numbers of the tells that one delivery takes from a lane. Most lanes have only one.
+pub type Numbers = SmallVec<[u64; 1]>;
+
 type Watchers = HashMap<u64, SmallVec<[oneshot::Sender<()>; 1]>>;
 
 #[derive(Default)]
@@ -136,7 +139,7 @@ impl Lanes {
     }
 
     /// The numbers of up to `limit` committed tells at the front of a lane.
-    pub fn front(&self, pair: &Pair, limit: usize) -> Vec<u64> {
+    pub fn front(&self, pair: &Pair, limit: usize) -> Numbers {
         let state = self.state.lock();
         let tells = state.lanes.get(pair).into_iter().flat_map(|lane| lane.tells.range(..=state.committed));
         tells.map(|(number, _)| *number).take(limit).collect()
@@ -287,7 +290,7 @@ mod tests {
     /// Begins the next delivery, and returns the front of its lane.
     fn next_delivery(lanes: &Lanes) -> Option<Vec<u64>> {
         let (number, _) = lanes.turns.next()?;
-        Some(lanes.front(&lanes.begin_delivery(number).expect("a lane"), 10))
+        Some(lanes.front(&lanes.begin_delivery(number).expect("a lane"), 10).to_vec())
     }
 
     #[test]
