@@ -58,18 +58,24 @@ fn wait_for_merges() {
     }
 }
 
-impl Storage for Store {
-    fn submit(&self, write: Write, done: Done) {
-        self.real.write_blocking(write).expect("the disk takes a write");
+impl Store {
+    /// Waits in real time for the write that `submit` begins, and calls `done` later, in virtual time.
+    fn wait_for(&self, submit: impl FnOnce(Done), done: Done) {
+        let (ended, result) = std::sync::mpsc::sync_channel(1);
+        submit(Box::new(move |result| drop(ended.send(result))));
+        result.recv().expect("the store answers").expect("the disk takes a write");
         // The receiver ends only with the runtime.
         let _ = self.written.send((Instant::now(), done));
     }
+}
+
+impl Storage for Store {
+    fn submit(&self, write: Write, done: Done) {
+        self.wait_for(|ended| self.real.submit(write, ended), done);
+    }
 
     fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
-        let (ended, result) = std::sync::mpsc::channel();
-        self.real.submit_state(changes, Box::new(move |result| drop(ended.send(result))));
-        result.recv().expect("the store answers").expect("the disk takes a write");
-        let _ = self.written.send((Instant::now(), done));
+        self.wait_for(|ended| self.real.submit_state(changes, ended), done);
     }
 
     fn write_blocking(&self, write: Write) -> Result<(), Error> {
