@@ -64,7 +64,9 @@ fn hashes_of(replica: &Value) -> Vec<(Place, &str)> {
     let marks = replica["marks"].as_array().into_iter().flatten().map(|mark| (&mark["index"], &mark["hash"]));
     // At rest, the present hash is an additional mark, unless it equals the last one.
     let last = replica["marks"].as_array().and_then(|marks| marks.last()).map(|mark| &mark["index"]);
-    let now = (last != Some(&replica["applied_index"])).then_some((&replica["applied_index"], &replica["hash"]));
+    // Entry 0 leaves a mark. A replica that shows index 0 without one has applied nothing yet, so it has no hash.
+    let is_further = replica["applied_index"] != 0 && last != Some(&replica["applied_index"]);
+    let now = is_further.then_some((&replica["applied_index"], &replica["hash"]));
     let all = marks.chain(now);
     all.filter_map(|(index, hash)| Some(((shard, since, index.as_u64()?), hash.as_str()?))).collect()
 }
@@ -98,6 +100,22 @@ mod tests {
     #[test]
     fn states_that_differ_are_noticed() {
         assert_eq!(with_hashes(["aa", "ab"]).violations.len(), 1);
+    }
+
+    #[test]
+    fn a_replica_that_has_applied_nothing_differs_from_none_but_a_wrong_first_entry_does() {
+        let replica = |index: u64, hash: &str, marks: Value| {
+            let replica = json!({"shard": 2, "since": 0, "applied_index": index, "hash": hash, "marks": marks});
+            json!({"data": [replica]})
+        };
+        let ahead = replica(19, "cc", json!([{"index": 0, "hash": "b9"}]));
+        let violations = |behind: Value| {
+            let mut verdict = Verdict::new(INVARIANT);
+            check_hashes(&mut verdict, &BTreeMap::from([("node-1", &behind), ("node-2", &ahead)]));
+            verdict.violations.len()
+        };
+        assert_eq!(violations(replica(0, "0000000000000000", json!([]))), 0);
+        assert_eq!(violations(replica(0, "b8", json!([{"index": 0, "hash": "b8"}]))), 1);
     }
 
     #[test]
