@@ -1,12 +1,21 @@
 //! The behavior of an owner during a network partition.
 
 use crate::entities::{Command, Counter};
+use bytes::Bytes;
+use futures::future::BoxFuture;
 use quorate::{
     Cluster,
     cluster::{AskError, AskOptions, Consistency, Idempotency, Unavailable},
+    entity::NodeId,
 };
-use quorate_net::transport::memory::Network;
-use std::time::Duration;
+use quorate_net::transport::{Class, Counterpart, Handler, memory::Network};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::time::Instant;
 
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -194,4 +203,44 @@ async fn wait_until(reason: &str, holds: impl Fn() -> bool) {
         assert!(Instant::now() < deadline, "never happened: {reason}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+}
+
+const LOST_KEY: &str = "the-first-reply-is-lost";
+
+/// Handles all requests, but makes its first reply to a command with [`LOST_KEY`] unreadable.
+struct LosesReply {
+    handler: Arc<dyn Handler>,
+    has_lost: AtomicBool,
+}
+
+impl Handler for LosesReply {
+    fn handle(&self, from: NodeId, class: Class, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        let has_key = request.windows(LOST_KEY.len()).any(|part| part == LOST_KEY.as_bytes());
+        let is_lost = class == Class::Command && has_key && !self.has_lost.swap(true, Ordering::Relaxed);
+        let reply = self.handler.handle(from, class, request);
+        Box::pin(async move { reply.await.map(|reply| if is_lost { Bytes::new() } else { reply }) })
+    }
+
+    fn introduce(&self, caller: Counterpart, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+        self.handler.introduce(caller, request)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refusal_of_a_repeated_attempt_does_not_deny_the_effect_of_the_first() {
+    let network = Network::new();
+    network.intercept(|_, handler| Arc::new(LosesReply { handler, has_lost: AtomicBool::new(false) }));
+    // The job never ends, so it fills the outbox, and the owner refuses all further commands.
+    let builder = Cluster::in_memory_over(network, 3).entity::<Counter>();
+    let builder = builder.task_handler("double", |_, _: Vec<u8>| std::future::pending::<Result<Vec<u8>, _>>());
+    let cluster = builder.configure(|config| config.shard.outbox = 1).start().await.expect("the nodes start");
+    cluster.on_node(0).take_shards(DEADLINE).await.expect("the first node owns all shards");
+    let counter = cluster.on_node(1).entity::<Counter>("c");
+    let idempotency = Some(Idempotency { key: LOST_KEY.into(), fingerprint: [0; 16] });
+    let answer = counter.ask_with(Command::AddByTask(1), AskOptions { idempotency, ..AskOptions::default() }).await;
+    assert!(matches!(answer, Err(AskError::Unavailable(Unavailable::OutcomeUnknown { .. }))), "{answer:?}");
+    assert_eq!(counter.state(Consistency::Linearizable).await.expect("the owner answers").version, 1);
+    let refused = counter.ask(Command::Add(1)).await;
+    assert!(matches!(refused, Err(AskError::Unavailable(Unavailable::Overloaded { .. }))), "{refused:?}");
+    cluster.shutdown().await;
 }

@@ -273,15 +273,16 @@ impl Router {
                     CommandReply::Unavailable(Unavailable::Overloaded { ref limit }) if limit == LINK_WINDOW => {
                         overloaded = Some(reply);
                     }
-                    // The answer says that nothing happened, but that is true only of the last attempt.
+                    // A refusal says that nothing happened, but that is true only of the last attempt.
+                    CommandReply::Unavailable(_) if unknown && request.cause == Cause::Client => {
+                        return CommandReply::Unknown;
+                    }
+                    // Other refusals of an effect must reach its sender, which gives it up after enough of them.
                     CommandReply::Unavailable(Unavailable::DiskFull { .. }) if unknown => return CommandReply::Unknown,
                     CommandReply::Unavailable(ref why) if unknown && why.is_held() => return CommandReply::Unknown,
                     CommandReply::Unavailable(why) if request.cause == Cause::Client => {
-                        return match self.0.registry.explain_refusal(&request.key, &request.command, why) {
-                            // An earlier attempt may have taken effect at another owner.
-                            why if unknown && why.is_owner_too_old() => CommandReply::Unknown,
-                            why => CommandReply::Unavailable(why),
-                        };
+                        let why = self.0.registry.explain_refusal(&request.key, &request.command, why);
+                        return CommandReply::Unavailable(why);
                     }
                     other => return other,
                 }
