@@ -9,9 +9,15 @@ use super::{
 };
 use crate::EntryRecord;
 use quorate_entity::GroupId;
+use std::cell::Cell;
 
 /// The largest piece of an entry that fits into one part.
 const PART_BYTES_MAX: usize = PAYLOAD_BYTES_MAX - PART_HEADER;
+
+thread_local! {
+    /// The buffer of the record that this thread has written last. The next record uses it again.
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// A record with complete blocks. Its header is written when the record is chained.
 pub(crate) struct Draft {
@@ -25,11 +31,18 @@ impl Draft {
     }
 
     /// Writes the header, and returns the record's bytes and hash.
-    pub fn seal(mut self, seq: u64, previous: Hash) -> (Vec<u8>, Hash) {
+    pub fn seal(&mut self, seq: u64, previous: Hash) -> (&[u8], Hash) {
         let body = (self.bytes.len() - RECORD_HEADER) as u32;
         Header { seq, previous, body, blocks: self.blocks }.write(&mut self.bytes);
         let hash = hash(&self.bytes);
-        (self.bytes, hash)
+        (&self.bytes, hash)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        self.bytes.clear();
+        BUFFER.set(std::mem::take(&mut self.bytes));
     }
 }
 
@@ -169,7 +182,8 @@ impl Packer {
     }
 
     fn start_record(&mut self, expected: usize) {
-        let mut bytes = Vec::with_capacity((RECORD_HEADER + BLOCK_HEADER + expected).min(RECORD_BYTES_MAX));
+        let mut bytes = BUFFER.take();
+        bytes.reserve((RECORD_HEADER + BLOCK_HEADER + expected).min(RECORD_BYTES_MAX));
         bytes.resize(RECORD_HEADER, 0);
         self.drafts.push(Draft { bytes, blocks: 0 });
     }
@@ -192,12 +206,12 @@ mod tests {
     /// All blocks of the records, in order.
     fn read(drafts: Vec<Draft>) -> Vec<(Kind, GroupId, u64, u64)> {
         let mut found = Vec::new();
-        for (seq, draft) in (1..).zip(drafts) {
+        for (seq, mut draft) in (1..).zip(drafts) {
             let (bytes, _) = draft.seal(seq, Hash::default());
             assert!(bytes.len() <= RECORD_BYTES_MAX);
             let mut offset = RECORD_HEADER;
-            for _ in 0..Header::read(seq, &bytes).unwrap().blocks {
-                let block = Block::read(seq, &bytes, offset).unwrap();
+            for _ in 0..Header::read(seq, bytes).unwrap().blocks {
+                let block = Block::read(seq, bytes, offset).unwrap();
                 found.push((block.kind, block.group, block.first, u64::from(block.count)));
                 offset = block.end();
             }

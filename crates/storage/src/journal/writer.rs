@@ -53,7 +53,7 @@ impl Journal {
     /// Appends records. They are durable after [`Journal::sync`]. `meta` holds the values after these records, and
     /// `oldest_live` is the first record that must be kept.
     pub fn append(&mut self, drafts: Vec<Draft>, meta: &Meta, oldest_live: u64) -> io::Result<()> {
-        for draft in drafts {
+        for mut draft in drafts {
             let seq = self.next_seq();
             let has_room = self.end + draft.len() as u64 <= self.dir.segment_bytes();
             let file = match &self.current {
@@ -62,7 +62,7 @@ impl Journal {
             };
             let (bytes, hash) = draft.seal(seq, self.chain);
             let length = bytes.len();
-            file.write_all_at(&bytes, self.end)?;
+            file.write_all_at(bytes, self.end)?;
             self.table.push_record(self.end, length);
             self.end += length as u64;
             self.chain = hash;

@@ -56,11 +56,16 @@ pub(super) struct Builder {
 impl Builder {
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.offsets.push(self.pairs.len() as u32);
-        self.pairs.extend_from_slice(&(key.len() as u16).to_le_bytes());
         let length = value.map_or(DELETED, |value| value.len() as u32);
-        self.pairs.extend_from_slice(&length.to_le_bytes());
+        let head = u64::from(length) << 16 | u64::from(key.len() as u16);
+        self.pairs.extend_from_slice(&head.to_le_bytes()[..PAIR_HEAD]);
         self.pairs.extend_from_slice(key);
         self.pairs.extend_from_slice(value.unwrap_or_default());
+    }
+
+    /// The memory of its buffers, in bytes.
+    pub fn capacity(&self) -> usize {
+        4 * self.offsets.capacity() + self.pairs.capacity() + self.block.capacity() + self.frame.capacity()
     }
 
     /// The first key; empty if there is none.
@@ -190,11 +195,12 @@ impl Block {
     }
 
     pub fn key(&self, at: usize) -> &[u8] {
-        self.bytes(self.key_range(at))
+        self.bytes(self.ranges(at).0)
     }
 
-    pub fn key_range(&self, at: usize) -> Range<usize> {
-        self.bounds(at).map_or(0..0, |(start, end, _)| start..end)
+    /// The places of the key and of the value at `at`. A deletion has no value.
+    pub fn ranges(&self, at: usize) -> (Range<usize>, Option<Range<usize>>) {
+        self.bounds(at).map_or((0..0, None), |(start, middle, end)| (start..middle, end.map(|end| middle..end)))
     }
 
     pub fn bytes(&self, range: Range<usize>) -> &[u8] {
@@ -203,8 +209,7 @@ impl Block {
 
     /// The value at `at`; `None` for a deletion.
     pub fn value(&self, at: usize) -> Option<&[u8]> {
-        let (_, middle, end) = self.bounds(at)?;
-        end.map(|end| &self.0[middle..end])
+        self.ranges(at).1.map(|value| self.bytes(value))
     }
 
     /// The first pair whose key is not below `key`.

@@ -1,7 +1,7 @@
 //! A run: sorted pairs in a file that never changes. [`super::writer`] has its format.
 
 use super::{
-    block::{Block, is_compressed},
+    block::{BLOCK_BYTES, Block, is_compressed},
     ends::Ends,
     filter,
     manifest::{Entry, Place},
@@ -19,8 +19,8 @@ use std::{
     time::Instant,
 };
 
-/// A read of a whole run gets this many bytes after each block that it lacks. A compressed block often has only 1 KiB.
-const AHEAD_BYTES: u64 = 32 << 10;
+/// A read of a whole run gets at least this many bytes at once. A compressed block often has only 1 KiB.
+const WINDOW_BYTES: usize = BLOCK_BYTES;
 
 /// A run that is named by a list, or still read. It holds little of its data.
 #[derive(Debug)]
@@ -123,10 +123,12 @@ pub(super) struct Cursor {
     levels: Vec<(Block, usize)>,
     /// The place of the current key in its data block. A merge compares each key several times.
     key: Range<usize>,
-    /// The bytes of the block that was last read from the file.
+    /// The place of its value; `None` for a deletion.
+    value: Option<Range<usize>>,
+    /// The bytes of the data block that was last read from the file.
     stored: Bytes,
-    /// The offset of the bytes that were read with it and follow it, and these bytes.
-    ahead: (u64, Bytes),
+    /// The offset and the bytes of the last read of data blocks.
+    window: (u64, Bytes),
 }
 
 /// A data block that another run can take as it is.
@@ -145,7 +147,8 @@ impl Cursor {
             levels: Vec::with_capacity(LEVELS),
             key: 0..0,
             stored: Bytes::new(),
-            ahead: Default::default(),
+            value: None,
+            window: Default::default(),
         };
         cursor.descend(from)?;
         Ok(cursor)
@@ -158,7 +161,7 @@ impl Cursor {
 
     /// The current value; `None` for a deletion.
     pub fn value(&self) -> Option<&[u8]> {
-        self.levels.last().and_then(|(block, at)| block.value(*at))
+        Some(self.levels.last()?.0.bytes(self.value.clone()?))
     }
 
     /// Size of the current data block.
@@ -177,7 +180,7 @@ impl Cursor {
         match self.levels.last_mut() {
             Some((block, at)) if *at + 1 < block.len() => {
                 *at += 1;
-                self.key = block.key_range(*at);
+                (self.key, self.value) = block.ranges(*at);
             }
             _ => self.next_block()?,
         }
@@ -197,31 +200,35 @@ impl Cursor {
         Ok(())
     }
 
-    fn read_stored(&mut self, place: Place) -> Result<Bytes, Error> {
-        let (offset, ahead) = &mut self.ahead;
-        if *offset != place.offset || ahead.len() < place.bytes as usize {
-            let left = self.run.entry.bytes().saturating_sub(place.end());
-            *ahead = self.run.files.read_stored(self.run.entry.id, place, left.min(AHEAD_BYTES) as usize)?;
+    /// Reads a data block from the file, unless the last read has it.
+    fn read_data(&mut self, place: Place) -> Result<Block, Error> {
+        let ((offset, window), Run { files, entry, .. }) = (&mut self.window, &*self.run);
+        if place.offset < *offset || place.end() > *offset + window.len() as u64 {
+            // The buffer can be used again only if nothing else refers to it.
+            self.stored = Bytes::new();
+            let buffer = std::mem::take(window).try_into_mut().ok().filter(|old| old.capacity() <= WINDOW_BYTES);
+            let wanted = WINDOW_BYTES.saturating_sub(place.bytes as usize) as u64;
+            let ahead = entry.bytes().saturating_sub(place.end()).min(wanted) as usize;
+            *window = files.read_stored(entry.id, place, ahead, buffer.unwrap_or_default().into())?;
+            *offset = place.offset;
         }
-        *offset = place.end();
-        Ok(ahead.split_to(place.bytes as usize))
+        self.stored = window.slice((place.offset - *offset) as usize..(place.end() - *offset) as usize);
+        files.check(entry.id, place, self.stored.clone())
     }
 
     /// Opens the blocks below the present one, down to the first pair whose key is not below `from`.
     fn descend(&mut self, from: &[u8]) -> Result<(), Error> {
         while self.levels.len() < LEVELS {
-            let child = self.value().map(|value| Place::decode(value).0);
-            let place = if self.levels.is_empty() { self.run.entry.root } else { child.unwrap_or_default() };
+            let child = |(parent, at): &(Block, usize)| Place::decode(parent.value(*at).unwrap_or_default()).0;
+            let place = self.levels.last().map_or(self.run.entry.root, child);
+            let is_data = self.levels.len() + 1 == LEVELS;
             let block = match self.source {
                 Source::Cache => self.run.files.cached(self.run.entry.id, place)?,
-                Source::File => {
-                    self.stored = self.read_stored(place)?;
-                    self.run.files.check(self.run.entry.id, place, self.stored.clone())?
-                }
+                Source::File if is_data => self.read_data(place)?,
+                Source::File => self.run.files.read(self.run.entry.id, place)?,
             };
-            let is_data = self.levels.len() + 1 == LEVELS;
             let at = if is_data { block.lower_bound(from) } else { block.last_upto(from).unwrap_or(0) };
-            self.key = block.key_range(at);
+            (self.key, self.value) = block.ranges(at);
             self.levels.push((block, at));
         }
         // Every key of the data block is below `from`.

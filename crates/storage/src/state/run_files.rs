@@ -116,17 +116,18 @@ impl RunFiles {
 
     /// Reads a block from its file and checks it.
     pub fn read(&self, run: u64, place: Place) -> Result<Block, Error> {
-        self.check(run, place, self.read_stored(run, place, 0)?)
+        self.check(run, place, self.read_stored(run, place, 0, Vec::new())?)
     }
 
-    /// The bytes of a block as its file has them, and this number of the bytes after it.
-    pub fn read_stored(&self, run: u64, place: Place, ahead: usize) -> Result<Bytes, Error> {
+    /// The bytes of a block as its file has them, and this number of the bytes after it. They replace those in
+    /// `buffer`.
+    pub fn read_stored(&self, run: u64, place: Place, ahead: usize, buffer: Vec<u8>) -> Result<Bytes, Error> {
         let path = self.path(run);
         let file = match File::open(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(unusable(&path, &error)),
             file => file,
         };
-        let read = file.and_then(|file| read_at(&file, place.offset, place.bytes as usize + ahead));
+        let read = file.and_then(|file| read_at(&file, place.offset, place.bytes as usize + ahead, buffer));
         read.map(Bytes::from).map_err(|error| self.damaged(run, place, error))
     }
 
@@ -159,8 +160,9 @@ impl RunFiles {
 }
 
 /// Reads without a zeroed buffer. jemalloc zeroes a large one by returning its pages to the kernel, which is slow.
-fn read_at(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(length);
+fn read_at(file: &File, offset: u64, length: usize, mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    bytes.clear();
+    bytes.reserve_exact(length);
     while bytes.len() < length {
         let at = offset + bytes.len() as u64;
         if retry_on_intr(|| pread(file, spare_capacity(&mut bytes), at))? == 0 {

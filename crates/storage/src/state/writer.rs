@@ -18,6 +18,7 @@ use super::{
     run_files::RunFiles,
 };
 use std::{
+    cell::Cell,
     fs::File,
     io::{self, BufWriter, Write as _},
 };
@@ -30,6 +31,13 @@ const ROOT: usize = LEVELS - 1;
 const SYNC_BYTES: u64 = 8 << 20;
 /// On orders, level 3 saves 2 % more and takes twice as long. Negative levels need at least 20 % more space.
 const ZSTD_LEVEL: i32 = 1;
+/// Maximum size of the buffers that a thread keeps for its next run.
+const KEPT_BYTES_MAX: usize = 16 * BLOCK_BYTES;
+
+thread_local! {
+    /// The empty builders and hashes of the run that this thread has finished last.
+    static BUFFERS: Cell<([Builder; LEVELS], Vec<u64>)> = Cell::default();
+}
 
 pub(super) struct Writer<'a> {
     files: &'a RunFiles,
@@ -50,10 +58,10 @@ pub(super) struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// Creates run `id`.
     pub fn new(files: &'a RunFiles, id: u64) -> io::Result<Self> {
-        let (levels, last) = (Default::default(), Place::default());
+        let ((levels, hashes), last) = (BUFFERS.take(), Place::default());
         // The buffer joins compressed blocks. Full plain ones bypass it.
         let file = BufWriter::with_capacity(BLOCK_BYTES / 2, files.create(id)?);
-        let (hashes, ends, compressor, is_complete) = (Vec::new(), Ends::empty(), None, false);
+        let (ends, compressor, is_complete) = (Ends::empty(), None, false);
         Ok(Self { files, id, file, levels, hashes, ends, last, synced: 0, plain_bytes: 0, compressor, is_complete })
     }
 
@@ -93,6 +101,9 @@ impl<'a> Writer<'a> {
         (1..LEVELS).try_for_each(|level| self.write_block(level))?;
         self.flushed()?.sync_all()?;
         self.is_complete = true;
+        if self.levels.iter().map(Builder::capacity).sum::<usize>() <= KEPT_BYTES_MAX {
+            BUFFERS.set((std::mem::take(&mut self.levels), std::mem::take(&mut self.hashes)));
+        }
         Ok(Some((
             Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes },
             std::mem::take(&mut self.ends),
