@@ -1,7 +1,7 @@
 //! Checks writes when they are submitted, against the group's present state. Both implementations use the same checks,
 //! so neither the journal nor its replay ever meets a gap.
 
-use super::{EntryRecord, Error, SharedChange, pipeline::Job};
+use super::{EntryRecord, Error, pipeline::Job, state_changes::Pair};
 use quorate_entity::GroupId;
 use std::ops::Range;
 
@@ -33,7 +33,7 @@ pub(super) fn weight(write: &Job) -> usize {
             Job::Truncate { .. } | Job::StateReached(_) | Job::NewSegment(_) | Job::Rewrite => 0,
             Job::Vote { vote: mark, .. } | Job::Purge { mark, .. } => mark.len(),
             Job::State(changes) => {
-                changes.iter().map(|(k, v)| k.len() + v.as_ref().map_or(0, |v| v.len()) + FIXED).sum()
+                changes.pairs().map(|(k, v)| k.len() + v.as_ref().map_or(0, |v| v.len()) + FIXED).sum()
             }
         }
 }
@@ -49,7 +49,7 @@ pub(super) fn check(write: &Job, weight: usize, bounds: impl FnOnce(GroupId) -> 
             check_purge(*group, *upto, bounds(*group))?;
             at_most("the purge mark", mark.len(), MARK_BYTES_MAX)
         }
-        Job::State(changes) => changes.iter().try_for_each(check_change),
+        Job::State(changes) => changes.pairs().try_for_each(check_change),
     }
 }
 
@@ -83,7 +83,7 @@ fn check_purge(group: GroupId, upto: u64, bounds: Bounds) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_change((key, value): &SharedChange) -> Result<(), Error> {
+fn check_change((key, value): Pair<'_>) -> Result<(), Error> {
     at_most("the key", key.len(), STATE_KEY_BYTES_MAX)?;
     at_most("the value", value.as_ref().map_or(0, |v| v.len()), STATE_VALUE_BYTES_MAX)
 }

@@ -218,9 +218,9 @@ fn state_is_kept_in_key_order(store: &dyn Storage) {
     assert_eq!(store.scan(b"b", b"d", 10).expect("scan").len(), 1, "the end is not in the range");
     assert_eq!(store.scan(b"z", b"a", 10).expect("scan"), []);
     assert_eq!(store.get(b"c").expect("get"), None);
-    let (keys, (done, result)) = (Bytes::from(b"cb".to_vec()), std::sync::mpsc::channel());
-    let shared = vec![(keys.slice(..1), Some(Bytes::from_static(b"4"))), (keys.slice(1..), None)];
-    store.submit_state(shared, Box::new(move |written| drop(done.send(written))));
+    let (done, result) = std::sync::mpsc::channel();
+    let changes = vec![(b"c".to_vec(), Some(Bytes::from_static(b"4"))), (b"b".to_vec(), None)];
+    store.submit_state(Box::new(changes), Box::new(move |written| drop(done.send(written))));
     result.recv().expect("the store answers").expect("written");
     assert_eq!(pairs(10), ["a=one", "c=4", "d="]);
 }

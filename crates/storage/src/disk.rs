@@ -1,7 +1,7 @@
 //! The store on disk: the journal in segment files, the state in files of sorted runs or in sled.
 
 use super::{
-    Done, EntryRecord, Error, GroupState, Options, PurgeStep, SharedChange, StateEngine, StateRead, Storage, Write,
+    Done, EntryRecord, Error, GroupState, Options, PurgeStep, StateChanges, StateEngine, StateRead, Storage, Write,
     any_state::AnyState,
     faults::Faults,
     format,
@@ -172,7 +172,7 @@ impl Storage for SledStorage {
         }
     }
 
-    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+    fn submit_state(&self, changes: Box<dyn StateChanges>, done: Done) {
         self.state_pipeline.submit(Job::State(changes), done);
     }
 

@@ -61,6 +61,7 @@ mod set_aside;
 mod sled_state;
 mod space;
 mod state;
+mod state_changes;
 mod state_engine;
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,7 @@ pub use options::Options;
 pub use purge::PurgeStep;
 pub use set_aside::set_aside;
 pub use space::{DiskSpace, DiskUsage};
+pub use state_changes::StateChanges;
 pub use state_engine::StateEngine;
 
 use bytes::Bytes;
@@ -96,9 +98,6 @@ pub struct EntryRecord {
 
 /// A put (`Some`) or a deletion (`None`) in the state store.
 pub type StateChange = (Vec<u8>, Option<Bytes>);
-
-/// A [`StateChange`] whose key may share a buffer with others. A checkpoint would otherwise allocate for each row.
-pub type SharedChange = (Bytes, Option<Bytes>);
 
 /// A write to the journal or to the state store.
 #[derive(Debug, Clone)]
@@ -141,12 +140,6 @@ pub enum Write {
     /// Change the state store. The change is atomic once it is durable; until then, a reader may see a part of it. Of
     /// two changes to one key, the later one counts.
     State(Vec<StateChange>),
-}
-
-impl From<Vec<SharedChange>> for Write {
-    fn from(changes: Vec<SharedChange>) -> Self {
-        Self::State(changes.into_iter().map(|(key, value)| (key.to_vec(), value)).collect())
-    }
 }
 
 /// The state of one group in the journal.
@@ -221,8 +214,8 @@ pub trait Storage: StateRead {
     /// Queues a write and returns at once. Blocks only while the bounded queue is full.
     fn submit(&self, write: Write, done: Done);
 
-    /// Queues changes like a [`Write::State`]. By default, it copies their keys.
-    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+    /// Queues changes like a [`Write::State`]. By default, it copies them.
+    fn submit_state(&self, changes: Box<dyn StateChanges>, done: Done) {
         self.submit(changes.into(), done);
     }
 
@@ -280,7 +273,7 @@ impl dyn Storage {
     }
 
     /// Submits changes of the state store and waits until they are durable.
-    pub async fn write_state(&self, changes: Vec<SharedChange>) -> Result<(), Error> {
+    pub async fn write_state(&self, changes: Box<dyn StateChanges>) -> Result<(), Error> {
         until_done(|done| self.submit_state(changes, done)).await
     }
 }

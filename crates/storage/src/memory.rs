@@ -4,11 +4,12 @@
 //! see, and to the simulated disk when it is flushed.
 
 use super::{
-    Done, EntryRecord, Error, GroupState, Options, SharedChange, StateRead, Storage, Write,
+    Done, EntryRecord, Error, GroupState, Options, StateRead, Storage, Write,
     admission::Bounds,
     faults::Faults,
-    pipeline::{self, Backend, Job, Pipeline, Poison, Shared, View},
+    pipeline::{self, Backend, Job, Pipeline, Poison, Shared, View, state_pairs},
     space::DiskSpace,
+    state_changes::Pair,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -67,10 +68,9 @@ impl Contents {
         }
     }
 
-    fn change_state(&mut self, changes: &[SharedChange]) {
+    fn change_state(&mut self, changes: &[Pair<'_>]) {
         for (key, value) in changes {
             match value {
-                // Copies, because key and value may keep the buffer of a whole checkpoint alive.
                 Some(value) => self.state.insert(key.to_vec(), Bytes::copy_from_slice(value)),
                 None => self.state.remove(&key[..]),
             };
@@ -135,16 +135,15 @@ impl Backend for Writer {
 
     fn commit(&mut self, jobs: &[(u64, Job)], shared: &Shared<Contents>) -> Result<(), Error> {
         self.faults.before_write()?;
-        let changes =
-            || jobs.iter().filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes) } else { None });
-        shared.view(|contents| changes().for_each(|changes| contents.change_state(changes)));
+        let changes = state_pairs(jobs);
+        shared.view(|contents| contents.change_state(&changes));
         self.faults.before_sync()?;
         let mut disk = self.disk.lock();
         if disk.crashed {
             return Err(Error::Poisoned { detail: "the node has crashed".into() });
         }
         jobs.iter().for_each(|(_, job)| disk.contents.change_group(job));
-        changes().for_each(|changes| disk.contents.change_state(changes));
+        disk.contents.change_state(&changes);
         Ok(())
     }
 }

@@ -14,7 +14,7 @@
 //!
 //! In a simulation, [`Steps`] replaces the thread.
 
-use super::{Done, EntryRecord, Error, Options, SharedChange, Write, admission};
+use super::{Done, EntryRecord, Error, Options, StateChanges, Write, admission, state_changes::Pair};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_entity::GroupId;
@@ -44,7 +44,7 @@ pub(super) enum Job {
         upto: u64,
         mark: Bytes,
     },
-    State(Vec<SharedChange>),
+    State(Box<dyn StateChanges>),
     /// The state store is durable up to this epoch.
     StateReached(u64),
     /// Ends the journal's segment after this group commit.
@@ -75,6 +75,17 @@ impl Job {
     }
 }
 
+/// The changes of the state store in these jobs, in their order.
+pub(super) fn state_pairs(jobs: &[(u64, Job)]) -> Vec<Pair<'_>> {
+    let mut pairs = Vec::new();
+    for (_, job) in jobs {
+        if let Job::State(changes) = job {
+            pairs.extend(changes.pairs());
+        }
+    }
+    pairs
+}
+
 impl From<Write> for Job {
     fn from(write: Write) -> Self {
         match write {
@@ -82,7 +93,7 @@ impl From<Write> for Job {
             Write::Truncate { group, from } => Job::Truncate { group, from },
             Write::Vote { group, vote } => Job::Vote { group, vote },
             Write::Purge { group, upto, mark } => Job::Purge { group, upto, mark },
-            Write::State(changes) => Job::State(changes.into_iter().map(|(key, value)| (key.into(), value)).collect()),
+            Write::State(changes) => Job::State(Box::new(changes)),
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::world_clock;
 use bytes::Bytes;
 use quorate::entity::GroupId;
 use quorate_storage::{
-    DiskSpace, Done, EntryRecord, Error, GroupState, Options, SharedChange, SledStorage, StateRead, Storage, Write,
+    DiskSpace, Done, EntryRecord, Error, GroupState, Options, SledStorage, StateChanges, StateRead, Storage, Write,
 };
 use std::{fs, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::{
@@ -74,7 +74,7 @@ impl Storage for Store {
         self.wait_for(|ended| self.real.submit(write, ended), done);
     }
 
-    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+    fn submit_state(&self, changes: Box<dyn StateChanges>, done: Done) {
         self.wait_for(|ended| self.real.submit_state(changes, ended), done);
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_entity::GroupId;
 use quorate_storage::{
-    DiskSpace, Done, EntryRecord, Error, GroupState, PurgeStep, SharedChange, StateRead, Storage, Write,
+    DiskSpace, Done, EntryRecord, Error, GroupState, PurgeStep, StateChanges, StateRead, Storage, Write,
 };
 use std::{ops::Range, sync::Arc};
 
@@ -49,7 +49,7 @@ impl Storage for ClosableStorage {
         }
     }
 
-    fn submit_state(&self, changes: Vec<SharedChange>, done: Done) {
+    fn submit_state(&self, changes: Box<dyn StateChanges>, done: Done) {
         match self.open.read_recursive().as_deref() {
             Some(storage) => storage.submit_state(changes, done),
             None => done(Err(closed())),

@@ -62,13 +62,15 @@ pub const END: &[u8] = &[0xff];
 pub const NOTES: u32 = u32::MAX;
 pub const STAGED: &[u8] = b"staged";
 pub const STANDING: &[u8] = b"standing";
+/// Length of the result of [`prefix`].
+pub const PREFIX_BYTES: usize = 6;
 /// Maximum length of a key without the prefix of its group, in bytes.
-pub const BYTES_MAX: usize = STATE_KEY_BYTES_MAX - 6;
+pub const BYTES_MAX: usize = STATE_KEY_BYTES_MAX - PREFIX_BYTES;
 /// Longer subjects of a list are replaced by their hash in its keys.
 const OF_BYTES_MAX: usize = 1024;
 
 pub fn prefix(group: GroupId, generation: u32) -> Vec<u8> {
-    let mut key = Vec::with_capacity(6);
+    let mut key = Vec::with_capacity(PREFIX_BYTES);
     key.extend_from_slice(&group.0.to_be_bytes());
     key.extend_from_slice(&generation.to_be_bytes());
     key
@@ -290,7 +292,7 @@ pub fn parse_stopped(key: &[u8]) -> Option<EntityKey> {
 pub fn split_entity(kind: u8, key: &[u8]) -> Option<(EntityKey, &[u8])> {
     let (entity_type, rest) = split_text(key.strip_prefix(&[kind])?)?;
     let (id, rest) = split_text(rest)?;
-    Some((EntityKey { entity_type: entity_type.into(), id: id.into() }, rest))
+    Some((EntityKey::unchecked(entity_type, id), rest))
 }
 
 fn split_text(bytes: &[u8]) -> Option<(&str, &[u8])> {

@@ -2,12 +2,13 @@
 
 mod changes;
 pub mod first_event;
+mod pages;
 
 use super::{keys, running_hash::RunningHash};
 use bytes::Bytes;
-use changes::{Change, Changes};
+use changes::{Change, Changes, Checkpoint};
 use quorate_entity::GroupId;
-use quorate_storage::{Error, SharedChange, StateChange, StateRead, Storage};
+use quorate_storage::{Error, StateChange, StateChanges, StateRead, Storage};
 use std::{collections::BTreeMap, sync::Arc};
 
 pub struct Overlay {
@@ -84,14 +85,15 @@ impl Overlay {
 
     /// The rows of any generation.
     pub fn at(storage: Arc<dyn Storage>, group: GroupId, generation: u32) -> Self {
+        let prefix = keys::prefix(group, generation);
         Self {
             running_hash: RunningHash::default(),
             reads: storage.clone(),
             storage,
             group,
             generation,
-            prefix: keys::prefix(group, generation),
-            dirty: Changes::default(),
+            dirty: Changes::new(&prefix),
+            prefix,
             flushing: None,
             tracked: None,
         }
@@ -239,14 +241,11 @@ impl Overlay {
     }
 
     /// Takes the changes out for one atomic write. Call [`Overlay::flushed`] before the next call.
-    pub fn begin_flush(&mut self) -> Vec<SharedChange> {
+    pub fn begin_flush(&mut self) -> Box<dyn StateChanges> {
         assert!(self.flushing.is_none(), "one flush at a time");
-        let next = Changes::with_room_of(&self.dirty);
-        let changes = Arc::new(std::mem::replace(&mut self.dirty, next));
-        self.flushing = Some(changes.clone());
-        let mut stored = changes.shared(&self.prefix);
-        self.subtract_first_events(&mut stored);
-        stored
+        let mut checkpoint = Checkpoint::of(self.flushing.insert(Arc::new(self.dirty.take())).clone());
+        self.subtract_first_events(&mut checkpoint);
+        Box::new(checkpoint)
     }
 
     pub fn is_flushing(&self) -> bool {
@@ -331,7 +330,7 @@ mod tests {
         let mut model = BTreeMap::new();
         let (mut is_flushing, mut on_its_way) = (false, None);
         let mut pins: Vec<(Overlay, BTreeMap<Vec<u8>, Bytes>)> = Vec::new();
-        let write = |changes: Option<Vec<SharedChange>>| {
+        let write = |changes: Option<Box<dyn StateChanges>>| {
             if let Some(changes) = changes {
                 futures::executor::block_on(storage.write_state(changes)).expect("written");
             }

@@ -1,7 +1,10 @@
 //! Tests of the things that this engine adds to sled. The tests of complete stores run on it, too.
 
 use super::*;
-use crate::{DiskSpace, Faults, Options, STATE_KEY_BYTES_MAX, StateChange, StateRead as _, pipeline::Poison};
+use crate::{
+    DiskSpace, Faults, Options, STATE_KEY_BYTES_MAX, StateChange, StateRead as _, pipeline::Poison,
+    state_changes::borrowed,
+};
 use std::{fs, path::Path};
 
 const GROUP: GroupId = GroupId(1);
@@ -15,7 +18,7 @@ fn open(dir: &Path) -> Writer {
 }
 
 fn write(writer: &mut Writer, changes: &[StateChange]) {
-    let record = writer.begin(changes).unwrap();
+    let record = writer.begin(borrowed(changes)).unwrap();
     writer.complete(&record).unwrap();
 }
 
@@ -45,7 +48,7 @@ fn readers_and_pins_see_whole_writes_after_every_cell() {
     let state = writer.state().clone();
     write(&mut writer, &round(0));
     let (before, mut during) = (state.pin(GROUP), Vec::new());
-    let record = writer.begin(&round(1)).unwrap();
+    let record = writer.begin(borrowed(&round(1))).unwrap();
     for (cell, value) in record.changes() {
         writer.set(cell, value).unwrap();
         during.push(state.pin(GROUP));
@@ -80,7 +83,7 @@ fn interrupted_write_is_completed_at_open() {
     write(&mut open(dir.path()), &round(0));
     for (number, cells) in (1..).zip([0, 1, 4, 15]) {
         let mut writer = open(dir.path());
-        let record = writer.begin(&round(number)).unwrap();
+        let record = writer.begin(borrowed(&round(number))).unwrap();
         record.changes().take(cells).for_each(|(cell, value)| writer.set(cell, value).unwrap());
         writer.state().tree().flush().unwrap();
         drop(writer);
@@ -94,7 +97,7 @@ fn write_with_a_torn_redo_file_has_not_happened() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = open(dir.path());
     write(&mut writer, &round(0));
-    let bytes = writer.begin(&round(1)).unwrap().bytes();
+    let bytes = writer.begin(borrowed(&round(1))).unwrap().bytes();
     drop(writer);
     for left in [bytes - 1, 5] {
         fs::File::options().write(true).open(dir.path().join(redo::FILE)).unwrap().set_len(left).unwrap();

@@ -14,13 +14,13 @@ use crate::{
     Done, Error,
     faults::Faults,
     journal::{engine::failed, index::Index},
-    pipeline::{Backend, Job, Poison, Shared},
+    pipeline::{Backend, Job, Poison, Shared, state_pairs},
     purge::{RewriteRequest, no_room},
     recover::{SLED_FILE, open_sled, sled_error, unusable},
     space::DiskSpace,
     state::Nothing,
+    state_changes::{Pair, owned},
 };
-use bytes::Bytes;
 use crossbeam_channel::Receiver;
 use std::{
     fs::File,
@@ -98,9 +98,7 @@ impl SledEngine {
 
     fn write(&mut self, jobs: &[(u64, Job)]) -> Result<(), Error> {
         self.faults.before_write()?;
-        let writes =
-            jobs.iter().filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes) } else { None });
-        let record = self.writer.begin(writes.flatten())?;
+        let record = self.writer.begin(state_pairs(jobs))?;
         self.faults.before_state_sync()?;
         self.writer.complete(&record)?;
         // Queued before anyone can ask the journal to remove the entries that this state was made from.
@@ -140,12 +138,9 @@ impl Writer {
     }
 
     /// Shows changes to readers, and makes them durable in the redo file. Of two changes to a key, the later counts.
-    pub(super) fn begin<'a, K: AsRef<[u8]> + 'a>(
-        &mut self,
-        changes: impl IntoIterator<Item = &'a (K, Option<Bytes>)>,
-    ) -> Result<Record, Error> {
+    pub(super) fn begin<'a>(&mut self, changes: impl IntoIterator<Item = Pair<'a>>) -> Result<Record, Error> {
         let mut layer = Layer::new();
-        layer.extend(changes.into_iter().map(|(key, value)| (key.as_ref().to_vec(), value.clone())));
+        layer.extend(changes.into_iter().map(owned));
         let layer = Arc::new(layer);
         let pins = self.state.begin_write(layer.clone());
         self.root.epoch += 1;

@@ -13,10 +13,9 @@ use crate::{
     admission::Bounds,
     faults::Faults,
     journal::{engine::failed, index::Index},
-    pipeline::{Backend, Job, Shared, View},
+    pipeline::{Backend, Job, Shared, View, state_pairs},
     space::DiskSpace,
 };
-use bytes::Bytes;
 use quorate_entity::GroupId;
 use std::{fs::File, sync::Arc};
 
@@ -69,10 +68,8 @@ impl Backend for RunsEngine {
             return Ok(());
         }
         self.faults.before_write()?;
-        let writes =
-            jobs.iter().filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes) } else { None });
-        let changes = writes.flatten();
-        let bytes: usize = changes.clone().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len)).sum();
+        let changes = state_pairs(jobs);
+        let bytes: usize = changes.iter().map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len)).sum();
         self.space.make_room(grown_by(bytes as u64));
         self.store.apply(changes)?;
         let epoch = self.store.epoch();

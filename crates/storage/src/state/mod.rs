@@ -41,7 +41,7 @@ mod writer;
 pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
 
-use super::{Error, journal::engine::failed, pipeline::Poison, recover::unusable};
+use super::{Error, journal::engine::failed, pipeline::Poison, recover::unusable, state_changes::Pair};
 use bytes::Bytes;
 use manifest::{Partition, Root, decode_list, encode_list, list_key, partition};
 use merge::Merge;
@@ -68,9 +68,6 @@ const COMPRESSION_FORMAT: u16 = 3;
 
 /// Oldest run first. A reader keeps the list that it started with, and with it the files of its runs.
 type List = Arc<Vec<Arc<Run>>>;
-
-/// A key and its value, or `None` for a deletion.
-type Pair<'a> = (&'a [u8], Option<&'a [u8]>);
 
 type Pairs = Vec<(Vec<u8>, Bytes)>;
 
@@ -156,14 +153,7 @@ impl StateStore {
     }
 
     /// Applies changes atomically. They are durable after the next sync of sled.
-    pub fn apply<'a, K: AsRef<[u8]> + 'a>(
-        &self,
-        changes: impl IntoIterator<Item = &'a (K, Option<Bytes>), IntoIter: Clone>,
-    ) -> Result<(), Error> {
-        let changes = changes.into_iter();
-        // An iterator over several writes has no size hint, so `collect` would grow the list many times.
-        let mut pairs: Vec<Pair<'_>> = Vec::with_capacity(changes.clone().count());
-        pairs.extend(changes.map(|(key, value)| (key.as_ref(), value.as_deref())));
+    pub fn apply(&self, mut pairs: Vec<Pair<'_>>) -> Result<(), Error> {
         // The sort is stable, so the changes of one key keep their order.
         pairs.sort_by_key(|(key, _)| *key);
         let mut fresh = Vec::new();

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::StateChange;
-use crate::{DiskSpace, Options, StateRead as _, faults::Faults, pipeline::Poison};
+use crate::{DiskSpace, Options, StateRead as _, faults::Faults, pipeline::Poison, state_changes::borrowed};
 use compactor::{Compactor, Work};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
@@ -52,7 +52,7 @@ fn random_writes_read_back_through_merges_and_reopening() {
         let mut pins = VecDeque::new();
         for round in 0..60 {
             let changes: Vec<StateChange> = (0..random.random_range(1..80)).map(|_| any_change(&mut random)).collect();
-            store.apply(&changes).unwrap();
+            store.apply(borrowed(&changes).collect()).unwrap();
             for (key, value) in changes {
                 match value {
                     Some(value) => model.insert(key, value),
@@ -111,7 +111,7 @@ fn rising_keys_with_a_few_changes_of_old_ones_read_back_through_merges() {
         let mut value = |keeps| random.random_bool(keeps).then(|| Bytes::from(vec![random.random::<u8>(); 200]));
         let mut changes: Vec<StateChange> = (end - 100..end).map(|n| (rising(n), value(0.99))).collect();
         changes.extend(old.into_iter().map(|n| (rising(n), value(0.5))));
-        store.apply(&changes).unwrap();
+        store.apply(borrowed(&changes).collect()).unwrap();
         model.extend(changes);
         wait_for_merges(&compactor, &store);
     }
@@ -150,10 +150,10 @@ fn merging_leaves_few_runs_and_none_of_the_blocks_of_the_old_ones() {
     let (db, store) = open(dir.path());
     let change = |n: u32| (format!("k{n:05}").into_bytes(), Some(Bytes::from(vec![7; 100])));
     for n in 0..200 {
-        store.apply(&[change(n % 50), change(n)]).unwrap();
+        store.apply(borrowed(&[change(n % 50), change(n)]).collect()).unwrap();
     }
     // After every pair is deleted, a merge that includes the oldest run leaves nothing.
-    store.apply(&(0..200).map(|n| (change(n).0, None)).collect::<Vec<_>>()).unwrap();
+    store.apply(borrowed(&(0..200).map(|n| (change(n).0, None)).collect::<Vec<_>>()).collect()).unwrap();
     let (compactor, poison) = compactor(dir.path(), &db, &store);
     compactor.wake();
     crate::conformance::wait_until("all runs are merged", || {
@@ -170,7 +170,7 @@ fn after_a_failed_sync_no_run_goes_for_another_one() {
     let dir = tempfile::tempdir().unwrap();
     let (db, store) = open(dir.path());
     for n in 0..200_u32 {
-        store.apply(&[(b"key".to_vec(), Some(Bytes::from(n.to_le_bytes().to_vec())))]).unwrap();
+        store.apply(borrowed(&[(b"key".to_vec(), Some(Bytes::from(n.to_le_bytes().to_vec())))]).collect()).unwrap();
     }
     let before = named(&store);
     let (compactor, poison) = compactor(dir.path(), &db, &store);
@@ -215,14 +215,14 @@ fn merge_all_of(compactor: &Compactor, store: &StateStore, pin: &Pin) {
 fn a_pin_outlives_the_merges_of_all_that_it_reads_and_its_files_go_after_it() {
     let dir = tempfile::tempdir().unwrap();
     let (db, store) = open(dir.path());
-    (0..20).for_each(|n| store.apply(&[numbered(n, 1), numbered(n + 1, 1)]).unwrap());
+    (0..20).for_each(|n| store.apply(borrowed(&[numbered(n, 1), numbered(n + 1, 1)]).collect()).unwrap());
     let (pin, then) = (store.pin(K0), store.scan(b"k0"..b"k1", 100).unwrap());
     assert_eq!((ids(&pin.list).len(), then.len()), (20, 21));
     let (compactor, poison) = compactor(dir.path(), &db, &store);
     merge_all_of(&compactor, &store, &pin);
     // Runs written after the pin are merged again and again, and deleted without waiting for the pin.
     for n in 0..100 {
-        store.apply(&[numbered(n % 30, 2), (numbered((n + 15) % 30, 0).0, None)]).unwrap();
+        store.apply(borrowed(&[numbered(n % 30, 2), (numbered((n + 15) % 30, 0).0, None)]).collect()).unwrap();
         compactor.wake();
     }
     crate::conformance::wait_until("the pin keeps its own runs and no other", || {
@@ -245,7 +245,7 @@ fn a_run_that_is_still_pinned_when_the_process_ends_is_deleted_at_the_next_open(
     let dir = tempfile::tempdir().unwrap();
     let then = {
         let (db, store) = open(dir.path());
-        (0..20).for_each(|n| store.apply(&[numbered(n, 1)]).unwrap());
+        (0..20).for_each(|n| store.apply(borrowed(&[numbered(n, 1)]).collect()).unwrap());
         let (pin, then) = (store.pin(K0), store.scan(b"k0"..b"k1", 100).unwrap());
         let (compactor, poison) = compactor(dir.path(), &db, &store);
         merge_all_of(&compactor, &store, &pin);
@@ -267,7 +267,7 @@ fn files_that_no_list_names_are_deleted_at_open() {
     let dir = tempfile::tempdir().unwrap();
     {
         let (db, store) = open(dir.path());
-        store.apply(&[(b"kept".to_vec(), Some(Bytes::from_static(b"1")))]).unwrap();
+        store.apply(borrowed(&[(b"kept".to_vec(), Some(Bytes::from_static(b"1")))]).collect()).unwrap();
         // A crash between the sync of a run and the list that names it, and one while a run is written.
         let mut writer = store.writer().unwrap();
         writer.push(b"lost", Some(b"2")).unwrap();
@@ -287,7 +287,7 @@ fn files_that_no_list_names_are_deleted_at_open() {
 /// A store with one run of `count` pairs, and the file of the run.
 fn one_run(dir: &Path, count: usize) -> (sled::Db, StateStore, std::path::PathBuf) {
     let (db, store) = open(dir);
-    store.apply(&(0..count).map(|n| numbered(n, 1)).collect::<Vec<_>>()).unwrap();
+    store.apply(borrowed(&(0..count).map(|n| numbered(n, 1)).collect::<Vec<_>>()).collect()).unwrap();
     db.flush().unwrap();
     let file = dir.join(format!("runs/{}.run", store.runs()[0].entry.id));
     (db, store, file)
@@ -349,7 +349,7 @@ fn a_missing_or_truncated_run_is_noticed_at_open() {
 fn a_scrub_finds_damage_that_nobody_reads_and_the_next_open_refuses_it() {
     let dir = tempfile::tempdir().unwrap();
     let (db, store, file) = one_run(dir.path(), 30_000);
-    store.apply(&[(b"other".to_vec(), None)]).unwrap();
+    store.apply(borrowed(&[(b"other".to_vec(), None)]).collect()).unwrap();
     db.flush().unwrap();
     let intact = fs::read(&file).unwrap();
     let round = |store: &StateStore| {

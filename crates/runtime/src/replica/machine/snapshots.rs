@@ -77,7 +77,7 @@ impl ShardMachine {
 
     /// The state must not overtake the removal of entries that were never committed. After a crash, the log would
     /// contradict the state.
-    async fn write_after_log(&self, changes: Vec<quorate_storage::SharedChange>) -> Result<(), Error> {
+    async fn write_after_log(&self, changes: Box<dyn quorate_storage::StateChanges>) -> Result<(), Error> {
         self.0.storage.write(Write::Append { group: self.0.group, entries: Vec::new() }).await?;
         self.0.storage.write_state(changes).await
     }
@@ -176,7 +176,7 @@ impl ShardMachine {
         }
         let stored = Stored { generation, bar: None, origin, refill };
         let changes = [generations::switch(group, generation), stored.change(group)?];
-        self.write_after_log(changes.map(|(key, value)| (key.into(), value)).into()).await?;
+        self.write_after_log(Box::new(Vec::from(changes))).await?;
         if bar.is_some() {
             metrics::counter!(names::REPLICAS_REFILLED).increment(1);
             tracing::warn!(group = group.0, refill = ?stored.refill, "a barred replica has been refilled");

@@ -4,14 +4,15 @@
 //! alike, which makes comparisons expensive. So the ordered set contains only the kinds that were scanned often since the
 //! last checkpoint. A rare scan looks through all rows instead.
 //!
-//! All keys and values are in one buffer. With an allocation for each, a checkpoint would miss the processor's cache several
+//! Keys and values share a few pages. With an allocation for each, a checkpoint would miss the processor's cache several
 //! times per row.
 
-use bytes::Bytes;
+use super::pages::Pages;
+use crate::replica::keys::PREFIX_BYTES;
 use foldhash::fast::RandomState;
 use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};
-use quorate_storage::SharedChange;
+use quorate_storage::StateChanges;
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::BuildHasher,
@@ -19,34 +20,41 @@ use std::{
     sync::Arc,
 };
 
-/// Forgotten rows may take this much of the buffer, in addition to the size of the other rows.
+/// Forgotten rows may take this much of the pages, in addition to the size of the other rows.
 const FORGOTTEN_BYTES_MAX: usize = 64 << 10;
 
 /// Number of scans of a kind that look through all rows. Together, they cost about as much as its ordered keys would.
 const UNORDERED_SCANS_MAX: u8 = 8;
+
+/// Takes the place of the value's length in a deleted row.
+const DELETED: u32 = u32::MAX;
 
 /// The row's new value, or `None` if it was deleted.
 pub type Change<'a> = Option<&'a [u8]>;
 
 #[derive(Default)]
 pub struct Changes {
-    /// Each key, followed by its value.
-    buffer: Vec<u8>,
+    /// The store's prefix for the keys of this replica.
+    prefix: [u8; PREFIX_BYTES],
+    /// The prefix, the key and the value of each row.
+    pages: Pages,
     rows: HashTable<Row>,
+    /// The first row makes room for this many, because a table that grows moves all its rows each time.
+    expected_rows: usize,
     hasher: RandomState,
     /// Total size of keys and values, counted at each write.
     bytes: usize,
     order: Mutex<Order>,
 }
 
-/// The place of a row in the buffer.
+/// The place of a row in the pages.
 #[derive(Clone, Copy)]
 struct Row {
-    start: usize,
+    page: u32,
+    offset: u16,
     key_bytes: u32,
     value_bytes: u32,
     kind: u8,
-    is_deleted: bool,
     /// The store does not contain the row, so a deletion need not reach the store.
     fresh: bool,
 }
@@ -61,62 +69,49 @@ struct Order {
 }
 
 impl Changes {
-    /// Has room for as many rows as `other`: a table that grows moves all its rows each time.
-    pub fn with_room_of(other: &Self) -> Self {
-        // Without a margin, every second buffer would double just before its checkpoint.
-        let (buffer, rows) =
-            (Vec::with_capacity(other.buffer.len() / 4 * 5), HashTable::with_capacity(other.rows.len()));
-        Self { buffer, rows, ..Self::default() }
+    pub fn new(prefix: &[u8]) -> Self {
+        Self { prefix: prefix.try_into().expect("all prefixes have one length"), ..Self::default() }
+    }
+
+    /// Takes all rows out.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self { expected_rows: self.rows.len(), ..Self::new(&self.prefix) })
     }
 
     pub fn get(&self, key: &[u8]) -> Option<Change<'_>> {
-        let row = self.rows.find(self.hasher.hash_one(key), |row| self.buffer[row.key()] == *key)?;
-        Some(row.value().map(|value| &self.buffer[value]))
+        let row = self.rows.find(self.hasher.hash_one(key), |row| row.key(&self.pages) == key)?;
+        Some(row.pair(&self.pages).1)
     }
 
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// All rows, each kind in the order of the buffer. The order of the table would miss the processor's cache for each row,
-    /// and rising keys are quick to sort. Each key gets the prefix. The values keep the whole buffer alive.
-    pub fn shared(self: &Arc<Self>, prefix: &[u8]) -> Vec<SharedChange> {
-        let buffer = Bytes::from_owner(SharedBuffer(self.clone()));
-        let mut rows: Vec<Row> = self.rows.iter().copied().collect();
-        rows.sort_unstable_by_key(|row| u64::from(row.kind) << 56 | row.start as u64);
-        let key_bytes = |row: &Row| prefix.len() + row.key().len();
-        let mut keys = Vec::with_capacity(rows.iter().map(key_bytes).sum());
-        for row in &rows {
-            keys.extend_from_slice(prefix);
-            keys.extend_from_slice(&self.buffer[row.key()]);
-        }
-        let mut keys = Bytes::from(keys);
-        rows.iter().map(|row| (keys.split_to(key_bytes(row)), row.value().map(|value| buffer.slice(value)))).collect()
-    }
-
     /// Deletes a row. A fresh row is forgotten, because the store does not contain it.
     pub fn delete(&mut self, key: &[u8]) {
-        let found = self.rows.find_entry(self.hasher.hash_one(key), |row| self.buffer[row.key()] == *key);
+        let found = self.rows.find_entry(self.hasher.hash_one(key), |row| row.key(&self.pages) == key);
         let Some(row) = found.ok().filter(|row| row.get().fresh) else { return self.set(key, None, false) };
-        self.bytes -= row.remove().0.whole().len();
+        self.bytes -= key.len() + row.remove().0.pair(&self.pages).1.map_or(0, <[u8]>::len);
         self.order.get_mut().remove(key);
         // Forgotten rows do not lead to a checkpoint, so nothing else would free their memory.
-        if self.buffer.len() > 2 * self.bytes + FORGOTTEN_BYTES_MAX {
+        if self.pages.bytes() > 2 * (self.bytes + PREFIX_BYTES * self.rows.len()) + FORGOTTEN_BYTES_MAX {
             self.compact();
         }
     }
 
     /// Sets a row. `fresh`: the store does not contain the row, unless the row was changed before.
     pub fn set(&mut self, key: &[u8], change: Change<'_>, fresh: bool) {
-        let Self { buffer, rows, hasher, bytes, order } = self;
+        let Self { prefix, pages, rows, expected_rows, hasher, bytes, order } = self;
         let value = change.unwrap_or_default();
         let [key_bytes, value_bytes] = [key, value].map(|part| part.len().try_into().expect("rows are below 4 GiB"));
-        let new =
-            Row { start: buffer.len(), key_bytes, value_bytes, kind: kind(key), is_deleted: change.is_none(), fresh };
-        buffer.extend_from_slice(key);
-        buffer.extend_from_slice(value);
-        *bytes += new.whole().len();
-        let key_of = |row: &Row| &buffer[row.key()];
+        let (page, offset) = pages.push([prefix, key, value]);
+        let value_bytes = change.map_or(DELETED, |_| value_bytes);
+        let new = Row { page, offset, key_bytes, value_bytes, kind: kind(key), fresh };
+        *bytes += key.len() + value.len();
+        if *expected_rows > 0 {
+            *rows = HashTable::with_capacity(std::mem::take(expected_rows));
+        }
+        let key_of = |row: &Row| row.key(pages);
         match rows.entry(hasher.hash_one(key), |row| key_of(row) == key, |row| hasher.hash_one(key_of(row))) {
             Entry::Occupied(mut row) => *row.get_mut() = Row { fresh: row.get().fresh, ..new },
             Entry::Vacant(place) => {
@@ -129,11 +124,10 @@ impl Changes {
     /// The rows with `start <= key < end`, in key order.
     pub fn walk<'a>(&'a self, start: &'a [u8], end: &'a [u8]) -> Walk<'a> {
         let mut order = self.order.lock();
-        let keys = self.rows.iter().map(|row| &self.buffer[row.key()]);
+        let kinds = kind(start)..=kind(end);
+        let keys = self.rows.iter().filter(|row| kinds.contains(&row.kind)).map(|row| row.key(&self.pages));
         if order.is_rare(kind(start)) {
-            let kinds = kind(start)..=kind(end);
-            let mut keys: Vec<_> =
-                keys.filter(|key| kinds.contains(&kind(key)) && (start..end).contains(key)).collect();
+            let mut keys: Vec<_> = keys.filter(|key| (start..end).contains(key)).collect();
             keys.sort_unstable();
             return Walk { changes: self, keys: Keys::Found(keys) };
         }
@@ -142,44 +136,73 @@ impl Changes {
     }
 
     fn compact(&mut self) {
-        let (mut rows, mut end) = (self.rows.iter_mut().collect::<Vec<_>>(), 0);
-        rows.sort_unstable_by_key(|row| row.start);
+        let (mut rows, old) = (self.rows.iter_mut().collect::<Vec<_>>(), std::mem::take(&mut self.pages));
+        rows.sort_unstable_by_key(|row| row.rank());
         for row in rows {
-            self.buffer.copy_within(row.whole(), end);
-            row.start = end;
-            end = row.whole().end;
+            (row.page, row.offset) =
+                self.pages.push([&self.prefix, row.key(&old), row.pair(&old).1.unwrap_or_default()]);
         }
-        self.buffer.truncate(end);
-        self.buffer.shrink_to(4 * (self.bytes + FORGOTTEN_BYTES_MAX));
     }
 }
 
 impl Clone for Changes {
     fn clone(&self) -> Self {
-        let (buffer, rows, hasher) = (self.buffer.clone(), self.rows.clone(), self.hasher.clone());
-        Self { buffer, rows, hasher, bytes: self.bytes, order: Mutex::default() }
+        let (pages, rows, hasher) = (self.pages.clone(), self.rows.clone(), self.hasher.clone());
+        Self { pages, rows, hasher, order: Mutex::default(), ..*self }
     }
 }
 
-struct SharedBuffer(Arc<Changes>);
+/// The rows of a checkpoint, which the store reads in place.
+pub struct Checkpoint {
+    changes: Arc<Changes>,
+    /// Each kind is in the order of the pages. The order of the table would miss the processor's cache for each row, and
+    /// rising keys are quick to sort.
+    rows: Vec<Row>,
+    /// The values that are stored in another form, by their index in `rows`.
+    replaced: BTreeMap<usize, Vec<u8>>,
+}
 
-impl AsRef<[u8]> for SharedBuffer {
-    fn as_ref(&self) -> &[u8] {
-        &self.0.buffer
+impl Checkpoint {
+    pub fn of(changes: Arc<Changes>) -> Self {
+        let mut rows: Vec<Row> = changes.rows.iter().copied().collect();
+        rows.sort_unstable_by_key(Row::rank);
+        Self { changes, rows, replaced: BTreeMap::new() }
+    }
+
+    /// Passes the key and the value of each row of a kind to `replace`, which may return another value for the store.
+    pub fn replace_values(&mut self, kind: u8, mut replace: impl FnMut(&[u8], &[u8]) -> Option<Vec<u8>>) {
+        let pages = &self.changes.pages;
+        for (at, row) in self.rows.iter().enumerate().filter(|(_, row)| row.kind == kind) {
+            if let Some(other) = row.pair(pages).1.and_then(|value| replace(row.key(pages), value)) {
+                self.replaced.insert(at, other);
+            }
+        }
+    }
+}
+
+impl StateChanges for Checkpoint {
+    fn pairs(&self) -> Box<dyn Iterator<Item = (&[u8], Change<'_>)> + '_> {
+        Box::new(self.rows.iter().enumerate().map(|(at, row)| {
+            let (key, value) = row.pair(&self.changes.pages);
+            (key, self.replaced.get(&at).map(Vec::as_slice).or(value))
+        }))
     }
 }
 
 impl Row {
-    fn key(&self) -> Range<usize> {
-        self.start..self.start + self.key_bytes as usize
+    fn key<'a>(&self, pages: &'a Pages) -> &'a [u8] {
+        &pages.at(self.page, self.offset)[PREFIX_BYTES..PREFIX_BYTES + self.key_bytes as usize]
     }
 
-    fn value(&self) -> Option<Range<usize>> {
-        (!self.is_deleted).then(|| self.key().end..self.whole().end)
+    /// The key with its prefix, and the value.
+    fn pair<'a>(&self, pages: &'a Pages) -> (&'a [u8], Change<'a>) {
+        let (key, rest) = pages.at(self.page, self.offset).split_at(PREFIX_BYTES + self.key_bytes as usize);
+        (key, (self.value_bytes != DELETED).then(|| &rest[..self.value_bytes as usize]))
     }
 
-    fn whole(&self) -> Range<usize> {
-        self.start..self.key().end + self.value_bytes as usize
+    /// Sorts rows by their kind, and then by their place.
+    fn rank(&self) -> u64 {
+        u64::from(self.kind) << 48 | u64::from(self.page) << 16 | u64::from(self.offset)
     }
 }
 
@@ -306,7 +329,7 @@ mod tests {
             changes.set(&[number], Some(&[number; 2]), true);
             changes.delete(b"forgotten");
         }
-        assert!(changes.buffer.len() < 2 * FORGOTTEN_BYTES_MAX);
+        assert!(changes.pages.bytes() < 2 * FORGOTTEN_BYTES_MAX);
         assert_eq!((changes.get(b"deleted"), changes.get(b"forgotten")), (Some(None), None));
         assert!((0..=255).all(|number| changes.get(&[number]) == Some(Some(&[number; 2]))));
     }

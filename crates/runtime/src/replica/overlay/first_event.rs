@@ -13,12 +13,12 @@
 //! Invariant: a stored difference has its event in the store. The checkpoint that deletes the event also replaces the
 //! differences: see [`Overlay::detach_from`].
 
-use super::Overlay;
+use super::{Checkpoint, Overlay};
 use crate::replica::keys;
 use bytes::Bytes;
 use foldhash::HashMap;
 use quorate_entity::{EntityKey, Versioned, wire};
-use quorate_storage::{Error, STATE_VALUE_BYTES_MAX, SharedChange, StateRead};
+use quorate_storage::{Error, STATE_VALUE_BYTES_MAX, StateRead};
 use zstd::zstd_safe::{CCtx, CParameter, DCtx};
 
 const MARK: u8 = 0xff;
@@ -73,24 +73,24 @@ impl Overlay {
     }
 
     /// Replaces states and answers in the changes of a checkpoint by differences, where that saves space.
-    pub(super) fn subtract_first_events(&self, changes: &mut [SharedChange]) {
+    pub(super) fn subtract_first_events(&self, checkpoint: &mut Checkpoint) {
         if self.storage.format().is_some_and(|format| format < FORMAT) {
             return;
         }
         let mut events: HashMap<EntityKey, FirstEvent> = HashMap::default();
         // The record of an entity names its first event, so records come before answers.
         for kind in [b'e', b'i'] {
-            for (key, value) in changes.iter_mut() {
-                let Some(row) = value.as_mut().filter(|row| row.len() >= BYTES_MIN) else { continue };
-                let Some((entity, _)) = keys::split_entity(kind, &key[self.prefix.len()..]) else { continue };
+            checkpoint.replace_values(kind, |key, row| {
+                if row.len() < BYTES_MIN {
+                    return None;
+                }
+                let (entity, _) = keys::split_entity(kind, key)?;
                 if kind == b'e' {
                     events.extend(self.first_event_in(&entity, row).map(|event| (entity.clone(), event)));
                 }
                 let event = events.get(&entity).filter(|event| kind == b'e' || event.sequence == ANSWERS_SEQUENCE);
-                if let Some(difference) = event.and_then(|event| subtract(row, event)) {
-                    *row = difference.into();
-                }
-            }
+                subtract(row, event?)
+            });
         }
     }
 
