@@ -42,6 +42,8 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 const IDLE_WORKERS_MAX: usize = 16;
 /// Maximum number of workers per shard, with those that entities block.
 const WORKERS_MAX: usize = 512;
+/// After a burst, the queue of ready entities keeps room for this many.
+const READY_ROOM_KEPT: usize = 64;
 /// A busy worker lets other tasks run after this time, so that slow entities do not delay heartbeats.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 const RESTART_BACKOFF_MIN: Duration = Duration::from_millis(10);
@@ -60,8 +62,8 @@ pub struct Scheduler {
 #[derive(Default)]
 struct State {
     slots: HashMap<EntityKey, Slot>,
-    /// The entities that have commands and wait for a worker, each once.
-    ready: VecDeque<EntityKey>,
+    /// The next command of each entity that waits for a worker.
+    ready: VecDeque<Delivery>,
     idle_workers: Vec<ActorRef<Run>>,
     /// Number of workers, idle or not.
     workers: usize,
@@ -71,6 +73,7 @@ struct State {
 struct Slot {
     /// `None` before the first command, after a failure, and while a worker runs it.
     actor: Option<Box<EntityActor>>,
+    /// The commands after the next one. Most entities never have any.
     mailbox: VecDeque<Box<Delivery>>,
     /// True while the entity waits for a worker or for its rebuild, or runs on a worker.
     is_scheduled: bool,
@@ -165,10 +168,11 @@ impl Scheduler {
             return Err(overloaded("shard.commands_per_entity"));
         }
         slot.last_used = now;
-        let unscheduled = (!std::mem::replace(&mut slot.is_scheduled, true)).then(|| key.clone());
-        slot.mailbox.push_back(Box::new(Delivery { request, sender, ticket }));
-        if let Some(key) = unscheduled {
-            state.ready.push_back(key);
+        let delivery = Delivery { request, sender, ticket };
+        if std::mem::replace(&mut slot.is_scheduled, true) {
+            slot.mailbox.push_back(Box::new(delivery));
+        } else {
+            state.ready.push_back(delivery);
             state.wake_worker(session);
         }
         Ok(())
@@ -177,7 +181,9 @@ impl Scheduler {
     /// Drops the actors that were idle for this long.
     pub fn passivate(&self, idle: Duration) {
         let now = Instant::now();
-        self.state.lock().slots.retain(|_, slot| now.duration_since(slot.last_used) < idle || !slot.is_idle());
+        let mut state = self.state.lock();
+        state.ready.shrink_to(READY_ROOM_KEPT);
+        state.slots.retain(|_, slot| now.duration_since(slot.last_used) < idle || !slot.is_idle());
     }
 
     /// Drops the actors of these entities, if they are idle. That of an erased entity stays, because it has the time from
@@ -195,9 +201,9 @@ impl Scheduler {
     }
 
     /// Takes the next command and the actor of its entity. If there is none, the worker becomes idle.
-    fn take(&self, worker: &ActorRef<Run>) -> Option<(EntityKey, Option<Box<EntityActor>>, Box<Delivery>)> {
+    fn take(&self, worker: &ActorRef<Run>) -> Option<(Option<Box<EntityActor>>, Delivery)> {
         let mut state = self.state.lock();
-        let Some(key) = state.ready.pop_front() else {
+        let Some(delivery) = state.ready.pop_front() else {
             if state.idle_workers.len() < self.idle_workers_max {
                 state.idle_workers.push(worker.clone());
             } else {
@@ -207,22 +213,22 @@ impl Scheduler {
             self.activity.set_busy(state.idle_workers.len() < state.workers);
             return None;
         };
-        let slot = state.slots.get_mut(&key).expect("a scheduled entity is not passivated");
-        Some((key, slot.actor.take(), slot.mailbox.pop_front().expect("a ready entity has a command")))
+        let slot = state.slots.get_mut(&delivery.request.key).expect("a scheduled entity is not passivated");
+        Some((slot.actor.take(), delivery))
     }
 
     /// Returns a command to its mailbox, and makes the entity ready when its state is rebuilt.
-    fn wait_for_rebuild(&self, session: &Arc<Session>, key: EntityKey, delivery: Box<Delivery>) {
+    fn wait_for_rebuild(&self, session: &Arc<Session>, key: EntityKey, delivery: Delivery) {
         match self.state.lock().slots.get_mut(&key) {
-            Some(slot) => slot.mailbox.push_front(delivery),
+            Some(slot) => slot.mailbox.push_front(Box::new(delivery)),
             None => return,
         }
         let waiting = session.clone();
         session.spawn(async move {
             waiting.machine.rebuilt(&key).await;
             let mut state = waiting.scheduler.state.lock();
-            if state.slots.contains_key(&key) {
-                state.ready.push_back(key);
+            if let Some(next) = state.slots.get_mut(&key).and_then(|slot| slot.mailbox.pop_front()) {
+                state.ready.push_back(*next);
                 state.wake_worker(&waiting);
             }
         });
@@ -242,8 +248,8 @@ impl Scheduler {
             }
         }
         slot.is_scheduled = !slot.mailbox.is_empty();
-        if slot.is_scheduled {
-            state.ready.push_back(key);
+        if let Some(next) = slot.mailbox.pop_front() {
+            state.ready.push_back(*next);
         }
     }
 }
@@ -321,11 +327,12 @@ impl Actor for Worker {
         let scheduler = &run.session.scheduler;
         let mut yielded_at = Instant::now();
         let mut may_have_woken = run.sent_on != thread::current().id();
-        while let Some((key, actor, delivery)) = scheduler.take(&me) {
+        while let Some((actor, delivery)) = scheduler.take(&me) {
+            let key = delivery.request.key.clone();
             if actor.is_none() && run.session.machine.needs_rebuild(&key) {
                 scheduler.wait_for_rebuild(&run.session, key, delivery);
             } else {
-                scheduler.put_back(key, EntityActor::run(actor, &run.session, *delivery, may_have_woken).await);
+                scheduler.put_back(key, EntityActor::run(actor, &run.session, delivery, may_have_woken).await);
             }
             may_have_woken = true;
             if yielded_at.elapsed() >= TIME_SLICE {
