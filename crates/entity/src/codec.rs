@@ -137,7 +137,13 @@ fn bincode<T: Serialize + ?Sized>(what: &'static str, value: &T, levels: u16) ->
 /// Encodes a value of an entity type, like [`Codec::encode`]. The codec is known at compile time, so the compiler
 /// generates no code for the other one. This halves the code of the shop.
 pub fn encode_as<E: Entity, T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    check_size(VALUE_BYTES_MAX, what, encode_levels::<E, T>(what, value, LEVELS_MAX)?.to_vec())
+    encode_in_buffer::<E, T>(what, value).map(|buffer| buffer.to_vec())
+}
+
+/// Like [`encode_as`], without an allocation.
+#[doc(hidden)]
+pub fn encode_in_buffer<E: Entity, T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Buffer, Error> {
+    check_size(VALUE_BYTES_MAX, what, encode_levels::<E, T>(what, value, LEVELS_MAX)?)
 }
 
 /// Encodes a state of at most [`STATE_STORED_BYTES_MAX`]. Refuses one that is nested too deeply to be decoded again.

@@ -67,6 +67,11 @@ impl<E: Entity> Decision<E> {
     #[must_use]
     pub fn with_all(mut self, more: impl IntoIterator<Item = Effect>) -> Self {
         if let Self::Accept { effects, .. } = &mut self {
+            let more = more.into_iter();
+            // Most decisions have one effect, and `extend` would make room for four.
+            if effects.is_empty() {
+                effects.reserve_exact(more.size_hint().0);
+            }
             effects.extend(more);
         }
         self

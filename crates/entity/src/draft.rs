@@ -56,6 +56,8 @@ impl<E: Entity> Draft<E> {
 
     /// Adds an effect.
     pub fn effect(&mut self, effect: impl Into<Effect>) {
+        // Most decisions have one effect, and `push` would make room for four.
+        self.effects.reserve_exact(usize::from(self.effects.is_empty()));
         self.effects.push(effect.into());
     }
 

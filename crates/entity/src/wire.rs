@@ -16,7 +16,13 @@ const CONFIG: Configuration = standard();
 
 /// Encodes a value of at most [`VALUE_BYTES_MAX`].
 pub fn encode<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Vec<u8>, Error> {
-    check_size(VALUE_BYTES_MAX, what, encode_any_size(what, value)?)
+    encode_in_buffer(what, value).map(|buffer| buffer.to_vec())
+}
+
+/// Like [`encode`], without an allocation.
+#[doc(hidden)]
+pub fn encode_in_buffer<T: Serialize + ?Sized>(what: &'static str, value: &T) -> Result<Buffer, Error> {
+    check_size(VALUE_BYTES_MAX, what, Buffer::encode(what, value)?)
 }
 
 /// Like `encode`, without the size limit.
@@ -58,8 +64,8 @@ fn explain_decode(error: &DecodeError) -> String {
 
 /// The largest buffer that a thread keeps for its next value, in bytes.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
-/// A row contains a state, which contains its tail.
-const BUFFERS_KEPT: usize = 3;
+/// A decision holds its events and its reply while it encodes a state, which contains its tail.
+const BUFFERS_KEPT: usize = 4;
 
 thread_local! {
     static BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
@@ -79,11 +85,18 @@ impl Buffer {
         }
     }
 
-    pub(super) fn take() -> Self {
+    /// Adds bytes at the end.
+    pub fn append(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    /// An empty buffer.
+    pub fn take() -> Self {
         Self(BUFFERS.with_borrow_mut(Vec::pop).unwrap_or_default())
     }
 
-    pub(super) fn to_vec(&self) -> Vec<u8> {
+    /// A copy of the bytes, without spare room.
+    pub fn to_vec(&self) -> Vec<u8> {
         self.0.clone()
     }
 }

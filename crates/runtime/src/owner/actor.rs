@@ -226,7 +226,7 @@ impl EntityActor {
                     && request.idempotency.is_none()
                     && request.cause == Cause::Client =>
             {
-                let version = self.version;
+                let (reply, version) = (reply.to_vec(), self.version);
                 Ok(Step::AfterPending(CommandReply::Done { reply, version, replayed: false, receipt: None }))
             }
             Decided::Accept(accepted) => self.change(request, now_ms, accepted),
@@ -303,14 +303,19 @@ impl EntityActor {
         let start =
             entry::start_version(base_version, self.version_floor, events.len(), Effect::start_version(&effects));
         let version = start + events.len() as u64;
-        let answer = request.idempotency.map(|given| self.keyed(given, reply.clone(), version, at_ms));
+        let answer = request.idempotency.map(|given| self.keyed(given, reply.to_vec(), version, at_ms));
+        // Only a client reads its reply.
+        let reply = if request.cause == Cause::Client { reply.to_vec() } else { Vec::new() };
         let (cause, chain) = (request.cause, request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
-        let item = Item::Change(change);
-        let mut encoded = self.encode(&item)?;
-        let Item::Change(change) = item else { unreachable!("the item was made from a change") };
-        self.evolve(&change, &read_back, encoded.item.len())?;
-        encoded.events = (encoded.item.len() <= DECODED_BYTES_MAX).then_some(read_back);
+        let item = self.check_size(entry::encode_change(&change))?;
+        self.evolve(&change, &read_back, item.len())?;
+        let encoded = Encoded {
+            effect_numbers: change.effects.len() as u64,
+            is_empty: change.events.is_empty() && change.effects.is_empty(),
+            events: (item.len() <= DECODED_BYTES_MAX).then_some(read_back),
+            item,
+        };
         (self.version, self.at_ms) = (version, at_ms);
         if is_erased {
             self.version = 0;
@@ -367,10 +372,12 @@ impl EntityActor {
 
     fn encode(&self, item: &Item) -> Result<Encoded, Unavailable> {
         let (effect_numbers, is_empty) = (item.effect_numbers(), item.is_empty());
-        let bytes = match entry::encode(item) {
-            Ok(item) if item.len() <= ITEM_BYTES_MAX => {
-                return Ok(Encoded { item, effect_numbers, is_empty, events: None });
-            }
+        Ok(Encoded { item: self.check_size(entry::encode(item))?, effect_numbers, is_empty, events: None })
+    }
+
+    fn check_size(&self, encoded: Result<Vec<u8>, codec::Error>) -> Result<Vec<u8>, Unavailable> {
+        let bytes = match encoded {
+            Ok(item) if item.len() <= ITEM_BYTES_MAX => return Ok(item),
             Ok(item) => item.len(),
             Err(codec::Error::TooLarge { bytes, .. }) => bytes,
             Err(error) => return Err(Unavailable::Invalid { detail: error.to_string() }),

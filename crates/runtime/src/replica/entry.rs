@@ -6,8 +6,10 @@
 //! the next session has begun. So an item can rely on all items that its session proposed before it.
 
 mod borrowed;
+mod events;
 
 pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, VersionedRef};
+pub use events::EncodedEvents;
 
 use super::{
     applied::feed::FeedStep,
@@ -119,11 +121,11 @@ impl Item {
 
 /// The outcome of one command, decided by the owner on version `base_version`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct Change<E = Vec<Versioned>> {
     pub key: EntityKey,
     pub base_version: u64,
     pub at_ms: u64,
-    pub events: Vec<Versioned>,
+    pub events: E,
     pub effects: Vec<Effect>,
     pub cause: Cause,
     /// The causal chain of the command.
@@ -255,6 +257,11 @@ impl Pack {
 
 pub fn encode(item: &Item) -> Result<Vec<u8>, codec::Error> {
     wire::encode("log item", item)
+}
+
+/// Returns the bytes of an [`Item::Change`].
+pub fn encode_change(change: &Change<EncodedEvents>) -> Result<Vec<u8>, codec::Error> {
+    wire::encode("log item", &(borrowed::CHANGE_TAG, change))
 }
 
 pub fn decode(item: &[u8]) -> Result<Item, codec::Error> {

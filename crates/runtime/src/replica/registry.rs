@@ -9,6 +9,7 @@ pub mod reading;
 
 use super::{
     backup::{Convert, TypeVersions},
+    entry::EncodedEvents,
     tap::{Tap, Tapped},
     task_queue::TaskQueue,
 };
@@ -40,11 +41,11 @@ pub enum Decided {
 }
 
 pub struct Accepted {
-    pub events: Vec<Versioned>,
+    pub events: EncodedEvents,
     /// The same events, decoded again.
     pub read_back: Events,
     pub effects: Vec<Effect>,
-    pub reply: Vec<u8>,
+    pub reply: Buffer,
 }
 
 /// One registered [`Entity`] implementation. All states passed to it must be its own.
@@ -229,16 +230,16 @@ impl<E: Entity> EntityType for Typed<E> {
         match E::decide(state, command, context) {
             Decision::Reject(rejection) => {
                 let (rejection, _) = read_back::<E, _>("rejection", &rejection, context.id)?;
-                Ok(Decided::Reject(rejection))
+                Ok(Decided::Reject(rejection.to_vec()))
             }
             Decision::Accept { mut events, mut effects, reply } => {
                 if let Some(tap) = self.tap.as_ref().filter(|_| !events.is_empty()) {
                     effects.extend(tap.effects(&Tapped { context, state, events: &events }));
                 }
-                let mut encoded = Vec::with_capacity(events.len());
+                let mut encoded = EncodedEvents::new(E::EVENT_VERSION);
                 for event in &mut events {
                     let (bytes, decoded) = read_back::<E, E::Event>("event", event, context.id)?;
-                    encoded.push(Versioned { version: E::EVENT_VERSION, bytes });
+                    encoded.push(bytes);
                     *event = decoded;
                 }
                 let (reply, _) = read_back::<E, _>("reply", &reply, context.id)?;
@@ -317,9 +318,9 @@ fn read_back<E: Entity, T: Serialize + DeserializeOwned>(
     what: &'static str,
     value: &T,
     id: &str,
-) -> Result<(Vec<u8>, T), Unavailable> {
-    let encoded = codec::encode_as::<E, _>(what, value);
-    let read = encoded.and_then(|bytes| codec::decode_as::<E, _>(what, &bytes).map(|value| (bytes, value)));
+) -> Result<(Buffer, T), Unavailable> {
+    let encoded = codec::encode_in_buffer::<E, _>(what, value);
+    let read = encoded.and_then(|bytes| codec::decode_as::<E, _>(what, bytes.as_ref()).map(|value| (bytes, value)));
     read.map_err(|error| {
         let key = format!("{}/{id}", E::TYPE);
         match error {

@@ -7,20 +7,27 @@ use crate::{
 };
 use foldhash::HashSet;
 use parking_lot::Mutex;
-use quorate_entity::{EntityKey, GroupId};
-use std::sync::Arc;
+use quorate_entity::GroupId;
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+};
 
 /// All entities of a session share it, because most of them get too few commands to be worth a set of their own.
 #[derive(Default)]
-pub struct InFlight(Arc<Mutex<HashSet<Mark>>>);
+pub struct InFlight {
+    all: Arc<Mutex<HashSet<Mark>>>,
+    hasher: RandomState,
+}
 
 /// A cause has only one receiver. An idempotency key counts for one entity.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Mark {
     Effect(GroupId, u64),
     Timer(u64),
     Task(u64),
-    Key(EntityKey, Arc<str>),
+    /// The hash of an entity and its idempotency key. If two hashes collide, a command is only repeated a little later.
+    Key(u64),
 }
 
 /// The marks of one change. They are removed when the change is committed or has failed.
@@ -33,14 +40,14 @@ pub struct Marks {
 impl InFlight {
     /// True if an uncommitted change has the cause or the idempotency key of this command.
     pub fn has(&self, request: &CommandRequest) -> bool {
-        marks_of(request).iter().flatten().any(|mark| self.0.lock().contains(mark))
+        marks_of(request, &self.hasher).iter().flatten().any(|mark| self.all.lock().contains(mark))
     }
 
     /// Marks the change of this command. The result also holds the claim of its effects.
     pub fn add(&self, request: &CommandRequest, effects: Option<Claim>) -> Marks {
-        let own = marks_of(request);
-        own.iter().flatten().for_each(|mark| _ = self.0.lock().insert(mark.clone()));
-        Marks { all: self.0.clone(), own, _effects: effects }
+        let own = marks_of(request, &self.hasher);
+        own.iter().flatten().for_each(|mark| _ = self.all.lock().insert(*mark));
+        Marks { all: self.all.clone(), own, _effects: effects }
     }
 }
 
@@ -50,21 +57,21 @@ impl Drop for Marks {
     }
 }
 
-fn marks_of(request: &CommandRequest) -> [Option<Mark>; 2] {
+fn marks_of(request: &CommandRequest, hasher: &RandomState) -> [Option<Mark>; 2] {
     let cause = match request.cause {
         Cause::Client => None,
         Cause::Effect { source, number, .. } => Some(Mark::Effect(source, number)),
         Cause::Timer { number, .. } => Some(Mark::Timer(number)),
         Cause::Task { number, .. } => Some(Mark::Task(number)),
     };
-    [cause, request.idempotency.as_ref().map(|given| Mark::Key(request.key.clone(), given.key.as_str().into()))]
+    [cause, request.idempotency.as_ref().map(|given| Mark::Key(hasher.hash_one((&request.key, &given.key))))]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::request::{CausalChain, Idempotency};
-    use quorate_entity::Versioned;
+    use quorate_entity::{EntityKey, Versioned};
 
     fn request(id: &str, cause: Cause, key: Option<&str>) -> CommandRequest {
         let (entity, command) = (EntityKey::new("order", id).unwrap(), Versioned { version: 1, bytes: Vec::new() });
@@ -90,6 +97,6 @@ mod tests {
             let _marks = in_flight.add(first, None);
             assert!(requests.iter().all(|later| in_flight.has(later) == std::ptr::eq(later, first)), "{first:?}");
         }
-        assert!(in_flight.0.lock().is_empty());
+        assert!(in_flight.all.lock().is_empty());
     }
 }

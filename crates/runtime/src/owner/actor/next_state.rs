@@ -4,7 +4,7 @@
 use super::EntityActor;
 use crate::{
     replica::{
-        entry::Change,
+        entry::{Change, EncodedEvents},
         registry::{Events, State},
     },
     request::Unavailable,
@@ -65,7 +65,12 @@ impl StateSize {
 
 impl EntityActor {
     /// Applies the events of a change, whose encoded size is `bytes`. After an error the state is unchanged.
-    pub(super) fn evolve(&mut self, change: &Change, events: &Events, bytes: usize) -> Result<(), Unavailable> {
+    pub(super) fn evolve(
+        &mut self,
+        change: &Change<EncodedEvents>,
+        events: &Events,
+        bytes: usize,
+    ) -> Result<(), Unavailable> {
         const SAME_TYPE: &str = "state and events have the actor's type";
         if change.effects.contains(&Effect::Erase) {
             self.entity_type.evolve_decided(&mut self.state, events).expect(SAME_TYPE);

@@ -19,7 +19,7 @@ use std::{
 };
 
 /// The first byte of an encoded [`super::Item::Change`].
-const CHANGE_TAG: u8 = 0;
+pub(super) const CHANGE_TAG: u8 = 0;
 
 #[derive(Debug, Deserialize)]
 pub struct ChangeRef<'a, K = EntityKey> {
