@@ -4,11 +4,9 @@
 //! So a command with thousands of effects delays other commands by only one of them at a time, and has at most
 //! `per_root` effects in progress.
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::Arc,
-};
+use std::{collections::VecDeque, sync::Arc};
 use tokio::sync::Notify;
 
 /// The numbers of waiting effects. Cheap to clone.

@@ -72,8 +72,8 @@ pub struct AppliedState {
     written_effects: u64,
     /// Number of effects in the outbox, by the root of their causal chain.
     by_root: HashMap<u32, usize>,
-    /// Numbers of the tells in the outbox.
-    waiting_tells: BTreeSet<u64>,
+    /// The lowest number of a tell in the outbox.
+    first_tell: Option<u64>,
     /// Numbers of the dead letters.
     pub letters: BTreeSet<u64>,
     /// Entities that an operator has stopped.
@@ -130,7 +130,7 @@ impl AppliedState {
             outbox: BTreeMap::new(),
             written_effects: 0,
             by_root: HashMap::default(),
-            waiting_tells: BTreeSet::new(),
+            first_tell: None,
             letters: BTreeSet::new(),
             stopped: BTreeSet::new(),
             next_timer: None,
@@ -166,7 +166,7 @@ impl AppliedState {
     pub fn load(&mut self) -> Result<(), Error> {
         self.outbox.clear();
         self.by_root.clear();
-        self.waiting_tells.clear();
+        self.first_tell = None;
         self.letters.clear();
         self.received.clear();
         self.load_outbox()?;

@@ -18,6 +18,7 @@ use crate::{
 };
 use quorate_entity::GroupId;
 use quorate_telemetry::Traceparent;
+use smallvec::SmallVec;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,9 +40,13 @@ struct Batch {
 struct Front {
     pair: Pair,
     numbers: Numbers,
-    /// Empty if the first one has left the outbox.
-    tells: Vec<(Tell, Permit)>,
+    /// Empty if the first one has left the outbox, and once a batch has taken them.
+    tells: Vec<Tell>,
+    /// One for each tell.
+    permits: Permits,
 }
+
+type Permits = SmallVec<[Permit; 1]>;
 
 impl Deliveries {
     /// Begins the delivery of a lane. Call [`Deliveries::send`] before you wait for anything.
@@ -49,11 +54,12 @@ impl Deliveries {
         let numbers = session.outbox.lanes.front(&pair, TELLS_MAX);
         // A tell without a known shard goes alone, and is refused.
         let target = session.others.group_of(&pair.to).unwrap_or(session.group_id);
-        let front = Front { tells: read(session, &numbers, permit), pair, numbers };
+        let (tells, permits) = read(session, &numbers, Some(permit));
+        let front = Front { pair, numbers, tells, permits };
         if target == session.group_id || !front.suits_batch(session) {
             return session.spawn(front.deliver(session.clone()));
         }
-        let bytes: usize = front.tells.iter().map(|(tell, _)| tell.command.bytes.len()).sum();
+        let bytes: usize = front.tells.iter().map(|tell| tell.command.bytes.len()).sum();
         let batch = self.0.entry(target).or_default();
         let is_full = batch.tells + front.tells.len() > TELLS_MAX || batch.command_bytes + bytes > COMMAND_BYTES_MAX;
         if is_full && batch.tells > 0 {
@@ -73,14 +79,18 @@ impl Deliveries {
 }
 
 impl Batch {
-    async fn deliver(self, session: Arc<Session>, target: GroupId) {
-        let lane = |front: &Front| (front.pair.to.clone(), front.tells.iter().map(|(tell, _)| tell.clone()).collect());
-        let lanes = self.fronts.iter().map(lane).collect();
+    async fn deliver(mut self, session: Arc<Session>, target: GroupId) {
+        let lane = |front: &mut Front| (front.pair.to.clone(), std::mem::take(&mut front.tells));
+        let lanes = self.fronts.iter_mut().map(lane).collect();
         let batch = TellBatch { target, source: session.group_id, done_below: done_below(&session), lanes };
         let mut settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await.into_iter();
-        for front in self.fronts {
-            match settled.next().unwrap_or(0).min(front.tells.len()) {
-                0 => session.spawn(front.deliver(session.clone())),
+        for mut front in self.fronts {
+            match settled.next().unwrap_or(0).min(front.permits.len()) {
+                0 => {
+                    (front.tells, front.permits) =
+                        read(&session, &front.numbers[..1], front.permits.into_iter().next());
+                    session.spawn(front.deliver(session.clone()));
+                }
                 count => front.end(&session, count).await,
             }
         }
@@ -90,7 +100,7 @@ impl Batch {
 impl Front {
     /// A single tell of a recorded trace goes alone, so that it has its own span.
     fn suits_batch(&self, session: &Session) -> bool {
-        let Some((first, _)) = self.tells.first() else { return false };
+        let Some(first) = self.tells.first() else { return false };
         let is_traced = self.tells.len() == 1
             && first.traceparent.is_some_and(|trace| trace.sampled)
             && tracing::span_enabled!(tracing::Level::DEBUG);
@@ -99,7 +109,8 @@ impl Front {
 
     /// Delivers the tells through the pipeline, or else the first one alone.
     async fn deliver(mut self, session: Arc<Session>) {
-        if let Some(settled) = deliver(&session, &self.pair, std::mem::take(&mut self.tells)).await {
+        let tells = self.tells.drain(..).zip(self.permits.drain(..)).collect();
+        if let Some(settled) = deliver(&session, &self.pair, tells).await {
             self.end(&session, settled).await;
         }
     }
@@ -107,7 +118,7 @@ impl Front {
     /// Ends the delivery, which has settled this number of tells.
     async fn end(mut self, session: &Session, settled: usize) {
         // The next delivery of the lane can use the permits.
-        self.tells.clear();
+        self.permits.clear();
         self.numbers.truncate(settled);
         session.outbox.lanes.end_delivery(&self.pair, &self.numbers);
         session.outbox.note(&self.numbers).await;
@@ -115,8 +126,8 @@ impl Front {
 }
 
 /// Reads as many of these tells as may go together. Returns none if the first one has left the outbox.
-fn read(session: &Session, numbers: &[u64], permit: Permit) -> Vec<(Tell, Permit)> {
-    let (mut tells, mut bytes, mut first_permit) = (Vec::with_capacity(numbers.len()), 0, Some(permit));
+fn read(session: &Session, numbers: &[u64], mut first_permit: Option<Permit>) -> (Vec<Tell>, Permits) {
+    let (mut tells, mut bytes, mut permits) = (Vec::with_capacity(numbers.len()), 0, Permits::new());
     session.machine.look(|state| {
         for &number in numbers {
             let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) = state.outbox.get(&number)
@@ -129,10 +140,11 @@ fn read(session: &Session, numbers: &[u64], permit: Permit) -> Vec<(Tell, Permit
             }
             let Some(permit) = first_permit.take().or_else(|| session.outbox.try_permit(chain.root)) else { break };
             let traceparent = session.outbox.traces.get(number);
-            tells.push((Tell { number, command: command.clone(), chain: *chain, traceparent }, permit));
+            tells.push(Tell { number, command: command.clone(), chain: *chain, traceparent });
+            permits.push(permit);
         }
     });
-    tells
+    (tells, permits)
 }
 
 /// Returns the number of settled tells; `None` if the session is ending, and later tells must not be sent.

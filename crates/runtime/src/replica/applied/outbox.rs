@@ -114,14 +114,18 @@ impl AppliedState {
     fn insert_outgoing(&mut self, number: u64, outgoing: Outgoing) {
         *self.by_root.entry(outgoing.chain.root).or_default() += 1;
         if matches!(outgoing.delivery, Delivery::Tell { .. }) {
-            self.waiting_tells.insert(number);
+            self.first_tell = Some(self.first_tell.map_or(number, |first| first.min(number)));
         }
         self.outbox.insert(number, outgoing);
     }
 
     pub fn drop_outgoing(&mut self, number: u64) {
         let Some(outgoing) = self.outbox.remove(&number) else { return };
-        self.waiting_tells.remove(&number);
+        if self.first_tell == Some(number) {
+            // Numbers only rise, so this search passes each job at most once.
+            let next = self.outbox.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
+            self.first_tell = next.map(|(number, _)| *number);
+        }
         if number <= self.written_effects {
             self.overlay.replicated().delete(keys::outbox(number));
         }
@@ -137,7 +141,7 @@ impl AppliedState {
     /// The lowest number of a tell in the outbox, or the next number if there is none. Receivers ignore lower numbers, so
     /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
     pub fn first_waiting_tell(&self) -> u64 {
-        self.waiting_tells.first().copied().unwrap_or(self.meta.next_effect + 1)
+        self.first_tell.unwrap_or(self.meta.next_effect + 1)
     }
 
     /// Number of effects in the outbox with this root.
