@@ -52,7 +52,7 @@ impl Limits {
         let body = request.into_body();
         match is_gzip {
             Ok(false) => self.read(body).await,
-            Ok(true) => self.decompress(&self.read(body).await?).await,
+            Ok(true) => Box::pin(self.decompress(&self.read(body).await?)).await,
             Err(refusal) => {
                 discard(body);
                 Err(refusal)

@@ -55,7 +55,7 @@ impl Handler for PeerRequestHandler {
                 Service::List => Box::pin(member.router.handle_list(body)).await,
                 Service::Owners => member.router.handle_owners(),
                 Service::Time => Ok(clocks::system_time(&node.clock)),
-                Service::Tells => Box::pin(member.router.handle_tells(body)).await,
+                Service::Tells => member.router.handle_tells(body).await,
                 Service::AppVersion => Ok(node.registry.app_version().unwrap_or_default().to_owned().into()),
             }
         })

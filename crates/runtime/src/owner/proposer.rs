@@ -158,7 +158,8 @@ impl Submitter {
         let effect_numbers = item.effect_numbers();
         let Ok(item) = entry::encode(item) else { return false };
         let (tx, rx) = oneshot::channel();
-        self.submit(effect_numbers, Work::Upkeep { item, done: Some(tx) }).await;
+        // The future is large, and most callers rarely get here.
+        Box::pin(self.submit(effect_numbers, Work::Upkeep { item, done: Some(tx) })).await;
         rx.await.unwrap_or(false)
     }
 }

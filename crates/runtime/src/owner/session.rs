@@ -24,7 +24,7 @@ use crate::{
     replication::Group,
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either};
 use parking_lot::Mutex;
 use quorate_entity::{GroupId, ShardId};
 use quorate_net::supervision;
@@ -209,32 +209,36 @@ impl Session {
         }
     }
 
-    /// Passes a command to its entity's actor and waits for the answer.
-    pub async fn command(self: &Arc<Self>, request: CommandRequest) -> CommandReply {
-        let room = match self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) {
-            Some(large) => Box::pin(large.room(self, request.command.bytes.len())).await.map(Some),
-            None => Ok(None),
-        };
-        let (_room, permit) =
-            match room.map_err(|_| "node.memory_max").and_then(|room| Ok((room, self.admit(&request)?))) {
-                Ok(admitted) => admitted,
-                Err(limit) => {
-                    let overloaded = CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
-                    return self.check_hold(&request).err().unwrap_or(overloaded);
+    /// Passes a command to its entity's actor, and returns the wait for the answer. That future is a part of many others, so
+    /// it does not contain the command.
+    pub fn command(self: &Arc<Self>, request: CommandRequest) -> impl Future<Output = CommandReply> {
+        match self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) {
+            None => Either::Left(reply_of(self.begin(request))),
+            Some(large) => Either::Right(Box::pin(async move {
+                match large.room(self, request.command.bytes.len()).await {
+                    Ok(_room) => reply_of(self.begin(request)).await,
+                    Err(_) => self.overloaded(&request, "node.memory_max"),
                 }
-            };
+            })),
+        }
+    }
+
+    fn begin(self: &Arc<Self>, request: CommandRequest) -> Result<oneshot::Receiver<CommandReply>, CommandReply> {
+        let permit = self.admit(&request).map_err(|limit| self.overloaded(&request, limit))?;
         if self.machine.registry().entity_type(&request.key.entity_type).is_none() {
             let entity_type = request.key.entity_type.to_string();
             let unknown = CommandReply::Unavailable(Unavailable::UnknownType { entity_type });
-            return self.unless_received(&request.cause, unknown);
+            return Err(self.unless_received(&request.cause, unknown));
         }
         let (caller, answered) = oneshot::channel();
         let cause = request.cause.clone();
-        if let Err(refused) = self.scheduler.deliver(self, request, Sender::Caller(caller), permit) {
-            return self.unless_received(&cause, refused);
-        }
-        // An answer that is dropped unsent belongs to work that was not proposed: see `Proposer::start`.
-        answered.await.unwrap_or(CommandReply::TryAgain)
+        let delivered = self.scheduler.deliver(self, request, Sender::Caller(caller), permit);
+        delivered.map(|()| answered).map_err(|refused| self.unless_received(&cause, refused))
+    }
+
+    fn overloaded(&self, request: &CommandRequest, limit: &str) -> CommandReply {
+        let overloaded = CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
+        self.check_hold(request).err().unwrap_or(overloaded)
     }
 
     /// Like [`Session::command`]. `None` if the command is refused, or would have to wait for room.
@@ -291,5 +295,13 @@ impl Session {
             tick.tick().await;
             self.scheduler.passivate(self.options.idle_timeout);
         }
+    }
+}
+
+async fn reply_of(begun: Result<oneshot::Receiver<CommandReply>, CommandReply>) -> CommandReply {
+    match begun {
+        // An answer that is dropped unsent belongs to work that was not proposed: see `Proposer::start`.
+        Ok(answered) => answered.await.unwrap_or(CommandReply::TryAgain),
+        Err(refused) => refused,
     }
 }

@@ -93,8 +93,8 @@ pub fn start(session: &Arc<Session>, number: u64, outgoing: Outgoing, done: mpsc
     let cause = session.outbox.traces.take(number);
     let trace_id = cause.map(|cause| field::display(cause.trace_id));
     let span = tracing::info_span!("task", handler = queued.task.handler, entity = %from, trace_id);
-    let run = Attempts { session: session.clone(), number, from, chain, queued, queue, policy, deadline_ms };
-    session.spawn(Traceparent::run(cause, span, run.until_done(done)));
+    let mut run = Attempts { session: session.clone(), number, from, chain, queued, queue, policy, deadline_ms };
+    session.spawn(Traceparent::run(cause, span, async move { run.until_done(done).await }));
 }
 
 /// The retry policy of a task: its own, or its queue's, or the built-in one.
@@ -132,7 +132,7 @@ enum Report {
 }
 
 impl Attempts {
-    async fn until_done(mut self, done: mpsc::Sender<u64>) {
+    async fn until_done(&mut self, done: mpsc::Sender<u64>) {
         let result = self.work().await;
         let error = result.as_ref().err().cloned();
         match (self.report(result).await, error) {
@@ -158,7 +158,7 @@ impl Attempts {
     async fn work(&mut self) -> Result<Vec<u8>, String> {
         let registry = self.session.machine.registry();
         if let (None, Some(fallback)) = (registry.handler(&self.queued.task.handler), registry.fallback().cloned()) {
-            return self.work_elsewhere(fallback).await;
+            return Box::pin(self.work_elsewhere(fallback)).await;
         }
         loop {
             if self.queued.attempts >= self.policy.attempts_max {

@@ -12,7 +12,7 @@ use crate::{
     replication::{PeerClient, Service},
     request::{Cause, CommandReply, CommandRequest, Consistency, QueryReply, QueryRequest, TellBatch, Unavailable},
 };
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use quorate_entity::{ClusterId, EntityKey, GroupId, NodeId, wire};
@@ -274,12 +274,9 @@ impl Router {
                         overloaded = Some(reply);
                     }
                     // A refusal says that nothing happened, but that is true only of the last attempt.
-                    CommandReply::Unavailable(_) if unknown && request.cause == Cause::Client => {
+                    CommandReply::Unavailable(ref why) if unknown && !must_be_reported(why, &request.cause) => {
                         return CommandReply::Unknown;
                     }
-                    // Other refusals of an effect must reach its sender, which gives it up after enough of them.
-                    CommandReply::Unavailable(Unavailable::DiskFull { .. }) if unknown => return CommandReply::Unknown,
-                    CommandReply::Unavailable(ref why) if unknown && why.is_held() => return CommandReply::Unknown,
                     CommandReply::Unavailable(why) if request.cause == Cause::Client => {
                         let why = self.0.registry.explain_refusal(&request.key, &request.command, why);
                         return CommandReply::Unavailable(why);
@@ -447,9 +444,10 @@ impl Router {
         request: &A,
         deadline: Instant,
     ) -> Result<R, SendFailure> {
-        let body = wire::encode("request", request).map_err(|_| SendFailure::NotSent)?;
+        let body = wire::encode_in_buffer("request", request).map_err(|_| SendFailure::NotSent)?;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let reply = self.0.peers.request(node, Class::Command, service, timeout, |out| out.extend_from_slice(&body));
+        let write_body = move |out: &mut BytesMut| out.extend_from_slice(body.as_ref());
+        let reply = self.0.peers.request(node, Class::Command, service, timeout, write_body);
         match reply.await {
             Ok(reply) => wire::decode("reply", &reply).map_err(|_| SendFailure::Lost),
             Err(transport::Error::NotConnected(_)) => Err(SendFailure::NotSent),
@@ -536,6 +534,11 @@ impl OtherShards for Router {
     fn tells(&self, batch: TellBatch, timeout: Duration) -> BoxFuture<'_, Vec<usize>> {
         Box::pin(self.send_tells(batch, timeout))
     }
+}
+
+/// True for a refusal that the sender of an effect must see, because it gives the effect up after enough of them.
+fn must_be_reported(refusal: &Unavailable, cause: &Cause) -> bool {
+    *cause != Cause::Client && !matches!(refusal, Unavailable::DiskFull { .. }) && !refusal.is_held()
 }
 
 const LINK_WINDOW: &str = "transport.window";

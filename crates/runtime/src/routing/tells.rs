@@ -87,10 +87,11 @@ impl Router {
 
     /// Handles a peer's request. Never forwards it.
     pub async fn handle_tells(&self, body: Bytes) -> Result<Bytes, String> {
+        // The futures differ much in size.
         let reply = match body.split_first() {
-            Some((&BATCH, request)) => self.handle_batch(request).await,
-            Some((&SETTLE, request)) => self.handle_settle(request).await,
-            Some((&TOLD, request)) => self.handle_told(request).await,
+            Some((&BATCH, request)) => Box::pin(self.handle_batch(request)).await,
+            Some((&SETTLE, request)) => Box::pin(self.handle_settle(request)).await,
+            Some((&TOLD, request)) => Box::pin(self.handle_told(request)).await,
             _ => return Err("an unknown request about tells".into()),
         };
         reply.map(Bytes::from).map_err(|error| error.to_string())
