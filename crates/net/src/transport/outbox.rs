@@ -140,7 +140,9 @@ impl Outbox {
             return None;
         }
         let queued = if blocked { 0 } else { self.raft.bytes() + self.commands.bytes() };
-        let mut batch = Vec::with_capacity(frame::HEADER_BYTES + queued.min(BATCH_BYTES_MAX as u64) as usize);
+        // A single append can be larger than a usual batch.
+        let bytes_max = self.raft.items.front().map_or(0, Item::len).max(BATCH_BYTES_MAX);
+        let mut batch = Vec::with_capacity(frame::HEADER_BYTES + queued.min(bytes_max as u64) as usize);
         self.header().put(&mut batch);
         if let Some(report) = self.report.take() {
             frame::put_report(&mut batch, &report);

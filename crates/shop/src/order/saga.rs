@@ -250,8 +250,9 @@ impl Saga<'_> {
     fn commit_stock(&mut self) {
         self.emit(Fact::StockCommitted);
         let commit = stock::Command::Commit(Owner::order(self.context.id));
-        let skus: Vec<_> = self.draft.state.reservations.iter().map(|leg| leg.sku.clone()).collect();
-        skus.into_iter().for_each(|sku| self.tell_stock(sku, &commit));
+        for leg in 0..self.draft.state.reservations.len() {
+            self.draft.effect(stock::tell(&self.draft.state.reservations[leg].sku, &commit));
+        }
     }
 
     fn payment_declined(&mut self, reason: String) {

@@ -414,7 +414,9 @@ impl Step<'_> {
 /// Metadata that the gateway stores with the charge, for people who reconcile the accounts.
 fn told_to_gateway(state: &State) -> BTreeMap<String, String> {
     let order_id = state.order_id.clone().map(|order_id| ("order_id".to_owned(), order_id));
-    state.metadata.clone().into_iter().chain(order_id).collect()
+    let mut told = state.metadata.clone();
+    told.extend(order_id);
+    told
 }
 
 /// Truncates to [`REASON_BYTES_MAX`] bytes, or a little less to end at a character boundary.

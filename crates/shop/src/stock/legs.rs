@@ -7,7 +7,7 @@ use super::{
 use quorate_entity::{Context, Decision, Effect};
 
 pub(super) fn reserve(state: &State, route: Route, may_wait: bool, context: &Context<'_>) -> Decision<Stock> {
-    let sku = sku::of_entity_id(context.id).into_owned();
+    let sku = sku::of_entity_id(context.id);
     let Some(leg) = route.leg_of(&sku) else {
         return Decision::reply(Reply::Ack);
     };
@@ -17,7 +17,7 @@ pub(super) fn reserve(state: &State, route: Route, may_wait: bool, context: &Con
         return Decision::reply(Reply::Ack).with(next_reserve(route, may_wait));
     }
     if state.waiting.get(&owner).is_some() {
-        return Decision::reply(Reply::Ack).with(owner.tell(Answer::Backordered { done, sku }));
+        return Decision::reply(Reply::Ack).with(owner.tell(Answer::Backordered { done, sku: sku.into() }));
     }
     match state.admit(quantity, may_wait) {
         Admission::Hold => {
@@ -25,11 +25,11 @@ pub(super) fn reserve(state: &State, route: Route, may_wait: bool, context: &Con
             Decision::accept(vec![Event::Reserved { owner, quantity }], Reply::Ack).with(next)
         }
         Admission::Wait => {
-            let answer = owner.tell(Answer::Backordered { done, sku });
+            let answer = owner.tell(Answer::Backordered { done, sku: sku.into() });
             Decision::accept(vec![Event::Backordered { owner, quantity, done }], Reply::Ack).with(answer)
         }
         Admission::Refuse(refusal) => {
-            Decision::reply(Reply::Ack).with(owner.tell(Answer::Refused { done, sku, refusal }))
+            Decision::reply(Reply::Ack).with(owner.tell(Answer::Refused { done, sku: sku.into(), refusal }))
         }
     }
 }
