@@ -2,11 +2,12 @@
 
 use crate::harness::{Cluster, PATIENCE, shared_turn, wait_until};
 use quorate_chaos::{
-    check::{check_with, observe::QUIET_MAX},
+    check::{check_with, idempotency, observe::QUIET_MAX},
     load::{self, Workload},
     verdict::Verdict,
 };
 use quorate_test_gateway::{Gateway, by_card};
+use serde_json::json;
 use std::time::Instant;
 
 const CLIENTS: usize = 16;
@@ -50,6 +51,21 @@ async fn every_invariant_is_checked_and_holds_when_a_node_is_killed_under_load()
     }
     let checked = verdicts.iter().filter(|verdict| verdict.checked > 0).count();
     assert!(checked >= 10, "{verdicts:#?}");
+}
+
+#[tokio::test]
+async fn load_with_one_order_leaves_a_repeated_request_to_check() {
+    let _turn = shared_turn().await;
+    let cluster = Cluster::start_with(1, &[]).await;
+    let order = |_| {
+        let items = [json!({"sku": "mug", "quantity": 1, "unit_price": 5})];
+        json!({"customer_id": "ada", "currency": "USD", "payment_method": "pm_card_ok", "items": items})
+    };
+    let (urls, name, skus) = (cluster.nodes().iter().map(|node| node.url.clone()).collect(), "one".into(), vec!["mug"]);
+    let orders = load::Orders { urls, name, customers: 1, order, skus, pause: PATIENCE, retry_max: PATIENCE };
+    let history = orders.start().stop().await;
+    let verdict = idempotency::judge(&history);
+    assert!(verdict.checked == 1 && verdict.holds(), "{verdict:#?}");
 }
 
 fn is_skipped(verdict: &Verdict) -> bool {

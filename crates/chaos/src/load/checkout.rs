@@ -54,11 +54,10 @@ pub(super) async fn run(mut client: Client) {
 pub(super) async fn place(client: &mut Client, key: String, order: &Value) -> Option<Value> {
     let response = client.post("/v1/orders".into(), key.clone(), order).await;
     let placed = response.filter(|(status, _)| *status == 201).map(|(_, placed)| placed);
-    if placed.is_some() {
-        client.count_acknowledged_order();
-    }
-    // Repeat the request, as a client does whose answer was lost; most likely on another node.
-    if client.one_in(4) {
+    let is_first = placed.is_some() && client.count_acknowledged_order() == 1;
+    // Repeat the request, as a client does whose answer was lost; most likely on another node. The first order is always
+    // repeated, or a run with few orders could leave the check of replies with nothing to judge.
+    if client.one_in(4) || is_first {
         client.post("/v1/orders".into(), key, order).await;
     }
     placed

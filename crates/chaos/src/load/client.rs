@@ -80,8 +80,9 @@ impl Client {
         self.shared.recorder.stop.is_cancelled()
     }
 
-    pub fn count_acknowledged_order(&self) {
-        self.shared.orders_acknowledged.fetch_add(1, Ordering::Relaxed);
+    /// Returns the number of acknowledged orders of all clients, with this one.
+    pub fn count_acknowledged_order(&self) -> usize {
+        self.shared.orders_acknowledged.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Waits for about this time, or until the load is stopped. Returns false once it is stopped.
