@@ -160,7 +160,8 @@ async fn the_proxy_does_beside_the_kernel_what_the_kernel_cannot() {
     let about = network["about"].as_str().expect("a sentence");
     assert_eq!(network["way"], "namespace", "this test needs a network namespace: {network}");
     assert!(about.contains("nft drops packets; a proxy delays"), "{about}");
-    assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 100), "{network}");
+    // The kernel's two faults last a second each, so the number of packets depends on the speed of the machine.
+    assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 0), "{network}");
 }
 
 #[tokio::test]
