@@ -48,9 +48,13 @@ impl Limits {
     /// # Errors
     /// Those of [`Limits::read`]; 415 for any other encoding; 400 if the body is not gzip.
     pub async fn read_request(&self, request: Request) -> Result<Bytes, Problem> {
-        let is_gzip = is_gzip(request.headers());
-        let body = request.into_body();
-        match is_gzip {
+        let (head, body) = request.into_parts();
+        self.read_encoded(&head.headers, body).await
+    }
+
+    /// Like [`Limits::read_request`], for a caller that keeps the headers.
+    pub(super) async fn read_encoded(&self, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+        match is_gzip(headers) {
             Ok(false) => self.read(body).await,
             Ok(true) => Box::pin(self.decompress(&self.read(body).await?)).await,
             Err(refusal) => {

@@ -2,13 +2,14 @@
 
 use super::{
     Api,
+    body::Limits,
     conditions::Conditions,
-    extract::{Json, LenientJson, OptionalJson, Params},
+    extract::{Json, Params, parse_leniently, parse_object},
     problem::{FieldError, Problem},
 };
 use axum::{
-    body::Bytes,
-    extract::{FromRequest, FromRequestParts, Request},
+    body::{Body, Bytes},
+    extract::{FromRef, FromRequest, Request},
     http::HeaderMap,
 };
 use quorate_runtime::cluster::AskOptions;
@@ -70,13 +71,10 @@ impl<T: DeserializeOwned> FromRequest<Api> for Form<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Problem> {
-        let change = Change::read(request, api, |LenientJson(json): LenientJson<T>| json).await?;
-        let mut errors = Vec::new();
-        let change = change.map(|(value, found)| {
-            errors = found;
-            value
-        });
-        Ok(Self { change, errors })
+        let (head, body) = Change::without_body(request, api)?;
+        let Json { value: (value, errors), bytes } =
+            Json::read(&head.headers, body, &Limits::from_ref(api), parse_leniently).await?;
+        Ok(Self { change: head.with_body(Json { value, bytes })?, errors })
     }
 }
 
@@ -98,17 +96,20 @@ impl<T> Change<T> {
     pub fn ask_options(&self) -> AskOptions {
         self.conditions.ask_options(&self.bytes, &self.api.options)
     }
+}
 
-    async fn read<B>(request: Request, api: &Api, json: fn(B) -> Json<T>) -> Result<Self, Problem>
-    where
-        B: FromRequest<Api, Rejection = Problem>,
-    {
-        let (mut parts, body) = request.into_parts();
-        let conditions = Conditions::from_request_parts(&mut parts, api).await?;
-        let (uri, headers) = (parts.uri.clone(), parts.headers.clone());
-        let Json { value, bytes } = json(B::from_request(Request::from_parts(parts, body), api).await?);
-        Params::none(&uri)?;
-        Ok(Self { api: api.clone(), headers, conditions, value, bytes })
+impl Change<()> {
+    /// Checks the head of a request, and returns its body unread.
+    fn without_body(request: Request, api: &Api) -> Result<(Self, Body), Problem> {
+        let (parts, body) = request.into_parts();
+        let conditions = Conditions::of(&parts)?;
+        Ok((Self { api: api.clone(), headers: parts.headers, conditions, value: (), bytes: Bytes::new() }, body))
+    }
+
+    /// Adds the parsed body, and refuses any query parameter.
+    fn with_body<T>(self, Json { value, bytes }: Json<T>) -> Result<Change<T>, Problem> {
+        Params::none(&self.conditions.uri)?;
+        Ok(Change { bytes, ..self.map(|()| value) })
     }
 }
 
@@ -116,7 +117,9 @@ impl<T: DeserializeOwned> FromRequest<Api> for Change<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Problem> {
-        Self::read(request, api, |json: Json<T>| json).await
+        let (head, body) = Change::without_body(request, api)?;
+        let json = Json::read(&head.headers, body, &Limits::from_ref(api), parse_object).await?;
+        head.with_body(json)
     }
 }
 
@@ -124,6 +127,8 @@ impl<T: DeserializeOwned + Default> FromRequest<Api> for OptionalChange<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Problem> {
-        Change::read(request, api, |OptionalJson(json): OptionalJson<T>| json).await.map(Self)
+        let (head, body) = Change::without_body(request, api)?;
+        let json = Json::read_optional(&head.headers, body, &Limits::from_ref(api)).await?;
+        head.with_body(json).map(Self)
     }
 }

@@ -22,13 +22,19 @@ pub struct Conditions {
     pub if_version: Option<u64>,
     condition: Condition,
     method: Method,
-    uri: Uri,
+    pub(super) uri: Uri,
 }
 
 impl<S: Sync> FromRequestParts<S> for Conditions {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        Self::of(parts)
+    }
+}
+
+impl Conditions {
+    pub(super) fn of(parts: &Parts) -> Result<Self, Problem> {
         let (key, condition) = (headers::idempotency_key(&parts.headers)?, headers::condition(&parts.headers)?);
         Ok(Self {
             key,
@@ -38,9 +44,7 @@ impl<S: Sync> FromRequestParts<S> for Conditions {
             uri: parts.uri.clone(),
         })
     }
-}
 
-impl Conditions {
     /// The key, for routes that require one.
     pub fn required_key(&self) -> Result<&str, Problem> {
         self.key

@@ -8,9 +8,9 @@ use super::{
     problem::{Code, FieldError, Problem},
 };
 use axum::{
-    body::Bytes,
+    body::{Body, Bytes},
     extract::{FromRef, FromRequest, Query, Request},
-    http::{HeaderMap, Uri, header},
+    http::{HeaderMap, Uri, header, request::Parts},
 };
 use quorate_entity::EntityKey;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -53,8 +53,8 @@ where
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        let bytes = read_json(request, state).await?;
-        Ok(Self { value: parse_object(&bytes)?, bytes })
+        let (Parts { headers, .. }, body) = request.into_parts();
+        Json::read(&headers, body, &Limits::from_ref(state), parse_object).await
     }
 }
 
@@ -67,13 +67,8 @@ where
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        let declared = is_json(request.headers());
-        let bytes = without_bom(Limits::from_ref(state).read_request(request).await?)?;
-        if bytes.is_empty() {
-            return Ok(Self(Json { value: T::default(), bytes: Bytes::from_static(b"{}") }));
-        }
-        declared?;
-        Ok(Self(Json { value: parse_object(&bytes)?, bytes }))
+        let (Parts { headers, .. }, body) = request.into_parts();
+        Json::read_optional(&headers, body, &Limits::from_ref(state)).await.map(Self)
     }
 }
 
@@ -86,8 +81,8 @@ where
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        let bytes = read_json(request, state).await?;
-        Ok(Self(Json { value: parse(&bytes)?, bytes }))
+        let (Parts { headers, .. }, body) = request.into_parts();
+        Json::read(&headers, body, &Limits::from_ref(state), parse).await.map(Self)
     }
 }
 
@@ -100,21 +95,41 @@ where
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        let bytes = read_json(request, state).await?;
-        let value = match parse_object(&bytes) {
-            Ok(value) => (value, Vec::new()),
-            Err(problem) => read_the_rest(&bytes, problem)?,
-        };
-        Ok(Self(Json { value, bytes }))
+        let (Parts { headers, .. }, body) = request.into_parts();
+        Json::read(&headers, body, &Limits::from_ref(state), parse_leniently).await.map(Self)
     }
 }
 
-async fn read_json<S>(request: Request, state: &S) -> Result<Bytes, Problem>
-where
-    Limits: FromRef<S>,
-{
-    is_json(request.headers())?;
-    without_bom(Limits::from_ref(state).read_request(request).await?)
+impl<T> Json<T> {
+    /// Reads a body that its headers declare as JSON.
+    pub(super) async fn read(
+        headers: &HeaderMap,
+        body: Body,
+        limits: &Limits,
+        parse: fn(&[u8]) -> Result<T, Problem>,
+    ) -> Result<Self, Problem> {
+        is_json(headers)?;
+        let bytes = without_bom(limits.read_encoded(headers, body).await?)?;
+        Ok(Self { value: parse(&bytes)?, bytes })
+    }
+
+    /// Reads an object. An empty body counts as `{}`, whatever its content type is.
+    pub(super) async fn read_optional(headers: &HeaderMap, body: Body, limits: &Limits) -> Result<Self, Problem>
+    where
+        T: DeserializeOwned + Default,
+    {
+        let bytes = without_bom(limits.read_encoded(headers, body).await?)?;
+        if bytes.is_empty() {
+            return Ok(Self { value: T::default(), bytes: Bytes::from_static(b"{}") });
+        }
+        is_json(headers)?;
+        Ok(Self { value: parse_object(&bytes)?, bytes })
+    }
+}
+
+/// Parses the body of a [`LenientJson`].
+pub(super) fn parse_leniently<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, Vec<FieldError>), Problem> {
+    parse_object(bytes).map(|value| (value, Vec::new())).or_else(|problem| read_the_rest(bytes, problem))
 }
 
 /// Removes the byte order mark that Windows programs write before UTF-8.
@@ -162,7 +177,7 @@ fn is_json(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 /// Reads a JSON object. serde alone would also accept an array with the type's fields in order.
-fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+pub(super) fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     match bytes.trim_ascii_start().first() {
         Some(b'{') | None => parse(bytes),
         Some(_) => {

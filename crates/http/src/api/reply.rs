@@ -36,7 +36,7 @@ pub fn consistency(params: &mut Params) -> Result<Consistency, Problem> {
     Ok(params.choice("consistency", &words)?.unwrap_or_default())
 }
 
-/// Like [`Json`], whose buffer begins with 128 bytes, so that it grows several times for a usual entity.
+/// Like [`Json`], but its buffer has room for a usual entity from the start.
 #[doc(hidden)]
 pub fn json<T: Serialize>(body: &T) -> Response {
     let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);

@@ -67,7 +67,7 @@ impl Guard {
         Some(Self { tokens, _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))) })
     }
 
-    /// The response to a request that may not pass. Otherwise it removes the token that it has checked.
+    /// Returns the response that refuses a request. If the request may pass, removes its token and returns `None`.
     pub(crate) fn refusal(&self, request: &mut Request) -> Option<Response> {
         let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return None };
         match self.admit(request.headers(), needs) {

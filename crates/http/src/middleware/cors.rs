@@ -80,7 +80,7 @@ impl Cors {
     }
 }
 
-/// The response to a change that a page of another site has sent.
+/// Returns the response that refuses a change from a page of another site, or `None` if the request may pass.
 pub fn cross_site_refusal(trusted: &Trusted, request: &Request) -> Option<Response> {
     let is_read = [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method());
     let (headers, authority) = (request.headers(), request.uri().authority().map(Authority::as_str));

@@ -64,10 +64,10 @@ pub fn routes() -> Routes {
         (status = 409, response = ProblemResponse),
     )
 )]
-pub(crate) async fn place(order: Form<OrderBody>) -> Result<Response, Problem> {
+pub(crate) async fn place(order: Form<Box<OrderBody>>) -> Result<Response, Problem> {
     // The key determines the order's id, so a retry reaches the same order through any node.
     let id = identity::derived_id("ord_", ROUTE, order.conditions().required_key()?);
-    let mut response = write(&id, order.check(OrderBody::validate)?, StatusCode::CREATED).await?;
+    let mut response = write(&id, order.check(|body| body.validate())?, StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
 }
