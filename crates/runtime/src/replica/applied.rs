@@ -18,7 +18,7 @@ use super::{
     applied_entries::{AppliedEntryIndex, LogPlace},
     backup::Restores,
     dead_letters::shorten,
-    entry::{self, ChangeRef, EffectRef, Item, Kept, KeyRef, KeyedAnswer, Outcome, Proposal},
+    entry::{self, ChangeRef, EffectRef, Item, KeyRef, KeyedAnswer, Outcome, Proposal},
     hold::{ShardHold, Stage},
     keys, lists,
     moving::{Access, Moving, Step},
@@ -227,11 +227,12 @@ impl AppliedState {
         let (index, group, before) = (self.current_entry.index, self.overlay.group(), self.meta.next_effect);
         let unreadable = |error| unreadable_entry(index, group, &error);
         let (effect_numbers, outcome) = match ChangeRef::of(item, |key| self.shared_key(key)).map_err(unreadable)? {
-            Some(change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
-            Some(change) => {
+            Some(ref change) if !self.takes_changes() => (change.effects.len() as u64, Outcome::Refused { actual: 0 }),
+            Some(ref mut change) => {
+                change.decoded = decoded;
                 let (key, effect_numbers) = (change.key.clone(), change.effects.len() as u64);
                 let is_new = change.base_version == 0;
-                let outcome = self.apply_indexed(ChangeRef { decoded, ..change }, Self::apply_change)?;
+                let outcome = self.apply_indexed(change, Self::apply_change)?;
                 if matches!(outcome, Outcome::Changed { .. }) {
                     self.track_entity(&key);
                     if is_new && self.registry.is_plain_value(&key) {
@@ -319,22 +320,22 @@ impl AppliedState {
         }
     }
 
-    fn apply_change(&mut self, change: ChangeRef<'_>) -> Result<Outcome, Error> {
-        if self.has_happened(&change)? {
+    fn apply_change(&mut self, change: &mut ChangeRef<'_>) -> Result<Outcome, Error> {
+        if self.has_happened(change)? {
             return Ok(Outcome::Duplicate);
         }
         let actual = self.entity_without_rebuild(&change.key)?.version;
         if actual != change.base_version {
             return Ok(Outcome::Refused { actual });
         }
-        let version = self.fold(&change)?;
-        self.note_in_feed(&change, version);
+        let version = self.fold(change)?;
+        self.note_in_feed(change, version);
         self.take_cause(&change.cause, change.at_ms)?;
         if let Some(answer) = change.answer {
             self.write_answer(&change.key, answer, false)?;
         }
         let (chain, before) = (self.next_link(change.chain), self.meta.next_effect);
-        for (at, effect) in (0..).zip(change.effects) {
+        for (at, effect) in (0..).zip(change.effects.drain(..)) {
             self.meta.next_effect = before + at;
             match effect {
                 EffectRef::Erase => self.erase(&change.key)?,
@@ -356,7 +357,7 @@ impl AppliedState {
         if version != base_version {
             return Ok(Outcome::Refused { actual: version });
         }
-        self.keep(key, Kept { answer, rejected: true })?;
+        self.write_answer(key, (&answer).into(), true)?;
         Ok(Outcome::Changed { version })
     }
 

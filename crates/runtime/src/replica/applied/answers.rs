@@ -11,11 +11,7 @@ use quorate_storage::Error;
 
 impl AppliedState {
     pub fn keep_answer(&mut self, entity: &EntityKey, answer: KeyedAnswer) -> Result<(), Error> {
-        self.keep(entity, Kept { answer, rejected: false })
-    }
-
-    pub(super) fn keep(&mut self, entity: &EntityKey, kept: Kept) -> Result<(), Error> {
-        self.write_answer(entity, (&kept.answer).into(), kept.rejected)
+        self.write_answer(entity, (&answer).into(), false)
     }
 
     pub(super) fn write_answer(

@@ -182,6 +182,20 @@ fn late_copy_of_a_dead_letter_has_no_effect_after_the_next_tell_although_a_task_
     assert_eq!(outcomes, [Outcome::Changed { version: 0 }, Outcome::Duplicate]);
 }
 
+#[test]
+fn first_waiting_tell_skips_jobs_and_delivered_tells() {
+    let (mut state, job) = (state(), || Effect::Task(quorate_entity::Task::new("mail", "tag", 7)));
+    entry(&mut state, 1, vec![change(Cause::Client, vec![job(), tell(), tell(), job(), tell(), job()])]);
+    for (index, (delivered, first)) in (2..).zip([(3, 2), (1, 2), (2, 5), (5, 7)]) {
+        entry(&mut state, index, vec![Item::EffectsDone(vec![delivered])]);
+        assert_eq!(state.first_waiting_tell(), first, "after effect {delivered}");
+    }
+    entry(&mut state, 6, vec![change(Cause::Client, vec![job(), tell()])]);
+    assert_eq!(state.first_waiting_tell(), 8);
+    state.load().expect("readable");
+    assert_eq!(state.first_waiting_tell(), 8);
+}
+
 /// The owner counts the effects of an item when it proposes it, before it knows the outcome.
 #[test]
 fn an_item_uses_up_its_effect_numbers_whatever_its_outcome() {

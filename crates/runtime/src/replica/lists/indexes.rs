@@ -146,8 +146,8 @@ impl AppliedState {
     /// Applies a change with `apply`, and updates the entity's rows in the indexes of its scope.
     pub(in crate::replica) fn apply_indexed(
         &mut self,
-        change: ChangeRef<'_>,
-        apply: fn(&mut Self, ChangeRef<'_>) -> Result<Outcome, Error>,
+        change: &mut ChangeRef<'_>,
+        apply: fn(&mut Self, &mut ChangeRef<'_>) -> Result<Outcome, Error>,
     ) -> Result<Outcome, Error> {
         match self.indexes.scope_of(&change.key) {
             None => apply(self, change),
