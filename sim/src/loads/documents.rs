@@ -88,11 +88,15 @@ impl Documents {
     }
 
     /// Writes each document once. Some writes get only one attempt, and a refused one must leave nothing.
+    ///
+    /// A write with an unknown outcome can still be committed after the faults have ended. The final reads expect no
+    /// further change, so such writes are repeated when the load stops.
     async fn create(&self, client: &Client) {
         let large = if client.one_in(5) { HUGE_WORDS } else { LARGE_WORDS };
+        let mut unknown = Vec::new();
         for number in 0.. {
             if !client.pause(NEW_PAUSE_MS).await {
-                return;
+                break;
             }
             if client.one_in(20) {
                 self.create_several(client, number).await;
@@ -118,8 +122,15 @@ impl Documents {
                     counters::count(REFUSED);
                     self.states.lock().remove(&id);
                 }
-                Outcome::Unknown => counters::count(UNKNOWN),
+                Outcome::Unknown => {
+                    counters::count(UNKNOWN);
+                    unknown.push((id, request));
+                }
             }
+        }
+        for (id, request) in unknown {
+            client.write(request, &[201]).await;
+            self.acknowledge(&id);
         }
     }
 
