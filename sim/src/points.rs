@@ -87,7 +87,9 @@ impl Observer for Points {
         let (probability, longest_ms) = *pauses.get(&point)?;
         // Each order of magnitude is equally likely.
         let longest_ms = longest_ms >> random.random_range(0..longest_ms.ilog2());
-        random.random_bool(probability).then(|| Duration::from_millis(random.random_range(1..=longest_ms)))
+        let pause = random.random_bool(probability).then(|| Duration::from_millis(random.random_range(1..=longest_ms)));
+        // A long pause can outlast the faults, and would look like a stall of the product.
+        pause.inspect(|pause| tracing::debug!(?point, ?pause, "a task pauses"))
     }
 }
 
