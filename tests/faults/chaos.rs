@@ -153,15 +153,23 @@ async fn partitions_in_a_namespace_violate_nothing_and_leave_nothing_behind() {
 async fn the_proxy_does_beside_the_kernel_what_the_kernel_cannot() {
     let _turn = shared_turn().await;
     let dir = tempfile::tempdir().expect("a directory");
-    let arguments = ["--duration", "14s", "--faults", "loss,delay,reset,partition", "--seed", "5"];
-    let (output, said) = chaos(&arguments, dir.path()).await;
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    // Little traffic flows on a busy machine, so the kernel's faults last for several seconds.
+    let plan = r#"
+        duration = "20s"
+        seed = 5
+        fault = [
+            { at = "2s", lasts = "5s", kind = "loss", probability = 0.18 },
+            { at = "8s", lasts = "3s", kind = "partition", node = 3 },
+            { at = "13s", lasts = "1s", kind = "reset", node = 3 },
+            { at = "16s", lasts = "1s", kind = "delay", delay = "84ms" },
+        ]"#;
+    let (code, said) = run_plan(plan, &[], dir.path()).await;
+    assert_eq!(code, Some(0), "{said}");
     let network = &report(dir.path())["network"];
     let about = network["about"].as_str().expect("a sentence");
     assert_eq!(network["way"], "namespace", "this test needs a network namespace: {network}");
     assert!(about.contains("nft drops packets; a proxy delays"), "{about}");
-    // The kernel's two faults last a second each, so the number of packets depends on the speed of the machine.
-    assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 0), "{network}");
+    assert!(network["packets_dropped"].as_u64().is_some_and(|count| count > 100), "{network}");
 }
 
 #[tokio::test]
