@@ -79,7 +79,7 @@ struct StreamedOutput {
         RunPath, PreferHeader,
         ("starting_after" = Option<String>, Query, pattern = "^[0-9]{1,19}(-[0-9]{1,9})?$", description = "The cursor of the last item or page that the client has seen."),
         ("limit" = Option<u32>, Query, minimum = 1, maximum = 1000, description = "Maximum number of items in a page; 1000 if absent."),
-        ("Last-Event-ID" = Option<String>, Header, pattern = "^([0-9]{1,19}(-[0-9]{1,9})?)?$", description = "For a stream: a cursor. It takes precedence over `starting_after`."),
+        ("Last-Event-ID" = Option<String>, Header, pattern = "^([0-9]{1,19}(-[0-9]{1,9})?)?$", description = "A cursor, as a client of a stream sends it when it reconnects. It takes precedence over `starting_after`."),
     ),
     responses(
         (status = 200, description = "A page of items, or all of them as they come", content(
@@ -103,6 +103,8 @@ async fn read(
     let limit = params.number("limit", 1..=ITEMS_MAX)?.unwrap_or(ITEMS_MAX) as usize;
     params.finish()?;
     let id = checked_id(&api, RunType::Workflow, &kind, &key)?;
+    let resumed = |text| Cursor::parse(text).ok_or_else(|| sse::no_such_event(text, "this output"));
+    let after = sse::last_event_id(&headers).map(resumed).transpose()?.or(after);
     if !sse::is_wanted(&headers) {
         let wait = prefer_wait(&headers, api.options.prefer_wait_max);
         let page = Reader::open(&api, id, after).await?.page(limit, wait.unwrap_or_default()).await?;
@@ -110,8 +112,6 @@ async fn read(
         add_waited(&mut response, wait);
         return Ok(response);
     }
-    let resumed = |text| Cursor::parse(text).ok_or_else(|| sse::no_such_event(text, "this output"));
-    let after = sse::last_event_id(&headers).map(resumed).transpose()?.or(after);
     let place = sse::admit(&api)?;
     let mut reader = Reader::open(&api, id, after).await?;
     reader.fill(Duration::ZERO).await?;

@@ -39,6 +39,10 @@ async fn output_names_each_execution_and_goes_on_from_any_cursor() {
     let first = output(&shop, "limit=1").await;
     assert_eq!((&first["has_more"], &first["cursor"]), (&json!(true), &all["data"][0]["cursor"]));
     shop.get(&format!("{FLOW}/output?starting_after=x")).await_answer().await.is(400);
+    let resumed = |cursor| shop.get(&format!("{FLOW}/output?starting_after=0")).header("last-event-id", cursor);
+    let rest = resumed(first["cursor"].as_str().expect("a cursor")).await_answer().await.is(200);
+    assert_eq!(items(&rest.body["data"]), &items(&all["data"])[1..]);
+    assert_eq!(resumed("{}").problem().await, (400, "invalid-header".into(), "last-event-id".into()));
     shop.get("/v1/workflows/flow/2/output").await_answer().await.is(404);
     shop.stop().await;
 }
