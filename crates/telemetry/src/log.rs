@@ -1,23 +1,14 @@
 //! Log output: filter and format.
 
+mod fields;
+
+use fields::BufferedFields;
 use serde::{Deserialize, Serialize};
-use std::{cell::Cell, io::IsTerminal};
-use tracing_subscriber::{
-    EnvFilter, Layer, Registry,
-    field::RecordFields,
-    fmt::{
-        self, FormatFields,
-        format::{DefaultFields, Writer},
-    },
-    layer::SubscriberExt,
-    util::SubscriberInitExt,
-};
+use std::io::IsTerminal;
+use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 /// The environment variable that overrides [`Options::filter`].
 const FILTER_VARIABLE: &str = "RUST_LOG";
-
-/// Size of the buffer that a thread keeps for the fields of its next span or event.
-const TEXT_BYTES_KEPT: usize = 512;
 
 /// The settings of logs and traces.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
@@ -87,25 +78,6 @@ pub fn init(options: &Options, exporter: Option<Exporter>) -> Result<(), Error> 
         Format::Json => lines.json().flatten_event(true).with_filter(filter).boxed(),
     };
     tracing_subscriber::registry().with(exporter).with(lines).try_init().map_err(|_| Error::AlreadySet)
-}
-
-/// Writes all fields at once. Every command has a span, and its text would otherwise be reallocated several times.
-struct BufferedFields;
-
-impl<'w> FormatFields<'w> for BufferedFields {
-    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, fields: R) -> std::fmt::Result {
-        thread_local! {
-            static TEXT: Cell<String> = const { Cell::new(String::new()) };
-        }
-        // A thread that is ending may still log.
-        let mut text = TEXT.try_with(Cell::take).unwrap_or_default();
-        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
-        writer.write_str(&text)?;
-        text.clear();
-        text.shrink_to(TEXT_BYTES_KEPT);
-        _ = TEXT.try_with(|kept| kept.set(text));
-        Ok(())
-    }
 }
 
 /// The filter to use. An empty `RUST_LOG` counts as unset.
