@@ -56,6 +56,8 @@ def check_size(what: str, value: object, bytes_max: int = VALUE_BYTES_MAX) -> in
 
 
 def time_of(text: str) -> datetime:
+    if sys.version_info >= (3, 11) and text.endswith("Z"):
+        return datetime.fromisoformat(text)
     time: datetime = SCALARS[datetime][1](text)
     return time
 

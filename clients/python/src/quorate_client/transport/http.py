@@ -53,6 +53,11 @@ _encoder = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan
 
 def encode(value: object) -> bytes:
     """JSON without spaces. `NaN` and infinity are no JSON."""
+    # These are the most common results, and the encoder takes long to set itself up.
+    if value is None:
+        return b"null"
+    if type(value) is int:
+        return b"%d" % value
     return _encoder.encode(value).encode()
 
 

@@ -126,18 +126,19 @@ class Parameters:
         convert: Callable[[Codec, Any], Any],
         codecs: dict[str, Codec],
     ) -> Arguments:
-        def one(name: str, value: Any) -> Any:
-            try:
-                return convert(codecs.get(name, PLAIN), value)
-            except Exception as error:
-                raise TypeError(f"`{name}`: {error}") from error
-
         names = self._positional(args, kwargs)
         more, more_named = self._more
-        return (
-            [one(names[at] if at < len(names) else more, value) for at, value in enumerate(args)],
-            {name: one(name if name in self._codecs else more_named, value) for name, value in kwargs.items()},
-        )
+        given, named, name = [], {}, more
+        try:
+            for at, value in enumerate(args):
+                name = names[at] if at < len(names) else more
+                given.append(convert(codecs.get(name, PLAIN), value))
+            for keyword, value in kwargs.items():
+                name = keyword if keyword in self._inner.parameters else more_named
+                named[keyword] = convert(codecs.get(name, PLAIN), value)
+        except Exception as error:
+            raise TypeError(f"`{name}`: {error}") from error
+        return given, named
 
     def _positional(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[str]:
         """The parameters that positional arguments go to."""

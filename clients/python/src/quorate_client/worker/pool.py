@@ -164,6 +164,8 @@ class Pool:
         if needs_isolation:
             return None
         shared = self._shared()[: self._limits.shared] if shares else self._responsive()
+        if len(shared) == self._limits.shared == 1:
+            return shared[0]
         least = min(shared, key=lambda process: len(process.attempts), default=None)
         if least is None or (least.attempts and len(shared) < self._limits.shared):
             return self._fresh(is_shared=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
@@ -33,7 +32,7 @@ class Names:
     """
 
     def __init__(self) -> None:
-        self._counts = collections.Counter[str]()
+        self._counts: dict[str, int] = {}
         self._position = 0
         self._taken: set[str] = set()
 
@@ -42,7 +41,7 @@ class Names:
         name, position = fitting_label(label), None
         if is_main:
             self._position += 1
-            self._counts[name] += 1
+            self._counts[name] = self._counts.get(name, 0) + 1
             count, position = self._counts[name], self._position
             name = name if is_chosen and count == 1 else f"{name}:{count}"
         if name in self._taken:

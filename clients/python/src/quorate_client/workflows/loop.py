@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import collections
-import contextlib
 import contextvars
 import logging
 import sys
@@ -50,7 +49,7 @@ class WorkflowLoop(_EventLoop):  # type: ignore[misc]
         self.tasks: list[WorkflowTask] = []
         self.hash_base = 0
         self._blocked = blocked
-        self._ready = collections.deque[asyncio.Handle]()
+        self._ready: collections.deque[asyncio.Handle] = collections.deque()
         self._idle: list[asyncio.Future[None]] = []
         self._thread: int | None = None
         self._outer_task: asyncio.Task[Any] | None = None
@@ -81,9 +80,10 @@ class WorkflowLoop(_EventLoop):  # type: ignore[misc]
             if not self._ready and not self._wake_idle():
                 return
             if not (handle := self._ready.popleft()).cancelled():
-                # The task has this exception, too.
-                with contextlib.suppress(SystemExit):
+                try:
                     handle._run()
+                except SystemExit:
+                    continue  # The task has this exception, too.
         self._ready.clear()
         polling = next((task for task in self.tasks if not task.done() and task.watched.is_polling), self.tasks[0])
         self.refuse("polls without an end", "wait for an operation of ctx", polling.watched.site())
@@ -117,7 +117,8 @@ class WorkflowLoop(_EventLoop):  # type: ignore[misc]
 
     def create_task(self, coro: Any, **options: Any) -> Any:
         """Takes an operation, too. No task starts eagerly."""
-        options = {name: value for name, value in options.items() if name != "eager_start" and value is not None}
+        if options:
+            options = {name: value for name, value in options.items() if name != "eager_start" and value is not None}
         self.tasks.append(WorkflowTask(_Watched(coro if asyncio.iscoroutine(coro) else _awaited(coro), self), options))
         return self.tasks[-1]
 

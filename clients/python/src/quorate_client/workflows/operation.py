@@ -55,14 +55,17 @@ class Operation(Generic[T]):
 
     @property
     def has_waiters(self) -> bool:
-        return not all(waiter.done() for waiter in self._waiters)
+        return not all(map(asyncio.Future.done, self._waiters))
 
     def op(self, **fields: Any) -> dict[str, Any]:
         """The op that records it, with further fields."""
         name, position, kind, hashed = self.identity
-        op = {"op": kind, "name": name, "position": position, "hash": hashed}
-        given = {field: value for field, value in op.items() if value is not None}
-        return given | (self.work if isinstance(self.work, dict) else {}) | fields
+        op: dict[str, Any] = {"op": kind, "name": name}
+        if position is not None:
+            op["position"] = position
+        if hashed is not None:
+            op["hash"] = hashed
+        return op | self.work | fields if isinstance(self.work, dict) else op | fields
 
     def resolve(self, outcome: Entry) -> None:
         self.outcome = outcome

@@ -76,7 +76,7 @@ class Playback:
     @property
     def size(self) -> int:
         """The number of entries once all operations so far are recorded."""
-        return len(self.journal.entries) + sum(name not in self.journal.entries for name in self.unresolved)
+        return len(self.journal.entries) + len(set(self.unresolved).difference(self.journal.entries))
 
     @property
     def unasked(self) -> list[str]:
@@ -198,7 +198,10 @@ class Playback:
     def _check_waits(self) -> None:
         """Called when the function has got all its outcomes, and has not ended."""
         cancellation = self._cancellation
-        if not any(operation.has_waiters for operation in self.unresolved.values()):
+        for operation in self.unresolved.values():
+            if operation.has_waiters:
+                break
+        else:
             self.loop.refuse_wait(self.loop.tasks[0])
         if cancellation.is_met and not self.is_ending:
             # The cluster has let their running attempts go on, in case that an undo follows.

@@ -32,7 +32,7 @@ BACKOFF_MAX = 30.0
 AS_IS = "$as_is"
 """The only member of a recorded result that did not fit its annotation even then."""
 
-_SCALARS = (str, int, bool, type(None))
+_SCALARS = frozenset({str, int, bool, type(None)})
 _NO_DATA = (TypeError, ValueError, RecursionError)
 
 
@@ -109,7 +109,9 @@ class Step:
 
 def recorded_result(name: str, entry: Entry, parameters: Parameters) -> Any:
     """The value of a step or a child, as a copy. Raises `MismatchError` if it does not fit the annotation."""
-    value = copy.deepcopy(entry.get("value"))
+    value = entry.get("value")
+    if type(value) not in _SCALARS:
+        value = copy.deepcopy(value)
     if isinstance(value, dict) and value.keys() == {AS_IS}:
         return parameters.load_result(value[AS_IS])
     try:
@@ -154,7 +156,7 @@ def _captured(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any]
     Data is copied. A step that changed it would do so in the first execution, and not in a replay.
     """
     given, named = list(args), dict(kwargs)
-    if not named and all(type(value) in _SCALARS for value in given):
+    if not named and _SCALARS.issuperset(map(type, given)):
         return given, named, digest({str(at): value for at, value in enumerate(given)})
     hashed: dict[str, Any] = {}
     for at, value in enumerate(args):

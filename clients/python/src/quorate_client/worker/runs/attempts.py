@@ -63,7 +63,7 @@ async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.
         return _failed(step, text, _pause(step, error, current.attempt))
     outcome = functions.checked(task.name, result, task.parameters.dump_result, limit_of(task.app, LARGE_BYTES_MAX))
     if isinstance(outcome, functions.Succeeded):
-        return Attempted({"value": step.recordable(json.loads(outcome.result))})
+        return Attempted({"value": step.recordable(json.loads(outcome.result.decode()))})
     # Nobody reads the result of an `on_failure` function.
     return Attempted({"value": None}) if step.is_compensation else _failed(step, outcome.error, None)
 

@@ -113,7 +113,8 @@ class Execution:
         steps = self._steps
         await self._run_function()
         self._wakeup.clear()
-        self._start_fresh()
+        if self._playback.fresh or self._playback.notes:
+            self._start_fresh()
         await self._pack()
         then = "continue" if steps.running or self._has_more_news else await self._ending()
         if then != "continue" or self._finished or self._ops or self._has_more_news:
@@ -173,7 +174,8 @@ class Execution:
             finished, started, steps.finished, self._started = steps.finished, self._started, [], []
             self._finished += packing.ops + await packing.packed_ops(finished)
             packing.ops = []
-            self._ops += await packing.packed_ops(started)
+            if started:
+                self._ops += await packing.packed_ops(started)
 
     async def _commit(self, then: Any) -> bool:
         """False if it has ended the lease."""
@@ -199,7 +201,8 @@ class Execution:
             return False
         self._steps.recorded(finished)
         await self._learn(ops, answer)
-        self._replay_after(finished)
+        if self._replays:
+            self._replay_after(finished)
         return True
 
     async def _learn(self, ops: list[dict[str, Any]], answer: Answer) -> None:
@@ -277,6 +280,6 @@ class Execution:
         journal, steps = self._playback.journal, self._steps
         is_due = len(journal.entries) <= REPLAYED_ENTRIES or len(journal.entries) % REPLAYED_ENTRIES == 0
         is_idle = not (steps.running or steps.finished or self._finished or self._ops or self._has_more_news)
-        if self._replays and finished and is_due and is_idle and not self._playback.mismatch:
+        if finished and is_due and is_idle and not self._playback.mismatch:
             self._playback.close()
             self._begin(journal)

@@ -52,7 +52,8 @@ class Emitter:
         """Sends the rest. A thread that outlasts its attempt emits nothing."""
         with self._lock:
             self._is_closed = True
-        self._tick()
+        if self._values:
+            self._tick()
 
     def _tick(self) -> None:
         with self._lock:

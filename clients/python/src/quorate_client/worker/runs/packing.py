@@ -14,7 +14,7 @@ from ...durable.large import PIECE, LargeValueError, Pieces, packed, piece_names
 from ...durable.types import Entry
 from ...durable.values import digest
 from ...transport.http import Caller, fresh_key
-from ...values.envelopes import ValueCodec, sealed, sealed_call
+from ...values.envelopes import ValueCodec, sealed, sealed_call, tag_of
 from ...workflows.journal import Journal
 from ...workflows.stored import opened_entry
 
@@ -38,6 +38,8 @@ class Packing:
 
     async def load(self, entries: list[Entry]) -> None:
         """Reads the journal, and finds the pieces that a child has not got."""
+        if not entries:
+            return
         stored = {entry["name"]: entry for entry in entries}
         self.journal = Journal([await self._opened(entry, stored) for entry in entries])
         for note in (entry["value"] for entry in entries if entry["name"].startswith(_FOR_CHILD)):
@@ -46,7 +48,7 @@ class Packing:
                 self.ops += self._sends(pieces_in(stored, note["input"]) or {}, note["to"])
 
     async def opened(self, entry: Entry) -> Entry:
-        return await self._opened(entry, self.journal.entries)
+        return entry if tag_of(entry.get("value")) is None else await self._opened(entry, self.journal.entries)
 
     def input_waits(self, data: Any) -> list[Op]:
         """The next waits for the pieces of the input. The last piece is awaited first, so the run wakes only once."""

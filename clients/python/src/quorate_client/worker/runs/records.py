@@ -24,8 +24,9 @@ IN_PROGRESS = "in progress"
 
 def changed_entries(ops: list[dict[str, Any]], news: list[Entry], before: dict[str, Entry]) -> list[Entry]:
     """Keeps the cluster's order: news about other entries, the ops of the commit, and news that those caused."""
-    named = (op for op in ops if "name" in op and op["op"] != "emit")
-    recorded = {op["name"]: entry_of(op, before.get(op["name"])) for op in named}
+    recorded = {op["name"]: entry_of(op, before.get(op["name"])) for op in ops if "name" in op and op["op"] != "emit"}
+    if not news:
+        return list(recorded.values())
     earlier = [entry for entry in news if entry["name"] not in recorded]
     caused = [entry for entry in news if entry["name"] in recorded]
     return [*earlier, *recorded.values(), *caused]
@@ -59,7 +60,7 @@ def then_of(definition: WorkflowDef[..., Any], run: Leased, ending: Ending) -> A
         limit = limit_of(definition.app, LARGE_BYTES_MAX)
         result = checked(definition.name, ending.value, definition.parameters.dump_result, limit)
         if isinstance(result, Succeeded):
-            return {"succeed": json.loads(result.result)}
+            return {"succeed": json.loads(result.result.decode())}
         return _retry(run, result.error)
     if ending.kind == "restart":
         return {"restart": ending.value}

@@ -101,9 +101,11 @@ class Steps:
             self._add(operation.op(error=IN_PROGRESS, retry_in="0s"))
             await begun.wait()
         threads, emitter = Watched(self._threads), Emitter(operation.name, self._add)
-        with contextlib.closing(emitter):
+        try:
             current = next_attempt(self._run, operation.name, entry, emitter.emit)
             attempted = await attempt(step, current, self._run.queue, threads)
+        finally:
+            emitter.close()
         if "error" in attempted.fields and step.task.timeout is not None and not step.task.is_async:
             stray = asyncio.create_task(threads.free())
             self.strays[stray] = operation.name
