@@ -204,7 +204,9 @@ pub(crate) fn segment_path(dir: &Path, first: u64) -> PathBuf {
 
 /// Writes zeros from `from` to `to`.
 pub(crate) fn wipe(file: &File, from: u64, to: u64) -> io::Result<()> {
-    const STEP: u64 = 1 << 20;
+    // Linux may cache the bytes of one write as one unit, a folio. Each later record would mark its whole folio as
+    // dirty, and each sync would go through all of it.
+    const STEP: u64 = 16 << 10;
     let zeros = vec![0; STEP.min(to.saturating_sub(from)) as usize];
     let mut at = from;
     while at < to {
