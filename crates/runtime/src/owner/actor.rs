@@ -311,7 +311,7 @@ impl EntityActor {
         let item = self.check_size(entry::encode_change(&change))?;
         self.evolve(&change, &read_back, item.len())?;
         let encoded = Encoded {
-            effect_numbers: change.effects.len() as u64,
+            effect_numbers: change.effect_numbers(),
             is_empty: change.events.is_empty() && change.effects.is_empty(),
             events: (item.len() <= DECODED_BYTES_MAX).then_some(read_back),
             item,

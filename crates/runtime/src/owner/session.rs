@@ -209,8 +209,8 @@ impl Session {
         }
     }
 
-    /// Passes a command to its entity's actor, and returns the wait for the answer. That future is a part of many others, so
-    /// it does not contain the command.
+    /// Passes a command to its entity's actor. The returned future waits for the answer. It does not hold the command,
+    /// because many other futures contain it.
     pub fn command(self: &Arc<Self>, request: CommandRequest) -> impl Future<Output = CommandReply> {
         match self.large_commands.as_ref().filter(|_| LargeCommands::must_wait(&request)) {
             None => Either::Left(reply_of(self.begin(request))),

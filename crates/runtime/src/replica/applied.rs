@@ -8,6 +8,7 @@ mod entities;
 pub mod feed;
 mod history;
 mod outbox;
+mod received;
 mod timers;
 
 pub use entities::{Entity, EntityRecord, EventRecord, Rebuild, changed_at_ms, without_state};
@@ -31,12 +32,12 @@ use crate::{
     request::{CausalChain, Cause},
 };
 use foldhash::HashMap;
-use outbox::ReceivedEffects;
 use quorate_entity::{
     EntityKey, GroupId, TimedTask, Versioned, codec,
     wire::{self, Buffer},
 };
 use quorate_storage::{Error, Storage};
+use received::ReceivedEffects;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -168,6 +169,7 @@ impl AppliedState {
         self.by_root.clear();
         self.first_tell = None;
         self.letters.clear();
+        self.write_received();
         self.received.clear();
         self.load_outbox()?;
         // While a backup is being restored, there are rows with higher numbers.
@@ -256,6 +258,10 @@ impl AppliedState {
     }
 
     fn apply_item(&mut self, item: Item) -> Result<Outcome, Error> {
+        // These steps read and replace rows of all kinds.
+        if matches!(item, Item::Restore { .. } | Item::Move(_)) {
+            self.write_received();
+        }
         match item {
             // A chunk rebuilds many entities. Each would otherwise move the tasks of this thread to another one.
             Item::Restore { backup, step } => hand_off(|| self.restore(backup, step)),
@@ -451,6 +457,7 @@ impl AppliedState {
     /// Writes all changes into the overlay, so that overlay and store contain the complete state.
     pub fn settle(&mut self) -> Result<(), Error> {
         self.write_effects()?;
+        self.write_received();
         self.update_rows();
         self.write_entities()?;
         if std::mem::take(&mut self.lists_changed) | self.unlisted.take_changed() {

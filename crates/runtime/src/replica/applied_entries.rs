@@ -138,7 +138,7 @@ mod tests {
 
     async fn checkpoint(storage: &Arc<dyn Storage>, overlay: &mut Overlay, applied: &mut AppliedEntryIndex, kept: u64) {
         applied.checkpoint(overlay, kept).expect("pages can be encoded");
-        storage.write(Write::from(overlay.begin_flush())).await.expect("memory takes it");
+        storage.write(Write::from(overlay.begin_checkpoint())).await.expect("memory takes it");
         overlay.flushed();
     }
 

@@ -107,7 +107,7 @@ impl Item {
     /// as soon as it proposes it.
     pub fn effect_numbers(&self) -> u64 {
         match self {
-            Self::Change(change) => change.effects.len() as u64,
+            Self::Change(change) => change.effect_numbers(),
             Self::RetryDeadLetter { .. } | Self::DiscardDeadLetter { .. } | Self::TimerToOutbox { .. } => 1,
             _ => 0,
         }
@@ -131,6 +131,13 @@ pub struct Change<E = Vec<Versioned>> {
     /// The causal chain of the command.
     pub chain: CausalChain,
     pub answer: Option<KeyedAnswer>,
+}
+
+impl<E> Change<E> {
+    /// See [`Item::effect_numbers`].
+    pub fn effect_numbers(&self) -> u64 {
+        self.effects.len() as u64
+    }
 }
 
 /// The version before the first event of a change. [`Effect::StartVersion`] can raise it above `base_version` for a new

@@ -241,18 +241,24 @@ impl Overlay {
     }
 
     /// Takes the changes out for one atomic write. Call [`Overlay::flushed`] before the next call.
-    pub fn begin_flush(&mut self) -> Box<dyn StateChanges> {
+    pub fn begin_checkpoint(&mut self) -> Box<dyn StateChanges> {
         assert!(self.flushing.is_none(), "one flush at a time");
         let mut checkpoint = Checkpoint::of(self.flushing.insert(Arc::new(self.dirty.take())).clone());
         self.subtract_first_events(&mut checkpoint);
         Box::new(checkpoint)
     }
 
+    /// Like [`Overlay::begin_checkpoint`], but copies the changes.
+    #[deprecated(note = "use `begin_checkpoint`")]
+    pub fn begin_flush(&mut self) -> Vec<StateChange> {
+        self.begin_checkpoint().pairs().map(|(key, value)| (key.to_vec(), value.map(Bytes::copy_from_slice))).collect()
+    }
+
     pub fn is_flushing(&self) -> bool {
         self.flushing.is_some()
     }
 
-    /// Call this when the write of [`Overlay::begin_flush`] is durable. Returns the written changes. Dropping them takes
+    /// Call this when the write of [`Overlay::begin_checkpoint`] is durable. Returns the written changes. Dropping them takes
     /// time, so do it outside of any lock.
     pub fn flushed(&mut self) -> impl Sized + use<> {
         self.flushing.take()
@@ -357,7 +363,7 @@ mod tests {
                     overlay.local().delete(key(k));
                 }
                 Step::Begin if !is_flushing => {
-                    on_its_way = Some(overlay.begin_flush());
+                    on_its_way = Some(overlay.begin_checkpoint());
                     is_flushing = true;
                 }
                 Step::Written => write(on_its_way.take()),
@@ -374,12 +380,21 @@ mod tests {
         }
         write(on_its_way.take());
         overlay.flushed();
-        write(Some(overlay.begin_flush()));
+        write(Some(overlay.begin_checkpoint()));
         overlay.flushed();
         pins.iter().for_each(|(pin, then)| assert_shows(pin, then));
         let reopened = Overlay::open(storage.clone(), GroupId(1)).expect("opens");
         let left: BTreeMap<_, _> = reopened.scan(b"k", b"m", 100).expect("read").into_iter().collect();
         assert_eq!(left, model, "what was deleted must not come back");
+    }
+
+    #[test]
+    #[expect(deprecated, reason = "it is the subject")]
+    fn begin_flush_returns_copies_as_it_was_released() {
+        let mut overlay = Overlay::at(Arc::new(MemoryStorage::new()), GroupId(1), 0);
+        overlay.local().put(b"a", b"1");
+        overlay.local().delete(b"b");
+        assert_eq!(overlay.begin_flush(), [(overlay.full(b"a"), Some("1".into())), (overlay.full(b"b"), None)]);
     }
 
     proptest! {

@@ -129,7 +129,7 @@ impl Salvage {
             if replayed.machine.is_restoring() {
                 return Err(SalvageError::Restoring { shard: group.shard() });
             }
-            let survey = replayed.machine.look(|state| Survey::of(state, &mut entity_types))?;
+            let survey = replayed.machine.look_mut(|state| Survey::of(state, &mut entity_types))?;
             replicas.push(Replica { coverage: coverage(&replayed, &identity)?, replayed, survey });
         }
         if replicas.iter().all(|replica| replica.coverage == Coverage::Missing) {

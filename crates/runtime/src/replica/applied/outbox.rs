@@ -1,12 +1,10 @@
-//! The effects that wait for delivery, and the record of the effects that other shards have delivered here.
+//! The effects that wait for delivery.
 
 use super::{AppliedState, decode, encode_in_buffer};
 use crate::{replica::keys, request::CausalChain};
-use bytes::Bytes;
-use quorate_entity::{EntityKey, GroupId, ShardId, Task, Versioned};
+use quorate_entity::{EntityKey, Task, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 /// An effect that waits for delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,32 +58,11 @@ impl QueuedTask {
     }
 }
 
-/// Effects received from one source shard.
-#[derive(Default)]
-pub(super) struct ReceivedEffects {
-    /// All effects with lower numbers have been received.
-    below: u64,
-    numbers: BTreeSet<u64>,
-}
-
 impl AppliedState {
     pub(super) fn load_outbox(&mut self) -> Result<(), Error> {
         for (key, value) in self.overlay.scan(b"o", b"p", usize::MAX / 2)? {
             if let Some(number) = keys::parse_number(&key) {
                 self.insert_outgoing(number, decode(&value)?);
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn load_received(&mut self) -> Result<(), Error> {
-        for (key, value) in self.overlay.scan(b"r", b"s", usize::MAX / 2)? {
-            match keys::parse_received(&key) {
-                Some((source, 0)) => self.received.entry(source).or_default().below = decode(&value)?,
-                Some((source, number)) => {
-                    self.received.entry(source).or_default().numbers.insert(number);
-                }
-                None => {}
             }
         }
         Ok(())
@@ -157,46 +134,6 @@ impl AppliedState {
             if number <= self.written_effects {
                 self.overlay.replicated().put(keys::outbox(number), encode_in_buffer(outgoing)?);
             }
-        }
-        Ok(())
-    }
-
-    /// True if an effect has taken effect here or was given up. An effect of this shard itself waits in the outbox until
-    /// then.
-    pub fn has_received(&self, source: GroupId, number: u64) -> bool {
-        if source == self.overlay.group() {
-            return number <= self.meta.next_effect && !self.outbox.contains_key(&number);
-        }
-        let received = self.received.get(&GroupId(source.shard().0));
-        received.is_some_and(|r| number < r.below || r.numbers.contains(&number))
-    }
-
-    /// For each other shard: the number below which all its tells were received, and the higher numbers that were.
-    pub(in crate::replica) fn received_tells(&self) -> Vec<(ShardId, u64, Vec<u64>)> {
-        let others = self.received.iter().filter(|(source, _)| source.shard() != self.overlay.group().shard());
-        let mut all: Vec<_> =
-            others.map(|(source, of)| (source.shard(), of.below, of.numbers.iter().copied().collect())).collect();
-        all.sort_unstable();
-        all
-    }
-
-    /// Number of the records of single received tells.
-    pub fn received_count(&self) -> usize {
-        self.received.values().map(|received| received.numbers.len()).sum()
-    }
-
-    pub(super) fn receive(&mut self, source: GroupId, number: u64, done_below: u64) -> Result<(), Error> {
-        let source = GroupId(source.shard().0);
-        let received = self.received.entry(source).or_default();
-        received.numbers.insert(number);
-        self.overlay.replicated().put_new(keys::received(source, number), Bytes::new());
-        if done_below > received.below {
-            received.below = done_below;
-            let kept = received.numbers.split_off(&done_below);
-            for old in std::mem::replace(&mut received.numbers, kept) {
-                self.overlay.replicated().delete(keys::received(source, old));
-            }
-            self.overlay.replicated().put(keys::received(source, 0), encode_in_buffer(&done_below)?);
         }
         Ok(())
     }

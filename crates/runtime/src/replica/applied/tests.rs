@@ -12,7 +12,7 @@ fn state() -> AppliedState {
 /// Writes a checkpoint, and drops all written data from memory.
 pub fn checkpoint(state: &mut AppliedState) {
     state.prepare_checkpoint(u64::MAX).expect("encodes");
-    let changes = state.overlay.begin_flush();
+    let changes = state.overlay.begin_checkpoint();
     futures::executor::block_on(state.overlay.storage().clone().write(Write::from(changes))).expect("written");
     state.overlay.flushed();
     state.shrink_cache(0);
@@ -159,7 +159,7 @@ fn an_effect_of_the_shard_itself_takes_effect_once_and_leaves_no_rows() {
     assert_eq!(rows(&state, b"o"), [1, 3, 4], "what was delivered in the same entry was never written");
     let outcomes = entry(&mut state, 2, [1, 4, 4, 3].map(|number| change(own_effect(number), vec![])).into());
     assert_eq!(outcomes, [done, done, Outcome::Duplicate, done]);
-    assert_eq!((rows(&state, b"o"), rows(&state, b"r")), (vec![], vec![]));
+    assert_eq!((rows(&state, b"o"), rows(&state, b"r"), state.received_count()), (vec![], vec![], 0));
 }
 
 #[test]

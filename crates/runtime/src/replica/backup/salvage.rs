@@ -82,7 +82,7 @@ impl Replayed {
 
 impl Survey {
     /// Reads a shard's rows, and adds the versions of its events and of its waiting commands to `types`.
-    pub fn of(state: &AppliedState, types: &mut BTreeMap<String, TypeVersions>) -> Result<Self, Error> {
+    pub fn of(state: &mut AppliedState, types: &mut BTreeMap<String, TypeVersions>) -> Result<Self, Error> {
         let mut survey = Self::default();
         for_each_row(state, b'h', |key, value| {
             let (at_ms, event): (u64, Versioned) = decode(value)?;
@@ -105,6 +105,7 @@ impl Survey {
                 add_command(to, command);
             }
         }
+        state.write_received();
         for_each_row(state, b'r', |key, value| {
             if let Some((source, number)) = keys::parse_received(key) {
                 let number = if number == 0 { decode::<u64>(value)?.saturating_sub(1) } else { number };

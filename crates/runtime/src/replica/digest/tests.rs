@@ -57,7 +57,7 @@ fn stored(kind: u8, change: impl FnOnce(Bytes) -> Option<Bytes>) -> AppliedState
     let mut state = replica();
     state.prepare_checkpoint(u64::MAX).unwrap();
     let storage = state.overlay.storage().clone();
-    block_on(storage.write(Write::from(state.overlay.begin_flush()))).unwrap();
+    block_on(storage.write(Write::from(state.overlay.begin_checkpoint()))).unwrap();
     let start = [keys::prefix(GROUP, 0), vec![kind]].concat();
     let (key, value) = storage.scan(&start, &keys::prefix(GROUP, 1), 1).unwrap().remove(0);
     block_on(storage.write(Write::State(vec![(key, change(value))]))).unwrap();

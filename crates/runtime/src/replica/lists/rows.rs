@@ -243,7 +243,7 @@ impl AppliedState {
     /// Writes all changes and waits for that. Use it only before the replica applies entries.
     fn write_now(&mut self) -> Result<(), Error> {
         self.write_count();
-        let changes = self.overlay.begin_flush();
+        let changes = self.overlay.begin_checkpoint();
         let written = self.overlay.storage().write_blocking(Write::from(changes));
         self.overlay.flushed();
         written

@@ -131,7 +131,7 @@ fn rows_that_do_not_change_are_not_written_again() {
     checkpoint(&mut state);
     paint(&mut state, "a", (2, 7));
     state.update_rows();
-    let written = state.overlay.begin_flush();
+    let written = state.overlay.begin_checkpoint();
     let written: Vec<_> = written.pairs().collect();
     assert!(!written.iter().any(|(key, _)| key[6] == b'l'), "{written:?}");
 }

@@ -60,7 +60,7 @@ impl ShardMachine {
                 return Err(Error::Poisoned { detail: "an earlier checkpoint or log entry has failed".into() });
             }
             state.prepare_checkpoint(self.0.receipts_kept.load(Ordering::Relaxed))?;
-            (state.overlay.begin_flush(), state.meta.progress.clone())
+            (state.overlay.begin_checkpoint(), state.meta.progress.clone())
         };
         self.write_after_log(changes).await?;
         let written = {

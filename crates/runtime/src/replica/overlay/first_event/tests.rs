@@ -67,7 +67,7 @@ fn change(state: &mut AppliedState, events: &[&str], key: &str, effects: Vec<Eff
 fn reopen(mut state: AppliedState) -> AppliedState {
     state.prepare_checkpoint(u64::MAX).unwrap();
     let storage = state.overlay.storage().clone();
-    block_on(storage.write(Write::from(state.overlay.begin_flush()))).unwrap();
+    block_on(storage.write(Write::from(state.overlay.begin_checkpoint()))).unwrap();
     open(&storage)
 }
 

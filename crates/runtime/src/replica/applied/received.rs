@@ -1,0 +1,149 @@
+//! The record of the tells that other shards have delivered here.
+//!
+//! Each source shard has a watermark, below which all its tells are settled. The numbers above it are kept in memory. The
+//! watermark soon passes most of them, so only those that are left at a checkpoint become rows. The running hash covers
+//! each number as if it had its row at once, because replicas take their checkpoints at different times.
+
+use super::{AppliedState, decode, encode_in_buffer};
+use crate::replica::keys;
+use quorate_entity::{GroupId, ShardId};
+use quorate_storage::Error;
+use std::collections::BTreeMap;
+
+/// Effects received from one source shard.
+#[derive(Default)]
+pub(super) struct ReceivedEffects {
+    /// All effects with lower numbers have been received.
+    below: u64,
+    /// The higher numbers that were received, each with `true` if it has a row.
+    numbers: BTreeMap<u64, bool>,
+}
+
+impl AppliedState {
+    pub(super) fn load_received(&mut self) -> Result<(), Error> {
+        for (key, value) in self.overlay.scan(b"r", b"s", usize::MAX / 2)? {
+            match keys::parse_received(&key) {
+                Some((source, 0)) => self.received.entry(source).or_default().below = decode(&value)?,
+                Some((source, number)) => {
+                    self.received.entry(source).or_default().numbers.insert(number, true);
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// True if an effect has taken effect here or was given up. An effect of this shard itself waits in the outbox until
+    /// then.
+    pub fn has_received(&self, source: GroupId, number: u64) -> bool {
+        if source == self.overlay.group() {
+            return number <= self.meta.next_effect && !self.outbox.contains_key(&number);
+        }
+        let received = self.received.get(&GroupId(source.shard().0));
+        received.is_some_and(|r| number < r.below || r.numbers.contains_key(&number))
+    }
+
+    /// For each other shard: the number below which all its tells were received, and the higher numbers that were.
+    pub(in crate::replica) fn received_tells(&self) -> Vec<(ShardId, u64, Vec<u64>)> {
+        let others = self.received.iter().filter(|(source, _)| source.shard() != self.overlay.group().shard());
+        let mut all: Vec<_> =
+            others.map(|(source, of)| (source.shard(), of.below, of.numbers.keys().copied().collect())).collect();
+        all.sort_unstable();
+        all
+    }
+
+    /// Number of the records of single received tells.
+    pub fn received_count(&self) -> usize {
+        self.received.values().map(|received| received.numbers.len()).sum()
+    }
+
+    pub(super) fn receive(&mut self, source: GroupId, number: u64, done_below: u64) -> Result<(), Error> {
+        let source = GroupId(source.shard().0);
+        let received = self.received.entry(source).or_default();
+        received.numbers.entry(number).or_insert(false);
+        self.overlay.running_hash.put(&keys::received(source, number), &[]);
+        if done_below <= received.below {
+            return Ok(());
+        }
+        received.below = done_below;
+        while let Some(passed) = received.numbers.first_entry().filter(|first| *first.key() < done_below) {
+            let (number, has_row) = passed.remove_entry();
+            let key = keys::received(source, number);
+            self.overlay.running_hash.delete(&key);
+            if has_row {
+                self.overlay.local().delete(key);
+            }
+        }
+        self.overlay.replicated().put(keys::received(source, 0), encode_in_buffer(&done_below)?);
+        Ok(())
+    }
+
+    /// Gives each number above a watermark its row. Call this before anything reads those rows.
+    pub(in crate::replica) fn write_received(&mut self) {
+        for (source, received) in &mut self.received {
+            for (number, has_row) in received.numbers.iter_mut().filter(|(_, has_row)| !**has_row) {
+                self.overlay.local().put_new(keys::received(*source, *number), b"");
+                *has_row = true;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::checkpoint, *};
+    use crate::replica::{applied_entries::LogPlace, overlay::Overlay};
+    use proptest::{collection::vec, prelude::*};
+    use quorate_storage::MemoryStorage;
+    use std::sync::Arc;
+
+    const GROUP: GroupId = GroupId(3);
+    const SOURCE: GroupId = GroupId(1);
+
+    /// Writes a row for each tell at once, as the nodes of 0.1.2 do.
+    fn receive_with_rows(rows: &mut Overlay, number: u64, done_below: u64) {
+        let key = |number| keys::received(SOURCE, number);
+        rows.replicated().put_new(key(number), b"");
+        if done_below > rows.get(&key(0)).unwrap().map_or(0, |bytes| decode(&bytes).unwrap()) {
+            for (old, _) in rows.scan(&key(1), &key(done_below), 100).unwrap() {
+                rows.replicated().delete(old);
+            }
+            rows.replicated().put(key(0), encode_in_buffer(&done_below).unwrap());
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+        #[test]
+        fn rows_and_hash_do_not_depend_on_checkpoints_and_restarts(tells in vec((1..9_u64, 0..9_u64, 0..8), 0..40)) {
+            let storage = Arc::new(MemoryStorage::new());
+            let open = || AppliedState::open(storage.clone(), GROUP, Arc::default()).unwrap();
+            let (mut state, mut model) = (open(), Overlay::at(Arc::new(MemoryStorage::new()), GROUP, 0));
+            for (index, (ahead, behind, then)) in (1_u64..).zip(tells) {
+                let (number, done_below) = (index + ahead, index.saturating_sub(behind));
+                let is_known = model.get(&keys::received(SOURCE, number)).unwrap().is_some();
+                assert_eq!(state.has_received(SOURCE, number), is_known);
+                let place = LogPlace { term: 1, index, entry_hash: 0 };
+                state.begin(place);
+                if !is_known {
+                    state.receive(SOURCE, number, done_below).unwrap();
+                    receive_with_rows(&mut model, number, done_below);
+                    assert_eq!(state.overlay.get(&keys::received(SOURCE, number)).unwrap(), None);
+                }
+                state.end().unwrap();
+                model.running_hash.end(place);
+                assert_eq!(state.overlay.running_hash.now(), model.running_hash.now());
+                match then {
+                    0 => state.load().unwrap(),
+                    1 => checkpoint(&mut state),
+                    2 => {
+                        checkpoint(&mut state);
+                        state = open();
+                    }
+                    _ => continue,
+                }
+                assert_eq!(state.overlay.scan(b"r", b"s", 100).unwrap(), model.scan(b"r", b"s", 100).unwrap());
+            }
+        }
+    }
+}
