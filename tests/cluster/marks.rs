@@ -1,5 +1,6 @@
 //! Searches the files of nodes for a text.
 
+use quorate_storage::lz4;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -9,7 +10,7 @@ use std::{
 pub const MARK: &str = "4711 Zqxjkvw Street";
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
-/// The files from `path` down that contain the mark, as it is or in a frame of zstd.
+/// The files from `path` down that contain the mark, as it is or in a frame of zstd or LZ4.
 pub fn marked_files(path: &Path) -> Vec<PathBuf> {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().flat_map(|entry| marked_files(&entry.path())).collect(),
@@ -26,5 +27,9 @@ fn is_marked(bytes: &[u8]) -> bool {
         is_marked(&plain)
     };
     let mut frames = (0..bytes.len()).filter(|at| bytes[*at] == ZSTD_MAGIC[0] && bytes[*at..].starts_with(&ZSTD_MAGIC));
-    String::from_utf8_lossy(bytes).contains(MARK) || frames.any(is_in_frame)
+    let mut lz4_frames =
+        (0..bytes.len()).filter(|at| bytes[*at] == b'Q').filter_map(|at| lz4::decompress(&bytes[at..]));
+    String::from_utf8_lossy(bytes).contains(MARK)
+        || lz4_frames.any(|plain| is_marked(&plain))
+        || frames.any(is_in_frame)
 }

@@ -1,6 +1,11 @@
 //! The journal's size on disk stays bounded, even with idle shards.
 
 use quorate::{Cluster, Context, Decision, Entity, cluster::Consistency};
+use rand::{
+    SeedableRng as _,
+    distr::{Alphanumeric, SampleString as _},
+    rngs::StdRng,
+};
 use serde::{Deserialize, Serialize};
 use std::{path::Path, time::Duration};
 
@@ -52,14 +57,16 @@ async fn quiet_shards_and_the_catalog_do_not_keep_the_whole_journal() {
         let quiet = cluster.entity::<Page>(format!("quiet-{number}"));
         quiet.ask(Write("once".into())).await.expect("written");
     }
+    // The journal would compress a text that repeats itself.
+    let page = Alphanumeric.sample_string(&mut StdRng::seed_from_u64(1), PAGE_BYTES);
     for _ in 0..PAGES {
-        cluster.entity::<Page>("busy").ask(Write("x".repeat(PAGE_BYTES))).await.expect("written");
+        cluster.entity::<Page>("busy").ask(Write(page.clone())).await.expect("written");
     }
     let written = (PAGES * PAGE_BYTES) >> 20;
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     while segments(dir.path()) > 10 {
         // Old segments are removed when a new one starts.
-        cluster.entity::<Page>("busy").ask(Write("x".repeat(PAGE_BYTES))).await.expect("written");
+        cluster.entity::<Page>("busy").ask(Write(page.clone())).await.expect("written");
         let held = segments(dir.path());
         assert!(tokio::time::Instant::now() < deadline, "{held} segments of 1 MiB after {written} MiB of writes");
     }

@@ -52,6 +52,8 @@ mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod journal;
+#[doc(hidden)]
+pub mod lz4;
 mod memory;
 mod options;
 mod pipeline;

@@ -198,3 +198,25 @@ fn entries_become_records_and_come_back() {
     let foreign = storage::EntryRecord { index: 1, term: 1, payload: bytes::Bytes::from_static(&[99]) };
     assert!(from_record(foreign).is_err(), "a record of an unknown kind is refused");
 }
+
+#[tokio::test]
+async fn journal_has_compressed_entries_from_format_4_on_and_raft_reads_them_whole() {
+    use crate::replication::types::{Command, Entry, from_record, log_id};
+    use openraft::{EntryPayload, RaftLogReader, entry::RaftEntry, storage::RaftLogStorageExt};
+    let dir = tempfile::tempdir().unwrap();
+    let storage = Arc::new(SledStorage::open(dir.path(), &storage::Options::default()).unwrap());
+    let command = Command(vec![crate::replication::COMMAND_TAG; 5000].into());
+    let entries =
+        [0, 1].map(|index| Entry::new(log_id(Position { term: 1, index }), EntryPayload::Normal(command.clone())));
+    for (format, entry) in [3, 4].into_iter().zip(entries.clone()) {
+        storage.raise_format(format).unwrap();
+        parts(storage.clone()).0.blocking_append([entry]).await.unwrap();
+    }
+    assert_eq!(parts(storage.clone()).0.try_get_log_entries(..).await.unwrap(), entries);
+
+    let [plain, mut compressed] = storage.entries(GroupId(3), 0..2).unwrap().try_into().unwrap();
+    assert_eq!(plain.payload, command.0);
+    assert!(compressed.payload.starts_with(b"\x03QLZ4") && compressed.payload.len() < 100);
+    compressed.payload.truncate(20);
+    assert_eq!(from_record(compressed).unwrap_err().to_string(), "entry 1 cannot be decompressed");
+}

@@ -2,7 +2,7 @@
 
 use super::{
     Position,
-    types::{Entry, LogId, Types, decode, encode, from_record, position, to_record},
+    types::{Entry, LogId, Types, compress, decode, encode, from_record, position, to_record},
 };
 use crate::{
     catalog::LogEnd,
@@ -17,7 +17,7 @@ use openraft::{
 use parking_lot::Mutex;
 use quorate_entity::GroupId;
 use quorate_storage as storage;
-use quorate_storage::{Storage, Write};
+use quorate_storage::{Storage, Write, lz4};
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -255,6 +255,9 @@ impl RaftLogStorage<Types> for LogStore {
             log.epoch
         };
         self.0.appended.send_replace(());
+        if self.0.storage.format().is_none_or(|format| format >= lz4::FORMAT) {
+            records.iter_mut().for_each(compress);
+        }
         let last = records.last().map_or(0, |r| r.index);
         let shared = self.0.clone();
         let done = move |result: Result<(), storage::Error>| {

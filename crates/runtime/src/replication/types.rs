@@ -11,7 +11,7 @@ use openraft::{
     alias::{DefaultEntryOf, LogIdOf, StoredMembershipOf},
     entry::RaftEntry,
 };
-use quorate_storage::EntryRecord;
+use quorate_storage::{EntryRecord, lz4};
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use std::{fmt, io, sync::Arc};
 
@@ -86,6 +86,8 @@ pub(crate) enum SnapshotData {
 
 const BLANK_TAG: u8 = 0;
 const MEMBERSHIP_TAG: u8 = 2;
+/// A frame with another payload follows. Only the journal has this form, so each node decides for itself.
+const COMPRESSED_TAG: u8 = 3;
 
 const CODEC: bincode::config::Configuration = bincode::config::standard();
 
@@ -133,7 +135,19 @@ pub(crate) fn to_record(entry: &Entry) -> io::Result<EntryRecord> {
     Ok(EntryRecord { index: at.index, term: at.term, payload })
 }
 
-pub(crate) fn from_record(record: EntryRecord) -> io::Result<Entry> {
+/// Compresses a record if that saves space. Needs format 4.
+pub(super) fn compress(record: &mut EntryRecord) {
+    if let Some(payload) = lz4::compress(&record.payload, |frame| [&[COMPRESSED_TAG], frame].concat()) {
+        record.payload = payload.into();
+    }
+}
+
+pub(crate) fn from_record(mut record: EntryRecord) -> io::Result<Entry> {
+    if let [COMPRESSED_TAG, frame @ ..] = &record.payload[..] {
+        let index = record.index;
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} cannot be decompressed"));
+        record.payload = lz4::decompress(frame).ok_or_else(damaged)?.into();
+    }
     let payload = match record.payload.first() {
         Some(&BLANK_TAG) => EntryPayload::Blank,
         Some(&COMMAND_TAG) => EntryPayload::Normal(Command(record.payload)),

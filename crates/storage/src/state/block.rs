@@ -12,10 +12,13 @@
 //! ```text
 //! CRC32C u32 | pairs + 2^31 u32 | bytes of the pairs u32 | the pairs, as a frame of zstd
 //! ```
+//!
+//! From format 4 on, the frame can also be one of [`crate::lz4`].
 
 use crate::{
     STATE_KEY_BYTES_MAX, STATE_VALUE_BYTES_MAX,
     journal::record::{u16_at, u32_at},
+    lz4,
 };
 use bytes::Bytes;
 use std::{cell::RefCell, io, ops::Range};
@@ -37,10 +40,43 @@ pub(super) const COMPRESSED: u32 = 1 << 31;
 const COMPRESSED_FIXED: usize = FIXED + 4;
 /// Maximum size of the pairs of a data block. It limits the memory that a compressed block can ask for.
 const PAIRS_BYTES_MAX: usize = PAIR_HEAD + STATE_KEY_BYTES_MAX + STATE_VALUE_BYTES_MAX;
+/// On orders, level 3 saves 2 % more and takes twice as long. Negative levels need at least 20 % more space.
+const ZSTD_LEVEL: i32 = 1;
 
 thread_local! {
     /// Each thread keeps its context, because creating one is slow compared to decompressing a small block.
     static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+}
+
+/// The compression of a run's data blocks.
+pub(super) enum Codec {
+    Plain,
+    /// For a run that is soon merged.
+    Lz4,
+    Zstd(Compressor<'static>),
+}
+
+impl Codec {
+    pub fn zstd() -> io::Result<Self> {
+        Compressor::new(ZSTD_LEVEL).map(Self::Zstd)
+    }
+
+    pub fn block_bytes(&self) -> usize {
+        if matches!(self, Self::Plain) { BLOCK_BYTES } else { SMALL_BLOCK_BYTES }
+    }
+
+    /// Replaces the content of `frame`. Returns `false` if the pairs stay plain.
+    fn compress(&mut self, pairs: &[u8], frame: &mut Vec<u8>) -> io::Result<bool> {
+        frame.clear();
+        match self {
+            Self::Plain => Ok(false),
+            Self::Lz4 => Ok(lz4::compress(pairs, |bytes| frame.extend_from_slice(bytes)).is_some()),
+            Self::Zstd(compressor) => {
+                frame.reserve(compress_bound(pairs.len()));
+                compressor.compress_to_buffer(pairs, frame).map(|_| true)
+            }
+        }
+    }
 }
 
 /// Collects the pairs of one block, in key order.
@@ -99,11 +135,10 @@ impl Builder {
     }
 
     /// Like [`Builder::finish`], but compresses the block if that saves at least an eighth of it.
-    pub fn finish_compressed(&mut self, run: u64, offset: u64, compressor: &mut Compressor<'_>) -> io::Result<&[u8]> {
-        self.frame.clear();
-        self.frame.reserve(compress_bound(self.pairs.len()));
-        compressor.compress_to_buffer(&self.pairs, &mut self.frame)?;
-        if COMPRESSED_FIXED + self.frame.len() > self.plain_bytes() / 8 * 7 {
+    pub fn finish_compressed(&mut self, run: u64, offset: u64, codec: &mut Codec) -> io::Result<&[u8]> {
+        if !codec.compress(&self.pairs, &mut self.frame)?
+            || COMPRESSED_FIXED + self.frame.len() > self.plain_bytes() / 8 * 7
+        {
             return Ok(self.finish(run, offset));
         }
         let head = [0, self.offsets.len() as u32 | COMPRESSED, self.pairs.len() as u32].map(u32::to_le_bytes);
@@ -127,20 +162,32 @@ pub(super) fn seal(run: u64, offset: u64, mut block: Vec<u8>) -> Vec<u8> {
     block
 }
 
-pub(super) fn is_compressed(stored: &[u8]) -> bool {
+pub(super) fn is_zstd(stored: &[u8]) -> bool {
+    is_compressed(stored) && !stored.get(COMPRESSED_FIXED..).is_some_and(lz4::is_frame)
+}
+
+fn is_compressed(stored: &[u8]) -> bool {
     stored.len() >= FIXED && u32_at(stored, 4) & COMPRESSED != 0
 }
 
-/// Returns the plain form of a compressed block, with zeros as its CRC. `None` if its content contradicts its head.
-fn decompress(stored: &[u8]) -> Option<Vec<u8>> {
+/// Returns the plain form of a compressed block, without its CRC. `None` if its content contradicts its head.
+fn decompress(stored: &[u8], mut block: Vec<u8>) -> Option<Vec<u8>> {
     let (head, frame) = stored.split_at_checked(COMPRESSED_FIXED)?;
     let (count, bytes) = (u32_at(head, 4) & !COMPRESSED, u32_at(head, FIXED) as usize);
     if bytes > PAIRS_BYTES_MAX || count as usize > bytes.min(BLOCK_BYTES) / PAIR_HEAD {
         return None;
     }
     let start = FIXED + 4 * count as usize;
-    let mut block = vec![0; start + bytes];
-    if DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress_to_buffer(frame, &mut block[start..])).ok()? != bytes {
+    if block.capacity() < start + bytes {
+        block = vec![0; start + bytes];
+    }
+    block.resize(start + bytes, 0);
+    let pairs = &mut block[start..];
+    let is_filled = match lz4::is_frame(frame) {
+        true => lz4::fill(pairs, frame),
+        false => DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress_to_buffer(frame, pairs)).ok() == Some(bytes),
+    };
+    if !is_filled {
         return None;
     }
     block[4..FIXED].copy_from_slice(&count.to_le_bytes());
@@ -173,16 +220,22 @@ pub(super) struct Block(Bytes);
 
 impl Block {
     /// Checks the bytes that are at `offset` in the file of run `run`; `None` if they are damaged.
-    pub fn open(run: u64, offset: u64, bytes: Bytes) -> Option<Self> {
+    /// A compressed block uses the memory of `spare`, if that is large enough.
+    pub fn open(run: u64, offset: u64, bytes: Bytes, spare: Vec<u8>) -> Option<Self> {
         if bytes.len() < FIXED || u32_at(&bytes, 0) != crc(run, offset, &bytes) {
             return None;
         }
         if is_compressed(&bytes) {
-            return decompress(&bytes).map(|plain| Self(plain.into()));
+            return decompress(&bytes, spare).map(|plain| Self(plain.into()));
         }
         let block = Self(bytes);
         let fits = |at| block.bounds(at).is_some();
         (block.0.len() >= FIXED + 4 * block.len() && (0..block.len()).all(fits)).then_some(block)
+    }
+
+    /// Its memory, for the next block. Empty if that is shared or large.
+    pub fn into_spare(self) -> Vec<u8> {
+        self.0.try_into_mut().ok().filter(|own| own.capacity() <= SMALL_BLOCK_BYTES).map(Vec::from).unwrap_or_default()
     }
 
     pub fn size(&self) -> usize {
@@ -256,7 +309,7 @@ mod tests {
         assert_eq!(builder.first(), b"a");
         let bytes = builder.finish(7, 3).to_vec();
         assert_eq!(builder.first(), b"");
-        let open = |offset, bytes: &[u8]| Block::open(7, offset, Bytes::copy_from_slice(bytes));
+        let open = |offset, bytes: &[u8]| Block::open(7, offset, Bytes::copy_from_slice(bytes), Vec::new());
         let block = open(3, &bytes).unwrap();
         assert_eq!(block.find(b"a"), Some(Some(&b"1"[..])));
         assert_eq!(block.find(b"b"), Some(None));
@@ -271,23 +324,42 @@ mod tests {
         }
     }
 
+    fn open(bytes: Bytes) -> Option<Block> {
+        Block::open(7, 0, bytes, Vec::new())
+    }
+
+    #[test]
+    fn block_of_lz4_has_the_same_pairs_whatever_its_spare_memory_held() {
+        let mut builder = Builder::default();
+        builder.push(b"a", Some(&[1; 2000]));
+        builder.push(b"b", None);
+        let stored = Bytes::copy_from_slice(builder.finish_compressed(7, 0, &mut Codec::Lz4).unwrap());
+        assert!(stored.len() < 100 && !is_zstd(&stored));
+        for spare_bytes in [0, 100, 8000] {
+            let block = Block::open(7, 0, stored.clone(), vec![9; spare_bytes]).unwrap();
+            assert_eq!([b"a", b"b", b"c"].map(|key| block.find(key)), [Some(Some(&[1; 2000][..])), Some(None), None]);
+            assert_eq!(block.size().max(spare_bytes), block.into_spare().capacity());
+        }
+        assert!((FIXED..stored.len()).all(|end| open(seal(7, 0, stored[..end].to_vec()).into()).is_none()));
+    }
+
     fn compressed(pairs: &[(&[u8], Option<&[u8]>)]) -> Vec<u8> {
         let mut builder = Builder::default();
         pairs.iter().for_each(|(key, value)| builder.push(key, *value));
-        builder.finish_compressed(7, 0, &mut Compressor::new(1).unwrap()).unwrap().to_vec()
+        builder.finish_compressed(7, 0, &mut Codec::zstd().unwrap()).unwrap().to_vec()
     }
 
     #[test]
     fn compressed_block_has_the_same_pairs_and_any_flipped_byte_is_noticed() {
         let bytes = compressed(&[(b"a", Some(&[1; 900])), (b"b", None), (b"c", Some(b""))]);
         assert!(bytes.len() < 100);
-        let block = Block::open(7, 0, bytes.clone().into()).unwrap();
+        let block = open(bytes.clone().into()).unwrap();
         let found = [b"a", b"b", b"c", b"d"].map(|key| block.find(key));
         assert_eq!(found, [Some(Some(&[1; 900][..])), Some(None), Some(Some(&b""[..])), None]);
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 128;
-            assert!(Block::open(7, 0, damaged.into()).is_none(), "byte {at}");
+            assert!(open(damaged.into()).is_none(), "byte {at}");
         }
     }
 
@@ -298,12 +370,12 @@ mod tests {
         for (at, number) in counts.into_iter().chain([0, 913, 915, u32::MAX].map(|length| (FIXED, length))) {
             let mut forged = bytes.clone();
             forged[at..at + 4].copy_from_slice(&number.to_le_bytes());
-            assert!(Block::open(7, 0, seal(7, 0, forged).into()).is_none(), "{number} at byte {at}");
+            assert!(open(seal(7, 0, forged).into()).is_none(), "{number} at byte {at}");
         }
         for length in FIXED..bytes.len() {
-            assert!(Block::open(7, 0, seal(7, 0, bytes[..length].to_vec()).into()).is_none(), "{length} bytes");
+            assert!(open(seal(7, 0, bytes[..length].to_vec()).into()).is_none(), "{length} bytes");
         }
-        assert!(Block::open(7, 0, bytes.into()).is_some(), "the thread's context works after errors");
+        assert!(open(bytes.into()).is_some(), "the thread's context works after errors");
     }
 
     #[test]
@@ -311,7 +383,7 @@ mod tests {
         let keys: Vec<_> = (0..2700_u16).map(u16::to_be_bytes).collect();
         let bytes = compressed(&keys.iter().map(|key| (&key[..], None)).collect::<Vec<_>>());
         assert_ne!(u32_at(&bytes, 4) & COMPRESSED, 0);
-        let block = Block::open(7, 0, bytes.into()).unwrap();
+        let block = open(bytes.into()).unwrap();
         assert!(keys.iter().all(|key| block.find(key) == Some(None)));
     }
 
@@ -320,7 +392,7 @@ mod tests {
         let (key, value) = (vec![1; STATE_KEY_BYTES_MAX], vec![2; STATE_VALUE_BYTES_MAX]);
         let bytes = compressed(&[(&key, Some(&value))]);
         assert!(bytes.len() < 1 << 20);
-        assert!(Block::open(7, 0, bytes.into()).unwrap().value(0) == Some(&value[..]));
+        assert!(open(bytes.into()).unwrap().value(0) == Some(&value[..]));
         let mut random = [0; 2000];
         blake3::Hasher::new().finalize_xof().fill(&mut random);
         assert_eq!(u32_at(&compressed(&[(b"a", Some(&random))]), 4), 1);

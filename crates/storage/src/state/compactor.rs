@@ -6,10 +6,10 @@
 
 use super::{
     StateStore,
-    block::Block,
+    block::{Block, Codec},
     engine::grown_by,
     manifest::{Partition, partition},
-    merge::{Merge, is_worth_compressing, pick, rest_after, should_wait},
+    merge::{Merge, is_lasting, pick, rest_after, should_wait},
     merged,
     run::{Run, Source},
     scrub::Scrub,
@@ -182,8 +182,9 @@ impl Work {
             return Ok(false);
         }
         let pairs = merged(inputs, from, Source::File)?;
-        let compresses = self.store.may_compress() && is_worth_compressing(&sizes(&list), range.clone());
-        let Some(output) = self.write(pairs, range.start == 0, compresses, closing)? else { return Ok(false) };
+        let codec = self.store.codec(sizes(inputs).iter().sum(), is_lasting(&sizes(&list), range.clone()));
+        let codec = codec.map_err(|e| failed("a merged run", e))?;
+        let Some(output) = self.write(pairs, range.start == 0, codec, closing)? else { return Ok(false) };
         if let Some(run) = output.as_ref().filter(|_| range.start == 0) {
             run.set_clean();
         }
@@ -210,7 +211,7 @@ impl Work {
         &self,
         mut pairs: Merge,
         is_oldest: bool,
-        compresses: bool,
+        codec: Codec,
         closing: &AtomicBool,
     ) -> Result<Option<Option<Arc<Run>>>, Error> {
         // The node can do without this run. The writer deletes its file.
@@ -218,9 +219,8 @@ impl Work {
             ErrorKind::StorageFull => Ok(None),
             _ => Err(failed("a merged run", error)),
         };
-        let mut writer = match self.store.writer().and_then(|new| if compresses { new.compressing() } else { Ok(new) })
-        {
-            Ok(writer) => writer,
+        let mut writer = match self.store.writer() {
+            Ok(writer) => writer.compressing(codec),
             Err(error) => return unwritable(error),
         };
         while let Some((key, value)) = pairs.pair() {

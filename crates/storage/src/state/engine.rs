@@ -7,6 +7,7 @@
 use super::{
     StateStore,
     compactor::{Compactor, Work},
+    size_of_pairs,
 };
 use crate::{
     Error,
@@ -69,8 +70,7 @@ impl Backend for RunsEngine {
         }
         self.faults.before_write()?;
         let changes = state_pairs(jobs);
-        let bytes: usize = changes.iter().map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len)).sum();
-        self.space.make_room(grown_by(bytes as u64));
+        self.space.make_room(grown_by(size_of_pairs(&changes)));
         self.store.apply(changes)?;
         let epoch = self.store.epoch();
         self.db.flush().map_err(|e| failed("the flush", e))?;

@@ -13,16 +13,17 @@ pub(super) fn hash(key: &[u8]) -> u64 {
     SipHasher13::new().hash(key)
 }
 
-/// The filter for keys with these hashes.
-pub(super) fn build(hashes: &[u64]) -> Vec<u8> {
+/// Appends the filter for keys with these hashes.
+pub(super) fn append(hashes: &[u64], to: &mut Vec<u8>) {
+    let start = to.len();
     // A filter of few bits would let many keys pass.
-    let mut filter = vec![0; (hashes.len() * BITS_PER_KEY).div_ceil(8).max(8)];
+    to.resize(start + (hashes.len() * BITS_PER_KEY).div_ceil(8).max(8), 0);
+    let filter = &mut to[start..];
     for hash in hashes {
         for (byte, mask) in probes(*hash, filter.len()) {
             filter[byte] |= mask;
         }
     }
-    filter
 }
 
 /// Returns `false` if no key with this hash is in the filter, and `true` if there may be one. Without a filter, any key
@@ -51,7 +52,8 @@ mod tests {
     fn every_inserted_key_passes_and_few_others_do() {
         let hashes = |range: std::ops::Range<u32>| range.map(|n| hash(format!("key {n}").as_bytes()));
         for keys in [1, 10, 200, 10_000] {
-            let filter = build(&hashes(0..keys).collect::<Vec<_>>());
+            let mut filter = Vec::new();
+            append(&hashes(0..keys).collect::<Vec<_>>(), &mut filter);
             assert!(hashes(0..keys).all(|hash| may_hold(&filter, hash)));
             let passed = hashes(10_000..20_000).filter(|hash| may_hold(&filter, *hash)).count();
             assert!(passed < 100, "{passed} of 10000 pass a filter of {keys} by mistake");

@@ -14,7 +14,7 @@ pub(crate) fn forged_block(input: &mut Input<'_>) {
         _ => (count | COMPRESSED, content.to_vec()),
     };
     let stored = seal(1, 0, [vec![0; 4], count.to_le_bytes().to_vec(), body].concat());
-    let Some(block) = Block::open(1, 0, stored.into()) else { return };
+    let Some(block) = Block::open(1, 0, stored.into(), Vec::new()) else { return };
     for at in 0..block.len() {
         let (key, value) = (block.key(at), block.value(at).unwrap_or_default());
         assert!(key.len() + value.len() < block.size());
@@ -27,7 +27,11 @@ pub(crate) fn forged_block(input: &mut Input<'_>) {
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let pair = b"\x01\0\x02\0\0\0kvv".as_slice();
     let frame = zstd::bulk::compress(pair, 1).expect("in memory");
-    let parts: [[&[u8]; 2]; 3] =
-        [[&[0, 1, 0, 12, 0, 0, 0], pair], [&[1, 1, 0], pair], [&[2, 1, 0, 9, 0, 0, 0], &frame]];
+    let parts: [[&[u8]; 2]; 4] = [
+        [&[0, 1, 0, 12, 0, 0, 0], pair],
+        [&[1, 1, 0], pair],
+        [&[2, 1, 0, 9, 0, 0, 0], &frame],
+        [b"\x02\x01\0\x09\0\0\0QLZ4\x09\0\x0a\0\x90", pair],
+    ];
     parts.iter().map(|parts| parts.concat()).collect()
 }

@@ -25,8 +25,8 @@ const REST_FACTOR: u32 = 2;
 const REST_MAX: Duration = Duration::from_secs(5);
 /// There is no rest while a merge of this number of runs is due.
 const OVERDUE_RUNS: usize = 2 * BURST_RUNS_MIN;
-/// A merged run stays plain if its partition is more than this many times as large.
-const PLAIN_SHARE: u64 = 32;
+/// A merged run is not lasting if its partition is more than this many times as large.
+const LASTING_SHARE: u64 = 32;
 
 /// The pairs of several runs in key order. If several runs have a key, the newest one counts.
 pub(super) struct Merge {
@@ -59,7 +59,7 @@ impl Merge {
         Ok(())
     }
 
-    /// The compressed block that begins at the current pair, if no other run has a key in its range. A block that is
+    /// The block of zstd that begins at the current pair, if no other run has a key in its range. A block that is
     /// half empty does not count, because it should be joined with its neighbours.
     pub fn whole_block(&self) -> Option<Compressed<'_>> {
         let [only] = self.lowest[..] else { return None };
@@ -137,10 +137,10 @@ pub(super) fn rest_after(merge: Duration, partitions: &[Vec<u64>]) -> Duration {
     REST_MAX.min(merge * REST_FACTOR)
 }
 
-/// Returns `true` if the merge of these runs is worth compressing. A small run takes little of the disk, and is soon
+/// Returns `true` if the merge of these runs is worth the time of zstd. A small run takes little of the disk, and is soon
 /// merged again.
-pub(super) fn is_worth_compressing(sizes: &[u64], merged: Range<usize>) -> bool {
-    sizes[merged].iter().sum::<u64>() >= sizes.iter().sum::<u64>() / PLAIN_SHARE
+pub(super) fn is_lasting(sizes: &[u64], merged: Range<usize>) -> bool {
+    sizes[merged].iter().sum::<u64>() >= sizes.iter().sum::<u64>() / LASTING_SHARE
 }
 
 #[cfg(test)]
@@ -148,10 +148,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_small_share_of_a_partition_stays_plain() {
-        assert!(is_worth_compressing(&[1, 1, 1, 1], 0..4));
-        assert!(is_worth_compressing(&[100, 1, 1, 1, 1], 1..5));
-        assert!(!is_worth_compressing(&[1000, 1, 1, 1, 1], 1..5));
+    fn only_a_small_share_of_a_partition_is_not_lasting() {
+        assert!(is_lasting(&[1, 1, 1, 1], 0..4));
+        assert!(is_lasting(&[100, 1, 1, 1, 1], 1..5));
+        assert!(!is_lasting(&[1000, 1, 1, 1, 1], 1..5));
     }
 
     #[test]

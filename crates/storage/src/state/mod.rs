@@ -12,7 +12,7 @@
 //! A checkpoint changes thousands of small pairs. As separate pairs in sled, each would cost 5 to 10 µs, and a batch of
 //! them would block every reader of the process while it is applied.
 //!
-//! Only merges compress, because the run of a checkpoint is merged within seconds under load.
+//! Only large merges compress with zstd. Other runs are soon merged again, so they use LZ4, which is quicker.
 //!
 //! Invariants:
 //! - A run is never changed.
@@ -34,6 +34,7 @@ mod pin;
 mod run;
 mod run_files;
 mod scrub;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -41,7 +42,8 @@ mod writer;
 pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
 
-use super::{Error, journal::engine::failed, pipeline::Poison, recover::unusable, state_changes::Pair};
+use super::{Error, journal::engine::failed, lz4, pipeline::Poison, recover::unusable, state_changes::Pair};
+use block::Codec;
 use bytes::Bytes;
 use manifest::{Partition, Root, decode_list, encode_list, list_key, partition};
 use merge::Merge;
@@ -58,13 +60,15 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU16, AtomicU64, Ordering},
     },
 };
 use writer::Writer;
 
-/// The first format with compressed runs.
-const COMPRESSION_FORMAT: u16 = 3;
+/// The first format with blocks of zstd.
+const ZSTD_FORMAT: u16 = 3;
+/// A smaller run is not worth compressing with LZ4.
+const LZ4_BYTES_MIN: u64 = 64 << 10;
 
 /// Oldest run first. A reader keeps the list that it started with, and with it the files of its runs.
 type List = Arc<Vec<Arc<Run>>>;
@@ -83,7 +87,8 @@ struct Inner {
     /// Locked while lists change.
     root: Mutex<Root>,
     next_run: AtomicU64,
-    may_compress: AtomicBool,
+    /// The newest format whose forms new runs may have.
+    format: AtomicU16,
 }
 
 impl StateStore {
@@ -103,17 +108,22 @@ impl StateStore {
             lists.insert(partition, Arc::new(runs.collect::<Result<Vec<_>, _>>()?));
         }
         let next_run = AtomicU64::new(root.next_run.max(1));
-        let (lists, root, may_compress) = (RwLock::new(lists), Mutex::new(root), AtomicBool::new(false));
-        Ok(Self(Arc::new(Inner { tree, files, lists, root, next_run, may_compress })))
+        let (lists, root, format) = (RwLock::new(lists), Mutex::new(root), AtomicU16::new(0));
+        Ok(Self(Arc::new(Inner { tree, files, lists, root, next_run, format })))
     }
 
     /// Allows the forms of `format` in new runs. Call this only when the directory is marked with it.
     pub fn allow_format(&self, format: u16) {
-        self.0.may_compress.fetch_or(format >= COMPRESSION_FORMAT, Ordering::Relaxed);
+        self.0.format.fetch_max(format, Ordering::Relaxed);
     }
 
-    fn may_compress(&self) -> bool {
-        self.0.may_compress.load(Ordering::Relaxed)
+    /// The compression for a new run of about this size. A lasting run will not be merged again soon.
+    fn codec(&self, plain_bytes: u64, is_lasting: bool) -> io::Result<Codec> {
+        match self.0.format.load(Ordering::Relaxed) {
+            ZSTD_FORMAT.. if is_lasting => Codec::zstd(),
+            lz4::FORMAT.. if plain_bytes >= LZ4_BYTES_MIN => Ok(Codec::Lz4),
+            _ => Ok(Codec::Plain),
+        }
     }
 
     /// Deletes the files that no list names: those being written, merged or read when the process ended. Call this
@@ -172,7 +182,8 @@ impl StateStore {
     /// Writes a run of sorted pairs. Of two pairs with one key, the later one counts.
     fn write(&self, pairs: &[Pair<'_>]) -> io::Result<Option<Arc<Run>>> {
         let mut last_ones = pairs.chunk_by(|(one, _), (other, _)| one == other).filter_map(|same| same.last());
-        let mut writer = self.writer()?;
+        let codec = self.codec(size_of_pairs(pairs), false)?;
+        let mut writer = self.writer()?.compressing(codec).filtering(pairs.len());
         last_ones.try_for_each(|(key, value)| writer.push(key, *value))?;
         self.finish(writer)
     }
@@ -183,7 +194,7 @@ impl StateStore {
 
     /// Completes a new run. `None` if it has no pair.
     fn finish(&self, writer: Writer<'_>) -> io::Result<Option<Arc<Run>>> {
-        Ok(writer.finish()?.map(|(entry, ends)| Run::new(entry, ends, self.0.files.clone())))
+        Ok(writer.finish()?.map(|(entry, summary)| Run::new(entry, summary, self.0.files.clone())))
     }
 
     fn list(&self, partition: Partition) -> List {
@@ -227,6 +238,10 @@ impl StateStore {
     pub fn tree(&self) -> &Tree {
         &self.0.tree
     }
+}
+
+fn size_of_pairs(pairs: &[Pair<'_>]) -> u64 {
+    pairs.iter().map(|(key, value)| (key.len() + value.map_or(0, <[u8]>::len)) as u64).sum()
 }
 
 /// Looks up a key in the runs of a list.

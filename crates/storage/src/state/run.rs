@@ -1,11 +1,11 @@
 //! A run: sorted pairs in a file that never changes. [`super::writer`] has its format.
 
 use super::{
-    block::{BLOCK_BYTES, Block, is_compressed},
-    ends::Ends,
+    block::{BLOCK_BYTES, Block, is_zstd},
     filter,
     manifest::{Entry, Place},
     run_files::RunFiles,
+    summary::Summary,
     writer::LEVELS,
 };
 use crate::Error;
@@ -27,7 +27,7 @@ const WINDOW_BYTES: usize = BLOCK_BYTES;
 pub(super) struct Run {
     pub entry: Entry,
     pub opened_at: Instant,
-    ends: Ends,
+    summary: Summary,
     files: Arc<RunFiles>,
     /// Every lookup needs it. It has a pair for about 2 MB of the run.
     root: OnceLock<Block>,
@@ -37,15 +37,15 @@ pub(super) struct Run {
 
 impl Run {
     /// A run whose file is complete and durable.
-    pub fn new(entry: Entry, ends: Ends, files: Arc<RunFiles>) -> Arc<Self> {
+    pub fn new(entry: Entry, summary: Summary, files: Arc<RunFiles>) -> Arc<Self> {
         let (root, is_merged, is_clean) = Default::default();
-        Arc::new(Self { entry, opened_at: Instant::now(), ends, files, root, is_merged, is_clean })
+        Arc::new(Self { entry, opened_at: Instant::now(), summary, files, root, is_merged, is_clean })
     }
 
     /// Opens a run that the manifest names. Reads it only if damage was found in it before.
     pub fn open(entry: Entry, files: Arc<RunFiles>) -> Result<Arc<Self>, Error> {
         files.check_length(&entry)?;
-        let run = Self::new(entry, Ends::default(), files);
+        let run = Self::new(entry, Summary::default(), files);
         if run.files.is_suspect(entry.id) {
             let mut cursor = Cursor::seek(run.clone(), b"", Source::File)?;
             while cursor.key().is_some() {
@@ -73,7 +73,7 @@ impl Run {
 
     /// Looks up `key`, which has this hash. `None` if the run does not contain it, `Some(None)` if it is deleted.
     pub fn find(&self, key: &[u8], hash: u64) -> Result<Option<Option<Bytes>>, Error> {
-        if !self.ends.may_hold(key) {
+        if !self.summary.may_hold(key, hash) {
             return Ok(None);
         }
         let Some(index) = self.child(self.root()?, key, hash)? else { return Ok(None) };
@@ -129,6 +129,8 @@ pub(super) struct Cursor {
     stored: Bytes,
     /// The offset and the bytes of the last read of data blocks.
     window: (u64, Bytes),
+    /// The memory of the previous data block.
+    spare: Vec<u8>,
 }
 
 /// A data block that another run can take as it is.
@@ -149,6 +151,7 @@ impl Cursor {
             stored: Bytes::new(),
             value: None,
             window: Default::default(),
+            spare: Vec::new(),
         };
         cursor.descend(from)?;
         Ok(cursor)
@@ -169,11 +172,11 @@ impl Cursor {
         self.levels.last().map_or(0, |(block, _)| block.size())
     }
 
-    /// The current data block, if it is compressed in the file, and the cursor is at its first pair.
+    /// The current data block, if it is compressed with zstd, and the cursor is at its first pair.
     pub fn compressed(&self) -> Option<Compressed<'_>> {
         let [.., (index, at), (block, 0)] = self.levels.as_slice() else { return None };
         let (_, filter) = Place::decode(index.value(*at)?);
-        is_compressed(&self.stored).then_some(Compressed { block, stored: &self.stored, filter })
+        is_zstd(&self.stored).then_some(Compressed { block, stored: &self.stored, filter })
     }
 
     pub fn advance(&mut self) -> Result<(), Error> {
@@ -189,7 +192,7 @@ impl Cursor {
 
     /// Moves to the first pair of the next data block.
     pub fn next_block(&mut self) -> Result<(), Error> {
-        self.levels.pop();
+        self.spare = self.levels.pop().map(|(block, _)| block.into_spare()).unwrap_or_default();
         while let Some((index, at)) = self.levels.last_mut() {
             *at += 1;
             if *at < index.len() {
@@ -213,7 +216,7 @@ impl Cursor {
             *offset = place.offset;
         }
         self.stored = window.slice((place.offset - *offset) as usize..(place.end() - *offset) as usize);
-        files.check(entry.id, place, self.stored.clone())
+        files.check(entry.id, place, self.stored.clone(), std::mem::take(&mut self.spare))
     }
 
     /// Opens the blocks below the present one, down to the first pair whose key is not below `from`.

@@ -116,11 +116,10 @@ impl RunFiles {
 
     /// Reads a block from its file and checks it.
     pub fn read(&self, run: u64, place: Place) -> Result<Block, Error> {
-        self.check(run, place, self.read_stored(run, place, 0, Vec::new())?)
+        self.check(run, place, self.read_stored(run, place, 0, Vec::new())?, Vec::new())
     }
 
-    /// The bytes of a block as its file has them, and this number of the bytes after it. They replace those in
-    /// `buffer`.
+    /// Reads a block and the next `ahead` bytes, without checking them. The result uses the memory of `buffer`.
     pub fn read_stored(&self, run: u64, place: Place, ahead: usize, buffer: Vec<u8>) -> Result<Bytes, Error> {
         let path = self.path(run);
         let file = match File::open(&path) {
@@ -131,8 +130,9 @@ impl RunFiles {
         read.map(Bytes::from).map_err(|error| self.damaged(run, place, error))
     }
 
-    pub fn check(&self, run: u64, place: Place, stored: Bytes) -> Result<Block, Error> {
-        Block::open(run, place.offset, stored).ok_or_else(|| self.damaged(run, place, "the checksum does not match"))
+    pub fn check(&self, run: u64, place: Place, stored: Bytes, spare: Vec<u8>) -> Result<Block, Error> {
+        Block::open(run, place.offset, stored, spare)
+            .ok_or_else(|| self.damaged(run, place, "the checksum does not match"))
     }
 
     /// Closes the store because of a damaged block, and marks the run, so that the next open reads all of it.

@@ -46,8 +46,8 @@ fn random_writes_read_back_through_merges_and_reopening() {
     let mut model = BTreeMap::new();
     for life in 0..4 {
         let (db, store) = open(dir.path());
-        // The last two lives merge plain and compressed runs.
-        store.allow_format(if life < 2 { 2 } else { 3 });
+        // Later lives merge runs of several formats.
+        store.allow_format([2, 2, 3, 4][life]);
         let (compactor, poison) = compactor(dir.path(), &db, &store);
         let mut pins = VecDeque::new();
         for round in 0..60 {
@@ -131,7 +131,7 @@ fn a_merge_copies_a_compressed_block_unless_another_run_has_a_key_in_its_range()
     let dir = tempfile::tempdir().unwrap();
     let (_db, store) = open(dir.path());
     let run = |keys: &[usize]| {
-        let mut writer = store.writer().unwrap().compressing().unwrap();
+        let mut writer = store.writer().unwrap().compressing(Codec::zstd().unwrap());
         keys.iter().for_each(|n| writer.push(&rising(*n), Some(&[7; 2000])).unwrap());
         store.finish(writer).unwrap().unwrap()
     };
@@ -317,7 +317,7 @@ fn a_run_of_several_index_blocks_is_found_and_read_in_order() {
 fn a_read_from_a_compressed_run_decompresses_at_most_8_kib() {
     let dir = tempfile::tempdir().unwrap();
     let (_db, store) = open(dir.path());
-    let mut writer = store.writer().unwrap().compressing().unwrap();
+    let mut writer = store.writer().unwrap().compressing(Codec::zstd().unwrap());
     (0..2000).map(|n| numbered(n, 1)).for_each(|(key, value)| writer.push(&key, value.as_deref()).unwrap());
     let list = Arc::new(vec![store.finish(writer).unwrap().unwrap()]);
     let cached_after_reading = |n| {

@@ -10,27 +10,24 @@
 //! only three blocks in memory. Only data blocks are compressed: the others consist mostly of filters.
 
 use super::{
-    block::{BLOCK_BYTES, Builder, SMALL_BLOCK_BYTES, seal},
-    ends::Ends,
+    block::{BLOCK_BYTES, Builder, Codec, seal},
     filter,
     manifest::{Entry, Place},
     run::Compressed,
     run_files::RunFiles,
+    summary::Summary,
 };
 use std::{
     cell::Cell,
     fs::File,
     io::{self, BufWriter, Write as _},
 };
-use zstd::bulk::Compressor;
 
 /// Data, index and root.
 pub(super) const LEVELS: usize = 3;
 const ROOT: usize = LEVELS - 1;
 /// A large run is synced in steps of this size. One large sync would delay those of the journal.
 const SYNC_BYTES: u64 = 8 << 20;
-/// On orders, level 3 saves 2 % more and takes twice as long. Negative levels need at least 20 % more space.
-const ZSTD_LEVEL: i32 = 1;
 /// Maximum size of the buffers that a thread keeps for its next run.
 const KEPT_BYTES_MAX: usize = 16 * BLOCK_BYTES;
 
@@ -46,12 +43,14 @@ pub(super) struct Writer<'a> {
     levels: [Builder; LEVELS],
     /// Of the keys in the present data block.
     hashes: Vec<u64>,
-    ends: Ends,
+    summary: Summary,
+    /// The memory for the next pair of an index block.
+    index_pair: Vec<u8>,
     /// The block written last.
     last: Place,
     synced: u64,
     plain_bytes: u64,
-    compressor: Option<Compressor<'static>>,
+    codec: Codec,
     is_complete: bool,
 }
 
@@ -61,31 +60,40 @@ impl<'a> Writer<'a> {
         let ((levels, hashes), last) = (BUFFERS.take(), Place::default());
         // The buffer joins compressed blocks. Full plain ones bypass it.
         let file = BufWriter::with_capacity(BLOCK_BYTES / 2, files.create(id)?);
-        let (ends, compressor, is_complete) = (Ends::empty(), None, false);
-        Ok(Self { files, id, file, levels, hashes, ends, last, synced: 0, plain_bytes: 0, compressor, is_complete })
+        let (summary, index_pair, codec) = (Summary::empty(None), Vec::new(), Codec::Plain);
+        let (synced, plain_bytes, is_complete) = (0, 0, false);
+        Ok(Self { files, id, file, levels, hashes, summary, index_pair, last, synced, plain_bytes, codec, is_complete })
     }
 
     /// Makes the writer compress its data blocks.
-    pub fn compressing(mut self) -> io::Result<Self> {
-        self.compressor = Some(Compressor::new(ZSTD_LEVEL)?);
-        Ok(self)
+    pub fn compressing(mut self, codec: Codec) -> Self {
+        self.codec = codec;
+        self
+    }
+
+    /// Gives the run a filter in memory for this number of keys. Call it before the first pair.
+    pub fn filtering(mut self, keys: usize) -> Self {
+        self.summary = Summary::empty(Some(keys));
+        self
     }
 
     /// Adds the next pair in key order.
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         self.add(0, key, value)?;
-        self.hashes.push(filter::hash(key));
-        self.ends.push(key);
+        let hash = filter::hash(key);
+        self.hashes.push(hash);
+        self.summary.push(key, || hash);
         Ok(())
     }
 
     /// Adds the next pairs in key order, without compressing them again.
     pub fn push_block(&mut self, Compressed { block, stored, filter }: &Compressed<'_>) -> io::Result<()> {
         self.end_data_block()?;
-        (0..block.len()).for_each(|at| self.ends.push(block.key(at)));
+        (0..block.len()).map(|at| block.key(at)).for_each(|key| self.summary.push(key, || filter::hash(key)));
         self.plain_bytes += block.size() as u64;
         self.file.write_all(&seal(self.id, self.last.end(), stored.to_vec()))?;
-        self.note_written(0, stored.len(), block.key(0), filter)
+        block.key(0).clone_into(&mut self.index_pair);
+        self.note_written(0, stored.len(), filter)
     }
 
     fn end_data_block(&mut self) -> io::Result<()> {
@@ -93,7 +101,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Makes the content of the run durable, but not the name of its file. `None` if it has no pair.
-    pub fn finish(mut self) -> io::Result<Option<(Entry, Ends)>> {
+    pub fn finish(mut self) -> io::Result<Option<(Entry, Summary)>> {
         self.end_data_block()?;
         if self.plain_bytes == 0 {
             return Ok(None);
@@ -106,7 +114,7 @@ impl<'a> Writer<'a> {
         }
         Ok(Some((
             Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes },
-            std::mem::take(&mut self.ends),
+            std::mem::take(&mut self.summary),
         )))
     }
 
@@ -116,7 +124,7 @@ impl<'a> Writer<'a> {
     }
 
     fn add(&mut self, level: usize, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
-        let block_bytes = if level == 0 && self.compressor.is_some() { SMALL_BLOCK_BYTES } else { BLOCK_BYTES };
+        let block_bytes = if level == 0 { self.codec.block_bytes() } else { BLOCK_BYTES };
         if level != ROOT && self.levels[level].is_full_for(key.len(), value.map_or(0, <[u8]>::len), block_bytes) {
             self.write_block(level)?;
         }
@@ -125,24 +133,22 @@ impl<'a> Writer<'a> {
     }
 
     fn write_block(&mut self, level: usize) -> io::Result<()> {
-        let first = self.levels[level].first().to_vec();
+        self.levels[level].first().clone_into(&mut self.index_pair);
         let offset = self.last.end();
         let builder = &mut self.levels[level];
         self.plain_bytes += builder.plain_bytes() as u64;
-        let block = match &mut self.compressor {
-            Some(compressor) if level == 0 => builder.finish_compressed(self.id, offset, compressor)?,
+        let block = match level {
+            0 => builder.finish_compressed(self.id, offset, &mut self.codec)?,
             _ => builder.finish(self.id, offset),
         };
         self.file.write_all(block)?;
-        let (bytes, filter) = (block.len(), if level == 0 { filter::build(&self.hashes) } else { Vec::new() });
-        if level == 0 {
-            self.hashes.clear();
-        }
-        self.note_written(level, bytes, &first, &filter)
+        let bytes = block.len();
+        self.note_written(level, bytes, &[])
     }
 
-    /// Adds the place of a block to the level above it.
-    fn note_written(&mut self, level: usize, bytes: usize, first: &[u8], filter: &[u8]) -> io::Result<()> {
+    /// Adds the place of a block to the level above it. `index_pair` must have the block's first key. A copied block
+    /// brings its filter, and a new data block gets one from `hashes`.
+    fn note_written(&mut self, level: usize, bytes: usize, copied_filter: &[u8]) -> io::Result<()> {
         self.last = Place { offset: self.last.end(), bytes: bytes as u32 };
         if self.last.end() - self.synced >= SYNC_BYTES {
             self.flushed()?.sync_data()?;
@@ -151,7 +157,16 @@ impl<'a> Writer<'a> {
         if level == ROOT {
             return Ok(());
         }
-        self.add(level + 1, first, Some(&[self.last.encode().as_slice(), filter].concat()))
+        let (key_bytes, mut pair) = (self.index_pair.len(), std::mem::take(&mut self.index_pair));
+        pair.extend_from_slice(&self.last.encode());
+        pair.extend_from_slice(copied_filter);
+        if level == 0 && !self.hashes.is_empty() {
+            filter::append(self.hashes.drain(..).as_slice(), &mut pair);
+        }
+        let (key, value) = pair.split_at(key_bytes);
+        self.add(level + 1, key, Some(value))?;
+        self.index_pair = pair;
+        Ok(())
     }
 }
 

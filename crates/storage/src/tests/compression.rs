@@ -1,4 +1,4 @@
-//! Merges compress runs, but only in a directory that builds of format 2 cannot open.
+//! Runs are compressed, but only in the forms that the directory's format has.
 
 use super::*;
 use std::{fs, path::PathBuf};
@@ -56,4 +56,24 @@ fn damaged_compressed_block_is_named_at_a_read_and_at_the_next_open() {
         "{read}"
     );
     assert_eq!(open(dir.path()).err().unwrap().to_string(), read);
+}
+
+#[test]
+fn checkpoints_are_compressed_from_format_4_on_and_merge_with_plain_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = || fs::read_dir(dir.path().join("runs")).unwrap().map(|file| file.unwrap().path());
+    let plain_bytes = PLAIN_BYTES / u64::from(WRITES);
+    for (round, format, bytes) in [(8, 3, plain_bytes..2 * plain_bytes), (9, 4, 0..plain_bytes / 10)] {
+        let store = open(dir.path()).unwrap();
+        store.raise_format(format).unwrap();
+        write(&store, Write::State(pairs(round).map(|(key, value)| (key, Some(value))).collect())).unwrap();
+        assert!(bytes.contains(&size(&files().max().unwrap())), "format {format}");
+        assert!(pairs(round).all(|(key, value)| store.get(&key).unwrap() == Some(value)));
+    }
+    let store = open(dir.path()).unwrap();
+    for round in [10, 11] {
+        write(&store, Write::State(pairs(round).map(|(key, value)| (key, Some(value))).collect())).unwrap();
+    }
+    wait_until("the runs are merged", || files().count() == 1);
+    assert!(store.scan(b"k", b"l", usize::MAX).unwrap().into_iter().eq((8..12).flat_map(pairs)));
 }

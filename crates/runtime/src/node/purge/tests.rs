@@ -4,7 +4,7 @@ use super::*;
 use crate::{Config, clock::Clock, cluster::Cluster, request::Consistency};
 use bytesize::ByteSize;
 use quorate_entity::{Context, Decision, Effect, Entity};
-use quorate_storage::StateEngine;
+use quorate_storage::{StateEngine, lz4};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -71,7 +71,10 @@ fn is_marked(bytes: &[u8]) -> bool {
         let _ = zstd::stream::copy_decode(&bytes[at..], &mut plain);
         is_marked(&plain)
     };
+    let mut lz4_frames =
+        (0..bytes.len()).filter(|at| bytes[*at] == b'Q').filter_map(|at| lz4::decompress(&bytes[at..]));
     String::from_utf8_lossy(bytes).contains(MARK)
+        || lz4_frames.any(|plain| is_marked(&plain))
         || (0..bytes.len())
             .filter(|at| bytes[*at] == ZSTD_MAGIC[0] && bytes[*at..].starts_with(&ZSTD_MAGIC))
             .any(is_in_frame)
