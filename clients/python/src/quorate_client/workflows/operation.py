@@ -55,7 +55,7 @@ class Operation(Generic[T]):
 
     @property
     def has_waiters(self) -> bool:
-        return not all(map(asyncio.Future.done, self._waiters))
+        return not all(waiter.done() for waiter in self._waiters)
 
     def op(self, **fields: Any) -> dict[str, Any]:
         """The op that records it, with further fields."""

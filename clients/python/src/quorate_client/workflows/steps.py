@@ -32,7 +32,7 @@ BACKOFF_MAX = 30.0
 AS_IS = "$as_is"
 """The only member of a recorded result that did not fit its annotation even then."""
 
-_SCALARS = frozenset({str, int, bool, type(None)})
+_SCALARS = (str, int, bool, type(None))
 _NO_DATA = (TypeError, ValueError, RecursionError)
 
 
@@ -156,7 +156,7 @@ def _captured(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any]
     Data is copied. A step that changed it would do so in the first execution, and not in a replay.
     """
     given, named = list(args), dict(kwargs)
-    if not named and _SCALARS.issuperset(map(type, given)):
+    if not named and all(type(value) in _SCALARS for value in given):
         return given, named, digest({str(at): value for at, value in enumerate(given)})
     hashed: dict[str, Any] = {}
     for at, value in enumerate(args):
