@@ -6,6 +6,7 @@ python3 benches/counts.py [ROW...] [--binary SIMULATION]
 
 import argparse
 import json
+import math
 import os
 import platform
 import shutil
@@ -24,22 +25,27 @@ TOLERANCE = 0.03
 COLUMNS = ["instructions", "allocations", "allocated_bytes", "written_bytes", "log_entries"]
 
 
-def count(binary: Path, row: str, arguments: str) -> dict[str, float]:
+def count(binary: Path, row: str, arguments: str, *, under_callgrind: bool) -> dict[str, float]:
     """The counts of all nodes for one operation."""
     profile = PROFILES / f"{row}.callgrind"
     # Valgrind's default scheduler writes to a pipe, which would count as written bytes.
     callgrind = ["valgrind", "--quiet", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no"]
     with tempfile.TemporaryDirectory(dir=PROFILES) as folder:
-        command = [*callgrind, f"--callgrind-out-file={profile}", str(binary), "count", *arguments.split(), folder]
+        command = [str(binary), "count", *arguments.split(), folder]
+        if under_callgrind:
+            command = [*callgrind, f"--callgrind-out-file={profile}", *command]
         variables = {"PATH": os.environ["PATH"], "BUG": "none"}
         done = subprocess.run(command, env=variables, check=False, capture_output=True, text=True)
     if done.returncode:
         sys.exit(f"{done.stderr[-4000:]}\nerror: the row {row} failed")
-    totals = json.loads(done.stdout) | {"instructions": int(profile.read_text().rpartition("totals:")[2])}
+    instructions = int(profile.read_text().rpartition("totals:")[2]) if under_callgrind else math.nan
+    totals = json.loads(done.stdout) | {"instructions": instructions}
     return {column: totals[column] / totals["operations"] for column in COLUMNS}
 
 
 def shown(number: float) -> str:
+    if math.isnan(number):
+        return "-"
     return f"{number:_.0f}" if number >= 100 else f"{number:.3g}"
 
 
@@ -58,10 +64,14 @@ def main() -> None:
     binary = (args.binary or ROOT / "target/bugs/target/debug/sim").resolve()
     PROFILES.mkdir(parents=True, exist_ok=True)
 
+    def count_row(row: str) -> tuple[str, dict[str, float]]:
+        arguments, under_callgrind = budgets[row].pop("arguments"), budgets[row].pop("callgrind", True)
+        return row, count(binary, row, arguments, under_callgrind=under_callgrind)
+
     errors = []
     print(" " * 16, *(f"{column:>16}" for column in COLUMNS))
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        for row, counts in pool.map(lambda row: (row, count(binary, row, budgets[row].pop("arguments"))), args.rows):
+        for row, counts in pool.map(count_row, args.rows):
             print(f"{row:16}", *(f"{shown(number):>16}" for number in counts.values()), flush=True)
             for column, budget in budgets[row].items():
                 if abs(change := counts[column] / budget - 1) > TOLERANCE:

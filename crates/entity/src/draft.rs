@@ -51,6 +51,8 @@ impl<E: Entity> Draft<E> {
     /// Adds an event, and applies it to [`Draft::state`].
     pub fn emit(&mut self, event: E::Event) {
         E::evolve(&mut self.state, &event);
+        // Few decisions have more than three events, and `push` would make room for four.
+        self.events.reserve_exact(if self.events.is_empty() { 3 } else { 0 });
         self.events.push(event);
     }
 

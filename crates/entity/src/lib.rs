@@ -39,6 +39,8 @@ pub use draft::Draft;
 pub use effect::Effect;
 pub use ids::{ClusterId, GroupId, InstanceId, NodeId, ShardId, bits128};
 pub use key::{EntityKey, InvalidId};
+#[doc(hidden)]
+pub use list::RowBuffer;
 pub use list::{Place, Row, newest_first};
 pub use published::Published;
 pub use task::{Retry, Task, TaskOutcome, TimedTask, decode_payload, encode_payload};
@@ -75,6 +77,10 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// are read.
     #[doc(hidden)]
     const IS_PLAIN_VALUE: bool = false;
+    /// Only for Quorate's own types. It promises that the type's functions log nothing, that its state has a fixed depth,
+    /// and that a few kilobytes of events cannot take a small state near [`codec::STATE_BYTES_MAX`].
+    #[doc(hidden)]
+    const IS_PREDICTABLE: bool = false;
 
     /// The result of applying all events. The default value is the state before the first event.
     type State: Default + Clone + Serialize + DeserializeOwned + Send + Sync + 'static;
@@ -101,6 +107,12 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// Applies one event to the state. Pure and total: an event is a fact and cannot be refused.
     fn evolve(state: &mut Self::State, event: &Self::Event);
 
+    /// Like [`Entity::evolve`], with the same result. It may move parts of the event into the state.
+    #[doc(hidden)]
+    fn evolve_owned(state: &mut Self::State, event: Self::Event) {
+        Self::evolve(state, &event);
+    }
+
     /// False if an entity with events counts as absent at this time, for example because it has expired and its timer
     /// has not fired yet. Conditions then see version 0, and lists leave it out. Pure. Lists pass the part of the state
     /// that [`Entity::listed`] returns.
@@ -117,6 +129,12 @@ pub trait Entity: Sized + Send + Sync + 'static {
     /// The list rows of an entity that has events. Pure. A list shows all changes that its replica has applied.
     fn rows(_state: &Self::State) -> Vec<Row> {
         Vec::new()
+    }
+
+    /// Like [`Entity::rows`], into a buffer that is empty.
+    #[doc(hidden)]
+    fn write_rows(state: &Self::State, buffer: &mut RowBuffer) {
+        buffer.rows = Self::rows(state);
     }
 
     /// The keys of an entity in an index that was declared at run time. Pure, and never changed for a `definition`. No key
@@ -167,11 +185,13 @@ pub fn encode_event<E: Entity>(event: &E::Event) -> Result<Versioned, codec::Err
 
 /// Decodes an event of any version this build knows.
 pub fn decode_event<E: Entity>(stored: &Versioned) -> Result<E::Event, codec::Error> {
-    if stored.version == E::EVENT_VERSION {
-        codec::decode_as::<E, _>("event", &stored.bytes)
-    } else {
-        E::upcast_event(stored.version, &stored.bytes)
-    }
+    decode_event_bytes::<E>(stored.version, &stored.bytes)
+}
+
+/// Like [`decode_event`], for bytes that are not in a [`Versioned`].
+#[doc(hidden)]
+pub fn decode_event_bytes<E: Entity>(version: u16, bytes: &[u8]) -> Result<E::Event, codec::Error> {
+    if version == E::EVENT_VERSION { codec::decode_as::<E, _>("event", bytes) } else { E::upcast_event(version, bytes) }
 }
 
 /// Encodes a command in the version this build writes.

@@ -38,7 +38,52 @@ impl Row {
     }
 }
 
+/// The rows of one entity after another, in the same memory.
+#[derive(Debug, Default)]
+pub struct RowBuffer {
+    /// The rows of the present entity.
+    pub rows: Vec<Row>,
+    spare: Vec<String>,
+}
+
+impl RowBuffer {
+    /// Returns the rows that `write` adds to a new buffer.
+    pub fn collect(write: impl FnOnce(&mut Self)) -> Vec<Row> {
+        let mut buffer = Self::default();
+        write(&mut buffer);
+        buffer.rows
+    }
+
+    /// Adds a row with a copy of `of`.
+    pub fn add(&mut self, list: &'static str, of: &str, order: u64) {
+        let mut copy = self.spare.pop().unwrap_or_default();
+        of.clone_into(&mut copy);
+        self.rows.push(Row::new(list, copy, order));
+    }
+
+    /// Removes the rows, and keeps the memory of a few of their values.
+    pub fn clear(&mut self) {
+        const SPARE_VALUES_MAX: usize = 8;
+        let values = self.rows.drain(..).filter_map(|row| if let Cow::Owned(of) = row.of { Some(of) } else { None });
+        self.spare.extend(values.take(SPARE_VALUES_MAX - self.spare.len()));
+    }
+}
+
 /// The `order` that puts the newest first.
 pub fn newest_first(at_ms: u64) -> u64 {
     u64::MAX - at_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cleared_buffer_shows_nothing_of_earlier_rows() {
+        let mut buffer = RowBuffer::default();
+        (0..20).for_each(|order| buffer.add("customer", "a long value", order));
+        buffer.clear();
+        buffer.add("sku", "mug", 1);
+        assert_eq!(buffer.rows, [Row::new("sku", "mug", 1)]);
+    }
 }

@@ -130,25 +130,23 @@ impl TaskOutcome {
 }
 
 /// Encodes a task's input or output.
-pub fn encode_payload<P: Serialize + 'static>(payload: P) -> Result<Vec<u8>, codec::Error> {
-    match (&payload as &dyn Any).downcast_ref::<Vec<u8>>() {
-        Some(bytes) => Ok(bytes.clone()),
+pub fn encode_payload<P: Serialize + 'static>(mut payload: P) -> Result<Vec<u8>, codec::Error> {
+    match (&mut payload as &mut dyn Any).downcast_mut::<Vec<u8>>() {
+        Some(bytes) => Ok(std::mem::take(bytes)),
         None => codec::encode("task payload", &payload),
     }
 }
 
 /// Decodes a value that [`encode_payload`] encoded.
 pub fn decode_payload<P: DeserializeOwned + 'static>(bytes: Vec<u8>) -> Result<P, codec::Error> {
-    let boxed: Box<dyn Any> = Box::new(bytes);
-    match boxed.downcast::<P>() {
-        Ok(payload) => Ok(*payload),
-        Err(boxed) => {
-            let bytes = boxed.downcast_ref::<Vec<u8>>().map_or(&[][..], Vec::as_slice);
-            match bytes.strip_prefix(codec::format_1::PAYLOAD_PREFIX) {
-                Some(bincode) => crate::wire::decode("task payload", bincode),
-                None => codec::decode("task payload", bytes),
-            }
-        }
+    let mut bytes = Some(bytes);
+    if let Some(payload) = (&mut bytes as &mut dyn Any).downcast_mut().and_then(Option::<P>::take) {
+        return Ok(payload);
+    }
+    let bytes = bytes.as_deref().unwrap_or_default();
+    match bytes.strip_prefix(codec::format_1::PAYLOAD_PREFIX) {
+        Some(bincode) => crate::wire::decode("task payload", bincode),
+        None => codec::decode("task payload", bytes),
     }
 }
 

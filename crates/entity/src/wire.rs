@@ -10,7 +10,7 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::cell::RefCell;
+use std::{cell::RefCell, fmt, io::Write as _};
 
 const CONFIG: Configuration = standard();
 
@@ -44,6 +44,14 @@ pub fn decode_borrowed<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u
     Ok(value)
 }
 
+/// Like `format!`, with one allocation. `format!` grows a text that begins with an argument several times.
+pub fn text<T: for<'a> From<&'a str>>(arguments: fmt::Arguments<'_>) -> T {
+    let mut buffer = Buffer::take();
+    // A vector takes every write.
+    let _ = buffer.0.write_fmt(arguments);
+    T::from(&String::from_utf8_lossy(&buffer.0))
+}
+
 const NOT_SELF_DESCRIBING: &str = "bincode can read neither `serde_json::Value` nor types with the serde attributes \
                                    `tag`, `untagged` or `flatten`; `Codec::MessagePack` can";
 
@@ -64,8 +72,8 @@ fn explain_decode(error: &DecodeError) -> String {
 
 /// The largest buffer that a thread keeps for its next value, in bytes.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
-/// A decision holds its events and its reply while it encodes a state, which contains its tail.
-const BUFFERS_KEPT: usize = 4;
+/// A decision holds its events, its reply and its log item while it encodes a state, which contains its tail.
+const BUFFERS_KEPT: usize = 5;
 
 thread_local! {
     static BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
@@ -98,6 +106,17 @@ impl Buffer {
     /// A copy of the bytes, without spare room.
     pub fn to_vec(&self) -> Vec<u8> {
         self.0.clone()
+    }
+
+    /// Like [`Buffer::to_vec`], without a copy of a buffer that is too large to be used again.
+    pub fn into_vec(mut self) -> Vec<u8> {
+        if self.0.capacity() > BUFFER_BYTES_KEPT { std::mem::take(&mut self.0) } else { self.to_vec() }
+    }
+}
+
+impl AsMut<Vec<u8>> for Buffer {
+    fn as_mut(&mut self) -> &mut Vec<u8> {
+        &mut self.0
     }
 }
 

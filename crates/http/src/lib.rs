@@ -44,7 +44,7 @@ pub use options::{Options, tls};
 pub use routes::{App, Routes};
 pub use server::serve;
 
-use axum::{Router, middleware::from_fn_with_state};
+use axum::Router;
 use middleware::{fallback, request};
 use quorate_runtime::Cluster;
 use serde_json::Value;
@@ -156,6 +156,6 @@ impl Interface {
             description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),
             console: console::Document::new(&app.console).0,
         };
-        router.layer(from_fn_with_state(gate, request::wrap)).with_state(Api::new(cluster, options, body_memory, texts))
+        gate.around(router).with_state(Api::new(cluster, options, body_memory, texts))
     }
 }

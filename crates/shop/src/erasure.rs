@@ -156,7 +156,7 @@ pub(crate) async fn redact_replay<E: Personal>(cluster: &Cluster, id: &str, resp
         return response;
     }
     // The write has succeeded, so the client must get an answer even if this read fails.
-    let Ok(found) = cluster.entity::<E>(id).state(Consistency::Linearizable).await else { return response };
+    let Ok(found) = Box::pin(cluster.entity::<E>(id).state(Consistency::Linearizable)).await else { return response };
     match E::redacted_at_ms(&found.state).and_then(|_| <E as Shown>::view(id, &found.state, found.version)) {
         Some(view) => reply::written(response.status(), &view, found.version, true),
         None => response,

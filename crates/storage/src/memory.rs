@@ -135,7 +135,7 @@ impl Backend for Writer {
 
     fn commit(&mut self, jobs: &[(u64, Job)], shared: &Shared<Contents>) -> Result<(), Error> {
         self.faults.before_write()?;
-        let changes = state_pairs(jobs);
+        let changes: Vec<_> = state_pairs(jobs).collect();
         shared.view(|contents| contents.change_state(&changes));
         self.faults.before_sync()?;
         let mut disk = self.disk.lock();

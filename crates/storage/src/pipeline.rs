@@ -76,14 +76,10 @@ impl Job {
 }
 
 /// The changes of the state store in these jobs, in their order.
-pub(super) fn state_pairs(jobs: &[(u64, Job)]) -> Vec<Pair<'_>> {
-    let mut pairs = Vec::new();
-    for (_, job) in jobs {
-        if let Job::State(changes) = job {
-            pairs.extend(changes.pairs());
-        }
-    }
-    pairs
+pub(super) fn state_pairs(jobs: &[(u64, Job)]) -> impl Iterator<Item = Pair<'_>> {
+    jobs.iter()
+        .filter_map(|(_, job)| if let Job::State(changes) = job { Some(changes.pairs()) } else { None })
+        .flatten()
 }
 
 impl From<Write> for Job {

@@ -1,14 +1,26 @@
 //! Time series with labels, for the path of every request.
 //!
 //! The macros of `metrics` allocate for the labels at each call, and the recorder does so again. Here each thread keeps
-//! its keys. It keeps no handles, so a recorder that an app installs later still gets the values.
+//! its keys. It keeps handles only of Quorate's own recorder, so any other recorder still gets the values.
 
-use metrics::{Counter, Gauge, Histogram, Key, Label, Level, Metadata, with_recorder};
-use std::cell::RefCell;
+use metrics::{Counter, Gauge, Histogram, Key, Label, Level, Metadata, Recorder, with_recorder};
+use std::{cell::RefCell, ptr, sync::OnceLock};
 
 static METADATA: Metadata<'static> = Metadata::new("quorate", Level::INFO, None);
 
 type Labels<'a> = &'a [(&'static str, &'a str)];
+
+/// The address of Quorate's recorder, once that is the global one.
+static OWN_RECORDER: OnceLock<usize> = OnceLock::new();
+
+/// The series of one kind that a thread has used, sorted by name and labels. Their handles belong to Quorate's recorder.
+type Known<H> = RefCell<Vec<(Key, Option<H>)>>;
+
+thread_local! {
+    static COUNTERS: Known<Counter> = const { RefCell::new(Vec::new()) };
+    static GAUGES: Known<Gauge> = const { RefCell::new(Vec::new()) };
+    static HISTOGRAMS: Known<Histogram> = const { RefCell::new(Vec::new()) };
+}
 
 /// Like `metrics::counter!`, for labels of type `&str`. It allocates only for a new series.
 #[macro_export]
@@ -29,33 +41,46 @@ macro_rules! histogram {
 }
 
 pub fn counter(name: &'static str, labels: Labels<'_>) -> Counter {
-    with_recorder(|recorder| recorder.register_counter(&key(name, labels), &METADATA))
+    COUNTERS.with(|known| handle(known, name, labels, |recorder, key| recorder.register_counter(key, &METADATA)))
 }
 
 pub fn gauge(name: &'static str, labels: Labels<'_>) -> Gauge {
-    with_recorder(|recorder| recorder.register_gauge(&key(name, labels), &METADATA))
+    GAUGES.with(|known| handle(known, name, labels, |recorder, key| recorder.register_gauge(key, &METADATA)))
 }
 
 pub fn histogram(name: &'static str, labels: Labels<'_>) -> Histogram {
-    with_recorder(|recorder| recorder.register_histogram(&key(name, labels), &METADATA))
+    HISTOGRAMS.with(|known| handle(known, name, labels, |recorder, key| recorder.register_histogram(key, &METADATA)))
 }
 
-fn key(name: &'static str, labels: Labels<'_>) -> Key {
-    thread_local! {
-        /// Sorted by name and labels.
-        static KEYS: RefCell<Vec<Key>> = const { RefCell::new(Vec::new()) };
-    }
-    let compare = |key: &Key| {
+/// Call it after Quorate's recorder was installed, on a thread without a local one.
+pub(crate) fn note_own_recorder() {
+    OWN_RECORDER.get_or_init(|| with_recorder(address));
+}
+
+fn address(recorder: &dyn Recorder) -> usize {
+    ptr::from_ref(recorder).addr()
+}
+
+fn handle<H: Clone>(
+    known: &Known<H>,
+    name: &'static str,
+    labels: Labels<'_>,
+    register: fn(&dyn Recorder, &Key) -> H,
+) -> H {
+    let compare = |(key, _): &(Key, Option<H>)| {
         let known = key.labels().map(|label| (label.key(), label.value()));
         key.name().cmp(name).then_with(|| known.cmp(labels.iter().map(|(label, value)| (*label, *value))))
     };
-    KEYS.with_borrow_mut(|keys| {
-        let at = keys.binary_search_by(compare).unwrap_or_else(|at| {
-            let labels: Vec<_> = labels.iter().map(|(label, value)| Label::new(*label, (*value).to_owned())).collect();
-            keys.insert(at, Key::from_parts(name, labels).to_retained());
-            at
-        });
-        keys[at].clone()
+    let mut series = known.borrow_mut();
+    let at = series.binary_search_by(compare).unwrap_or_else(|at| {
+        let labels: Vec<_> = labels.iter().map(|(label, value)| Label::new(*label, (*value).to_owned())).collect();
+        series.insert(at, (Key::from_parts(name, labels).to_retained(), None));
+        at
+    });
+    let (key, kept) = &mut series[at];
+    with_recorder(|recorder| match OWN_RECORDER.get() == Some(&address(recorder)) {
+        true => kept.get_or_insert_with(|| register(recorder, key)).clone(),
+        false => register(recorder, key),
     })
 }
 

@@ -11,7 +11,7 @@ use axum::{
     http::{HeaderMap, HeaderName, HeaderValue, header},
     response::Response,
 };
-use quorate_entity::{Condition, Versions};
+use quorate_entity::{Condition, Versions, wire};
 use quorate_telemetry::Traceparent;
 use std::{fmt, io::Write as _, sync::Arc, time::Duration};
 
@@ -170,7 +170,7 @@ impl Trace {
             let fresh = formatted(format_args!("req_{:032x}", rand::random::<u128>()));
             fresh.unwrap_or_else(|| HeaderValue::from_static("req_0"))
         });
-        Self { trace_id: context.trace_id.to_string().into(), request_id }
+        Self { trace_id: wire::text(format_args!("{}", context.trace_id)), request_id }
     }
 }
 

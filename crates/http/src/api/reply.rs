@@ -12,12 +12,11 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use quorate_entity::wire::Buffer;
 use quorate_runtime::cluster::{Consistency, Receipt};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Most bodies of responses are smaller, in bytes.
-const USUAL_BODY_BYTES: usize = 1 << 10;
 /// Most responses have fewer headers, with those that the middleware adds.
 const USUAL_HEADERS: usize = 12;
 
@@ -36,15 +35,15 @@ pub fn consistency(params: &mut Params) -> Result<Consistency, Problem> {
     Ok(params.choice("consistency", &words)?.unwrap_or_default())
 }
 
-/// Like [`Json`], but its buffer has room for a usual entity from the start.
+/// Like [`Json`], but it writes into a buffer that is used again.
 #[doc(hidden)]
 pub fn json<T: Serialize>(body: &T) -> Response {
-    let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);
-    if serde_json::to_writer(&mut bytes, body).is_err() {
+    let mut bytes = Buffer::take();
+    if serde_json::to_writer(bytes.as_mut(), body).is_err() {
         // It fails in the same way, and answers with 500.
         return Json(body).into_response();
     }
-    let mut response = Response::new(bytes.into());
+    let mut response = Response::new(bytes.into_vec().into());
     // A map that grows would move its headers.
     response.headers_mut().reserve(USUAL_HEADERS);
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

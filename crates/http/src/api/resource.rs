@@ -93,34 +93,47 @@ impl Get {
 
 /// Sends a command to an entity, and answers with its new state. `shown` takes the state from the reply, and chooses the
 /// status of the response.
-pub async fn write<E: Shown>(
+pub fn write<E: Shown>(
     id: &str,
     change: Change<E::Command>,
     shown: impl FnOnce(E::Reply) -> Option<(StatusCode, E::State)>,
     rejected: fn(&str, &E::Rejection) -> Problem,
-) -> Result<Response, Problem> {
+) -> impl Future<Output = Result<Response, Problem>> {
+    // The future is part of every write, so it gets only the parts of the request that it needs.
     let options = change.ask_options();
     let Change { api, headers, conditions, value: command, .. } = change;
     let (entity, condition) = (api.cluster.entity::<E>(id), conditions.condition());
     let wait = prefer_wait(&headers, api.options.prefer_wait_max);
-    let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
-        Some((followers, wait)) => {
-            let settling = entity.ask_and_settle_at_owner(command, options, followers, wait).await;
-            settling.map(|settling| (settling.answer, settling.events, settling.waited))
-        }
-        None => entity.ask_if(command, options, &condition).await.map(|answer| (answer, None, Duration::ZERO)),
-    };
-    let (answer, events, waited) = asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
-    let (status, mut state) = shown(answer.reply).ok_or_else(|| no_answer::<E>(id))?;
-    let version = evolve_until_settled::<E>(&mut state, events.as_deref().unwrap_or_default());
-    let mut written = Written::<E>::new(id, state, version.unwrap_or(answer.version))?;
-    if let (Some(wait), None) = (wait.filter(|wait| !wait.is_zero()), events) {
-        Box::pin(written.settle(&api, Instant::now() + wait.saturating_sub(waited))).await;
+    async move {
+        let settling = {
+            let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
+                Some((followers, wait)) => {
+                    let settling = entity.ask_and_settle_at_owner(command, options, followers, wait).await;
+                    settling.map(|settling| (settling.answer, settling.events, settling.waited))
+                }
+                None => entity.ask_if(command, options, &condition).await.map(|answer| (answer, None, Duration::ZERO)),
+            };
+            let (answer, events, waited) =
+                asked.map_err(|error| Problem::of_ask(error, |reason| rejected(id, &reason)))?;
+            let (status, mut state) = shown(answer.reply).ok_or_else(|| no_answer::<E>(id))?;
+            let version = evolve_until_settled::<E>(&mut state, events.as_deref().unwrap_or_default());
+            let mut written = Written::<E>::new(id, state, version.unwrap_or(answer.version))?;
+            let (replayed, receipt) = (answer.replayed, answer.receipt);
+            let respond = move |view: &E::View, version| {
+                let mut response = reply::with_receipt(reply::written(status, view, version, replayed), receipt);
+                add_waited(&mut response, wait);
+                response
+            };
+            let Some(wait) = wait.filter(|wait| !wait.is_zero() && events.is_none()) else {
+                return Ok(respond(&written.view, written.version));
+            };
+            Box::pin(async move {
+                written.settle(&api, Instant::now() + wait.saturating_sub(waited)).await;
+                respond(&written.view, written.version)
+            })
+        };
+        Ok(settling.await)
     }
-    let response = reply::written(status, &written.view, written.version, answer.replayed);
-    let mut response = reply::with_receipt(response, answer.receipt);
-    add_waited(&mut response, wait);
-    Ok(response)
 }
 
 /// Applies events like [`Written::follow`]. Returns the new version; `None` if the state has settled without any.
@@ -161,24 +174,24 @@ pub fn add_waited(response: &mut Response, wait: Option<Duration>) {
 }
 
 /// The result of a write, before it becomes a response.
-struct Written<E: Shown> {
-    id: String,
+struct Written<'a, E: Shown> {
+    id: &'a str,
     state: E::State,
     view: E::View,
     version: u64,
 }
 
-impl<E: Shown> Written<E> {
-    fn new(id: &str, state: E::State, version: u64) -> Result<Self, Problem> {
+impl<'a, E: Shown> Written<'a, E> {
+    fn new(id: &'a str, state: E::State, version: u64) -> Result<Self, Problem> {
         let view = E::view(id, &state, version).ok_or_else(|| no_answer::<E>(id))?;
-        Ok(Self { id: id.to_owned(), state, view, version })
+        Ok(Self { id, state, view, version })
     }
 
     /// Follows the entity from the write until it first settles, or until `deadline`. A retry gets the
     /// same state, even if the entity has changed since. The write is already accepted, so a failure here
     /// is not an error: the response then shows the last state that was read.
     async fn settle(&mut self, api: &Api, deadline: Instant) {
-        let entity = api.cluster.entity::<E>(self.id.as_str());
+        let entity = api.cluster.entity::<E>(self.id);
         // The first read shows the progress during a wait at the owner, even if that has used up the time.
         let mut is_first = true;
         while !E::is_settled(&self.view) && (std::mem::take(&mut is_first) || Instant::now() < deadline) {
@@ -193,7 +206,7 @@ impl<E: Shown> Written<E> {
                 }
             }
         }
-        E::others_follow(api, &self.id, &self.view, deadline).await;
+        E::others_follow(api, self.id, &self.view, deadline).await;
     }
 
     /// Applies the next events, one decision at a time, until the entity settles. All events of one decision have the same
@@ -216,7 +229,7 @@ impl<E: Shown> Written<E> {
     }
 
     fn show(&mut self, state: E::State, version: u64) {
-        if let Some(view) = E::view(&self.id, &state, version) {
+        if let Some(view) = E::view(self.id, &state, version) {
             (self.state, self.view, self.version) = (state, view, version);
         }
     }

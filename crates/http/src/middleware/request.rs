@@ -19,17 +19,27 @@ use crate::{
     options::Options,
 };
 use axum::{
+    Router,
     body::Body,
-    extract::{MatchedPath, Request, State},
+    extract::{MatchedPath, Request},
     http::{HeaderValue, StatusCode, header},
-    middleware::Next,
     response::{IntoResponse, Response},
+    routing::Route,
 };
-use futures::FutureExt;
+use futures::{
+    FutureExt,
+    future::{Either, ready},
+};
 use quorate_runtime::cluster::Phase;
 use quorate_telemetry::{Traceparent, counter, histogram, names};
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Instant};
+use std::{
+    convert::Infallible,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::Instant,
+};
 use tokio::sync::watch;
+use tower::{Service as _, layer::layer_fn, service_fn};
 use tracing::{Span, field};
 
 /// The state of the middleware.
@@ -45,25 +55,29 @@ impl Gate {
         Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard: Guard::of(&options.tokens) })
     }
 
-    /// Passes a request to its route, unless it is refused.
-    async fn pass(&self, mut request: Request, next: Next) -> Response {
-        let cors = Cors::of(&self.trusted, &request);
+    /// Wraps each route of a router; see the module.
+    pub fn around<S: Clone + Send + Sync + 'static>(self: Arc<Self>, router: Router<S>) -> Router<S> {
+        router.layer(layer_fn(move |mut next: Route| {
+            let gate = self.clone();
+            service_fn(move |request| wrap(gate.clone(), request, &mut next))
+        }))
+    }
+
+    /// The response to a request that must not reach its route.
+    fn own_answer(&self, request: &mut Request, cors: Option<&Cors>) -> Option<Response> {
         // Before the access check: a browser asks without a token whether it may send one.
-        let answer = cors.as_ref().filter(|cors| cors.is_preflight).map(|_| StatusCode::NO_CONTENT.into_response());
-        let answer = answer.or_else(|| self.guard.as_ref()?.refusal(&mut request));
-        let mut response = match answer.or_else(|| cors::cross_site_refusal(&self.trusted, &request)) {
-            Some(answer) => answer,
-            None => next.run(request).await,
-        };
-        if let Some(cors) = cors {
-            cors.add_to(&mut response);
-        }
-        response
+        let answer = cors.filter(|cors| cors.is_preflight).map(|_| StatusCode::NO_CONTENT.into_response());
+        let answer = answer.or_else(|| self.guard.as_ref()?.refusal(request));
+        answer.or_else(|| cors::cross_site_refusal(&self.trusted, request))
     }
 }
 
-/// Wraps a route; see the module.
-pub async fn wrap(State(gate): State<Arc<Gate>>, mut request: Request, next: Next) -> Response {
+/// As an `async fn`, its future would contain the request several times.
+fn wrap(
+    gate: Arc<Gate>,
+    mut request: Request,
+    next: &mut Route,
+) -> impl Future<Output = Result<Response, Infallible>> + use<> {
     let started = Instant::now();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let (method, uri) = (request.method().clone(), request.uri().clone());
@@ -72,29 +86,39 @@ pub async fn wrap(State(gate): State<Arc<Gate>>, mut request: Request, next: Nex
     request.extensions_mut().insert(trace.clone());
     let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
 
-    let outcome =
-        Traceparent::run(Some(context), span.clone(), AssertUnwindSafe(gate.pass(request, next)).catch_unwind()).await;
-    let _in_request = span.enter();
-    let mut response = outcome.unwrap_or_else(|panic| {
-        quorate_net::supervision::report("route", route.as_ref().map_or("", MatchedPath::as_str), &*panic);
-        Problem::new(Code::Internal, "the request handler failed").into_response()
-    });
-    render_problem(&mut response, &trace, has_key);
-    let headers = response.headers_mut();
-    headers.insert(REQUEST_ID, trace.request_id.clone());
-    if let Ok(trace_id) = HeaderValue::from_str(&trace.trace_id) {
-        headers.insert(TRACE_ID, trace_id);
-    }
-    if *gate.phase.borrow() == Phase::Draining {
-        // The client's next request then needs a new connection, which a load balancer opens to another node.
-        headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
-    }
-    let status = response.status();
-    span.record("status", status.as_u16());
-    // Without the query: it may contain data that must not be logged.
-    tracing::debug!(method = %method, path = %uri.path(), %status, elapsed = ?started.elapsed(), "answered");
-    count(route.as_ref(), status, started);
-    response
+    let cors = Cors::of(&gate.trusted, &request);
+    let own_answer = span.in_scope(|| catch_unwind(AssertUnwindSafe(|| gate.own_answer(&mut request, cors.as_ref()))));
+    let answered = match own_answer.transpose() {
+        Some(answer) => Either::Left(ready(answer)),
+        // A route is always ready, and begins its work when it is polled.
+        None => Either::Right(AssertUnwindSafe(next.call(request).map(|Ok(response)| response)).catch_unwind()),
+    };
+    Traceparent::run(Some(context), span.clone(), answered).map(move |outcome| {
+        let _in_request = span.enter();
+        let mut response = outcome.unwrap_or_else(|panic| {
+            quorate_net::supervision::report("route", route.as_ref().map_or("", MatchedPath::as_str), &*panic);
+            Problem::new(Code::Internal, "the request handler failed").into_response()
+        });
+        if let Some(cors) = cors {
+            cors.add_to(&mut response);
+        }
+        render_problem(&mut response, &trace, has_key);
+        let headers = response.headers_mut();
+        headers.insert(REQUEST_ID, trace.request_id.clone());
+        if let Ok(trace_id) = HeaderValue::from_str(&trace.trace_id) {
+            headers.insert(TRACE_ID, trace_id);
+        }
+        if *gate.phase.borrow() == Phase::Draining {
+            // The client's next request then needs a new connection, which a load balancer opens to another node.
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        let status = response.status();
+        span.record("status", status.as_u16());
+        // Without the query: it may contain data that must not be logged.
+        tracing::debug!(method = %method, path = %uri.path(), %status, elapsed = ?started.elapsed(), "answered");
+        count(route.as_ref(), status, started);
+        Ok(response)
+    })
 }
 
 /// The span of a request, and its trace context: a part of the client's trace, or a new one.
@@ -152,7 +176,7 @@ mod tests {
         middleware::fallback,
     };
     use axum::{
-        Extension, Router,
+        Extension,
         body::to_bytes,
         http::Uri,
         routing::{get, post},
@@ -166,16 +190,15 @@ mod tests {
     fn stub(phase: Phase) -> Router {
         let body_read_timeout = Duration::from_millis(50);
         let limits = Limits { body_bytes_max: 64, body_read_timeout, memory: Memory::new(1 << 20) };
-        Router::new()
+        let routes = Router::new()
             .route("/echo", post(|json: Json<Value>| async move { json.value.to_string() }))
             .route("/panic", get(|| async { panic_in_handler() }))
             .route("/trace", get(|Extension(trace): Extension<Trace>| async move { trace.trace_id.to_string() }))
             .route("/plain", get(|uri: Uri| async move { Params::none(&uri).map(|()| "plain") }))
             .route("/bare", get(|| async { (StatusCode::IM_A_TEAPOT, "short and stout") }))
             .method_not_allowed_fallback(fallback::method_not_allowed)
-            .fallback(fallback::route_not_found)
-            .layer(axum::middleware::from_fn_with_state(Gate::new(watch::channel(phase).1, &Options::default()), wrap))
-            .with_state(limits)
+            .fallback(fallback::route_not_found);
+        Gate::new(watch::channel(phase).1, &Options::default()).around(routes).with_state(limits)
     }
 
     fn panic_in_handler() -> &'static str {

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::supervision;
 use bytes::Bytes;
+use futures::FutureExt as _;
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -187,21 +188,26 @@ impl Link {
             let speak = state.outbox.consume(&header, batch_len)?;
             (room || speak, state.draining)
         };
-        let mut replies = Vec::new();
+
         let mut result = Ok(());
         let incoming = |correlation, class, timeout_ms| {
             let timeout = Duration::from_millis(u64::from(timeout_ms)).min(TIMEOUT_MAX);
             Incoming { correlation, class, timeout, draining }
         };
+        // The log's cache keeps the body of an append. A small one must not hold a large batch in memory.
+        let kept = |class, body: Bytes| match class == Class::Raft && (body.len() as u64) < batch_len / 2 {
+            true => Bytes::copy_from_slice(&body),
+            false => body,
+        };
         for frame in Frames(frames) {
             match frame {
-                Ok(Frame::Reply { correlation, outcome }) => replies.push((correlation, outcome)),
+                Ok(Frame::Reply { correlation, outcome }) => self.resolve(correlation, outcome),
                 Ok(Frame::Request { correlation, class, timeout_ms, body }) => {
-                    self.handle(incoming(correlation, class, timeout_ms), self.slot.node, body);
+                    self.handle(incoming(correlation, class, timeout_ms), self.slot.node, kept(class, body));
                 }
                 Ok(_) if !self.relays() => result = Err(Malformed("has a frame of a later version of the protocol")),
                 Ok(Frame::Relayed { correlation, class, timeout_ms, envelope, body }) => {
-                    links.relayed(self, incoming(correlation, class, timeout_ms), envelope, body);
+                    links.relayed(self, incoming(correlation, class, timeout_ms), envelope, kept(class, body));
                 }
                 Ok(Frame::Report(report)) => {
                     if std::mem::replace(&mut self.state.lock().heard, report.clone()) != report {
@@ -211,7 +217,7 @@ impl Link {
                 Err(malformed) => result = Err(malformed),
             }
         }
-        self.resolve(replies);
+
         if wake {
             self.wake.notify_one();
         }
@@ -221,23 +227,10 @@ impl Link {
         result
     }
 
-    fn resolve(&self, replies: Vec<(u64, Outcome)>) {
-        if replies.is_empty() {
-            return;
-        }
-        let mut waiting = Vec::with_capacity(replies.len());
-        {
-            let mut state = self.state.lock();
-            for (correlation, outcome) in replies {
-                // If it is absent, the caller gave up.
-                if let Some(sender) = state.pending.remove(&correlation) {
-                    waiting.push((sender, outcome));
-                }
-            }
-        }
-        for (sender, outcome) in waiting {
-            let _ = sender.send(outcome);
-        }
+    fn resolve(&self, correlation: u64, outcome: Outcome) {
+        // If it is absent, the caller gave up.
+        let Some(sender) = self.state.lock().pending.remove(&correlation) else { return };
+        let _ = sender.send(outcome);
     }
 
     /// Gives a request of the node `from` to the handler.
@@ -261,15 +254,16 @@ impl Link {
             return;
         };
         let (link, deadline) = (self.clone(), Instant::now() + timeout);
-        supervision::spawn(async move {
+        // A block that awaits `work` would contain it twice.
+        supervision::spawn(work.then(move |outcome| async move {
             // The handler counts as running until its reply is queued. So a peer that does not read replies uses up its
             // own handlers, not this node's memory.
-            if let Some(outcome) = work.await {
-                let _ = timeout_at(deadline, link.reply(class, correlation, outcome)).await;
+            if let Some(Err(outcome)) = outcome.map(|outcome| link.try_reply(class, correlation, outcome)) {
+                let _ = Box::pin(timeout_at(deadline, link.reply(class, correlation, outcome))).await;
             }
             drop(running);
             link.progress.notify_waiters();
-        });
+        }));
     }
 
     async fn reply(&self, class: Class, correlation: u64, mut outcome: Outcome) {
@@ -277,19 +271,21 @@ impl Link {
             let room = self.room.notified();
             tokio::pin!(room);
             room.as_mut().enable();
-            {
-                let mut state = self.state.lock();
-                if state.closed {
-                    return;
-                }
-                match state.outbox.push_reply(class, correlation, outcome) {
-                    Ok(()) => break,
-                    Err(back) => outcome = back,
-                }
-            }
+            let Err(back) = self.try_reply(class, correlation, outcome) else { return };
+            outcome = back;
             room.await;
         }
-        self.wake.notify_one();
+    }
+
+    /// Returns the outcome if it must wait for room.
+    fn try_reply(&self, class: Class, correlation: u64, outcome: Outcome) -> Result<(), Outcome> {
+        let mut state = self.state.lock();
+        if !state.closed {
+            state.outbox.push_reply(class, correlation, outcome)?;
+            drop(state);
+            self.wake.notify_one();
+        }
+        Ok(())
     }
 
     /// Sends this node's report if it has changed, or if `again` is set.

@@ -118,7 +118,7 @@ impl Cluster {
     /// The hold, as this node's replicas know it. They may lag. `None` if none of them is held.
     pub fn local_hold(&self) -> Option<HoldStatus> {
         let hosts = self.node().hosts().into_iter().filter(|host| host.group().id() != GroupId::CATALOG);
-        let holds = hosts.map(|host| host.machine().look(|state| (state.hold.stage, state.hold.since_ms)));
+        let holds = hosts.map(|host| host.machine().peek(|state| (state.hold.stage, state.hold.since_ms)));
         status_of(&holds.collect::<Vec<_>>())
     }
 

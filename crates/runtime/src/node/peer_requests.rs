@@ -11,7 +11,7 @@ use crate::{
     routing::Router,
 };
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready};
 use quorate_entity::{ClusterId, Entity, GroupId, NodeId, codec, wire};
 use quorate_net::transport::{self, Class, Counterpart, Handler};
 use std::sync::{Arc, OnceLock, Weak};
@@ -29,36 +29,41 @@ impl PeerRequestHandler {
     fn node(&self) -> Result<Arc<Node>, String> {
         self.0.get().and_then(Weak::upgrade).ok_or_else(|| "this node is not running".into())
     }
+
+    /// Each service has its own future, because they differ much in size.
+    fn begin(&self, from: NodeId, request: Bytes) -> Result<BoxFuture<'static, Result<Bytes, String>>, String> {
+        let node = self.node()?;
+        let member = node.membership_of_cluster().ok_or("this node is not a member yet")?;
+        let ((service, body), router) = (member.peers.open(request)?, member.router.clone());
+        Ok(match service {
+            Service::Raft => {
+                let replica = |group| node.group(group).ok_or("no replica of that group is here");
+                if let Some((group, body)) = parse_transfer(&body) {
+                    let replica = replica(group)?;
+                    return Ok(Box::pin(async move { replica.handle_transfer(body).await }));
+                }
+                let (group, kind, body) = parse_raft(body)?;
+                let replica = replica(group)?;
+                Box::pin(async move { replica.handle(kind, body).await })
+            }
+            Service::Heartbeats => Box::pin(ready(heartbeats::answer(from, &body, |group| node.group(group)))),
+            Service::Command => Box::pin(async move { router.handle_command(body).await }),
+            Service::Query => Box::pin(async move { router.handle_query(body).await }),
+            Service::Shard => Box::pin(async move { router.handle_ask(from, body).await }),
+            Service::List => Box::pin(async move { router.handle_list(body).await }),
+            Service::Owners => Box::pin(ready(router.handle_owners())),
+            Service::Time => Box::pin(ready(Ok(clocks::system_time(&node.clock)))),
+            Service::Tells => router.handle_tells(body)?,
+            Service::AppVersion => {
+                Box::pin(ready(Ok(node.registry.app_version().unwrap_or_default().to_owned().into())))
+            }
+        })
+    }
 }
 
 impl Handler for PeerRequestHandler {
     fn handle(&self, from: NodeId, _class: Class, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
-        let node = self.node();
-        Box::pin(async move {
-            let node = node?;
-            let member = node.membership_of_cluster().ok_or("this node is not a member yet")?;
-            let (service, body) = member.peers.open(request)?;
-            // Large futures are boxed, or every request would copy the largest.
-            match service {
-                Service::Raft => {
-                    let replica = |group| node.group(group).ok_or("no replica of that group is here");
-                    if let Some((group, body)) = parse_transfer(&body) {
-                        return Box::pin(replica(group)?.handle_transfer(body)).await;
-                    }
-                    let (group, kind, body) = parse_raft(body)?;
-                    Box::pin(replica(group)?.handle(kind, body)).await
-                }
-                Service::Heartbeats => heartbeats::answer(from, &body, |group| node.group(group)),
-                Service::Command => Box::pin(member.router.handle_command(body)).await,
-                Service::Query => Box::pin(member.router.handle_query(body)).await,
-                Service::Shard => Box::pin(member.router.handle_ask(from, body)).await,
-                Service::List => Box::pin(member.router.handle_list(body)).await,
-                Service::Owners => member.router.handle_owners(),
-                Service::Time => Ok(clocks::system_time(&node.clock)),
-                Service::Tells => member.router.handle_tells(body).await,
-                Service::AppVersion => Ok(node.registry.app_version().unwrap_or_default().to_owned().into()),
-            }
-        })
+        self.begin(from, request).unwrap_or_else(|refusal| Box::pin(ready(Err(refusal))))
     }
 
     fn links_failed(&self, why: &str) {

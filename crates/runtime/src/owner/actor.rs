@@ -105,7 +105,7 @@ impl EntityActor {
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
         let is_quick = actor.is_none() && is_quick_creation(session, &key);
-        let span = match is_quick && cause.is_none() {
+        let span = match is_quick && cause.is_none() || !needs_span(session, &key) {
             true => Span::none(),
             // Not a part of the worker's own span, which lasts as long as the session.
             false => tracing::info_span!(parent: None, "command", entity = %key, trace_id),
@@ -169,9 +169,9 @@ impl EntityActor {
             session: session.clone(),
             state,
             version,
-            version_floor: session.machine.look(|state| state.restores.version_floor()),
+            version_floor: session.machine.peek(|state| state.restores.version_floor()),
             at_ms,
-            size: StateSize::default(),
+            size: StateSize::of_version(version),
             broken,
             has_unknown_event,
             held_back: false,
@@ -266,7 +266,7 @@ impl EntityActor {
         if self.session.in_flight.has(request) {
             return Ok(Some(CommandReply::TryAgain));
         }
-        if request.cause != Cause::Client && self.session.machine.look(|state| state.is_settled(&request.cause))? {
+        if request.cause != Cause::Client && self.session.machine.peek(|state| state.is_settled(&request.cause))? {
             return Ok(Some(CommandReply::Duplicate));
         }
         let Some(idempotency) = &request.idempotency else { return Ok(None) };
@@ -304,11 +304,10 @@ impl EntityActor {
             entry::start_version(base_version, self.version_floor, events.len(), Effect::start_version(&effects));
         let version = start + events.len() as u64;
         let answer = request.idempotency.map(|given| self.keyed(given, reply.to_vec(), version, at_ms));
-        // Only a client reads its reply.
-        let reply = if request.cause == Cause::Client { reply.to_vec() } else { Vec::new() };
         let (cause, chain) = (request.cause, request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
-        let item = self.check_size(entry::encode_change(&change))?;
+        let item =
+            self.check_size(entry::encode_change(&change).map(|item| self.session.submitter.copy(item.as_ref())))?;
         self.evolve(&change, &read_back, item.len())?;
         let encoded = Encoded {
             effect_numbers: change.effect_numbers(),
@@ -322,6 +321,11 @@ impl EntityActor {
             // An entity that is created again must not get the versions of the one before: see `Effect::versions_from`.
             self.at_ms = at_ms + 1;
         }
+        let reply = match change.cause {
+            Cause::Client => change.answer.map_or_else(|| reply.to_vec(), |answer| answer.reply),
+            // Only a client reads its reply.
+            _ => Vec::new(),
+        };
         Ok(Step::Propose { item: encoded, effects: change.effects, pending_reply: PendingReply::Done(reply), marks })
     }
 
@@ -396,6 +400,12 @@ fn is_quick_creation(session: &Session, key: &EntityKey) -> bool {
     // A tap is an app's code, which may block.
     entity_type.is_some_and(|known| known.is_plain_value() && !known.has_tap())
         && session.machine.version(key).is_ok_and(|version| version == 0)
+}
+
+/// False if the entity's code logs nothing, and no trace is recorded.
+fn needs_span(session: &Session, key: &EntityKey) -> bool {
+    let entity_type = session.machine.registry().entity_type(&key.entity_type);
+    !entity_type.is_some_and(|known| known.is_predictable()) || tracing::span_enabled!(tracing::Level::DEBUG)
 }
 
 /// Number of effects for the outbox.

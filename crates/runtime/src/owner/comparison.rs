@@ -140,7 +140,7 @@ impl ShardHost {
     pub fn evidence(&self) -> Evidence {
         let is_scanning = self.scans().is_running();
         // The lock of the state keeps the hash and the standing of one generation together.
-        self.machine().look(|state| {
+        self.machine().peek(|state| {
             self.machine().standing(|standing| Evidence {
                 generation: standing.stored.generation,
                 hash: state.overlay.running_hash.with_recent(),

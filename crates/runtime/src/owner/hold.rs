@@ -76,7 +76,7 @@ impl ShardHost {
         {
             return Answer::Unknown;
         }
-        let hold = session.machine.look(|state| state.hold.clone());
+        let hold = session.machine.peek(|state| state.hold.clone());
         if session.is_held != (hold.stage == Stage::Complete) {
             // The next session answers. So the caller knows that this one has ended.
             return Answer::NotOwner { hint: Some(self.group().me()) };
@@ -124,7 +124,7 @@ impl Session {
         let began = Instant::now();
         loop {
             let mut jobs = self.tasks.unrecorded();
-            self.machine.look(|state| jobs.retain(|number| state.outbox.contains_key(number)));
+            self.machine.peek(|state| jobs.retain(|number| state.effects.contains_key(number)));
             let is_over = self.stop.is_cancelled() || self.machine.hold().stage() != Stage::Begun;
             if jobs.is_empty() || is_over || began.elapsed() >= wait {
                 return jobs;

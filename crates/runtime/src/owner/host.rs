@@ -328,7 +328,7 @@ impl ShardHost {
     /// Commits an empty entry that begins a session. After it, replicas ignore the proposals of all earlier sessions, so
     /// no actor starts with a state that is about to change.
     async fn begin_session(&self) -> Option<u64> {
-        let session = self.machine.look(|state| state.meta.proposal.session) + 1;
+        let session = self.machine.peek(|state| state.meta.proposal.session) + 1;
         let first = Pack::new(Proposal { session, number: 0 });
         let (_, outcomes) = self.group.propose(first.finish()).await.ok()?.done().await.ok()?;
         let is_refused = !entry::decode_outcomes(&outcomes).is_empty();
@@ -359,6 +359,9 @@ impl ShardHost {
                 continue;
             }
             let dirty = self.machine.dirty_bytes();
+            if dirty == 0 && last.elapsed() >= self.options.checkpoint_interval {
+                self.machine.free_spare();
+            }
             let outdated = self.machine.outdated_log();
             let is_due = dirty >= bytes_max
                 || dirty > 0 && last.elapsed() >= self.options.checkpoint_interval

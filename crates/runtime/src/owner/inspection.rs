@@ -230,12 +230,12 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
     match ask {
         Ask::Tasks { after, limit } => Ok(Answer::Tasks(waiting_tasks(session, after, page(limit)))),
         Ask::DeadLetters { after, limit } => {
-            let letters = machine.look(|state| state.letters_after(after, page(limit)))?;
+            let letters = machine.peek(|state| state.letters_after(after, page(limit)))?;
             let letters = letters.into_iter().map(|(number, letter)| letter_status(session.shard, number, letter).0);
             Ok(Answer::DeadLetters(letters.collect()))
         }
         Ask::DeadLetter { number } => {
-            let letter = machine.look(|state| state.letter(number))?;
+            let letter = machine.peek(|state| state.letter(number))?;
             Ok(Answer::DeadLetter(letter.map(|letter| letter_status(session.shard, number, letter))))
         }
         Ask::Resolve { number, resolution, idempotency } => resolve(session, number, resolution, idempotency).await,
@@ -261,12 +261,14 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
 
 fn waiting_tasks(session: &Session, after: u64, limit: usize) -> Vec<TaskStatus> {
     let now_ms = session.clock.now_ms();
-    let status = |(number, outgoing): (&u64, &Outgoing)| match &outgoing.delivery {
+    let status = |number: &u64, outgoing: &Outgoing| match &outgoing.delivery {
         Delivery::Task(queued) => Some(task_status(session, *number, &outgoing.from, queued, now_ms)),
         Delivery::Tell { .. } => None,
     };
     let after = after.saturating_add(1);
-    session.machine.look(|state| state.outbox.range(after..).filter_map(status).take(limit).collect())
+    session.machine.peek(|state| {
+        state.effects.range(after..).filter_map(|(number, outgoing)| status(number, outgoing)).take(limit).collect()
+    })
 }
 
 /// `None` if the effect with this number has left the outbox, or is a tell.
@@ -327,7 +329,7 @@ async fn resolve(
 ) -> Result<Answer, Error> {
     let id = EffectId { shard: session.shard, number };
     let item = |answer| {
-        if !session.machine.look(|state| state.letters.contains(&number)) {
+        if !session.machine.peek(|state| state.letters.contains(&number)) {
             return Ok(None);
         }
         Ok(Some(match resolution {
@@ -387,7 +389,7 @@ pub(super) async fn discard_letters(session: &Session, numbers: &[u64]) -> Resul
 
 /// The command that tells an entity that its task was discarded, if it wants one.
 fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, Error> {
-    let Some(letter) = session.machine.look(|state| state.letter(number))? else { return Ok(None) };
+    let Some(letter) = session.machine.peek(|state| state.letter(number))? else { return Ok(None) };
     let (from, delivery) = (letter.outgoing.from, letter.outgoing.delivery);
     let Delivery::Task(QueuedTask { task, .. }) = delivery else { return Ok(None) };
     let Some(entity_type) = session.machine.registry().entity_type(&from.entity_type) else { return Ok(None) };

@@ -35,7 +35,7 @@ use lanes::Lanes;
 use parking_lot::Mutex;
 use quorate_telemetry::Traceparent;
 use room::Room;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// Number of effects read from the outbox at once.
@@ -100,24 +100,25 @@ impl Outbox {
 /// The trace contexts of the commands that caused the latest effects, by effect number. They are not worth a place in the
 /// log: the next owner begins new traces.
 #[derive(Default)]
-pub struct Traces(Mutex<BTreeMap<u64, Traceparent>>);
+pub struct Traces(Mutex<VecDeque<(u64, Traceparent)>>);
 
 impl Traces {
     /// Stores the cause of the `count` effects after `last_effect`.
     pub fn add(&self, last_effect: u64, count: usize, cause: Traceparent) {
         let mut traces = self.0.lock();
-        traces.extend((last_effect + 1..).take(count).map(|number| (number, cause)));
-        while traces.len() > TRACES_MAX {
-            traces.pop_first();
+        for number in (last_effect + 1..).take(count) {
+            if traces.len() == TRACES_MAX {
+                traces.pop_front();
+            }
+            // Another worker may have been quicker with later numbers.
+            let at = traces.iter().rposition(|(earlier, _)| *earlier < number).map_or(0, |before| before + 1);
+            traces.insert(at, (number, cause));
         }
     }
 
-    pub fn take(&self, number: u64) -> Option<Traceparent> {
-        self.0.lock().remove(&number)
-    }
-
-    fn get(&self, number: u64) -> Option<Traceparent> {
-        self.0.lock().get(&number).copied()
+    pub fn get(&self, number: u64) -> Option<Traceparent> {
+        let traces = self.0.lock();
+        traces.binary_search_by_key(&number, |(known, _)| *known).ok().map(|at| traces[at].1)
     }
 }
 
@@ -173,9 +174,9 @@ async fn next(session: &Session, seen: &mut u64) -> (u64, Turn) {
 /// Adds the effects after `seen` to the lanes and the turns. Returns `true` if there may be more.
 fn read_new(session: &Session, seen: &mut u64) -> bool {
     let Outbox { turns, lanes, .. } = &session.outbox;
-    session.machine.look(|state| {
+    session.machine.peek(|state| {
         let mut count = 0;
-        for (&number, outgoing) in state.outbox.range(*seen + 1..).take(STEP) {
+        for (&number, outgoing) in state.effects.range(*seen + 1..).take(STEP) {
             let chain = outgoing.chain;
             match &outgoing.delivery {
                 Delivery::Tell { to, .. } => {
@@ -204,12 +205,27 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
             numbers.extend(std::iter::from_fn(|| delivered.try_recv().ok()).take(room));
         }
         // The item of a consequence in this shard has removed its effect.
-        let left = session.machine.look(|state| {
-            numbers.iter().copied().filter(|number| state.outbox.contains_key(number)).collect::<Vec<_>>()
+        let left = session.machine.peek(|state| {
+            numbers.iter().copied().filter(|number| state.effects.contains_key(number)).collect::<Vec<_>>()
         });
         if !left.is_empty() {
             session.submitter.upkeep(&Item::EffectsDone(left)).await;
         }
         numbers.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latest_traces_are_found_in_whatever_order_they_came() {
+        let (traces, [early, late]) = (Traces::default(), [Traceparent::random(), Traceparent::random()]);
+        traces.add(3, 1, late);
+        traces.add(0, 2, early);
+        assert_eq!([1, 2, 3, 4].map(|number| traces.get(number)), [Some(early), Some(early), None, Some(late)]);
+        traces.add(4, TRACES_MAX - 2, late);
+        assert_eq!([1, 2].map(|number| traces.get(number)), [None, Some(early)]);
     }
 }

@@ -30,7 +30,7 @@ impl ShardHost {
             Restore::Clear { .. } => self.take_back(backup).await,
             Restore::Chunk { number, chunk } => self.add_chunks(backup, vec![(number, chunk)]).await,
             Restore::Probe => {
-                let probed = self.machine().look_mut(|state| state.probe(backup));
+                let probed = self.machine().peek_mut(|state| state.probe(backup));
                 probed.map_err(|error| ProposeError::Stopped(error.to_string()))
             }
             Restore::End { .. } => self.step(backup, step).await,
@@ -60,7 +60,7 @@ impl ShardHost {
     }
 
     async fn add_chunks(&self, backup: BackupId, chunks: Vec<(u64, Bytes)>) -> Result<Outcome, ProposeError> {
-        let refusal = chunks.iter().find_map(|(_, chunk)| self.machine().look(|state| state.refusal(backup, chunk)));
+        let refusal = chunks.iter().find_map(|(_, chunk)| self.machine().peek(|state| state.refusal(backup, chunk)));
         if let Some(refused) = refusal {
             return Ok(refused);
         }
@@ -88,7 +88,7 @@ impl ShardHost {
     async fn begin_restore(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
         match self.step(backup, step.clone()).await? {
             Outcome::Declined(Declined::OtherBackup) => {
-                if let Some(other) = self.machine().look(|state| state.restores.backup()) {
+                if let Some(other) = self.machine().peek(|state| state.restores.backup()) {
                     self.take_back(other).await?;
                 }
                 self.step(backup, step).await

@@ -267,7 +267,8 @@ impl State {
 
     /// Drops idle actors, least recently used first, until about `keep` are left.
     fn passivate_oldest(&mut self, keep: usize) {
-        let mut used: Vec<_> = self.slots.values().filter(|slot| slot.is_idle()).map(|slot| slot.last_used).collect();
+        let mut used = Vec::with_capacity(self.slots.len());
+        used.extend(self.slots.values().filter(|slot| slot.is_idle()).map(|slot| slot.last_used));
         let Some(last) = self.slots.len().saturating_sub(keep).min(used.len()).checked_sub(1) else { return };
         let newest_dropped = *used.select_nth_unstable(last).1;
         self.slots.retain(|_, slot| slot.last_used > newest_dropped || !slot.is_idle());

@@ -115,7 +115,7 @@ impl Session {
             pack_bytes: usize::try_from(options.pack_bytes.as_u64()).unwrap_or(usize::MAX),
             entries_in_flight: options.entries_in_flight,
         };
-        let start = SessionStart { session: number, last_effect: machine.look(|state| state.meta.next_effect) };
+        let start = SessionStart { session: number, last_effect: machine.peek(|state| state.meta.next_effect) };
         let proposer = Proposer {
             shard,
             group: group.clone(),
@@ -125,6 +125,7 @@ impl Session {
             tasks: running.clone(),
             session: start,
             workers: scheduler.activity.clone(),
+            buffers: proposer::Buffers::default(),
         };
         let submitter = proposer.start(stop.clone());
         let (outbox, delivered) = Outbox::new(options.tells_in_flight);
@@ -192,7 +193,7 @@ impl Session {
                 ended = supervision::watch(supervision::TASK, name, task) => if ended.is_ok() { return },
             }
             // The rest of the session serves meanwhile.
-            if tokio::time::timeout(RESTART_PAUSE, stop.cancelled()).await.is_err() {
+            if Box::pin(tokio::time::timeout(RESTART_PAUSE, stop.cancelled())).await.is_err() {
                 lost.tell();
             }
         }));
@@ -294,6 +295,7 @@ impl Session {
         loop {
             tick.tick().await;
             self.scheduler.passivate(self.options.idle_timeout);
+            self.submitter.free_spare();
         }
     }
 }

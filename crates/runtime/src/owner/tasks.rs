@@ -23,14 +23,16 @@ use crate::{
         entry::Item,
         registry::{TaskFallback, app_code::Code},
     },
+    replication::Machine as _,
     request::{CausalChain, Cause, CommandReply, CommandRequest},
 };
 use parking_lot::Mutex;
-use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned};
+use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned, wire};
 use quorate_net::supervision::{self, Panicked};
 use quorate_telemetry::{Traceparent, counter, gauge};
 use std::{
     collections::{BTreeSet, VecDeque},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -41,7 +43,6 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 use tracing::field;
 
-const RESULT_TIMEOUT: Duration = Duration::from_secs(5);
 const RESULT_BACKOFF: Duration = Duration::from_millis(50);
 /// The longest pause between two calls of the task fallback.
 const FALLBACK_BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -90,7 +91,7 @@ pub fn start(session: &Arc<Session>, number: u64, outgoing: Outgoing, done: mpsc
     let policy = policy(&queued, &queue.options.retry);
     let deadline_ms = deadline_ms(&queued, queue.options.deadline).unwrap_or(u64::MAX);
     let (from, chain) = (outgoing.from, outgoing.chain.after_task());
-    let cause = session.outbox.traces.take(number);
+    let cause = session.outbox.traces.get(number);
     let trace_id = cause.map(|cause| field::display(cause.trace_id));
     let span = tracing::info_span!("task", handler = queued.task.handler, entity = %from, trace_id);
     let mut run = Attempts { session: session.clone(), number, from, chain, queued, queue, policy, deadline_ms };
@@ -301,7 +302,7 @@ impl Attempts {
         #[expect(clippy::disallowed_methods, reason = "the attempt joins it, and reports its panic")]
         let running = tokio::spawn(Traceparent::run(None, span, async move {
             let _turn = turn;
-            app_code.drive(&code, &entity, async move { handler(context, payload).await }).await
+            app_code.drive(&code, &entity, pin!(async move { handler(context, payload).await })).await
         }));
         // The attempt ends with its session. The next owner starts another one.
         let running = AbortOnDropHandle::new(running);
@@ -321,11 +322,11 @@ impl Attempts {
     fn context(&self) -> TaskContext {
         let number = self.queued.first_number.unwrap_or(self.number);
         // A task that was in progress when its shard was backed up keeps its key after the restore.
-        let origin = self.session.machine.look(|state| state.restores.origin_of(number));
+        let origin = self.session.machine.peek(|state| state.restores.origin_of(number));
         let (cluster, shard, number) =
             origin.unwrap_or_else(|| (self.session.others.cluster(), self.session.shard, number));
         TaskContext {
-            idempotency_key: format!("{cluster}-{shard}-{number}"),
+            idempotency_key: wire::text(format_args!("{cluster}-{shard}-{number}")),
             attempt: self.queued.attempts + 1,
             entity_type: self.from.entity_type.to_string(),
             entity_id: self.from.id.to_string(),
@@ -354,7 +355,7 @@ impl Attempts {
     }
 
     /// Sends the result to the entity until it has accepted or finally refused it.
-    async fn report(&self, result: Result<Vec<u8>, String>) -> Report {
+    async fn report(&mut self, result: Result<Vec<u8>, String>) -> Report {
         let dead = result.as_ref().err().cloned();
         let command = match self.command(result) {
             Ok(Some(command)) => Some(command),
@@ -365,6 +366,7 @@ impl Attempts {
         let mut retry_limit = RetryLimit::new(&self.session.options);
         loop {
             let refused = match &command {
+                Some(_) if self.session.machine.is_barred() => None,
                 Some(command) => match self.tell(command, &dead).await {
                     CommandReply::Done { .. } | CommandReply::Duplicate => return Report::Taken,
                     CommandReply::Rejected(_) => return Report::NotWanted,
@@ -382,24 +384,26 @@ impl Attempts {
     }
 
     /// The command that tells the entity about the end. `Ok(None)` if it wants none, `Err(None)` if its type is unknown
-    /// here.
-    fn command(&self, result: Result<Vec<u8>, String>) -> Result<Option<Versioned>, Option<String>> {
+    /// here. It takes the tag out of the task.
+    fn command(&mut self, result: Result<Vec<u8>, String>) -> Result<Option<Versioned>, Option<String>> {
         let registry = self.session.machine.registry();
         let entity_type = registry.entity_type(&self.from.entity_type).cloned().ok_or(None)?;
-        let task = &self.queued.task;
+        let task = &mut self.queued.task;
         // The successful attempt follows the failed ones.
         let attempts = self.queued.attempts + u32::from(result.is_ok());
-        let outcome = TaskOutcome { handler: task.handler.clone(), tag: task.tag.clone(), attempts, result };
+        let outcome =
+            TaskOutcome { handler: task.handler.clone(), tag: std::mem::take(&mut task.tag), attempts, result };
         match supervision::guard("task_finished", &self.from.entity_type, || entity_type.task_finished(outcome)) {
             Ok(command) => command.map_err(|error| Some(error.to_string())),
             Err(panic) => Err(Some(panicked("`task_finished`", &panic))),
         }
     }
 
-    async fn tell(&self, command: &Versioned, dead: &Option<String>) -> CommandReply {
+    /// The entity of a task is in the same shard.
+    fn tell(&self, command: &Versioned, dead: &Option<String>) -> impl Future<Output = CommandReply> {
         let cause = Cause::Task { number: self.number, dead: dead.clone() };
         let request = CommandRequest::new(self.from.clone(), command.clone(), cause, self.chain);
-        self.session.others.command(request, RESULT_TIMEOUT).await
+        self.session.command(CommandRequest { traceparent: Traceparent::current(), ..request })
     }
 }
 

@@ -9,6 +9,10 @@ use parking_lot::Mutex;
 use std::{collections::VecDeque, sync::Arc};
 use tokio::sync::Notify;
 
+const SPARE_ROOTS_MAX: usize = 64;
+/// A root with room for more effects is not kept.
+const SPARE_ROOM_MAX: usize = 8;
+
 /// The numbers of waiting effects. Cheap to clone.
 #[derive(Clone)]
 pub struct Turns(Arc<Inner>);
@@ -25,6 +29,8 @@ struct State {
     roots: HashMap<u32, Root>,
     /// The roots that have waiting effects and may send one, in order.
     ready: VecDeque<u32>,
+    /// Roots without effects, which are kept with their memory.
+    spare: Vec<Root>,
 }
 
 #[derive(Default)]
@@ -46,8 +52,8 @@ impl Turns {
     }
 
     pub fn add(&self, number: u64, root: u32) {
-        let mut state = self.0.state.lock();
-        let entry = state.roots.entry(root).or_default();
+        let state = &mut *self.0.state.lock();
+        let entry = state.roots.entry(root).or_insert_with(|| state.spare.pop().unwrap_or_default());
         entry.waiting.push_back(number);
         if entry.waiting.len() == 1 && entry.under_way < self.0.per_root {
             state.ready.push_back(root);
@@ -69,8 +75,8 @@ impl Turns {
 
     /// A turn for an effect that is not in the queue. `None` if others of its root wait, or if the root is at its limit.
     pub fn at_once(&self, root: u32) -> Option<Turn> {
-        let mut state = self.0.state.lock();
-        let entry = state.roots.entry(root).or_default();
+        let state = &mut *self.0.state.lock();
+        let entry = state.roots.entry(root).or_insert_with(|| state.spare.pop().unwrap_or_default());
         if !entry.waiting.is_empty() || entry.under_way >= self.0.per_root {
             return None;
         }
@@ -88,7 +94,12 @@ impl Turns {
         let was_full = entry.under_way == self.0.per_root;
         entry.under_way -= 1;
         match entry.waiting.is_empty() {
-            true if entry.under_way == 0 => _ = state.roots.remove(&root),
+            true if entry.under_way == 0 => {
+                let ended = state.roots.remove(&root).filter(|ended| ended.waiting.capacity() <= SPARE_ROOM_MAX);
+                if state.spare.len() < SPARE_ROOTS_MAX {
+                    state.spare.extend(ended);
+                }
+            }
             false if was_full => {
                 state.ready.push_back(root);
                 self.0.freed.notify_one();

@@ -9,6 +9,7 @@ pub mod feed;
 mod history;
 mod outbox;
 mod received;
+mod spare_effects;
 mod timers;
 
 pub use entities::{Entity, EntityRecord, EventRecord, Rebuild, changed_at_ms, without_state};
@@ -33,12 +34,13 @@ use crate::{
 };
 use foldhash::HashMap;
 use quorate_entity::{
-    EntityKey, GroupId, TimedTask, Versioned, codec,
+    EntityKey, GroupId, RowBuffer, TimedTask, Versioned, codec,
     wire::{self, Buffer},
 };
 use quorate_storage::{Error, Storage};
 use received::ReceivedEffects;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use spare_effects::SpareEffects;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -67,7 +69,11 @@ pub fn checkpointed_index(storage: &Arc<dyn Storage>, group: GroupId) -> Result<
 pub struct AppliedState {
     pub overlay: Overlay,
     pub meta: Meta,
+    /// A copy of `effects` during [`super::ShardMachine::look`], and empty otherwise. Releases have this field.
     pub outbox: BTreeMap<u64, Outgoing>,
+    /// The outbox. Without boxes, the tree would move large values, and leave half of their room empty.
+    pub(crate) effects: BTreeMap<u64, Box<Outgoing>>,
+    spare_effects: SpareEffects,
     /// The outbox rows of effects up to this number are written. The others follow at the end of the log entry, so that
     /// an effect that is delivered in the entry of its cause needs no row.
     written_effects: u64,
@@ -98,6 +104,8 @@ pub struct AppliedState {
     pub(super) with_outdated_rows: Vec<EntityKey>,
     /// The change of a list's count that waits for [`AppliedState::update_rows`].
     pub(super) unwritten_count: Option<lists::CountChange>,
+    /// Empty between the updates of two entities.
+    pub(super) row_buffer: RowBuffer,
     pub registry: Arc<Registry>,
     pub restores: Restores,
     pub(crate) hold: ShardHold,
@@ -129,6 +137,8 @@ impl AppliedState {
             meta,
             registry,
             outbox: BTreeMap::new(),
+            effects: BTreeMap::new(),
+            spare_effects: SpareEffects::default(),
             written_effects: 0,
             by_root: HashMap::default(),
             first_tell: None,
@@ -141,6 +151,7 @@ impl AppliedState {
             indexes: lists::Indexes::default(),
             with_outdated_rows: Vec::new(),
             unwritten_count: None,
+            row_buffer: RowBuffer::default(),
             applied_entries,
             current_entry: LogPlace::default(),
             is_in_entry: false,
@@ -165,7 +176,7 @@ impl AppliedState {
 
     /// Loads the parts that are kept in memory: outbox, dead letters, stopped entities, received effects, next timer.
     pub fn load(&mut self) -> Result<(), Error> {
-        self.outbox.clear();
+        self.effects.clear();
         self.by_root.clear();
         self.first_tell = None;
         self.letters.clear();
@@ -173,7 +184,7 @@ impl AppliedState {
         self.received.clear();
         self.load_outbox()?;
         // While a backup is being restored, there are rows with higher numbers.
-        let last = self.outbox.last_key_value().map_or(0, |(last, _)| *last);
+        let last = self.effects.last_key_value().map_or(0, |(last, _)| *last);
         self.written_effects = last.max(self.meta.next_effect);
         self.load_letters()?;
         self.load_stopped()?;
@@ -371,7 +382,7 @@ impl AppliedState {
         let is_settled = match &change.cause {
             // An effect that was never added: its own cause was refused.
             Cause::Effect { source, number, .. } if *source == self.overlay.group() => {
-                !self.outbox.contains_key(number)
+                !self.effects.contains_key(number)
             }
             cause => self.is_settled(cause)?,
         };
@@ -388,7 +399,7 @@ impl AppliedState {
             Cause::Client => false,
             Cause::Effect { source, number, .. } => self.has_received(*source, *number),
             Cause::Timer { at_ms, number } => self.overlay.get(&keys::timer(*at_ms, *number))?.is_none(),
-            Cause::Task { number, .. } => !self.outbox.contains_key(number),
+            Cause::Task { number, .. } => !self.effects.contains_key(number),
         })
     }
 
@@ -414,13 +425,15 @@ impl AppliedState {
         match effect {
             EffectRef::Tell { entity_type, id, command } => match EntityKey::check_id(id) {
                 Ok(()) => {
-                    let to = self.shared_key(KeyRef { entity_type, id });
+                    let to = self.receiver_key(KeyRef { entity_type, id });
+                    let command = self.spare_effects.command(&command);
                     self.add_outgoing(from, Delivery::Tell { to, command }, chain)?;
                 }
                 // Owners refuse such decisions before they are proposed: see `Registry::check_effect`.
                 Err(error) => tracing::error!(entity = %from, %error, "an effect names no entity and is dropped"),
             },
             EffectRef::Task(task) => {
+                let task = self.spare_effects.task(&task);
                 self.add_outgoing(from, Delivery::Task(QueuedTask::new(task, now_ms)), chain)?;
             }
             EffectRef::TimedTask(TimedTask { task, run_at_ms, deadline_ms }) => {
@@ -442,6 +455,13 @@ impl AppliedState {
             EffectRef::Erase | EffectRef::ForgetHistory | EffectRef::StartVersion(_) => {}
         }
         Ok(())
+    }
+
+    /// Frees the memory that is kept for further changes.
+    pub(super) fn free_spare(&mut self) {
+        self.spare_effects = SpareEffects::default();
+        self.with_outdated_rows.shrink_to_fit();
+        self.overlay.free_spare();
     }
 
     /// Writes changed entities and the progress into the overlay, before a flush.

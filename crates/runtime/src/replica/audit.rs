@@ -59,9 +59,13 @@ pub struct Auditor {
 impl Auditor {
     /// Queues changed entities for a check.
     pub fn note(&self, changed: Vec<EntityKey>) {
+        self.note_each(changed.into_iter());
+    }
+
+    pub(super) fn note_each(&self, changed: impl Iterator<Item = EntityKey>) {
         let mut waiting = self.changed.lock();
         let room = CHANGED_MAX.saturating_sub(waiting.len());
-        waiting.extend(changed.into_iter().take(room));
+        waiting.extend(changed.take(room));
     }
 
     /// Forgets all results, because the state was replaced.
@@ -154,7 +158,7 @@ impl ShardMachine {
         while looked_at < limit {
             let start = self.auditor().cursor.lock().clone();
             let start = if start.is_empty() { b"e".to_vec() } else { start };
-            let rows = self.look(|state| state.overlay.scan(&start, b"f", SCAN_STEP))?;
+            let rows = self.peek(|state| state.overlay.scan(&start, b"f", SCAN_STEP))?;
             let Some((last, _)) = rows.last() else {
                 // Start at the beginning the next time.
                 self.auditor().cursor.lock().clear();
@@ -169,7 +173,7 @@ impl ShardMachine {
 
     fn audit(&self, key: &EntityKey) -> Result<(), Error> {
         let Some(entity_type) = self.registry().entity_type(&key.entity_type).cloned() else { return Ok(()) };
-        let (needs_rebuild, outcome) = self.look(|state: &AppliedState| {
+        let (needs_rebuild, outcome) = self.peek(|state: &AppliedState| {
             state.with_entity_without_rebuild(key, |entity| {
                 let state = entity.state.as_ref().filter(|_| entity.version > 0);
                 let checked = state.map(|state| under_lock::run(Code::Check, key, || check(&*entity_type, state)));

@@ -101,7 +101,7 @@ impl AppliedState {
 
     /// Moves an effect from the outbox to the dead letters.
     pub fn bury(&mut self, number: u64, at_ms: u64, error: String) -> Result<(), Error> {
-        let Some(outgoing) = self.outbox.get(&number).cloned() else { return Ok(()) };
+        let Some(outgoing) = self.effects.get(&number).map(|outgoing| Outgoing::clone(outgoing)) else { return Ok(()) };
         self.drop_outgoing(number);
         let letter = DeadLetter { outgoing, error, at_ms };
         self.overlay.replicated().put(keys::dead_letter(number), encode(&letter)?);

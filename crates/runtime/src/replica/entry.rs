@@ -8,7 +8,7 @@
 mod borrowed;
 mod events;
 
-pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, VersionedRef};
+pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, TaskRef, VersionedRef};
 pub use events::EncodedEvents;
 
 use super::{
@@ -217,8 +217,6 @@ impl Proposal {
 }
 
 const HEAD_BYTES: usize = 17;
-/// The items of an entry are rarely smaller than this on average.
-const USUAL_ITEM_BYTES: usize = 128;
 
 /// Packs encoded items into one command.
 pub struct Pack {
@@ -267,8 +265,8 @@ pub fn encode(item: &Item) -> Result<Vec<u8>, codec::Error> {
 }
 
 /// Returns the bytes of an [`Item::Change`].
-pub fn encode_change(change: &Change<EncodedEvents>) -> Result<Vec<u8>, codec::Error> {
-    wire::encode("log item", &(borrowed::CHANGE_TAG, change))
+pub fn encode_change(change: &Change<EncodedEvents>) -> Result<wire::Buffer, codec::Error> {
+    wire::encode_in_buffer("log item", &(borrowed::CHANGE_TAG, change))
 }
 
 pub fn decode(item: &[u8]) -> Result<Item, codec::Error> {
@@ -278,42 +276,43 @@ pub fn decode(item: &[u8]) -> Result<Item, codec::Error> {
 /// The origin and the items of a packed command.
 pub fn unpack(command: &[u8]) -> Result<(Proposal, Vec<Item>), codec::Error> {
     let (proposal, items) = split(command)?;
-    Ok((proposal, items.into_iter().map(decode).collect::<Result<_, _>>()?))
+    Ok((proposal, items.map(decode).collect::<Result<_, _>>()?))
 }
 
 /// Like [`unpack`], but leaves the items encoded.
-pub fn split(command: &[u8]) -> Result<(Proposal, Vec<&[u8]>), codec::Error> {
+pub fn split(command: &[u8]) -> Result<(Proposal, impl ExactSizeIterator<Item = &[u8]>), codec::Error> {
     let malformed = |detail: &str| codec::Error::Malformed { what: "log entry", detail: detail.into() };
     let rest = command.strip_prefix(&[COMMAND_TAG]).ok_or_else(|| malformed("no tag"))?;
     let (session, rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no session"))?;
     let (number, mut rest) = rest.split_first_chunk::<8>().ok_or_else(|| malformed("no number"))?;
     let proposal = Proposal { session: u64::from_le_bytes(*session), number: u64::from_le_bytes(*number) };
-    let mut encoded = Vec::with_capacity(rest.len() / USUAL_ITEM_BYTES + 1);
-    while !rest.is_empty() {
-        let (length, body) = rest.split_first_chunk::<4>().ok_or_else(|| malformed("half a length"))?;
-        let length = u32::from_le_bytes(*length) as usize;
-        let (item, after) = body.split_at_checked(length).ok_or_else(|| malformed("half an item"))?;
-        encoded.push(item);
-        rest = after;
+    let (mut unchecked, mut count) = (rest, 0_usize);
+    while !unchecked.is_empty() {
+        take_item(&mut unchecked).map_err(malformed)?;
+        count += 1;
     }
-    Ok((proposal, encoded))
+    Ok((proposal, (0..count).map(move |_| take_item(&mut rest).unwrap_or_default())))
 }
 
-/// Encodes outcomes for the way from apply to the proposer. They never leave the node.
-pub fn encode_outcomes(outcomes: &[Outcome]) -> Bytes {
-    let mut bytes = Vec::with_capacity(outcomes.len() * 9);
-    for outcome in outcomes {
-        let (tag, number) = match outcome {
-            Outcome::Changed { version } => (0, *version),
-            Outcome::Refused { actual } => (1, *actual),
-            Outcome::Duplicate => (2, 0),
-            Outcome::Done => (3, 0),
-            Outcome::Declined(why) => (4, *why as u64),
-        };
-        bytes.push(tag);
-        bytes.extend_from_slice(&number.to_le_bytes());
-    }
-    bytes.into()
+fn take_item<'a>(items: &mut &'a [u8]) -> Result<&'a [u8], &'static str> {
+    let (length, body) = items.split_first_chunk::<4>().ok_or("half a length")?;
+    let (item, after) = body.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or("half an item")?;
+    *items = after;
+    Ok(item)
+}
+
+/// Encodes an outcome for the way from apply to the proposer. It never leaves the node.
+pub fn encode_outcome(outcome: &Outcome) -> [u8; 9] {
+    let (tag, number) = match outcome {
+        Outcome::Changed { version } => (0, *version),
+        Outcome::Refused { actual } => (1, *actual),
+        Outcome::Duplicate => (2, 0),
+        Outcome::Done => (3, 0),
+        Outcome::Declined(why) => (4, *why as u64),
+    };
+    let mut bytes = [tag; 9];
+    bytes[1..].copy_from_slice(&number.to_le_bytes());
+    bytes
 }
 
 pub fn decode_outcomes(bytes: &[u8]) -> Vec<Outcome> {
@@ -392,6 +391,6 @@ mod tests {
         let mut outcomes =
             vec![Outcome::Changed { version: 9 }, Outcome::Refused { actual: 3 }, Outcome::Duplicate, Outcome::Done];
         outcomes.extend(declined.map(Outcome::Declined));
-        assert_eq!(decode_outcomes(&encode_outcomes(&outcomes)), outcomes);
+        assert_eq!(decode_outcomes(&outcomes.iter().flat_map(encode_outcome).collect::<Vec<_>>()), outcomes);
     }
 }

@@ -94,7 +94,7 @@ impl AppliedState {
         let (stage, since_ms, interrupted) = match (self.hold.stage, step) {
             (Stage::Off, HoldStep::Begin { at_ms }) => (Stage::Begun, at_ms, Vec::new()),
             (Stage::Begun, HoldStep::Complete { mut interrupted }) => {
-                interrupted.retain(|number| self.outbox.contains_key(number));
+                interrupted.retain(|number| self.effects.contains_key(number));
                 (Stage::Complete, self.hold.since_ms, interrupted)
             }
             (Stage::Begun | Stage::Complete, HoldStep::End { at_ms }) => (Stage::Off, at_ms, Vec::new()),
@@ -113,7 +113,7 @@ impl AppliedState {
 
     /// Gives a new shard the hold of its parent.
     pub(super) fn inherit_hold(&mut self, mut hold: ShardHold, at_ms: u64) -> Result<(), Error> {
-        hold.interrupted.retain(|number| self.outbox.contains_key(number));
+        hold.interrupted.retain(|number| self.effects.contains_key(number));
         self.store_hold(hold)?;
         self.note_resumed(at_ms)
     }

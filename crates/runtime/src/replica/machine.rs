@@ -19,6 +19,7 @@ use super::{
     options::{LARGE_BYTES, Options},
     registry::{Registry, State, app_code::AppCode},
     running_hash::StateHash,
+    spare::Spare,
     standing::{Standing, Stored},
 };
 use crate::{
@@ -68,6 +69,7 @@ struct Inner {
     auditor: Auditor,
     /// Number of entities that an operator has stopped. If it is 0, a command needs no further check.
     stopped_count: AtomicUsize,
+    /// Locked after `state`.
     watchers: Mutex<foldhash::HashMap<EntityKey, SmallVec<[oneshot::Sender<()>; 1]>>>,
     followers: Followers,
     /// Term and index of the last applied entry.
@@ -84,6 +86,8 @@ struct Inner {
     /// The spans of commits whose entries were proposed here and are not applied yet.
     commits: Mutex<HashMap<Proposal, Vec<Span>>>,
     decoded: DecodedEvents,
+    /// For the entities that a batch of entries changes.
+    spare_keys: Spare<Vec<EntityKey>, 1>,
 }
 
 /// The result of looking up a log entry in a replica.
@@ -145,6 +149,7 @@ impl ShardMachine {
             flushed: Notify::new(),
             commits: Mutex::default(),
             decoded: DecodedEvents::default(),
+            spare_keys: Spare::default(),
         }))
     }
 
@@ -266,14 +271,14 @@ impl ShardMachine {
 
     /// Number of effects that wait for delivery.
     pub fn outbox_len(&self) -> usize {
-        self.0.state.lock().outbox.len()
+        self.0.state.lock().effects.len()
     }
 
     /// The lowest number of a waiting effect, or the next number if none waits.
     #[deprecated(note = "use `outbox_len` and `outgoing`")]
     pub fn outbox_first(&self) -> u64 {
         let state = self.0.state.lock();
-        state.outbox.keys().next().copied().unwrap_or(state.meta.next_effect + 1)
+        state.effects.keys().next().copied().unwrap_or(state.meta.next_effect + 1)
     }
 
     /// True if an operator has stopped the entity.
@@ -293,19 +298,39 @@ impl ShardMachine {
         &self.0.decoded
     }
 
-    /// Passes the applied state to `with`. Keep it short: nothing is applied meanwhile.
+    /// Passes the applied state to `with`. Keep it short: nothing is applied meanwhile. It copies the outbox.
     pub fn look<R>(&self, with: impl FnOnce(&AppliedState) -> R) -> R {
-        with(&self.0.state.lock())
+        self.look_mut(|state| with(state))
     }
 
     /// Like [`ShardMachine::look`], for calls that also change caches in memory.
     pub fn look_mut<R>(&self, with: impl FnOnce(&mut AppliedState) -> R) -> R {
+        let mut state = self.0.state.lock();
+        state.outbox = state.effects.iter().map(|(number, outgoing)| (*number, Outgoing::clone(outgoing))).collect();
+        let result = with(&mut state);
+        state.outbox.clear();
+        result
+    }
+
+    /// Like [`ShardMachine::look`], without the copy.
+    pub(crate) fn peek<R>(&self, with: impl FnOnce(&AppliedState) -> R) -> R {
+        with(&self.0.state.lock())
+    }
+
+    /// Like [`ShardMachine::look_mut`], without the copy.
+    pub(crate) fn peek_mut<R>(&self, with: impl FnOnce(&mut AppliedState) -> R) -> R {
         with(&mut self.0.state.lock())
+    }
+
+    /// Frees the memory that is kept for further changes.
+    pub(crate) fn free_spare(&self) {
+        self.0.spare_keys.clear();
+        self.0.state.lock().free_spare();
     }
 
     /// A copy of the effect with this number; `None` if it is not in the outbox.
     pub fn outgoing(&self, number: u64) -> Option<Outgoing> {
-        self.0.state.lock().outbox.get(&number).cloned()
+        self.0.state.lock().effects.get(&number).map(|outgoing| Outgoing::clone(outgoing))
     }
 
     /// Notifies one waiter when applied entries add effects to the outbox.
@@ -484,7 +509,7 @@ impl Machine for ShardMachine {
 
     fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Error> {
         let mut replies = Vec::with_capacity(entries.len());
-        let mut changed = Vec::new();
+        let mut changed = self.0.spare_keys.take().unwrap_or_default();
         let at = entries.last().map(|e| e.position);
         let (grew, timers, restoring) = {
             let mut state = self.0.state.lock();
@@ -501,7 +526,7 @@ impl Machine for ShardMachine {
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);
             self.0.hold.set(state.hold.stage);
             self.note_access(state.moving.access());
-            let grew = state.outbox.last_key_value().is_some_and(|(last, _)| *last > effects);
+            let grew = state.effects.last_key_value().is_some_and(|(last, _)| *last > effects);
             (grew, state.next_timer_at_ms() != next_timer, restoring)
         };
         self.note_restoring(restoring);
@@ -510,8 +535,8 @@ impl Machine for ShardMachine {
         }
         self.notify_watchers(&changed);
         self.0.followers.tell(&changed);
-        changed.retain(|key| !self.0.registry.is_plain_value(key));
-        self.0.auditor.note(changed);
+        self.0.auditor.note_each(changed.drain(..).filter(|key| !self.0.registry.is_plain_value(key)));
+        self.0.spare_keys.keep(changed);
         if grew {
             self.0.outbox_grew.notify_one();
         }
@@ -600,14 +625,14 @@ fn apply_entry(
                 .collect();
             // An entry that begins a session has no items, and its owner must hear of a refusal, too.
             let refused = if state.accept(proposal) { 0 } else { items.len().max(1) };
-            let mut outcomes = vec![Outcome::Refused { actual: 0 }; refused];
-            outcomes.reserve(items.len());
+            let mut outcomes = vec![entry::encode_outcome(&Outcome::Refused { actual: 0 }); refused];
+            outcomes.reserve_exact(items.len());
             changed.reserve(items.len());
             let mut decoded = decoded.take(proposal, entry_hash).into_iter();
-            for item in items.into_iter().filter(|_| refused == 0) {
-                outcomes.push(state.apply_encoded(item, decoded.next().flatten(), changed)?);
+            for item in items.filter(|_| refused == 0) {
+                outcomes.push(entry::encode_outcome(&state.apply_encoded(item, decoded.next().flatten(), changed)?));
             }
-            entry::encode_outcomes(&outcomes)
+            outcomes.into_flattened().into()
         }
     };
     state.end()?;

@@ -254,6 +254,10 @@ impl Overlay {
         self.begin_checkpoint().pairs().map(|(key, value)| (key.to_vec(), value.map(Bytes::copy_from_slice))).collect()
     }
 
+    pub(super) fn free_spare(&self) {
+        self.dirty.free_spare();
+    }
+
     pub fn is_flushing(&self) -> bool {
         self.flushing.is_some()
     }

@@ -16,8 +16,8 @@ use super::{
 use crate::request::Unavailable;
 use futures::future::BoxFuture;
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask, Versioned, codec, compare,
-    decode_command, decode_event, decode_payload, encode_command, encode_payload, wire::Buffer,
+    Context, Decision, Effect, Entity, EntityKey, Row, RowBuffer, ShardId, TaskOutcome, TimedTask, Versioned, codec,
+    compare, decode_command, decode_event, decode_payload, encode_command, encode_payload, wire::Buffer,
 };
 use quorate_net::supervision::guard;
 use serde::{Serialize, de::DeserializeOwned};
@@ -66,6 +66,10 @@ pub trait EntityType: Send + Sync + 'static {
     fn is_plain_value(&self) -> bool {
         false
     }
+    /// See [`Entity::IS_PREDICTABLE`].
+    fn is_predictable(&self) -> bool {
+        false
+    }
     fn has_tap(&self) -> bool {
         false
     }
@@ -94,6 +98,8 @@ pub trait EntityType: Send + Sync + 'static {
     fn decide(&self, state: &State, command: &Versioned, context: &Context<'_>) -> Result<Decided, Unavailable>;
     /// Applies the events that [`EntityType::decide`] returned.
     fn evolve_decided(&self, state: &mut State, events: &Events) -> Result<(), codec::Error>;
+    /// Like [`EntityType::evolve_decided`], for the last use of the events.
+    fn evolve_owned(&self, state: &mut State, events: Events) -> Result<(), codec::Error>;
     /// True if these events from [`EntityType::decide`] lead to the state without any earlier ones.
     fn follows_from(&self, state: &State, events: &Events) -> bool;
     /// Checks that entities of this type can read a command.
@@ -104,6 +110,8 @@ pub trait EntityType: Send + Sync + 'static {
     /// The version of the list rows; 0 for a type without lists.
     fn lists_version(&self) -> u16;
     fn rows(&self, state: &State) -> Result<Vec<Row>, codec::Error>;
+    /// See [`Entity::write_rows`].
+    fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error>;
     /// See [`Entity::index_keys`].
     fn index_keys(&self, _definition: &str, _state: &State) -> Vec<Vec<u8>> {
         Vec::new()
@@ -172,6 +180,10 @@ impl<E: Entity> EntityType for Typed<E> {
         E::IS_PLAIN_VALUE
     }
 
+    fn is_predictable(&self) -> bool {
+        E::IS_PREDICTABLE
+    }
+
     fn has_tap(&self) -> bool {
         self.tap.is_some()
     }
@@ -219,7 +231,7 @@ impl<E: Entity> EntityType for Typed<E> {
     }
 
     fn evolve(&self, state: &mut State, event: &Versioned) -> Result<(), codec::Error> {
-        E::evolve(self.state_mut(state)?, &decode_event::<E>(event)?);
+        E::evolve_owned(self.state_mut(state)?, decode_event::<E>(event)?);
         Ok(())
     }
 
@@ -252,6 +264,13 @@ impl<E: Entity> EntityType for Typed<E> {
         let state = self.state_mut(state)?;
         let events = events.downcast_ref::<Vec<E::Event>>().ok_or_else(foreign_state)?;
         events.iter().for_each(|event| E::evolve(state, event));
+        Ok(())
+    }
+
+    fn evolve_owned(&self, state: &mut State, events: Events) -> Result<(), codec::Error> {
+        let state = self.state_mut(state)?;
+        let events = events.downcast::<Vec<E::Event>>().map_err(|_| foreign_state())?;
+        events.into_iter().for_each(|event| E::evolve_owned(state, event));
         Ok(())
     }
 
@@ -288,6 +307,10 @@ impl<E: Entity> EntityType for Typed<E> {
 
     fn rows(&self, state: &State) -> Result<Vec<Row>, codec::Error> {
         Ok(E::rows(self.state(state)?))
+    }
+
+    fn write_rows(&self, state: &State, buffer: &mut RowBuffer) -> Result<(), codec::Error> {
+        self.state(state).map(|state| E::write_rows(state, buffer))
     }
 
     fn index_keys(&self, definition: &str, state: &State) -> Vec<Vec<u8>> {

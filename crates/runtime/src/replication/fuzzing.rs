@@ -5,6 +5,7 @@
 
 use super::{
     Position, RpcKind,
+    append::decode_append,
     network::Transfer,
     parse_raft,
     transfer::{self, Place, Request, SnapshotChunk, SnapshotEnd, TransferId, decompress, parse_transfer},
@@ -33,7 +34,10 @@ pub fn raft(bytes: &[u8]) {
     }
     let Ok((_, kind, body)) = parse_raft(Bytes::copy_from_slice(bytes)) else { return };
     match kind {
-        RpcKind::Append => keeps::<AppendEntriesRequest<Types>>(&body),
+        RpcKind::Append => {
+            assert_eq!(decode_append(&body).is_ok(), decode::<AppendEntriesRequest<Types>>(&body).is_ok());
+            keeps::<AppendEntriesRequest<Types>>(&body);
+        }
         RpcKind::Vote | RpcKind::PreVote => keeps::<VoteRequest<Types>>(&body),
         RpcKind::Transfer => keeps::<Transfer>(&body),
         RpcKind::SnapshotChunk => keeps::<SnapshotChunk>(&body),

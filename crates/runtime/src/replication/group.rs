@@ -2,6 +2,7 @@
 
 use super::{
     Options,
+    append::decode_append,
     capacity::{Capacity, Replicas},
     emptied,
     log_store::{LogStore, VotedTerm},
@@ -25,7 +26,7 @@ use openraft::{
     Config, Instant as _, Raft, ServerState, SnapshotPolicy,
     async_runtime::watch::WatchReceiver,
     errors::{InitializeError, RaftError},
-    raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
+    raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
 };
 use quorate_entity::{GroupId, NodeId};
 use quorate_net::supervision;
@@ -338,7 +339,7 @@ impl Group {
     async fn dispatch(&self, kind: RpcKind, body: Bytes) -> io::Result<Vec<u8>> {
         match kind {
             RpcKind::Append => {
-                let request: AppendEntriesRequest<Types> = decode(&body)?;
+                let request = decode_append(&body)?;
                 check_append(&request)?;
                 let _admitted = self.incoming.admit_append()?;
                 let (term, arrived) = (request.vote.leader_id.term, Instant::now());
@@ -367,14 +368,13 @@ impl Group {
                 answer.map_err(io::Error::other)?;
                 encode(&())
             }
-            RpcKind::SnapshotChunk => encode(&self.incoming.take_old_chunk(decode(&body)?).await?),
+            RpcKind::SnapshotChunk => encode(&Box::pin(self.incoming.take_old_chunk(decode(&body)?)).await?),
             RpcKind::CompressedChunk => {
                 let chunk: SnapshotChunk = decode(&body)?;
-                encode(
-                    &self.incoming.take_old_chunk(SnapshotChunk { bytes: decompress(&chunk.bytes)?, ..chunk }).await?,
-                )
+                let chunk = SnapshotChunk { bytes: decompress(&chunk.bytes)?, ..chunk };
+                encode(&Box::pin(self.incoming.take_old_chunk(chunk)).await?)
             }
-            RpcKind::SnapshotEnd => encode(&self.incoming.take_old_end(decode(&body)?).await?),
+            RpcKind::SnapshotEnd => encode(&Box::pin(self.incoming.take_old_end(decode(&body)?)).await?),
             RpcKind::Confirm => {
                 let term: u64 = decode(&body)?;
                 encode(&(self.voted_term.get() <= term))

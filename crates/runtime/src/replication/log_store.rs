@@ -125,6 +125,9 @@ impl LogStore {
             drop(log);
             (self.read_journal(from_disk)?, cached)
         };
+        if entries.is_empty() {
+            return Ok(cached);
+        }
         entries.extend(cached);
         Ok(entries)
     }

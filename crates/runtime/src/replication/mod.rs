@@ -11,6 +11,7 @@
 //!                  state_machine ─▶ Machine::apply ─▶ replies
 //! ```
 
+mod append;
 pub(crate) mod capacity;
 mod compaction;
 pub(crate) mod emptied;

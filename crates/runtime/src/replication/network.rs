@@ -21,6 +21,7 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use parking_lot::Mutex;
 use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Error, Transport, is_up};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -31,6 +32,10 @@ use tokio::sync::watch;
 const FULL_BACKOFF: Duration = Duration::from_secs(1);
 /// An append gets a millisecond more for this many bytes, so that a follower behind a slow link can catch up.
 const BYTES_PER_MS_MIN: usize = 32;
+/// Most requests without log entries are smaller.
+const SMALL_REQUEST_BYTES: usize = 256;
+/// A leader keeps a larger buffer for its next request only while its requests fill a quarter of it.
+const REQUEST_BYTES_KEPT: usize = 64 << 10;
 /// Length of the header of every request between nodes: cluster id and service.
 pub(crate) const HEADER_BYTES: usize = 17;
 
@@ -91,14 +96,14 @@ impl PeerClient {
         timeout: Duration,
         write_body: impl FnOnce(&mut BytesMut) + Send,
     ) -> Result<Bytes, Error> {
-        let mut request = self.header(service);
+        let mut request = self.header(service, BytesMut::with_capacity(SMALL_REQUEST_BYTES));
         write_body(&mut request);
         self.transport.request(to, class, request.freeze(), timeout).await
     }
 
-    /// The beginning of a request, with room for a small body.
-    fn header(&self, service: Service) -> BytesMut {
-        let mut request = BytesMut::with_capacity(256);
+    /// The beginning of a request, in the memory of `request`.
+    fn header(&self, service: Service, mut request: BytesMut) -> BytesMut {
+        request.clear();
         request.put_u128(self.cluster.0);
         request.put_u8(service as u8);
         request
@@ -216,6 +221,8 @@ pub(super) struct Network {
     pub factory: Factory,
     /// Openraft sends its heartbeats through clients of their own.
     is_for_heartbeats: bool,
+    /// The last request, whose memory the next one uses.
+    last_request: Mutex<Bytes>,
 }
 
 impl RaftNetworkFactory<Types> for Factory {
@@ -232,7 +239,7 @@ impl RaftNetworkFactory<Types> for Factory {
 
 impl Factory {
     pub fn client(&self, target: NodeId) -> Network {
-        Network { target, factory: self.clone(), is_for_heartbeats: false }
+        Network { target, factory: self.clone(), is_for_heartbeats: false, last_request: Mutex::default() }
     }
 }
 
@@ -255,11 +262,17 @@ impl Network {
         timeout: Duration,
     ) -> Result<R, Unreachable<Types>> {
         let Factory { peers, group, .. } = &self.factory;
-        let mut request = peers.header(Service::Raft);
+        let spare = std::mem::take(&mut *self.last_request.lock()).try_into_mut();
+        let mut request =
+            peers.header(Service::Raft, spare.unwrap_or_else(|_| BytesMut::with_capacity(SMALL_REQUEST_BYTES)));
         request.put_u16(group.0);
         request.put_u8(kind);
         encode_into(argument, &mut request).map_err(|e| unreachable(&e))?;
-        let reply = peers.transport.request(self.target, class, request.freeze(), timeout);
+        let (is_kept, request) = (request.capacity() <= REQUEST_BYTES_KEPT.max(4 * request.len()), request.freeze());
+        if is_kept {
+            self.last_request.lock().clone_from(&request);
+        }
+        let reply = peers.transport.request(self.target, class, request, timeout);
         let reply = reply.await.map_err(|e| unreachable(&e))?;
         decode(&reply).map_err(|e| unreachable(&e))
     }

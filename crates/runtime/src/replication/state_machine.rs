@@ -16,6 +16,9 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 /// Entries applied under one lock of the machine.
 const APPLY_BATCH_MAX: usize = 64;
 
+/// Usually, only a few entries are applied together.
+type Batch<T> = smallvec::SmallVec<[T; 4]>;
+
 #[derive(Clone)]
 pub(crate) struct StateMachine {
     machine: Arc<dyn Machine>,
@@ -46,9 +49,9 @@ impl StateMachine {
         Ok(SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Checkpoint(self.machine.clone()) })
     }
 
-    fn apply_batch(&self, batch: &mut Vec<EntryResponder<Types>>) -> io::Result<()> {
+    fn apply_batch(&self, batch: &mut Batch<EntryResponder<Types>>) -> io::Result<()> {
         let mut entries = Vec::with_capacity(batch.len());
-        let mut responders = Vec::with_capacity(batch.len());
+        let mut responders = Batch::with_capacity(batch.len());
         for (entry, responder) in batch.drain(..) {
             entries.push(committed(entry)?);
             responders.push(responder);
@@ -76,7 +79,7 @@ impl RaftStateMachine<Types> for StateMachine {
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
         let mut entries = entries.fuse();
-        let mut batch = Vec::new();
+        let mut batch = Batch::new();
         while let Some(first) = entries.next().await {
             batch.push(first?);
             // Add all entries that are already committed.

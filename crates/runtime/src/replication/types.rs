@@ -12,17 +12,12 @@ use openraft::{
     entry::RaftEntry,
 };
 use quorate_storage::{EntryRecord, lz4};
-use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 use std::{fmt, io, sync::Arc};
 
 /// A proposed command: opaque bytes that begin with [`COMMAND_TAG`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Command(#[serde(deserialize_with = "copy_bytes")] pub Bytes);
-
-/// bincode would first zero a new buffer, which takes longer than the copy.
-fn copy_bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
-    <&[u8]>::deserialize(from).map(Bytes::copy_from_slice)
-}
+pub(crate) struct Command(pub Bytes);
 
 impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -103,7 +98,7 @@ pub(crate) fn encode_into<T: Serialize>(value: &T, out: &mut BytesMut) -> io::Re
     bincode::serde::encode_into_std_write(value, &mut out.writer(), CODEC).map(drop).map_err(io::Error::other)
 }
 
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> io::Result<T> {
     let config = CODEC.with_limit::<{ 64 << 20 }>();
     let (value, read) = bincode::serde::borrow_decode_from_slice(bytes, config)
         .map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;

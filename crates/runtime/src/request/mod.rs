@@ -5,6 +5,7 @@ mod causal_chain;
 mod command;
 mod refusals;
 pub mod settle;
+pub mod short_list;
 mod tell_batch;
 
 pub use answer::{Consistency, Idempotency, Receipt, Unavailable};
@@ -13,4 +14,4 @@ pub use command::{
     Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,
     QueryReply, QueryRequest, StoredEvent, StoredState,
 };
-pub use tell_batch::{Tell, TellBatch};
+pub use tell_batch::{BatchLane, Tell, TellBatch, Tells};

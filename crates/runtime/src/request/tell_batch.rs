@@ -1,9 +1,10 @@
 //! Several tells from one shard to another, in one request.
 
-use super::{CausalChain, Cause, CommandRequest};
+use super::{CausalChain, Cause, CommandRequest, short_list};
 use quorate_entity::{EntityKey, GroupId, Versioned};
 use quorate_telemetry::Traceparent;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TellBatch {
@@ -13,9 +14,19 @@ pub struct TellBatch {
     pub source: GroupId,
     /// See [`Cause::Effect`].
     pub done_below: u64,
-    /// For each pair of sender and receiver: the receiver, and the oldest unsettled tells, oldest first.
-    pub lanes: Vec<(EntityKey, Vec<Tell>)>,
+    pub lanes: Vec<BatchLane>,
 }
+
+/// The oldest unsettled tells of one sender to one receiver, oldest first.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BatchLane {
+    pub to: EntityKey,
+    #[serde(with = "short_list")]
+    pub tells: Tells,
+}
+
+/// Most lanes have only one tell.
+pub type Tells = SmallVec<[Tell; 1]>;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Tell {

@@ -30,9 +30,9 @@ impl Router {
     pub(super) async fn send_tells(&self, batch: TellBatch, timeout: Duration) -> Vec<usize> {
         let deadline = Instant::now() + timeout;
         match self.target(batch.target, 0) {
-            Target::Here(host) => timeout_at(deadline, host.tells(batch)).await.unwrap_or_default(),
+            Target::Here(host) => Box::pin(timeout_at(deadline, host.tells(batch))).await.unwrap_or_default(),
             Target::Node(node) if self.knows_tells(node) => {
-                self.send(node, Service::Tells, &(BATCH, batch), deadline).await.unwrap_or_default()
+                self.send(node, Service::Tells, &(BATCH, &batch), deadline).await.unwrap_or_default()
             }
             Target::Node(_) | Target::Nobody => Vec::new(),
         }
@@ -50,7 +50,7 @@ impl Router {
             let (started, deadline) = (Instant::now(), deadline_after(timeout));
             let first = match self.target(group, 0) {
                 Target::Here(host) => {
-                    let reply = timeout_at(deadline, host.settle(request.clone())).await;
+                    let reply = Box::pin(timeout_at(deadline, host.settle(request.clone()))).await;
                     Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
                 }
                 Target::Node(node) if self.knows_tells(node) => {
@@ -86,15 +86,15 @@ impl Router {
     }
 
     /// Handles a peer's request. Never forwards it.
-    pub async fn handle_tells(&self, body: Bytes) -> Result<Bytes, String> {
+    pub fn handle_tells(self, body: Bytes) -> Result<BoxFuture<'static, Result<Bytes, String>>, String> {
+        let sent = |reply: Result<Vec<u8>, codec::Error>| reply.map(Bytes::from).map_err(|error| error.to_string());
         // The futures differ much in size.
-        let reply = match body.split_first() {
-            Some((&BATCH, request)) => Box::pin(self.handle_batch(request)).await,
-            Some((&SETTLE, request)) => Box::pin(self.handle_settle(request)).await,
-            Some((&TOLD, request)) => Box::pin(self.handle_told(request)).await,
+        Ok(match body.first() {
+            Some(&BATCH) => Box::pin(async move { sent(self.handle_batch(&body[1..]).await) }),
+            Some(&SETTLE) => Box::pin(async move { sent(self.handle_settle(&body[1..]).await) }),
+            Some(&TOLD) => Box::pin(async move { sent(self.handle_told(&body[1..]).await) }),
             _ => return Err("an unknown request about tells".into()),
-        };
-        reply.map(Bytes::from).map_err(|error| error.to_string())
+        })
     }
 
     async fn handle_batch(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
@@ -107,12 +107,17 @@ impl Router {
     }
 
     async fn handle_settle(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {
-        let request: SettleRequest = wire::decode("request", request)?;
-        let reply = match self.host_for_command(&request.command.key) {
-            Ok(host) => host.settle(request).await,
-            Err(reply) => reply.into(),
+        let host;
+        // The block keeps the request out of this future.
+        let settled = {
+            let request: SettleRequest = wire::decode("request", request)?;
+            host = match self.host_for_command(&request.command.key) {
+                Ok(host) => host,
+                Err(reply) => return wire::encode("reply", &SettleReply::from(reply)),
+            };
+            host.settle(request)
         };
-        wire::encode("reply", &reply)
+        wire::encode("reply", &settled.await)
     }
 
     async fn handle_told(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {

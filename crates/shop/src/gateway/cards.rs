@@ -94,7 +94,7 @@ fn reference(operation: Operation, key: &str) -> String {
         Operation::Refund | Operation::Query => "re",
     };
     let hash = blake3::hash(key.as_bytes()).to_hex();
-    format!("{prefix}_{}", hash.get(..24).unwrap_or(&hash))
+    [prefix, "_", hash.get(..24).unwrap_or(&hash)].concat()
 }
 
 #[cfg(test)]

@@ -196,7 +196,7 @@ impl fmt::Display for Operation {
 /// The key of attempt `number` (1 for the first) at `operation` on a payment.
 pub fn key(payment_id: &str, operation: Operation, number: u16) -> String {
     match number {
-        0 | 1 => format!("{payment_id}:{operation}"),
+        0 | 1 => [payment_id, ":", operation.name()].concat(),
         _ => format!("{payment_id}:{operation}-{number}"),
     }
 }

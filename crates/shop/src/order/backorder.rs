@@ -23,7 +23,7 @@ impl Saga<'_> {
     pub(super) fn reserve_from(&mut self, done: u16) {
         let Some(details) = self.details() else { return };
         let Some((sku, route)) = self.draft.state.route_from(self.context.id, done) else { return };
-        self.tell_stock(sku, &stock::Command::Reserve { route, may_wait: details.backorder });
+        self.draft.effect(stock::tell(sku, &stock::Command::Reserve { route, may_wait: details.backorder }));
     }
 
     pub(super) fn stock_backordered(&mut self, done: u16, sku: String) {

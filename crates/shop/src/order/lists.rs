@@ -3,7 +3,7 @@
 
 use super::{State, Status};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
-use quorate_entity::{Row, newest_first};
+use quorate_entity::{Row, RowBuffer, newest_first};
 
 pub const ALL: &str = "all";
 pub const CUSTOMER: &str = "customer";
@@ -16,20 +16,18 @@ pub const EMAIL: &str = "email";
 pub const METADATA: &str = "metadata";
 
 impl State {
-    pub(super) fn rows(&self) -> Vec<Row> {
-        let Some(details) = self.details.as_deref() else { return Vec::new() };
+    pub(super) fn write_rows(&self, buffer: &mut RowBuffer) {
+        let Some(details) = self.details.as_deref() else { return };
         let order = newest_first(details.created_at_ms);
-        let mut rows = Vec::with_capacity(5 + details.items.len() + details.metadata.len());
-        rows.extend([
-            Row::new(ALL, "", order),
-            Row::new(STATUS, self.status.name(), order),
-            Row::new(NUMBER, details.number.clone(), order),
-        ]);
+        buffer.rows.reserve(5 + details.items.len() + details.metadata.len());
+        buffer.rows.extend([Row::new(ALL, "", order), Row::new(STATUS, self.status.name(), order)]);
+        buffer.add(NUMBER, &details.number, order);
         if self.later.redacted_at_ms.is_none() {
-            rows.push(Row::new(CUSTOMER, details.customer_id.clone(), order));
+            buffer.add(CUSTOMER, &details.customer_id, order);
         }
-        let first_sku = rows.len();
-        rows.extend(details.items.iter().map(|item| Row::new(SKU, item.sku.clone(), order)));
+        let first_sku = buffer.rows.len();
+        details.items.iter().for_each(|item| buffer.add(SKU, &item.sku, order));
+        let rows = &mut buffer.rows;
         rows[first_sku..].sort_unstable_by(|one, other| one.of.cmp(&other.of));
         rows.dedup();
         rows.extend(details.metadata.iter().map(|(key, value)| Row::new(METADATA, format!("{key}={value}"), order)));
@@ -37,7 +35,6 @@ impl State {
         if self.is_taking_back() {
             rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, self.status.name(), order)]);
         }
-        rows
     }
 
     /// True if a return is in progress although the status does not show it.

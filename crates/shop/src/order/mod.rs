@@ -70,7 +70,7 @@ pub use state::{Details, Later, PaymentTrack, Reservation, ReservationStatus, St
 pub use status::{Action, Status};
 pub use view::{FulfillmentStatus, FulfillmentView, OrderView, ParcelItem, RefundView, ReservationView, ReturnView};
 
-use quorate_entity::{Codec, Context, Decision, Entity, Row};
+use quorate_entity::{Codec, Context, Decision, Entity, Row, RowBuffer};
 
 /// Maximum length of an order id, in bytes. It bounds what a stock stores per reservation.
 pub const ID_BYTES_MAX: usize = 64;
@@ -83,6 +83,7 @@ impl Entity for Order {
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 2;
     const SKIPS_UNDONE_VERSIONS: bool = true;
+    const IS_PREDICTABLE: bool = true;
 
     type State = State;
     type Command = Command;
@@ -108,7 +109,11 @@ impl Entity for Order {
     }
 
     fn rows(state: &State) -> Vec<Row> {
-        state.rows()
+        RowBuffer::collect(|buffer| state.write_rows(buffer))
+    }
+
+    fn write_rows(state: &State, buffer: &mut RowBuffer) {
+        state.write_rows(buffer);
     }
 
     fn check(state: &State) -> Result<(), String> {
@@ -124,10 +129,9 @@ pub fn payment_id(order_id: &str) -> String {
 /// The number under which people know an order: the first characters of its id, in two groups.
 pub fn number(order_id: &str) -> String {
     let letters = |from: usize| suffix(order_id).chars().skip(from).take(5).map(|letter| letter.to_ascii_uppercase());
-    match letters(5).next() {
-        Some(_) => letters(0).chain(['-']).chain(letters(5)).collect(),
-        None => letters(0).collect(),
-    }
+    let mut number = String::with_capacity(11);
+    number.extend(letters(0).chain(letters(5).next().map(|_| '-')).chain(letters(5)));
+    number
 }
 
 fn suffix(order_id: &str) -> &str {

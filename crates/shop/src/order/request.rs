@@ -178,9 +178,10 @@ impl OrderForm {
         })
     }
 
-    pub(super) fn check(self, mut checks: Checks) -> Result<(NewOrder, Extras), Vec<FieldError>> {
+    pub(super) fn check(mut self, mut checks: Checks) -> Result<(NewOrder, Extras), Vec<FieldError>> {
         checks.text("customer_id", &self.customer_id, CUSTOMER_ID_CHARS_MAX);
-        let currency = self.currency.trim().to_ascii_uppercase().parse::<Currency>();
+        self.currency.make_ascii_uppercase();
+        let currency = self.currency.trim().parse::<Currency>();
         if let Err(unknown) = &currency {
             checks.wrong("currency", unknown.to_string());
         }
@@ -320,5 +321,8 @@ fn check_items(checks: &mut Checks, items: Vec<ItemForm>) -> (Vec<Item>, Vec<Opt
         (Item { sku, quantity: quantity as u32, unit_price }, name)
     };
     // Report errors for at most `LINES_MAX` lines, even if the body has far more.
-    items.into_iter().take(LINES_MAX).enumerate().map(item).unzip()
+    let count = items.len().min(LINES_MAX);
+    let mut checked = (Vec::with_capacity(count), Vec::with_capacity(count));
+    checked.extend(items.into_iter().take(count).enumerate().map(item));
+    checked
 }

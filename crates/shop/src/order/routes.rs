@@ -28,6 +28,10 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
+use futures::{
+    TryFutureExt as _,
+    future::{Either, ready},
+};
 use quorate_http::{
     Api, Draining, Routes,
     change::{Change, Form, OptionalChange},
@@ -38,6 +42,7 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes, sse,
 };
+use quorate_runtime::Cluster;
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
@@ -65,11 +70,17 @@ pub fn routes() -> Routes {
     )
 )]
 pub(crate) async fn place(order: Form<Box<OrderBody>>) -> Result<Response, Problem> {
-    // The key determines the order's id, so a retry reaches the same order through any node.
-    let id = identity::derived_id("ord_", ROUTE, order.conditions().required_key()?);
-    let mut response = write(&id, order.check(|body| body.validate())?, StatusCode::CREATED).await?;
+    let (id, change) = new_order(order)?;
+    let mut response = write(&id, change, StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
+}
+
+/// The id and the command of a new order.
+fn new_order(order: Form<Box<OrderBody>>) -> Result<(String, Change<Command>), Problem> {
+    // The key determines the order's id, so a retry reaches the same order through any node.
+    let id = identity::derived_id("ord_", ROUTE, order.conditions().required_key()?);
+    Ok((id, order.check(|body| body.validate())?))
 }
 
 /// Cancel an order, or what was not shipped of it: its stock and money are returned.
@@ -218,13 +229,13 @@ pub(super) async fn change_or_preview<T>(
     Ok(reply::written(StatusCode::OK, &view, before.version, false))
 }
 
-async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<Response, Problem> {
-    let cluster = &change.api.cluster.clone();
-    if matches!(&change.value, Command::Place(new) | Command::PlaceWith(new, _) if is_confirmation_token(&new.payment_method))
+/// Refuses a command that some nodes of the cluster cannot read yet.
+fn check_format(cluster: &Cluster, command: &Command) -> Result<(), Problem> {
+    if matches!(command, Command::Place(new) | Command::PlaceWith(new, _) if is_confirmation_token(&new.payment_method))
     {
         format::require_4(cluster, "`confirmation_token`")?;
     }
-    match &change.value {
+    match command {
         Command::Place(order) => allow_skus(cluster, order.items.iter().map(|item| item.sku.as_str()))?,
         Command::PlaceWith(..) => {
             format::require(cluster, "an order with `name`, `sku`, `on`, `gateway_customer` or `return_url`")?
@@ -234,12 +245,21 @@ async fn write(id: &str, change: Change<Command>, status: StatusCode) -> Result<
         Command::CorrectTracking { .. } => format::require_4(cluster, "a change of a tracking number")?,
         _ => {}
     }
-    let shown = |reply| match reply {
+    Ok(())
+}
+
+/// As an `async fn`, its future would contain the request twice.
+fn write(id: &str, change: Change<Command>, status: StatusCode) -> impl Future<Output = Result<Response, Problem>> {
+    let cluster = change.api.cluster.clone();
+    let shown = move |reply| match reply {
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    let response = resource::write::<Order>(id, change, shown, rejected).await?;
-    Ok(erasure::redact_replay::<Order>(cluster, id, response).await)
+    let written = match check_format(&cluster, &change.value) {
+        Ok(()) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
+        Err(problem) => Either::Right(ready(Err(problem))),
+    };
+    written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
 }
 
 fn rejected(id: &str, reason: &Rejection) -> Problem {

@@ -319,10 +319,10 @@ impl State {
     }
 
     /// The next SKU after the first `done`, and the chain over the rest; `None` if there are none left.
-    pub(super) fn route_from(&self, order_id: &str, done: u16) -> Option<(String, Route)> {
+    pub(super) fn route_from(&self, order_id: &str, done: u16) -> Option<(&str, Route)> {
         let leg = |r: &Reservation| Leg { sku: r.sku.clone(), quantity: r.quantity };
         let legs: Vec<_> = self.reservations.iter().skip(usize::from(done)).map(leg).collect();
-        let first = legs.first()?.sku.clone();
+        let first = &self.reservations.get(usize::from(done))?.sku;
         Some((first, Route { owner: Owner::order(order_id), done, legs }))
     }
 

@@ -10,6 +10,7 @@ use crate::{
     Currency, Money,
     stock::{self, Owner},
 };
+use quorate_entity::wire;
 use quorate_http::{Api, resource::Shown, time::rfc3339};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 use std::{collections::BTreeMap, sync::Arc};
@@ -399,11 +400,13 @@ fn reservations(order_id: &str, state: &State, until_ms: Option<u64>) -> Vec<Res
     let granted = state.reservations.iter().enumerate();
     let granted = granted.filter(|(_, reservation)| reservation.status != ReservationStatus::Requested);
     let view = |(at, reservation): (usize, &super::Reservation)| ReservationView {
-        id: format!("res_{}_{}", suffix(order_id), at + 1),
+        id: wire::text(format_args!("res_{}_{}", suffix(order_id), at + 1)),
         sku: reservation.sku.clone(),
         quantity: reservation.quantity,
         status: reservation.status,
         expires_at: until_ms.map(rfc3339),
     };
-    granted.map(view).collect()
+    let mut views = Vec::with_capacity(state.reservations.len());
+    views.extend(granted.map(view));
+    views
 }

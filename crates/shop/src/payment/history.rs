@@ -77,7 +77,7 @@ impl History {
             Fact::ActionRequired { .. } => self.has_asked_customer = true,
             _ => {}
         }
-        self.state.apply(event);
+        self.state.apply(event.clone());
         let refund = self.state.refunds.last().filter(|refund| !refund.is_outside());
         for operation in self.state.in_flight.into_iter().chain(refund.map(Refund::in_flight)) {
             let begun =

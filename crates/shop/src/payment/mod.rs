@@ -43,6 +43,7 @@ mod notice;
 mod outside;
 mod parts;
 mod payer;
+mod payload;
 mod redaction;
 mod refund;
 mod report;
@@ -71,12 +72,12 @@ pub use view::{PaymentView, RefundView};
 use super::{
     gateway::{
         messages as gateway,
-        messages::{GatewayRequest, GatewayResponse, JobResult, Operation},
+        messages::{GatewayResponse, JobResult, Operation},
     },
     order::{self, Order, Reversal},
 };
-use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Retry, Row, TaskOutcome};
-use std::collections::BTreeMap;
+use payload::RequestRef;
+use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Retry, Row, RowBuffer, TaskOutcome};
 
 /// Number of successive unanswered queries after which the order is notified, each time.
 pub const QUERIES_BEFORE_NOTICE: u32 = 3;
@@ -107,6 +108,7 @@ impl Entity for Payment {
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
+    const IS_PREDICTABLE: bool = true;
 
     type State = State;
     type Command = Command;
@@ -155,11 +157,19 @@ impl Entity for Payment {
     }
 
     fn evolve(state: &mut State, event: &Event) {
+        state.apply(event.clone());
+    }
+
+    fn evolve_owned(state: &mut State, event: Event) {
         state.apply(event);
     }
 
     fn rows(state: &State) -> Vec<Row> {
-        state.rows()
+        RowBuffer::collect(|buffer| state.write_rows(buffer))
+    }
+
+    fn write_rows(state: &State, buffer: &mut RowBuffer) {
+        state.write_rows(buffer);
     }
 
     fn check(state: &State) -> Result<(), String> {
@@ -384,14 +394,14 @@ impl Step<'_> {
     fn run_as(&mut self, operation: Operation, in_flight: InFlight, tag: String) {
         let state = &self.draft.state;
         let Some(amount) = state.amount_of(in_flight) else { return };
-        let request = GatewayRequest {
+        let request = RequestRef {
             operation,
             key: gateway::key(self.context.id, in_flight.operation, in_flight.number),
-            payment_method: state.payment_method.clone(),
+            payment_method: &state.payment_method,
             amount,
             capture: in_flight.operation == Operation::Authorize && state.capture_at_once,
-            authorization: state.authorization.clone(),
-            metadata: if operation == Operation::Authorize { told_to_gateway(state) } else { BTreeMap::new() },
+            authorization: state.authorization.as_deref(),
+            metadata: (operation == Operation::Authorize).then_some(state),
         };
         self.draft.effect(task(&request, tag));
     }
@@ -411,14 +421,6 @@ impl Step<'_> {
     }
 }
 
-/// Metadata that the gateway stores with the charge, for people who reconcile the accounts.
-fn told_to_gateway(state: &State) -> BTreeMap<String, String> {
-    let order_id = state.order_id.clone().map(|order_id| ("order_id".to_owned(), order_id));
-    let mut told = state.metadata.clone();
-    told.extend(order_id);
-    told
-}
-
 /// Truncates to [`REASON_BYTES_MAX`] bytes, or a little less to end at a character boundary.
 fn clipped(mut reason: String) -> String {
     let end = (0..=REASON_BYTES_MAX).rev().find(|at| reason.is_char_boundary(*at));
@@ -432,7 +434,7 @@ fn query_wait_ms(round: u32) -> u64 {
 }
 
 #[expect(clippy::expect_used, reason = "a request that cannot be encoded is a defect of its type, as in Effect::tell")]
-fn task(request: &GatewayRequest, tag: String) -> Effect {
+fn task(request: &RequestRef<'_>, tag: String) -> Effect {
     let payload = request.encode().expect("a gateway request must be encodable");
     Effect::task_with_retry(gateway::HANDLER, tag, payload, RETRY)
 }

@@ -8,9 +8,9 @@ use crate::{
     order::lists::{ALL, STATUS},
     tail::Tail,
 };
-use quorate_entity::{Row, newest_first};
+use quorate_entity::{Row, RowBuffer, newest_first, wire};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, mem::take};
 
 /// The state of a payment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,14 +101,14 @@ impl InFlight {
 
     /// The tag of its task, such as `refund-2#0`.
     pub(super) fn tag(self) -> String {
-        format!("{}-{}#{}", self.operation, self.number, self.round)
+        wire::text(format_args!("{}-{}#{}", self.operation, self.number, self.round))
     }
 
     /// The round of a task of this operation; `None` if the tag belongs to another operation.
     pub(super) fn round_of(self, tag: &str) -> Option<u32> {
         let (operation, round) = tag.split_once('#')?;
-        let own = format!("{}-{}", self.operation, self.number);
-        (operation == own).then(|| round.parse().ok()).flatten()
+        let number = operation.strip_prefix(self.operation.name())?.strip_prefix('-')?;
+        (number.parse() == Ok(self.number)).then(|| round.parse().ok()).flatten()
     }
 }
 
@@ -118,12 +118,12 @@ pub(crate) const AUTHORIZATION_EXPIRED: &str = "authorization_expired";
 pub(crate) const BY_AUTHORIZATION: &str = "authorization";
 
 impl State {
-    pub(super) fn apply(&mut self, event: &Event) {
+    pub(super) fn apply(&mut self, mut event: Event) {
         self.updated_at_ms = event.at_ms;
-        match &event.fact {
+        match &mut event.fact {
             Fact::ChargeRequested(charge) => self.begin(charge, event.at_ms),
             Fact::Authorized { reference } => {
-                self.authorization = Some(reference.clone());
+                self.authorization = Some(take(reference));
                 self.settle(Status::Authorized);
             }
             Fact::Declined { reason } => self.settle_for(Status::Declined, reason),
@@ -233,12 +233,12 @@ impl State {
 
     /// Newest first. A standalone payment is also in the lists of what is in progress while the gateway has not answered.
     /// The payment of an order is not: it is a step of that order.
-    pub(super) fn rows(&self) -> Vec<Row> {
+    pub(super) fn write_rows(&self, RowBuffer { rows, .. }: &mut RowBuffer) {
         if !self.exists() {
-            return Vec::new();
+            return;
         }
         let order = newest_first(self.created_at_ms);
-        let mut rows = vec![Row::new(ALL, "", order), Row::new(STATUS, self.status.name(), order)];
+        rows.extend([Row::new(ALL, "", order), Row::new(STATUS, self.status.name(), order)]);
         let under_way = self.awaiting_gateway().is_some() || self.refunds.iter().any(Refund::is_pending);
         if self.order_id.is_none() && under_way {
             rows.extend([Row::new(UNDER_WAY, "", order), Row::new(UNDER_WAY_AS, self.status.name(), order)]);
@@ -246,7 +246,6 @@ impl State {
         if let Some(authorization) = self.authorization.as_ref().filter(|_| self.tail.is_prepared) {
             rows.push(Row::new(BY_AUTHORIZATION, authorization.clone(), order));
         }
-        rows
     }
 
     /// True if the time in which it can be captured is over.
@@ -318,11 +317,11 @@ impl State {
         self.settle_for(if expired { Status::AuthorizationExpired } else { Status::Authorized }, reason);
     }
 
-    fn begin(&mut self, charge: &Charge, at_ms: u64) {
+    fn begin(&mut self, charge: &mut Charge, at_ms: u64) {
         self.status = Status::Authorizing;
-        self.order_id = Some(charge.order_id.clone());
+        self.order_id = Some(take(&mut charge.order_id));
         self.amount = Some(charge.amount);
-        self.payment_method = charge.payment_method.clone();
+        self.payment_method = take(&mut charge.payment_method);
         self.capture_at_once = true;
         self.created_at_ms = at_ms;
         self.start(Operation::Authorize, 1);

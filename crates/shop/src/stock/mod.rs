@@ -96,6 +96,7 @@ impl Entity for Stock {
     const CODEC: Codec = Codec::Bincode;
     const LISTS_VERSION: u16 = 1;
     const SKIPS_UNDONE_VERSIONS: bool = true;
+    const IS_PREDICTABLE: bool = true;
 
     type State = State;
     type Command = Command;

@@ -28,6 +28,8 @@ impl<'a> StockDraft<'a> {
         if let Some(quantity) = self.state.open.get(&owner) {
             self.open -= 1;
             self.levels.commit(u64::from(quantity));
+            // It is usually the only event, and `push` would make room for four.
+            self.events.reserve_exact(1);
             self.events.push(Event::Committed { owner });
         }
     }

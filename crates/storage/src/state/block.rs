@@ -166,7 +166,7 @@ pub(super) fn is_zstd(stored: &[u8]) -> bool {
     is_compressed(stored) && !stored.get(COMPRESSED_FIXED..).is_some_and(lz4::is_frame)
 }
 
-fn is_compressed(stored: &[u8]) -> bool {
+pub(super) fn is_compressed(stored: &[u8]) -> bool {
     stored.len() >= FIXED && u32_at(stored, 4) & COMPRESSED != 0
 }
 

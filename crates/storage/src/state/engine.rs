@@ -7,7 +7,7 @@
 use super::{
     StateStore,
     compactor::{Compactor, Work},
-    size_of_pairs,
+    sorted::{SortedPairs, size_of_pairs},
 };
 use crate::{
     Error,
@@ -69,8 +69,8 @@ impl Backend for RunsEngine {
             return Ok(());
         }
         self.faults.before_write()?;
-        let changes = state_pairs(jobs);
-        self.space.make_room(grown_by(size_of_pairs(&changes)));
+        let changes: SortedPairs<'_> = state_pairs(jobs).collect();
+        self.space.make_room(grown_by(size_of_pairs(changes.as_slice())));
         self.store.apply(changes)?;
         let epoch = self.store.epoch();
         self.db.flush().map_err(|e| failed("the flush", e))?;

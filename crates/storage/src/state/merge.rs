@@ -1,11 +1,10 @@
 //! Reads several runs as one, and selects the runs to merge.
 
 use super::{
-    Pair,
     block::SMALL_BLOCK_BYTES,
     run::{Compressed, Cursor},
 };
-use crate::Error;
+use crate::{Error, state_changes::Pair};
 use std::{cmp::Ordering, ops::Range, time::Duration};
 
 /// Minimum number of runs for a merge.

@@ -34,6 +34,7 @@ mod pin;
 mod run;
 mod run_files;
 mod scrub;
+mod sorted;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -42,7 +43,7 @@ mod writer;
 pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
 
-use super::{Error, journal::engine::failed, lz4, pipeline::Poison, recover::unusable, state_changes::Pair};
+use super::{Error, journal::engine::failed, lz4, pipeline::Poison, recover::unusable};
 use block::Codec;
 use bytes::Bytes;
 use manifest::{Partition, Root, decode_list, encode_list, list_key, partition};
@@ -53,6 +54,7 @@ use quorate_entity::GroupId;
 use run::{Cursor, Run, Source};
 use run_files::RunFiles;
 use sled::{Batch, Tree};
+use sorted::{Numbered, SortedPairs, size_of_pairs};
 use std::{
     collections::BTreeMap,
     io,
@@ -163,12 +165,11 @@ impl StateStore {
     }
 
     /// Applies changes atomically. They are durable after the next sync of sled.
-    pub fn apply(&self, mut pairs: Vec<Pair<'_>>) -> Result<(), Error> {
-        // The sort is stable, so the changes of one key keep their order.
-        pairs.sort_by_key(|(key, _)| *key);
+    pub fn apply(&self, pairs: SortedPairs<'_>) -> Result<(), Error> {
+        let partition_of = |((key, _), _): &Numbered<'_>| partition(key);
         let mut fresh = Vec::new();
-        for pairs in pairs.chunk_by(|(one, _), (other, _)| partition(one) == partition(other)) {
-            fresh.push((partition(pairs[0].0), self.write(pairs).map_err(|e| failed("a run of state", e))?));
+        for pairs in pairs.as_slice().chunk_by(|one, other| partition_of(one) == partition_of(other)) {
+            fresh.push((partition_of(&pairs[0]), self.write(pairs).map_err(|e| failed("a run of state", e))?));
         }
         self.replace(1, || {
             let grown = fresh.into_iter().map(|(partition, run)| {
@@ -179,12 +180,11 @@ impl StateStore {
         })
     }
 
-    /// Writes a run of sorted pairs. Of two pairs with one key, the later one counts.
-    fn write(&self, pairs: &[Pair<'_>]) -> io::Result<Option<Arc<Run>>> {
-        let mut last_ones = pairs.chunk_by(|(one, _), (other, _)| one == other).filter_map(|same| same.last());
+    /// Writes a run of sorted pairs.
+    fn write(&self, pairs: &[Numbered<'_>]) -> io::Result<Option<Arc<Run>>> {
         let codec = self.codec(size_of_pairs(pairs), false)?;
         let mut writer = self.writer()?.compressing(codec).filtering(pairs.len());
-        last_ones.try_for_each(|(key, value)| writer.push(key, *value))?;
+        pairs.iter().try_for_each(|((key, value), _)| writer.push(key, *value))?;
         self.finish(writer)
     }
 
@@ -238,10 +238,6 @@ impl StateStore {
     pub fn tree(&self) -> &Tree {
         &self.0.tree
     }
-}
-
-fn size_of_pairs(pairs: &[Pair<'_>]) -> u64 {
-    pairs.iter().map(|(key, value)| (key.len() + value.map_or(0, <[u8]>::len)) as u64).sum()
 }
 
 /// Looks up a key in the runs of a list.

@@ -1,7 +1,7 @@
 //! A run: sorted pairs in a file that never changes. [`super::writer`] has its format.
 
 use super::{
-    block::{BLOCK_BYTES, Block, is_zstd},
+    block::{BLOCK_BYTES, Block, SMALL_BLOCK_BYTES, is_compressed, is_zstd},
     filter,
     manifest::{Entry, Place},
     run_files::RunFiles,
@@ -216,6 +216,10 @@ impl Cursor {
             *offset = place.offset;
         }
         self.stored = window.slice((place.offset - *offset) as usize..(place.end() - *offset) as usize);
+        if is_compressed(&self.stored) {
+            // Blocks differ in size, and each larger one would need a new buffer.
+            self.spare.reserve_exact(SMALL_BLOCK_BYTES.saturating_sub(self.spare.len()));
+        }
         files.check(entry.id, place, self.stored.clone(), std::mem::take(&mut self.spare))
     }
 

@@ -129,7 +129,7 @@ impl Salvage {
             if replayed.machine.is_restoring() {
                 return Err(SalvageError::Restoring { shard: group.shard() });
             }
-            let survey = replayed.machine.look_mut(|state| Survey::of(state, &mut entity_types))?;
+            let survey = replayed.machine.peek_mut(|state| Survey::of(state, &mut entity_types))?;
             replicas.push(Replica { coverage: coverage(&replayed, &identity)?, replayed, survey });
         }
         if replicas.iter().all(|replica| replica.coverage == Coverage::Missing) {
@@ -141,7 +141,7 @@ impl Salvage {
         for replica in &replicas {
             let unconfirmed = replica.unconfirmed_tells(&**storage, &replicas, registry)?;
             shards.push(replica.reconcile(&replicas, unconfirmed, taken_at_ms)?);
-            pinned.push(replica.replayed.machine.look_mut(Pinned::of)?);
+            pinned.push(replica.replayed.machine.peek_mut(Pinned::of)?);
         }
         let header = BackupHeader {
             backup: BackupId::random(),
@@ -232,7 +232,7 @@ impl Replica {
             .copied()
             .max()
             .unwrap_or(0);
-        self.replayed.machine.look_mut(|state| {
+        self.replayed.machine.peek_mut(|state| {
             let shard = SalvagedShard {
                 shard: group.shard(),
                 coverage: self.coverage,
@@ -259,7 +259,7 @@ fn serving_replicas(storage: &Arc<dyn Storage>, view: &View) -> Result<Vec<Repla
         replicas = open(view.layout())?;
     }
     for replica in &replicas {
-        replica.machine.look_mut(|state| state.open_child(0))?;
+        replica.machine.peek_mut(|state| state.open_child(0))?;
     }
     Ok(replicas)
 }
@@ -270,7 +270,7 @@ fn coverage(replica: &Replayed, identity: &Identity) -> Result<Coverage, storage
     } else if identity.view.may_hold(identity.node, replica.machine.group())
         && replica.is_voter(identity.node)?
         && !replica.was_barred()?
-        && replica.machine.look(|state| state.moving.access()) != Access::Filling
+        && replica.machine.peek(|state| state.moving.access()) != Access::Filling
     {
         Coverage::Replica
     } else {

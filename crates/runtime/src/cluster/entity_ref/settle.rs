@@ -4,9 +4,9 @@ use super::{EntityRef, counted, encode, understand};
 use crate::{
     clock::millis,
     cluster::types::{Answer, AskError, AskOptions, Consistency, Recorded},
-    request::settle::{SettleReply, SettleRequest, ToldRequest},
+    request::settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
 };
-use quorate_entity::Entity;
+use quorate_entity::{Entity, decode_event_bytes};
 use quorate_net::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::time::Duration;
@@ -74,7 +74,7 @@ impl<E: Entity> EntityRef<E> {
         let SettleReply { reply, events, waited } = Traceparent::run(None, span, router.settle(request, timeout)).await;
         let answer = understand::<E>(reply, &router, &key);
         let answer = counted::<E>(answer, started.elapsed().saturating_sub(waited))?;
-        Ok(Settling { answer, events: events.and_then(|events| self.recorded(events).ok()), waited })
+        Ok(Settling { answer, events: events.and_then(|events| decode_later::<E>(&events)), waited })
     }
 
     /// Waits with requests of its own, and returns the events after `after`. The caller limits the time.
@@ -97,4 +97,13 @@ impl<E: Entity> EntityRef<E> {
         let wait_ms = millis(wait.saturating_sub(started.elapsed()));
         router.told(ToldRequest { from, version, receivers: receivers.to_owned(), wait_ms }).await
     }
+}
+
+/// `None` if this build cannot read one of the events.
+fn decode_later<E: Entity>(events: &[LaterEvent]) -> Option<Vec<Recorded<E::Event>>> {
+    let decode = |later: &LaterEvent| {
+        let event = decode_event_bytes::<E>(later.version, &later.bytes).ok()?;
+        Some(Recorded { sequence: later.sequence, at_ms: later.at_ms, event })
+    };
+    guard("decode", E::TYPE, || events.iter().map(decode).collect()).ok()?
 }

@@ -36,9 +36,20 @@ pub struct StateSize {
     /// Number of changes since the measurement.
     changes: usize,
     is_deep: bool,
+    /// True until the first measurement of a state that had events when its actor started.
+    is_unknown: bool,
 }
 
 impl StateSize {
+    pub fn of_version(version: u64) -> Self {
+        Self { is_unknown: version > 0, ..Self::default() }
+    }
+
+    /// True if the state was small, and has changed little since. See [`quorate_entity::Entity::IS_PREDICTABLE`].
+    fn stays_small(&self, added_bytes: usize) -> bool {
+        !self.is_unknown && self.measured_bytes + self.changed_bytes + added_bytes <= SMALL_BYTES
+    }
+
     fn is_due(&self, added_bytes: usize) -> bool {
         let changed_bytes = self.changed_bytes + added_bytes;
         self.measured_bytes <= SMALL_BYTES
@@ -81,7 +92,8 @@ impl EntityActor {
             return Ok(());
         }
         let forgets = change.base_version > 0 && change.effects.contains(&Effect::ForgetHistory);
-        if !forgets && !self.size.is_due(bytes) {
+        let stays_small = self.entity_type.is_predictable() && self.size.stays_small(bytes);
+        if !forgets && (stays_small || !self.size.is_due(bytes)) {
             self.entity_type.evolve_decided(&mut self.state, events).expect(SAME_TYPE);
             self.size.skip(bytes);
             return Ok(());
@@ -156,5 +168,15 @@ mod tests {
         assert!(measurements * 50 < changes, "{measurements} of {changes}");
         fill(60, 1_000);
         fill(60, 100_000);
+    }
+
+    #[test]
+    fn state_counts_as_small_only_if_it_is_new_or_was_measured() {
+        assert!(StateSize::of_version(0).stays_small(100));
+        let mut size = StateSize::of_version(7);
+        assert!(!size.stays_small(1));
+        size.record(1000, 1);
+        size.skip(3000);
+        assert!(size.stays_small(96) && !size.stays_small(97));
     }
 }

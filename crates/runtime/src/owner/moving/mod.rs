@@ -114,7 +114,7 @@ impl Session {
                     return;
                 }
             }
-            let outflow = self.machine.look(|state| state.moving.outflow.clone());
+            let outflow = self.machine.peek(|state| state.moving.outflow.clone());
             let send = async {
                 if let Some(outflow) = outflow.filter(|outflow| !known.is_retired(outflow.of.from.number)) {
                     Box::pin(sender::run(&self, outflow)).await;
@@ -134,7 +134,7 @@ impl Session {
         if self.group_id.layout() != Some(known.serving) {
             return None;
         }
-        let (access, outflow) = self.machine.look(|state| (state.moving.access(), state.moving.outflow.clone()));
+        let (access, outflow) = self.machine.peek(|state| (state.moving.access(), state.moving.outflow.clone()));
         let at_ms = self.clock.now_ms();
         let Some(outflow) = outflow else {
             return match access {
@@ -157,7 +157,7 @@ impl Session {
 
     fn progress(&self) -> Progress {
         let (outflow, backlog, received) =
-            self.machine.look(|state| (state.moving.outflow.clone(), state.move_backlog(), state.received_count()));
+            self.machine.peek(|state| (state.moving.outflow.clone(), state.move_backlog(), state.received_count()));
         let problem = if !self.machine.may_send() {
             Some("its replicas differ".to_owned())
         } else if self.group.capacity() != Capacity::Enough {
@@ -193,7 +193,7 @@ impl Session {
     async fn finish(&self, layout: u16, attempt: u32) -> Option<MoveAnswer> {
         // Only the last session can tell. A later one may have taken writes between two seals.
         let is_sealed = || {
-            self.machine.look(|state| {
+            self.machine.peek(|state| {
                 let outflow = state.moving.outflow.as_ref().filter(|outflow| outflow.of.to.number == layout);
                 let is_sealed = outflow.is_some_and(|outflow| outflow.is_sealed && outflow.attempt == attempt);
                 (state.meta.proposal.session == self.number).then_some(is_sealed)
@@ -215,7 +215,7 @@ impl Session {
 
     /// `None` if the sender must ask again.
     async fn take(&self, chunk: Chunk, dirty_bytes_max: usize) -> Option<MoveAnswer> {
-        let (id, last) = (chunk.id, || self.machine.look(|state| state.last_chunk()));
+        let (id, last) = (chunk.id, || self.machine.peek(|state| state.last_chunk()));
         (self.group.capacity() == Capacity::Enough).then_some(())?;
         self.machine.room(dirty_bytes_max).await;
         probe::pause(Point::TakesChunk, self.group.me()).await;
@@ -224,7 +224,7 @@ impl Session {
         }
         let is_taken = last() == Some(id);
         // An index that is ready in the parent must be ready in the child.
-        while let Some(step) = self.machine.look(|state| state.indexes().next_steps().pop()).filter(|_| is_taken) {
+        while let Some(step) = self.machine.peek(|state| state.indexes().next_steps().pop()).filter(|_| is_taken) {
             self.machine.room(dirty_bytes_max).await;
             self.submitter.upkeep(&Item::Index(step)).await.then_some(())?;
         }

@@ -113,7 +113,7 @@ impl Sender<'_> {
         let is_last = is_complete && session.access == Access::Sealed;
         if is_last {
             probe::pause(Point::SendsInheritance, session.group.me()).await;
-            let inheritance = session.machine.look(|state| state.inheritance(self.of, session.others.cluster()));
+            let inheritance = session.machine.peek(|state| state.inheritance(self.of, session.others.cluster()));
             rows.push(inheritance.map_err(|error| error.to_string())?);
         } else if !rows.is_empty() {
             let point = if from.is_catching_up() { Point::SendsChanges } else { Point::CopiesRows };
@@ -143,7 +143,7 @@ impl Sender<'_> {
         loop {
             let before = rows.len();
             let (stepped, waits) =
-                self.session.machine.look_mut(|state| (self.reader.step(state, &mut rows), self.reader.waits(state)));
+                self.session.machine.peek_mut(|state| (self.reader.step(state, &mut rows), self.reader.waits(state)));
             let is_complete = stepped.map_err(|error| error.to_string())?;
             bytes += rows[before..].iter().map(size).sum::<usize>();
             if is_complete || bytes >= bytes_max || waits {

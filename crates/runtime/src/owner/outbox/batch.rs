@@ -3,8 +3,9 @@
 use super::pipeline::Pipeline;
 use crate::{
     owner::{ShardHost, proposer::Sender},
-    request::{CommandReply, TellBatch},
+    request::{BatchLane, CommandReply, TellBatch},
 };
+use smallvec::SmallVec;
 use std::{
     ops::Range,
     sync::{Arc, OnceLock},
@@ -25,7 +26,8 @@ type Outcomes = Arc<[OnceLock<bool>]>;
 /// A tell of a batch. It fails the pipeline of its lane if it is dropped before it is settled.
 pub struct BatchedTell {
     number: u64,
-    pipeline: Pipeline,
+    /// `None` for the only tell of a lane.
+    pipeline: Option<Pipeline>,
     is_settled: bool,
     outcomes: Outcomes,
     index: usize,
@@ -40,14 +42,14 @@ impl BatchedTell {
 
     /// True if an earlier tell of its lane has failed, or if nobody waits for the answer.
     pub fn is_cancelled(&self) -> bool {
-        self.pipeline.cancels(self.number) || self.in_progress.is_closed()
+        self.pipeline.as_ref().is_some_and(|pipeline| pipeline.cancels(self.number)) || self.in_progress.is_closed()
     }
 }
 
 impl Drop for BatchedTell {
     fn drop(&mut self) {
-        if !self.is_settled {
-            self.pipeline.fail(self.number);
+        if let (Some(pipeline), false) = (&self.pipeline, self.is_settled) {
+            pipeline.fail(self.number);
         }
         self.outcomes[self.index].get_or_init(|| self.is_settled);
     }
@@ -57,18 +59,19 @@ impl ShardHost {
     /// Passes the tells of each lane to their receiver, up to the first one that it does not settle. Returns the number of
     /// settled ones for each lane, or nothing if this node does not own the shard.
     pub async fn tells(&self, TellBatch { source, done_below, lanes, .. }: TellBatch) -> Vec<usize> {
-        let count: usize = lanes.iter().map(|(_, tells)| tells.len()).sum();
+        let count: usize = lanes.iter().map(|lane| lane.tells.len()).sum();
         let Some(session) = self.session().filter(|_| count <= TELLS_MAX) else { return Vec::new() };
         let outcomes: Outcomes = (0..count).map(|_| OnceLock::new()).collect();
         let (in_progress, mut ended) = oneshot::channel();
-        let (in_progress, mut ranges) = (Arc::new(in_progress), Vec::<Range<usize>>::with_capacity(lanes.len()));
-        for (to, tells) in lanes {
+        let (in_progress, mut ranges) =
+            (Arc::new(in_progress), SmallVec::<[Range<usize>; 4]>::with_capacity(lanes.len()));
+        for BatchLane { to, tells } in lanes {
             let first = ranges.last().map_or(0, |range| range.end);
             ranges.push(first..first + tells.len());
             // A sender that does not know the type cannot know its placement either.
             let mut is_open = session.machine.registry().entity_type(&to.entity_type).is_some()
                 && session.others.group_of(&to) == Some(session.group_id);
-            let pipeline = Pipeline::default();
+            let pipeline = (tells.len() > 1).then(Pipeline::default);
             for (index, tell) in (first..).zip(tells) {
                 let (pipeline, outcomes, in_progress) = (pipeline.clone(), outcomes.clone(), in_progress.clone());
                 let sender =

@@ -14,7 +14,7 @@ use crate::{
         applied::{Delivery, Outgoing},
         entry::Item,
     },
-    request::{CommandReply, Tell, TellBatch, Unavailable},
+    request::{BatchLane, CommandReply, Tell, TellBatch, Tells, Unavailable},
 };
 use quorate_entity::GroupId;
 use quorate_telemetry::Traceparent;
@@ -41,7 +41,7 @@ struct Front {
     pair: Pair,
     numbers: Numbers,
     /// Empty if the first one has left the outbox, and once a batch has taken them.
-    tells: Vec<Tell>,
+    tells: Tells,
     /// One for each tell.
     permits: Permits,
 }
@@ -80,7 +80,7 @@ impl Deliveries {
 
 impl Batch {
     async fn deliver(mut self, session: Arc<Session>, target: GroupId) {
-        let lane = |front: &mut Front| (front.pair.to.clone(), std::mem::take(&mut front.tells));
+        let lane = |front: &mut Front| BatchLane { to: front.pair.to.clone(), tells: std::mem::take(&mut front.tells) };
         let lanes = self.fronts.iter_mut().map(lane).collect();
         let batch = TellBatch { target, source: session.group_id, done_below: done_below(&session), lanes };
         let mut settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await.into_iter();
@@ -116,7 +116,7 @@ impl Front {
     }
 
     /// Ends the delivery, which has settled this number of tells.
-    async fn end(mut self, session: &Session, settled: usize) {
+    async fn end(&mut self, session: &Session, settled: usize) {
         // The next delivery of the lane can use the permits.
         self.permits.clear();
         self.numbers.truncate(settled);
@@ -126,11 +126,12 @@ impl Front {
 }
 
 /// Reads as many of these tells as may go together. Returns none if the first one has left the outbox.
-fn read(session: &Session, numbers: &[u64], mut first_permit: Option<Permit>) -> (Vec<Tell>, Permits) {
-    let (mut tells, mut bytes, mut permits) = (Vec::with_capacity(numbers.len()), 0, Permits::new());
-    session.machine.look(|state| {
+fn read(session: &Session, numbers: &[u64], mut first_permit: Option<Permit>) -> (Tells, Permits) {
+    let (mut tells, mut bytes, mut permits) = (Tells::with_capacity(numbers.len()), 0, Permits::new());
+    session.machine.peek(|state| {
         for &number in numbers {
-            let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) = state.outbox.get(&number)
+            let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) =
+                state.effects.get(&number).map(Box::as_ref)
             else {
                 break;
             };
@@ -238,9 +239,9 @@ async fn give_up(session: &Session, number: u64, why: String) -> bool {
 }
 
 fn is_in_outbox(session: &Session, number: u64) -> bool {
-    session.machine.look(|state| state.outbox.contains_key(&number))
+    session.machine.peek(|state| state.effects.contains_key(&number))
 }
 
 fn done_below(session: &Session) -> u64 {
-    session.machine.look(|state| state.first_waiting_tell())
+    session.machine.peek(|state| state.first_waiting_tell())
 }

@@ -140,10 +140,17 @@ impl AppliedState {
 
     /// The key of an entity, whatever its id. It needs no allocation if the entity is cached.
     pub(crate) fn shared_key(&self, key: KeyRef<'_>) -> EntityKey {
-        match self.entities.get_key_value(key.lookup()) {
-            Some((cached, _)) => cached.clone(),
-            None => EntityKey::unchecked(key.entity_type, key.id),
-        }
+        self.known_key(key).unwrap_or_else(|| EntityKey::unchecked(key.entity_type, key.id))
+    }
+
+    /// Like [`AppliedState::shared_key`], for the receiver of a tell. Its key is usually needed again soon.
+    pub(crate) fn receiver_key(&mut self, key: KeyRef<'_>) -> EntityKey {
+        self.known_key(key).unwrap_or_else(|| self.spare_effects.add_receiver(key))
+    }
+
+    fn known_key(&self, key: KeyRef<'_>) -> Option<EntityKey> {
+        let cached = self.entities.get_key_value(key.lookup()).map(|(cached, _)| cached);
+        cached.or_else(|| self.spare_effects.receiver(key)).cloned()
     }
 
     /// Passes the applied entity to `show`. Does not add it to the cache.
@@ -231,7 +238,7 @@ impl AppliedState {
     }
 
     /// Appends the events to the history and folds them into the state.
-    pub(super) fn fold(&mut self, change: &ChangeRef<'_>) -> Result<u64, Error> {
+    pub(super) fn fold(&mut self, change: &mut ChangeRef<'_>) -> Result<u64, Error> {
         let entity_type = self.registry.entity_type(&change.key.entity_type).cloned();
         let floor = self.restores.version_floor();
         let start = entry::start_version(change.base_version, floor, change.events.len(), change.wanted_start());
@@ -250,8 +257,8 @@ impl AppliedState {
         }
         if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
             let buffer = &mut self.event;
-            let evolve = || match &change.decoded {
-                Some(events) => entity_type.evolve_decided(state, events),
+            let evolve = || match change.decoded.take() {
+                Some(events) => entity_type.evolve_owned(state, events),
                 None => change.events.iter().try_for_each(|event| entity_type.evolve(state, event.copy_into(buffer))),
             };
             let folded = under_lock::run(Code::Evolve, &change.key, || guard("evolve", entity_type.name(), evolve));

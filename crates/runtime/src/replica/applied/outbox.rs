@@ -81,7 +81,7 @@ impl AppliedState {
 
     /// Writes the outbox rows of new effects.
     pub(super) fn write_effects(&mut self) -> Result<(), Error> {
-        for (number, outgoing) in self.outbox.range(self.written_effects + 1..) {
+        for (number, outgoing) in self.effects.range(self.written_effects + 1..) {
             self.overlay.replicated().put_new(keys::outbox(*number), encode_in_buffer(outgoing)?);
         }
         self.written_effects = self.written_effects.max(self.meta.next_effect);
@@ -93,20 +93,21 @@ impl AppliedState {
         if matches!(outgoing.delivery, Delivery::Tell { .. }) {
             self.first_tell = Some(self.first_tell.map_or(number, |first| first.min(number)));
         }
-        self.outbox.insert(number, outgoing);
+        self.effects.insert(number, self.spare_effects.boxed(outgoing));
     }
 
     pub fn drop_outgoing(&mut self, number: u64) {
-        let Some(outgoing) = self.outbox.remove(&number) else { return };
+        let Some(outgoing) = self.effects.remove(&number) else { return };
         if self.first_tell == Some(number) {
             // Numbers only rise, so this search passes each job at most once.
-            let next = self.outbox.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
+            let next = self.effects.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
             self.first_tell = next.map(|(number, _)| *number);
         }
         if number <= self.written_effects {
             self.overlay.replicated().delete(keys::outbox(number));
         }
         let root = outgoing.chain.root;
+        self.spare_effects.keep(outgoing);
         if let Some(waiting) = self.by_root.get_mut(&root) {
             *waiting -= 1;
             if *waiting == 0 {
@@ -127,7 +128,7 @@ impl AppliedState {
     }
 
     pub(super) fn note_failure(&mut self, number: u64, failures: u32, at_ms: u64, error: String) -> Result<(), Error> {
-        if let Some(outgoing) = self.outbox.get_mut(&number) {
+        if let Some(outgoing) = self.effects.get_mut(&number) {
             if let Delivery::Task(task) = &mut outgoing.delivery {
                 (task.attempts, task.next_at_ms, task.last_error) = (failures, at_ms, Some(error));
             }

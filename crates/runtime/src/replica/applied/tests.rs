@@ -91,7 +91,7 @@ fn commands_of_clients_have_roots_of_their_own_in_all_shards() {
             let tell = EffectRef::Tell {
                 entity_type: "guest",
                 id: "ada",
-                command: Versioned { version: 1, bytes: Vec::new() },
+                command: entry::VersionedRef { version: 1, bytes: &[] },
             };
             state.add_effect(&entity(), tell, 0, chain).expect("applies");
         }
@@ -151,7 +151,7 @@ fn an_effect_of_the_shard_itself_takes_effect_once_and_leaves_no_rows() {
         change(own_effect(2), vec![]),
     ];
     assert_eq!(entry(&mut state, 1, items), [done, done, Outcome::Duplicate]);
-    assert_eq!(state.outbox.keys().copied().collect::<Vec<_>>(), [1, 3, 4]);
+    assert_eq!(state.effects.keys().copied().collect::<Vec<_>>(), [1, 3, 4]);
     let rows = |state: &AppliedState, kind: &[u8]| {
         let rows = state.overlay.scan(kind, &[kind[0] + 1], 100).expect("readable");
         rows.iter().filter_map(|(key, _)| keys::parse_number(key)).collect::<Vec<_>>()
@@ -211,7 +211,7 @@ fn an_item_uses_up_its_effect_numbers_whatever_its_outcome() {
     let numbers: u64 = items.iter().map(Item::effect_numbers).sum();
     entry(&mut state, 1, items);
     assert_eq!((state.meta.next_effect, numbers), (8, 8));
-    assert_eq!(state.outbox.keys().copied().collect::<Vec<_>>(), [4, 8]);
+    assert_eq!(state.effects.keys().copied().collect::<Vec<_>>(), [4, 8]);
 }
 
 /// An entity whose state has the size that its last event names. A state of size 0 cannot be encoded.
@@ -353,4 +353,15 @@ proptest! {
     fn the_timers_that_are_due_do_not_depend_on_which_have_fired_before(steps in timer_steps()) {
         timers_follow(steps);
     }
+}
+
+#[test]
+fn released_field_shows_the_outbox() {
+    let storage = Arc::new(quorate_storage::MemoryStorage::new());
+    let machine = crate::replica::ShardMachine::open(GroupId(0), storage, Arc::default(), 10).unwrap();
+    let tell = Delivery::Tell { to: entity(), command: Versioned { version: 1, bytes: vec![7] } };
+    machine.look_mut(|state| state.add_outgoing(&entity(), tell.clone(), CausalChain::default())).unwrap();
+    assert_eq!(machine.look(|state| state.outbox[&1].delivery.clone()), tell);
+    machine.look_mut(|state| state.drop_outgoing(1));
+    assert!(machine.look(|state| state.outbox.is_empty()));
 }

@@ -68,7 +68,7 @@ impl Replayed {
 
     /// True if the node had barred this replica.
     pub fn was_barred(&self) -> Result<bool, Error> {
-        let storage = self.machine.look(|state| state.overlay.storage().clone());
+        let storage = self.machine.peek(|state| state.overlay.storage().clone());
         Ok(Stored::load(&*storage, self.machine.group(), self.machine.generation())?.bar.is_some())
     }
 
@@ -100,7 +100,7 @@ impl Survey {
         for_each_row(state, b't', |_, value| {
             decode(value).map(|timer: Timer| add_command(&timer.entity, &timer.command))
         })?;
-        for Outgoing { delivery, .. } in state.outbox.values() {
+        for Outgoing { delivery, .. } in state.effects.values().map(Box::as_ref) {
             if let Delivery::Tell { to, command } = delivery {
                 add_command(to, command);
             }

@@ -113,7 +113,7 @@ fn live(state: &mut AppliedState, steps: Vec<Step>) {
 fn live_from(state: &mut AppliedState, last: u64, steps: Vec<Step>) {
     for (index, step) in (last + 1..).zip(steps) {
         let command = || Versioned { version: 1, bytes: vec![7] };
-        let first = state.outbox.keys().next().copied();
+        let first = state.effects.keys().next().copied();
         let item = match step {
             Step::Pay { purse, add, keyed } => change(state, purse, vec![], Cause::Client, Some((add, keyed))),
             Step::Tell(of) => {
@@ -200,7 +200,7 @@ fn rows(state: &AppliedState) -> Vec<(Vec<u8>, Bytes)> {
 
 fn assert_same(restored: &mut AppliedState, original: &mut AppliedState) {
     assert_eq!(rows(restored), rows(original));
-    assert_eq!(restored.outbox, original.outbox);
+    assert_eq!(restored.effects, original.effects);
     assert_eq!(restored.letters, original.letters);
     assert_eq!(restored.meta.next_effect, original.meta.next_effect);
     assert_eq!(restored.meta.next_timer, original.meta.next_timer);
@@ -320,7 +320,7 @@ proptest! {
             *state = open(disk);
         }
         prop_assert_eq!(rows(&one), rows(&other), "also on disk");
-        prop_assert_eq!(one.outbox, other.outbox);
+        prop_assert_eq!(one.effects, other.effects);
     }
 
     #[test]
@@ -452,7 +452,7 @@ fn steps_out_of_turn_are_declined_and_change_nothing() {
         assert_eq!(step(&mut state, BACKUP, done), Outcome::Duplicate, "the whole backup again");
     }
     assert!(!state.restores.under_way() && state.restores.has_past());
-    assert_eq!(state.outbox.len(), 2);
+    assert_eq!(state.effects.len(), 2);
 }
 
 #[test]
@@ -586,14 +586,14 @@ fn a_restore_is_given_up_in_steps_and_leaves_an_empty_shard() {
         assert!(state.restores.under_way() && rounds < 50);
     }
     assert!(rounds >= 3, "three rows at a time");
-    assert_eq!((rows(&state), state.outbox.len()), (Vec::new(), 0));
+    assert_eq!((rows(&state), state.effects.len()), (Vec::new(), 0));
     checkpoint(&mut state);
     let mut state = open(&storage);
     assert_eq!((rows(&state), state.restores.under_way()), (Vec::new(), false));
     for wanted in steps {
         assert_eq!(step(&mut state, BackupId(6), wanted), Outcome::Done, "another one is put in");
     }
-    assert_eq!(state.outbox.len(), 2);
+    assert_eq!(state.effects.len(), 2);
 }
 
 #[test]
@@ -610,7 +610,7 @@ fn a_number_belongs_to_the_shard_that_gave_it() {
     let second = |number| Some((CLUSTER, ShardId(GROUP.0), number));
     assert_eq!(origins, [first(0), first(4), second(6), second(8), None]);
     live(&mut state, vec![Step::Tell(0)]);
-    assert_eq!(state.outbox.keys().collect::<Vec<_>>(), [&9], "and the next one is this cluster's");
+    assert_eq!(state.effects.keys().collect::<Vec<_>>(), [&9], "and the next one is this cluster's");
 
     // Divided anew, the numbers of each shard follow those of the shards before it.
     let other = ShardHead { shard: ShardId(4), effects: 3, origins: Vec::new(), ..head.clone() };

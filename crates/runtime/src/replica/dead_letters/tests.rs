@@ -45,7 +45,7 @@ fn ask_for(state: &mut AppliedState, effect: impl Into<Effect>, at_ms: u64) -> u
 }
 
 fn queued(state: &AppliedState, number: u64) -> &QueuedTask {
-    match &state.outbox[&number].delivery {
+    match &state.effects[&number].delivery {
         Delivery::Task(task) => task,
         other => panic!("not a task: {other:?}"),
     }
@@ -65,7 +65,7 @@ fn what_is_given_up_moves_from_the_outbox_to_the_dead_letters() {
     let number = ask_for(&mut state, Effect::task("mail", "welcome", vec![1]), 5);
     apply(&mut state, Item::TaskFailed { number, attempts: 1, retry_at_ms: 9, error: "no".into() });
     give_up(&mut state, number, 10);
-    assert!(state.outbox.is_empty());
+    assert!(state.effects.is_empty());
     let letter = state.letter(number).expect("readable").expect("there");
     assert_eq!((letter.error.as_str(), letter.at_ms, &letter.outgoing.from), ("no", 10, &entity()));
     assert!(matches!(letter.outgoing.delivery, Delivery::Task(QueuedTask { attempts: 1, .. })));
@@ -82,7 +82,7 @@ fn a_task_whose_end_is_told_to_its_entity_leaves_a_letter_in_the_same_entry() {
     let chain = CausalChain::default();
     let told = Change { key: entity(), base_version: 0, at_ms: 8, events, effects, cause, chain, answer: None };
     apply(&mut state, Item::Change(told));
-    assert_eq!((state.outbox.len(), state.letter(number).unwrap().expect("there").at_ms), (0, 8));
+    assert_eq!((state.effects.len(), state.letter(number).unwrap().expect("there").at_ms), (0, 8));
 }
 
 #[test]
@@ -115,11 +115,11 @@ fn a_retried_tell_has_a_new_number_and_a_discarded_one_is_gone() {
     give_up(&mut state, second, 2);
     retry(&mut state, first, 3);
     apply(&mut state, Item::DiscardDeadLetter { number: second, answer: None, notice: None });
-    assert_eq!(state.outbox.keys().copied().collect::<Vec<_>>(), [second + 1]);
+    assert_eq!(state.effects.keys().copied().collect::<Vec<_>>(), [second + 1]);
     assert!(state.letters.is_empty());
     retry(&mut state, first, 4);
     apply(&mut state, Item::DiscardDeadLetter { number: first, answer: None, notice: None });
-    assert_eq!(state.outbox.len(), 1, "what is gone is neither retried nor discarded again");
+    assert_eq!(state.effects.len(), 1, "what is gone is neither retried nor discarded again");
 }
 
 #[test]
@@ -193,6 +193,6 @@ fn the_entity_of_a_discarded_task_is_told_once() {
         apply(&mut state, Item::DiscardDeadLetter { number, answer: None, notice: Some(notice.clone()) });
     }
     assert!(state.letters.is_empty());
-    let told: Vec<_> = state.outbox.values().map(|outgoing| outgoing.delivery.clone()).collect();
+    let told: Vec<_> = state.effects.values().map(|outgoing| outgoing.delivery.clone()).collect();
     assert_eq!(told, [Delivery::Tell { to: entity(), command: notice }]);
 }

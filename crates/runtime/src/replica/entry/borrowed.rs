@@ -6,16 +6,14 @@
 use super::KeyedAnswer;
 use crate::{
     replica::registry::Events,
-    request::{CausalChain, Cause},
+    request::{CausalChain, Cause, short_list},
 };
-use quorate_entity::{EntityKey, Task, TimedTask, Versioned, codec, wire};
-use serde::{Deserialize, Deserializer, Serialize, de};
-use smallvec::{Array, SmallVec};
+use quorate_entity::{EntityKey, Retry, Task, TimedTask, Versioned, codec, wire};
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use std::{
     borrow::Borrow,
-    fmt,
     hash::{Hash, Hasher},
-    marker::PhantomData,
 };
 
 /// The first byte of an encoded [`super::Item::Change`].
@@ -26,9 +24,9 @@ pub struct ChangeRef<'a, K = EntityKey> {
     pub key: K,
     pub base_version: u64,
     pub at_ms: u64,
-    #[serde(borrow, deserialize_with = "read_list")]
+    #[serde(borrow, with = "short_list")]
     pub events: SmallVec<[VersionedRef<'a>; 4]>,
-    #[serde(borrow, deserialize_with = "read_list")]
+    #[serde(borrow, with = "short_list")]
     pub effects: SmallVec<[EffectRef<'a>; 2]>,
     pub cause: Cause,
     pub chain: CausalChain,
@@ -99,6 +97,15 @@ pub struct VersionedRef<'a> {
     pub bytes: &'a [u8],
 }
 
+/// A [`Task`].
+#[derive(Debug, Deserialize)]
+pub struct TaskRef<'a> {
+    pub handler: &'a str,
+    pub tag: &'a str,
+    pub payload: &'a [u8],
+    pub retry: Retry,
+}
+
 /// A [`KeyedAnswer`].
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct AnswerRef<'a> {
@@ -120,10 +127,10 @@ impl<'a> From<&'a KeyedAnswer> for AnswerRef<'a> {
 /// A [`quorate_entity::Effect`].
 #[derive(Debug, Deserialize)]
 pub enum EffectRef<'a> {
-    Tell { entity_type: &'a str, id: &'a str, command: Versioned },
+    Tell { entity_type: &'a str, id: &'a str, command: VersionedRef<'a> },
     Schedule { name: String, at_ms: u64, command: Versioned },
     CancelSchedule { name: &'a str },
-    Task(Task),
+    Task(TaskRef<'a>),
     TimedTask(TimedTask),
     Erase,
     ForgetHistory,
@@ -153,28 +160,6 @@ impl VersionedRef<'_> {
         buffer.version = self.version;
         self.bytes.clone_into(&mut buffer.bytes);
         buffer
-    }
-}
-
-fn read_list<'de, D: Deserializer<'de>, A: Array<Item: Deserialize<'de>>>(from: D) -> Result<SmallVec<A>, D::Error> {
-    from.deserialize_seq(List(PhantomData))
-}
-
-struct List<A>(PhantomData<A>);
-
-impl<'de, A: Array<Item: Deserialize<'de>>> de::Visitor<'de> for List<A> {
-    type Value = SmallVec<A>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list")
-    }
-
-    fn visit_seq<S: de::SeqAccess<'de>>(self, mut items: S) -> Result<Self::Value, S::Error> {
-        let mut list = SmallVec::new();
-        while let Some(item) = items.next_element()? {
-            list.push(item);
-        }
-        Ok(list)
     }
 }
 
@@ -224,8 +209,8 @@ mod tests {
         let item = encode(&Item::Change(change.clone())).unwrap();
         let new_key = |key: KeyRef<'_>| EntityKey::new(key.entity_type, key.id).unwrap();
         let borrowed = ChangeRef::of(&item, new_key).unwrap().unwrap();
-        let shown = format!("{borrowed:?}").replace("ChangeRef", "Change").replace("VersionedRef", "Versioned");
-        assert_eq!(shown.replace("AnswerRef", "KeyedAnswer").replace(", decoded: None", ""), format!("{change:?}"));
+        let shown = format!("{borrowed:?}").replace("AnswerRef", "KeyedAnswer");
+        assert_eq!(shown.replace("Ref {", " {").replace(", decoded: None", ""), format!("{change:?}"));
         assert_eq!(borrowed.wanted_start(), 77);
         assert!(ChangeRef::of(&item[..item.len() - 1], new_key).is_err());
         assert!(ChangeRef::of(&encode(&Item::EffectsDone(vec![0])).unwrap(), new_key).unwrap().is_none());

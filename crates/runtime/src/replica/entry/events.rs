@@ -68,7 +68,7 @@ mod tests {
                 buffer.append(&event.bytes);
                 events.push(buffer);
             }
-            assert_eq!(encode_change(&change(events)).unwrap(), encode(&Item::Change(change(list))).unwrap());
+            assert_eq!(encode_change(&change(events)).unwrap().to_vec(), encode(&Item::Change(change(list))).unwrap());
         }
     }
 }

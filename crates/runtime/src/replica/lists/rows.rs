@@ -14,7 +14,7 @@ use crate::{
     request::{StoredState, Unavailable},
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, Place, Row, Versioned};
+use quorate_entity::{EntityKey, Place, Row, RowBuffer, Versioned};
 use quorate_net::supervision::guard;
 use quorate_storage::{Error, Write};
 use std::{collections::BTreeMap, sync::Arc};
@@ -28,24 +28,38 @@ pub type Versions = BTreeMap<String, u16>;
 
 /// The list rows of an entity in this state; `None` if they cannot be computed.
 pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, state: &State) -> Option<Vec<Row>> {
+    let mut buffer = RowBuffer::default();
+    write(entity_type, key, version, state, &mut buffer).then_some(buffer.rows)
+}
+
+/// Like [`of`], into an empty buffer. Returns `false` after a failure.
+fn write(
+    entity_type: &Arc<dyn EntityType>,
+    key: &EntityKey,
+    version: u64,
+    state: &State,
+    buffer: &mut RowBuffer,
+) -> bool {
     if version == 0 || entity_type.lists_version() == 0 {
-        return Some(Vec::new());
+        return true;
     }
-    let rows = under_lock::run(Code::Rows, key, || guard("rows", entity_type.name(), || entity_type.rows(state)));
-    let rows = rows.ok().and_then(Result::ok);
-    if rows.is_none() {
+    let write = || guard("rows", entity_type.name(), || entity_type.write_rows(state, buffer));
+    let is_written = matches!(under_lock::run(Code::Rows, key, write), Ok(Ok(())));
+    if !is_written {
         tracing::error!(entity = %key, version, "cannot compute the list rows of an entity; lists of its type fail");
     }
-    rows
+    is_written
 }
 
 impl AppliedState {
     /// Writes the rows of the entities that have changed. Orders and tasks change several times within milliseconds, and
     /// usually nobody reads the rows of the states in between.
     pub fn update_rows(&mut self) {
-        for key in std::mem::take(&mut self.with_outdated_rows) {
+        let mut outdated = std::mem::take(&mut self.with_outdated_rows);
+        for key in outdated.drain(..) {
             self.update_rows_of(&key);
         }
+        self.with_outdated_rows = outdated;
         self.write_count();
     }
 
@@ -55,8 +69,11 @@ impl AppliedState {
             && let (Some(before), Some(state)) = (entity.outdated_rows.take(), &entity.state)
             && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
         {
-            let after = of(entity_type, key, entity.version, state);
-            self.set_rows(key, &before, after);
+            let mut buffer = std::mem::take(&mut self.row_buffer);
+            let is_written = write(entity_type, key, entity.version, state, &mut buffer);
+            self.set_rows(key, &before, is_written.then_some(&buffer.rows));
+            buffer.clear();
+            self.row_buffer = buffer;
         }
     }
 
@@ -68,12 +85,12 @@ impl AppliedState {
     }
 
     /// Replaces an entity's rows by the result of [`of`].
-    pub(in crate::replica) fn set_rows(&mut self, key: &EntityKey, before: &[Row], after: Option<Vec<Row>>) {
+    pub(in crate::replica) fn set_rows(&mut self, key: &EntityKey, before: &[Row], after: Option<impl AsRef<[Row]>>) {
         match after {
             Some(_) => self.unlisted.remove(key),
             None => self.unlisted.add(key),
         }
-        self.move_rows(key, before, &after.unwrap_or_default());
+        self.move_rows(key, before, after.as_ref().map_or(&[], AsRef::as_ref));
     }
 
     /// Replaces an entity's rows. Most changes of an entity change none of them.

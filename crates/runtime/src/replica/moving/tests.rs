@@ -134,7 +134,7 @@ impl Family {
 
     /// One of the things that happen in a shard that serves.
     fn work(&mut self, kind: u8, id: u8, value: u8) {
-        let effect = self.parent.outbox.keys().nth(usize::from(value) % 4).copied().unwrap_or_default();
+        let effect = self.parent.effects.keys().nth(usize::from(value) % 4).copied().unwrap_or_default();
         let letter = self.parent.letters.first().copied().unwrap_or_default();
         let item = match kind {
             0 => self.change(id, value, Vec::new()),

@@ -8,7 +8,7 @@
 //! times per row.
 
 use super::pages::Pages;
-use crate::replica::keys::PREFIX_BYTES;
+use crate::replica::{keys::PREFIX_BYTES, spare::Spare};
 use foldhash::fast::RandomState;
 use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};
@@ -45,6 +45,9 @@ pub struct Changes {
     /// Total size of keys and values, counted at each write.
     bytes: usize,
     order: Mutex<Order>,
+    spare_table: Spare<HashTable<Row>, 1>,
+    /// For the rows of a [`Checkpoint`].
+    spare_list: Spare<Vec<Row>, 1>,
 }
 
 /// The place of a row in the pages.
@@ -70,12 +73,24 @@ struct Order {
 
 impl Changes {
     pub fn new(prefix: &[u8]) -> Self {
-        Self { prefix: prefix.try_into().expect("all prefixes have one length"), ..Self::default() }
+        let mut changes = Self::default();
+        changes.prefix = prefix.try_into().expect("all prefixes have one length");
+        changes
     }
 
     /// Takes all rows out.
     pub fn take(&mut self) -> Self {
-        std::mem::replace(self, Self { expected_rows: self.rows.len(), ..Self::new(&self.prefix) })
+        let mut next = Self::new(&self.prefix);
+        (next.expected_rows, next.pages) = (self.rows.len(), self.pages.successor());
+        (next.spare_table, next.spare_list) = (self.spare_table.clone(), self.spare_list.clone());
+        std::mem::replace(self, next)
+    }
+
+    /// Frees the memory that earlier checkpoints have left for further rows.
+    pub fn free_spare(&self) {
+        self.pages.free_spare();
+        self.spare_table.clear();
+        self.spare_list.clear();
     }
 
     pub fn get(&self, key: &[u8]) -> Option<Change<'_>> {
@@ -101,7 +116,7 @@ impl Changes {
 
     /// Sets a row. `fresh`: the store does not contain the row, unless the row was changed before.
     pub fn set(&mut self, key: &[u8], change: Change<'_>, fresh: bool) {
-        let Self { prefix, pages, rows, expected_rows, hasher, bytes, order } = self;
+        let Self { prefix, pages, rows, expected_rows, hasher, bytes, order, spare_table, .. } = self;
         let value = change.unwrap_or_default();
         let [key_bytes, value_bytes] = [key, value].map(|part| part.len().try_into().expect("rows are below 4 GiB"));
         let (page, offset) = pages.push([prefix, key, value]);
@@ -109,7 +124,10 @@ impl Changes {
         let new = Row { page, offset, key_bytes, value_bytes, kind: kind(key), fresh };
         *bytes += key.len() + value.len();
         if *expected_rows > 0 {
-            *rows = HashTable::with_capacity(std::mem::take(expected_rows));
+            let expected = std::mem::take(expected_rows);
+            // Each checkpoint and some scans go through the whole table.
+            let spare = spare_table.take().filter(|table| (expected..=4 * expected).contains(&table.capacity()));
+            *rows = spare.unwrap_or_else(|| HashTable::with_capacity(expected));
         }
         let key_of = |row: &Row| row.key(pages);
         match rows.entry(hasher.hash_one(key), |row| key_of(row) == key, |row| hasher.hash_one(key_of(row))) {
@@ -136,7 +154,8 @@ impl Changes {
     }
 
     fn compact(&mut self) {
-        let (mut rows, old) = (self.rows.iter_mut().collect::<Vec<_>>(), std::mem::take(&mut self.pages));
+        let new = self.pages.successor();
+        let (mut rows, old) = (self.rows.iter_mut().collect::<Vec<_>>(), std::mem::replace(&mut self.pages, new));
         rows.sort_unstable_by_key(|row| row.rank());
         for row in rows {
             (row.page, row.offset) =
@@ -148,7 +167,15 @@ impl Changes {
 impl Clone for Changes {
     fn clone(&self) -> Self {
         let (pages, rows, hasher) = (self.pages.clone(), self.rows.clone(), self.hasher.clone());
-        Self { pages, rows, hasher, order: Mutex::default(), ..*self }
+        let (order, spare_table, spare_list) = Default::default();
+        Self { pages, rows, hasher, order, spare_table, spare_list, ..*self }
+    }
+}
+
+impl Drop for Changes {
+    fn drop(&mut self) {
+        self.rows.clear();
+        self.spare_table.keep(std::mem::take(&mut self.rows));
     }
 }
 
@@ -164,7 +191,8 @@ pub struct Checkpoint {
 
 impl Checkpoint {
     pub fn of(changes: Arc<Changes>) -> Self {
-        let mut rows: Vec<Row> = changes.rows.iter().copied().collect();
+        let mut rows = changes.spare_list.take().unwrap_or_default();
+        rows.extend(changes.rows.iter().copied());
         rows.sort_unstable_by_key(Row::rank);
         Self { changes, rows, replaced: BTreeMap::new() }
     }
@@ -177,6 +205,13 @@ impl Checkpoint {
                 self.replaced.insert(at, other);
             }
         }
+    }
+}
+
+impl Drop for Checkpoint {
+    fn drop(&mut self) {
+        self.rows.clear();
+        self.changes.spare_list.keep(std::mem::take(&mut self.rows));
     }
 }
 

@@ -28,7 +28,7 @@ pub fn delivered_tells(
         }
     })?;
     // The log does not have the numbers of effects, but the state has the last one.
-    let last = replica.machine.look(|state| state.meta.next_effect);
+    let last = replica.machine.peek(|state| state.meta.next_effect);
     let mut found = Vec::new();
     for_each_item(storage, replica, |item| {
         let left = used;
