@@ -87,13 +87,27 @@ fn handle<H: Clone>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use metrics_exporter_prometheus::PrometheusBuilder;
 
     #[test]
     fn each_series_gets_its_own_key_every_time() {
         let series = [("b", "/x", "200"), ("a", "/y", "200"), ("b", "/x", "404"), ("b", "/", "500"), ("a", "", "")];
+        let known = Known::default();
         for (name, route, status) in series.into_iter().chain(series) {
             let labels = [("status", status), ("route", route)];
-            assert_eq!(key(name, &labels), Key::from_parts(name, &labels));
+            assert_eq!(handle(&known, name, &labels, |_, key| key.clone()), Key::from_parts(name, &labels));
         }
+    }
+
+    #[test]
+    fn kept_handle_takes_no_values_from_a_local_recorder() {
+        let (global, local) = (crate::metrics(), PrometheusBuilder::new().build_recorder());
+        note_own_recorder();
+        let count = |by| counter("kept_total", &[("route", "a")]).increment(by);
+        count(1);
+        metrics::with_local_recorder(&local, || count(20));
+        count(2);
+        assert!(global.render().contains("kept_total{route=\"a\"} 3\n"));
+        assert!(local.handle().render().contains("kept_total{route=\"a\"} 20\n"));
     }
 }

@@ -132,7 +132,7 @@ mod tests {
             assert_eq!(bytes(ours).await.expect("in memory"), bytes(theirs).await.expect("in memory"));
         }
         assert_same(&json!({"name": "Zoë"})).await;
-        assert_same(&"x".repeat(3 * USUAL_BODY_BYTES)).await;
+        assert_same(&"x".repeat(100_000)).await;
         assert_same(&std::collections::BTreeMap::from([((1, 2), 3)])).await;
     }
 
