@@ -53,6 +53,7 @@ pub fn histogram(name: &'static str, labels: Labels<'_>) -> Histogram {
 }
 
 /// Call it after Quorate's recorder was installed, on a thread without a local one.
+#[cfg(feature = "prometheus")]
 pub(crate) fn note_own_recorder() {
     OWN_RECORDER.get_or_init(|| with_recorder(address));
 }
@@ -87,7 +88,6 @@ fn handle<H: Clone>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use metrics_exporter_prometheus::PrometheusBuilder;
 
     #[test]
     fn each_series_gets_its_own_key_every_time() {
@@ -100,8 +100,10 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "prometheus")]
     fn kept_handle_takes_no_values_from_a_local_recorder() {
-        let (global, local) = (crate::metrics(), PrometheusBuilder::new().build_recorder());
+        let (global, local) =
+            (crate::metrics(), metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder());
         note_own_recorder();
         let count = |by| counter("kept_total", &[("route", "a")]).increment(by);
         count(1);
