@@ -69,8 +69,9 @@ pub fn checkpointed_index(storage: &Arc<dyn Storage>, group: GroupId) -> Result<
 pub struct AppliedState {
     pub overlay: Overlay,
     pub meta: Meta,
-    /// A copy of `effects` during [`super::ShardMachine::look`], and empty otherwise. Releases have this field.
+    /// The outbox during [`AppliedState::with_released_outbox`], and empty otherwise. Releases have this field.
     pub outbox: BTreeMap<u64, Outgoing>,
+    is_outbox_shown: bool,
     /// The outbox. Without boxes, the tree would move large values, and leave half of their room empty.
     pub(crate) effects: BTreeMap<u64, Box<Outgoing>>,
     spare_effects: SpareEffects,
@@ -137,6 +138,7 @@ impl AppliedState {
             meta,
             registry,
             outbox: BTreeMap::new(),
+            is_outbox_shown: false,
             effects: BTreeMap::new(),
             spare_effects: SpareEffects::default(),
             written_effects: 0,
@@ -177,6 +179,7 @@ impl AppliedState {
     /// Loads the parts that are kept in memory: outbox, dead letters, stopped entities, received effects, next timer.
     pub fn load(&mut self) -> Result<(), Error> {
         self.effects.clear();
+        self.outbox.clear();
         self.by_root.clear();
         self.first_tell = None;
         self.letters.clear();

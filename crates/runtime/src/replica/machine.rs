@@ -305,11 +305,7 @@ impl ShardMachine {
 
     /// Like [`ShardMachine::look`], for calls that also change caches in memory.
     pub fn look_mut<R>(&self, with: impl FnOnce(&mut AppliedState) -> R) -> R {
-        let mut state = self.0.state.lock();
-        state.outbox = state.effects.iter().map(|(number, outgoing)| (*number, Outgoing::clone(outgoing))).collect();
-        let result = with(&mut state);
-        state.outbox.clear();
-        result
+        self.0.state.lock().with_released_outbox(with)
     }
 
     /// Like [`ShardMachine::look`], without the copy.

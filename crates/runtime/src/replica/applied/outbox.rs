@@ -68,6 +68,17 @@ impl AppliedState {
         Ok(())
     }
 
+    /// Calls `with` while the field `outbox` has all effects, and takes over its changes of that field.
+    pub(in crate::replica) fn with_released_outbox<R>(&mut self, with: impl FnOnce(&mut Self) -> R) -> R {
+        self.outbox = self.effects.iter().map(|(number, outgoing)| (*number, Outgoing::clone(outgoing))).collect();
+        self.is_outbox_shown = true;
+        let result = with(self);
+        self.is_outbox_shown = false;
+        let shown = std::mem::take(&mut self.outbox);
+        self.effects = shown.into_iter().map(|(number, outgoing)| (number, Box::new(outgoing))).collect();
+        result
+    }
+
     /// The causal chain for the effects of a command whose own chain is `chain`.
     pub fn next_link(&self, chain: CausalChain) -> CausalChain {
         chain.next(self.overlay.group(), self.meta.next_effect)
@@ -93,10 +104,16 @@ impl AppliedState {
         if matches!(outgoing.delivery, Delivery::Tell { .. }) {
             self.first_tell = Some(self.first_tell.map_or(number, |first| first.min(number)));
         }
+        if self.is_outbox_shown {
+            self.outbox.insert(number, outgoing.clone());
+        }
         self.effects.insert(number, self.spare_effects.boxed(outgoing));
     }
 
     pub fn drop_outgoing(&mut self, number: u64) {
+        if self.is_outbox_shown {
+            self.outbox.remove(&number);
+        }
         let Some(outgoing) = self.effects.remove(&number) else { return };
         if self.first_tell == Some(number) {
             // Numbers only rise, so this search passes each job at most once.

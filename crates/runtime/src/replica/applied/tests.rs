@@ -362,6 +362,14 @@ fn released_field_shows_the_outbox() {
     let tell = Delivery::Tell { to: entity(), command: Versioned { version: 1, bytes: vec![7] } };
     machine.look_mut(|state| state.add_outgoing(&entity(), tell.clone(), CausalChain::default())).unwrap();
     assert_eq!(machine.look(|state| state.outbox[&1].delivery.clone()), tell);
-    machine.look_mut(|state| state.drop_outgoing(1));
-    assert!(machine.look(|state| state.outbox.is_empty()));
+    let shown = machine.look_mut(|state| {
+        state.add_outgoing(&entity(), tell.clone(), CausalChain::default()).unwrap();
+        state.drop_outgoing(1);
+        state.outbox.keys().copied().collect::<Vec<_>>()
+    });
+    assert_eq!(shown, [2]);
+    machine.look_mut(|state| state.outbox.get_mut(&2).unwrap().chain.length = 7);
+    assert_eq!(machine.outgoing(2).unwrap().chain.length, 7);
+    machine.look_mut(|state| state.outbox.clear());
+    assert_eq!(machine.outbox_len(), 0);
 }
