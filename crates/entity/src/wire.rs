@@ -72,8 +72,8 @@ fn explain_decode(error: &DecodeError) -> String {
 
 /// The largest buffer that a thread keeps for its next value, in bytes.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
-/// A decision holds its events, its reply and its log item while it encodes a state, which contains its tail.
-const BUFFERS_KEPT: usize = 5;
+/// A decision holds its events and its reply while it encodes a state, which contains its tail.
+const BUFFERS_KEPT: usize = 4;
 
 thread_local! {
     static BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };

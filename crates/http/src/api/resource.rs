@@ -105,6 +105,7 @@ pub fn write<E: Shown>(
     let (entity, condition) = (api.cluster.entity::<E>(id), conditions.condition());
     let wait = prefer_wait(&headers, api.options.prefer_wait_max);
     async move {
+        // The block ends before the wait, so that the future does not keep these variables meanwhile.
         let settling = {
             let asked = match E::FOLLOWERS.zip(wait).filter(|_| condition.if_version().is_none()) {
                 Some((followers, wait)) => {

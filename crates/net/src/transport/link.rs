@@ -249,8 +249,7 @@ impl Link {
         let running = if draining { None } else { self.slot.admit(class) };
         let Some(running) = running else {
             // If there is no room for this answer either, the caller's request times out.
-            let _ = self.state.lock().outbox.push_reply(class, correlation, Outcome::Overloaded);
-            self.wake.notify_one();
+            let _ = self.try_reply(class, correlation, Outcome::Overloaded);
             return;
         };
         let (link, deadline) = (self.clone(), Instant::now() + timeout);

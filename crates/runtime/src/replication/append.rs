@@ -1,5 +1,5 @@
-//! Reads an append whose commands stay in the bytes of the request. The transport ensures that these bytes hold at most
-//! as much other memory.
+//! Reads an append whose commands stay in the bytes of the request. These bytes can be a part of the batch in which they
+//! arrived. The transport ensures that such a batch is at most twice as large as the request.
 
 use super::types::{Command, Entry, LogId, Types, decode};
 use bytes::Bytes;

@@ -156,10 +156,11 @@ pub struct StoredEvent {
 }
 
 impl StoredEvent {
+    /// Maximum size of the sequence, the time, the version and the length, in bytes.
+    pub(crate) const HEAD_BYTES_MAX: usize = 9 + 9 + 3 + 5;
+
     /// An upper bound of its size in an answer, in bytes.
     pub fn bytes(&self) -> usize {
-        /// Sequence, time, version and length.
-        const HEAD_BYTES_MAX: usize = 9 + 9 + 3 + 5;
-        HEAD_BYTES_MAX + self.event.bytes.len()
+        Self::HEAD_BYTES_MAX + self.event.bytes.len()
     }
 }

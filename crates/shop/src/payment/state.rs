@@ -108,7 +108,9 @@ impl InFlight {
     pub(super) fn round_of(self, tag: &str) -> Option<u32> {
         let (operation, round) = tag.split_once('#')?;
         let number = operation.strip_prefix(self.operation.name())?.strip_prefix('-')?;
-        (number.parse() == Ok(self.number)).then(|| round.parse().ok()).flatten()
+        // `parse` also takes a sign and leading zeros, which no tag has.
+        let is_plain = number == "0" || !number.starts_with(['+', '0']);
+        (is_plain && number.parse() == Ok(self.number)).then(|| round.parse().ok()).flatten()
     }
 }
 
@@ -343,5 +345,19 @@ impl State {
     fn settle_for(&mut self, status: Status, reason: &str) {
         self.settle(status);
         self.reason = Some(reason.to_owned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_exact_tag_of_an_operation_has_a_round() {
+        let third = InFlight { round: 3, ..InFlight::AUTHORIZATION };
+        assert_eq!(InFlight::AUTHORIZATION.round_of(&third.tag()), Some(3));
+        for number in ["-01#", "-+1#", "-2#", "-#", "1#"] {
+            assert_eq!(third.round_of(&third.tag().replace("-1#", number)), None, "{number}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use crate::{
     owner::{ShardHost, session::Session},
     replica::applied::{AppliedState, Delivery},
     request::{
-        CommandReply,
+        CommandReply, StoredEvent,
         settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
     },
 };
@@ -97,7 +97,7 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
     session.machine.peek(|state| {
         for sequence in after + 1..=version {
             let event = state.later_event(key, sequence).ok()??;
-            room = room.checked_sub(event.bytes.len())?;
+            room = room.checked_sub(StoredEvent::HEAD_BYTES_MAX + event.bytes.len())?;
             events.push(event);
         }
         Some(events)
