@@ -3,8 +3,8 @@
 //! New keys often rise, as times and most ids do. A lookup of such a key then needs no block of the older runs. This is
 //! only in memory, so a run from before the last start has none.
 
-/// Keys are of one kind if they have this many bytes in common. That includes the length of an entity type's name.
-const KIND_BYTES: usize = 8;
+use super::sorted::word_at;
+
 /// Limits of the memory. A run with more kinds, or with a longer last key, has no ends.
 const KINDS_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 512;
@@ -40,10 +40,10 @@ impl Ends {
     }
 }
 
-/// Kinds have the order of their keys.
+/// Keys are of one kind if they have eight bytes in common. That includes the length of an entity type's name. Kinds have
+/// the order of their keys.
 fn kind_of(key: &[u8]) -> u64 {
-    let padded = || std::array::from_fn(|at| key.get(at).copied().unwrap_or(0));
-    u64::from_be_bytes(key.first_chunk::<KIND_BYTES>().copied().unwrap_or_else(padded))
+    word_at(key, 0)
 }
 
 #[cfg(test)]
