@@ -31,7 +31,7 @@ const CHANGED_MAX: usize = 4096;
 /// Maximum number of frozen entities that are listed, per shard. Further ones are found at their next command.
 const FROZEN_MAX: usize = 4096;
 /// Number of stored entities read at once.
-const SCAN_STEP: usize = 16;
+const SCAN_STEP: usize = 32;
 
 /// An entity whose state violates its invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]

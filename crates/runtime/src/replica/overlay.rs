@@ -2,6 +2,7 @@
 
 mod changes;
 pub mod first_event;
+mod order;
 mod pages;
 
 use super::{keys, running_hash::RunningHash};

@@ -1,30 +1,22 @@
 //! Changed rows in a hash table, and an ordered set of keys for range scans.
 //!
 //! Nearly all rows are written, read and deleted by their whole key. Keys of one kind (the first byte of the key) begin
-//! alike, which makes comparisons expensive. So the ordered set contains only the kinds that were scanned often since the
+//! alike, which makes comparisons expensive. So the ordered set contains only the ranges that were scanned often since the
 //! last checkpoint. A rare scan looks through all rows instead.
 //!
 //! Keys and values share a few pages. With an allocation for each, a checkpoint would miss the processor's cache several
 //! times per row.
 
-use super::pages::Pages;
+use super::{order::Order, pages::Pages};
 use crate::replica::{keys::PREFIX_BYTES, spare::Spare};
 use foldhash::fast::RandomState;
 use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};
 use quorate_storage::StateChanges;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    hash::BuildHasher,
-    ops::{Bound, Range},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, hash::BuildHasher, ops::Range, sync::Arc};
 
 /// Forgotten rows may take this much of the pages, in addition to the size of the other rows.
 const FORGOTTEN_BYTES_MAX: usize = 64 << 10;
-
-/// Number of scans of a kind that look through all rows. Together, they cost about as much as its ordered keys would.
-const UNORDERED_SCANS_MAX: u8 = 8;
 
 /// Takes the place of the value's length in a deleted row.
 const DELETED: u32 = u32::MAX;
@@ -60,15 +52,6 @@ struct Row {
     kind: u8,
     /// The store does not contain the row, so a deletion need not reach the store.
     fresh: bool,
-}
-
-/// The ordered keys of some kinds.
-#[derive(Default)]
-struct Order {
-    kinds: BTreeSet<u8>,
-    keys: BTreeSet<Box<[u8]>>,
-    /// Number of scans, by the kind at which they began.
-    scans: BTreeMap<u8, u8>,
 }
 
 impl Changes {
@@ -144,7 +127,7 @@ impl Changes {
         let mut order = self.order.lock();
         let kinds = kind(start)..=kind(end);
         let keys = self.rows.iter().filter(|row| kinds.contains(&row.kind)).map(|row| row.key(&self.pages));
-        if order.is_rare(kind(start)) {
+        if order.is_rare(start) {
             let mut keys: Vec<_> = keys.filter(|key| (start..end).contains(key)).collect();
             keys.sort_unstable();
             return Walk { changes: self, keys: Keys::Found(keys) };
@@ -241,41 +224,6 @@ impl Row {
     }
 }
 
-impl Order {
-    fn add(&mut self, key: &[u8]) {
-        if self.kinds.contains(&kind(key)) {
-            self.keys.insert(key.into());
-        }
-    }
-
-    fn remove(&mut self, key: &[u8]) {
-        if self.kinds.contains(&kind(key)) {
-            self.keys.remove(key);
-        }
-    }
-
-    /// Counts a scan. Returns `true` if the kind's keys are not worth keeping in order yet.
-    fn is_rare(&mut self, kind: u8) -> bool {
-        let scans = self.scans.entry(kind).or_default();
-        *scans = scans.saturating_add(1);
-        *scans <= UNORDERED_SCANS_MAX
-    }
-
-    /// Adds all missing kinds between `start` and `end`.
-    fn cover<'a>(&mut self, start: &[u8], end: &[u8], keys: impl Iterator<Item = &'a [u8]>) {
-        let last = match end {
-            // A key of one byte comes before all other rows of its kind.
-            [next] => next.saturating_sub(1),
-            _ => kind(end),
-        };
-        let missing: BTreeSet<u8> = (kind(start)..=last).filter(|kind| !self.kinds.contains(kind)).collect();
-        if !missing.is_empty() {
-            self.keys.extend(keys.filter(|key| missing.contains(&kind(key))).map(Box::from));
-            self.kinds.extend(missing);
-        }
-    }
-}
-
 fn kind(key: &[u8]) -> u8 {
     key.first().copied().unwrap_or(0)
 }
@@ -295,10 +243,7 @@ impl Walk<'_> {
     pub fn rows(&self) -> impl Iterator<Item = (&[u8], Change<'_>)> {
         let keys: Box<dyn Iterator<Item = &[u8]>> = match &self.keys {
             Keys::Found(keys) => Box::new(keys.iter().copied()),
-            Keys::Ordered(order, range) => {
-                let range = (Bound::Included(range.start), Bound::Excluded(range.end));
-                Box::new(order.keys.range::<[u8], _>(range).map(|key| &**key))
-            }
+            Keys::Ordered(order, range) => Box::new(order.range(range.start, range.end)),
         };
         keys.filter_map(|key| Some((key, self.changes.get(key)?)))
     }
@@ -306,7 +251,11 @@ impl Walk<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::order::UNORDERED_SCANS_MAX, *};
+
+    fn ordered_keys(changes: &Changes) -> usize {
+        changes.order.lock().range(b"", &[0xff]).count()
+    }
 
     fn keys(changes: &Changes, start: &[u8], end: &[u8]) -> Vec<Vec<u8>> {
         let walk = || changes.walk(start, end).rows().map(|(key, _)| key.to_vec()).collect::<Vec<_>>();
@@ -324,7 +273,7 @@ mod tests {
         changes.delete(b"b3");
         let all: Vec<&[u8]> = vec![b"", b"a", b"a1", b"b1", b"b2", b"b3", b"c", b"c1"];
         assert_eq!(keys(&changes, b"b", b"c"), all[3..6]);
-        assert_eq!(changes.order.lock().kinds, [b'b'].into(), "nobody has walked the others");
+        assert_eq!(ordered_keys(&changes), 3, "nobody has walked the others");
         assert_eq!(keys(&changes, b"a1", b"b2"), all[2..4]);
         assert_eq!(keys(&changes, b"", b"d"), all);
         assert_eq!(keys(&changes, b"c", b"c1"), all[6..7]);
@@ -332,11 +281,45 @@ mod tests {
     }
 
     #[test]
+    fn scans_of_one_entity_type_keep_no_ordered_keys_of_another() {
+        let mut changes = Changes::default();
+        changes.set(b"l\x04task1", Some(b""), false);
+        changes.set(b"l\x05order1", Some(b""), false);
+        assert_eq!(keys(&changes, b"l\x04task", b"l\x04tasl"), [b"l\x04task1"]);
+        changes.set(b"l\x04task2", Some(b""), false);
+        changes.set(b"l\x05order2", Some(b""), false);
+        assert_eq!(ordered_keys(&changes), 2);
+        assert_eq!(keys(&changes, b"l\x04task", b"m").len(), 4);
+    }
+
+    #[test]
+    fn every_range_has_its_rows_whatever_was_scanned_before() {
+        let words = |length| (0..3_usize.pow(length)).map(move |n| (0..length).map(move |at| n / 3_usize.pow(at) % 3));
+        let mut all: Vec<Vec<u8>> =
+            (0..5).flat_map(words).map(|word| word.map(|at| [0, 1, 255][at]).collect()).collect();
+        all.sort();
+        for seed in 0..40 {
+            let (mut changes, mut model) = (Changes::default(), std::collections::BTreeSet::new());
+            for step in 0..30_u8 {
+                let hash = blake3::hash(&[seed, step]);
+                let [one, other, added @ ..] = hash.as_bytes().map(|byte| &all[usize::from(byte) % all.len()]);
+                for key in &added[..4] {
+                    changes.set(key, Some(b""), false);
+                    model.insert((*key).clone());
+                }
+                let (start, end) = (one.min(other), one.max(other));
+                let expected: Vec<_> = model.range(start.clone()..end.clone()).cloned().collect();
+                assert_eq!(keys(&changes, start, end), expected, "seed {seed}, step {step}");
+            }
+        }
+    }
+
+    #[test]
     fn rare_scans_keep_no_ordered_keys() {
         let mut changes = Changes::default();
         changes.set(b"k1", Some(b""), false);
         assert_eq!(changes.walk(b"k", b"l").rows().count(), 1);
-        assert!(changes.order.lock().keys.is_empty());
+        assert_eq!(ordered_keys(&changes), 0);
     }
 
     #[test]
@@ -379,7 +362,7 @@ mod tests {
                 changes.delete(&key);
             }
             assert_eq!((changes.bytes(), changes.rows.len(), keys(&changes, b"o", b"p").len()), (0, 0, 0));
-            assert!(changes.order.lock().keys.is_empty(), "walked before: {walked}");
+            assert_eq!(ordered_keys(&changes), 0, "walked before: {walked}");
         }
     }
 }
