@@ -108,7 +108,8 @@ impl Config {
     pub(crate) fn replica_options(&self, shards: u16) -> (replica::Options, replication::Options) {
         let (mut shard, mut log) = (self.shard.clone(), self.replication.clone());
         let Some(bytes) = self.memory_shares().map(|shares| shares.shard_bytes(shards)) else { return (shard, log) };
-        MemoryShares::lower(&mut log.log_cache, replication::Options::default().log_cache, ByteSize::b(bytes / 8));
+        // The log's cache gets an eighth: a follower's entries can hold buffers of twice their size.
+        MemoryShares::lower(&mut log.log_cache, replication::Options::default().log_cache, ByteSize::b(bytes / 16));
         let default = replica::Options::default();
         // Changes get three eighths: one set is written while the next one grows, each with its table and its entities.
         MemoryShares::lower(&mut shard.checkpoint_bytes, default.checkpoint_bytes, ByteSize::b(bytes / 16));
@@ -148,7 +149,7 @@ mod tests {
             let (shares, storage) = (config.memory_shares().unwrap(), &config.storage);
             let (shard, log) = config.replica_options(shards);
             let entities = (2 * shard.entities_cached * replica::options::ENTITY_BYTES) as u64;
-            let replica = log.log_cache.as_u64() + 6 * shard.checkpoint_bytes.as_u64() + entities;
+            let replica = 2 * log.log_cache.as_u64() + 6 * shard.checkpoint_bytes.as_u64() + entities;
             let store = storage.cache_bytes_max.as_u64() + 2 * storage.queue_bytes_max.as_u64();
             let clients = shares.bodies().as_u64() + 2 * shares.import().as_u64();
             let others = storage.journal_kept.as_u64() / 2 + shares.connections() as u64 * CONNECTION_BYTES;

@@ -356,6 +356,7 @@ impl ShardHost {
             progress.mark_unchanged();
             if self.group.is_full_here() || self.machine.is_barred() {
                 // The log still contains all changes.
+                self.machine.free_spare();
                 continue;
             }
             let dirty = self.machine.dirty_bytes();
@@ -373,6 +374,10 @@ impl ShardHost {
             if let Err(error) = self.checkpoint_and_purge(is_due, outdated).await {
                 tracing::error!(shard = %self.shard(), error, "a checkpoint failed");
                 return;
+            }
+            // The buffers of such a checkpoint exceed the shard's share of `node.memory_max`.
+            if self.backlog_bytes_max.is_some_and(|bytes_max| dirty > bytes_max) {
+                self.machine.free_spare();
             }
         }
     }
