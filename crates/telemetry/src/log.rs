@@ -16,7 +16,7 @@ const FILTER_VARIABLE: &str = "RUST_LOG";
 pub struct Options {
     /// Selects the lines that the node logs, in the syntax of `tracing-subscriber`: for example `info` or
     /// `warn,quorate=debug`. The environment variable `RUST_LOG` overrides it. The default hides routine messages of
-    /// the libraries `openraft` and `ractor_cluster`. To see the warnings of `openraft`, set `openraft=debug`.
+    /// the libraries `openraft`, `ractor` and `ractor_cluster`. To see the warnings of `openraft`, set `openraft=debug`.
     pub filter: String,
     /// The format of the log: `text` for people, or `json` for log collectors. The log goes to standard error.
     pub format: Format,
@@ -39,8 +39,12 @@ pub enum Format {
 impl Default for Options {
     fn default() -> Self {
         // openraft warns about every heartbeat that a dead peer misses, a hundred lines a second. The link to that peer
-        // already logs once that it is down.
-        Self { filter: "info,openraft=error,ractor_cluster=warn".into(), format: Format::Text, otlp_endpoint: None }
+        // already logs once that it is down. ractor would enter a span each time that it polls an actor.
+        Self {
+            filter: "info,openraft=error,ractor=warn,ractor_cluster=warn".into(),
+            format: Format::Text,
+            otlp_endpoint: None,
+        }
     }
 }
 
