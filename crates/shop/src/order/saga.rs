@@ -36,7 +36,8 @@ pub(super) fn decide(state: &State, command: Command, context: &Context<'_>) -> 
     }
     saga.compensate();
     if full_reply {
-        saga.draft.accept_with(|after| Reply::Order(Box::new(after.clone())))
+        let after = Box::new(std::mem::take(&mut saga.draft.state));
+        saga.draft.accept(Reply::Order(after))
     } else {
         saga.draft.accept(Reply::Ack)
     }
