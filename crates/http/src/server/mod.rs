@@ -2,6 +2,7 @@
 
 mod connection;
 mod connection_limit;
+mod disconnect;
 mod files;
 mod listener;
 mod refuse;

@@ -1,4 +1,5 @@
 mod compression;
+mod disconnect;
 mod http2;
 mod tls;
 
@@ -6,7 +7,7 @@ use super::*;
 use axum::{
     body::Bytes,
     http::{Request, Response, Uri, header},
-    routing::get,
+    routing::{get, post},
 };
 use futures::Stream;
 use hyper::body::Incoming;
@@ -35,7 +36,7 @@ struct Running {
     reached: Arc<Notify>,
     /// Lets a request to `/slow` continue.
     release: Arc<Notify>,
-    /// Notified when a response of `/endless` is dropped.
+    /// Notified when a response of `/endless`, or a request to `/never`, is dropped.
     dropped: Arc<Notify>,
 }
 
@@ -78,6 +79,15 @@ async fn start(options: Options) -> Running {
         ([(header::CONTENT_TYPE, uri.query().unwrap_or("application/json").to_owned())], LARGE)
     };
     let router = router.route("/endless", get(endless)).route("/leave", get(leave)).route("/large", get(large));
+    let never = {
+        let (reached, dropped) = (reached.clone(), dropped.clone());
+        move |_: Bytes| async move {
+            let _guard = Endless(dropped);
+            reached.notify_one();
+            std::future::pending::<()>().await;
+        }
+    };
+    let router = router.route("/never", post(never)).route("/echo", post(|body: Bytes| async { body }));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
     let address = listener.local_addr().expect("an address");
     let (stop, stopped) = oneshot::channel();
