@@ -10,6 +10,10 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 /// Makes `span` a child of `cause`. Returns its own context, or `None` if the span is not exported.
 pub fn join(cause: Option<Traceparent>, span: &Span) -> Option<Traceparent> {
+    // Most spans are disabled, and a context needs an allocation.
+    if span.is_disabled() {
+        return None;
+    }
     if let Some(Traceparent { trace_id, parent, sampled }) = cause {
         let flags = TraceFlags::default().with_sampled(sampled);
         let cause = SpanContext::new(trace_id.0.into(), parent.into(), flags, true, TraceState::default());
