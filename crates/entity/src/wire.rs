@@ -107,11 +107,6 @@ impl Buffer {
     pub fn to_vec(&self) -> Vec<u8> {
         self.0.clone()
     }
-
-    /// Like [`Buffer::to_vec`], without a copy of a buffer that is too large to be used again.
-    pub fn into_vec(mut self) -> Vec<u8> {
-        if self.0.capacity() > BUFFER_BYTES_KEPT { std::mem::take(&mut self.0) } else { self.to_vec() }
-    }
 }
 
 impl AsMut<Vec<u8>> for Buffer {

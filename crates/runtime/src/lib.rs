@@ -35,6 +35,7 @@ pub mod replica;
 pub mod replication;
 mod request;
 mod routing;
+mod spare;
 
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;

@@ -9,6 +9,7 @@ use super::{
 };
 use axum::{
     Json,
+    body::Bytes,
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -38,21 +39,38 @@ pub fn consistency(params: &mut Params) -> Result<Consistency, Problem> {
 /// Like [`Json`], but it writes into a buffer that is used again.
 #[doc(hidden)]
 pub fn json<T: Serialize>(body: &T) -> Response {
+    json_in(HeaderMap::new(), body)
+}
+
+/// Like [`json`], with the memory of an empty map for its headers.
+fn json_in<T: Serialize>(mut headers: HeaderMap, body: &T) -> Response {
     let mut bytes = Buffer::take();
     if serde_json::to_writer(bytes.as_mut(), body).is_err() {
         // It fails in the same way, and answers with 500.
         return Json(body).into_response();
     }
-    let mut response = Response::new(bytes.into_vec().into());
     // A map that grows would move its headers.
-    response.headers_mut().reserve(USUAL_HEADERS);
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.reserve(USUAL_HEADERS);
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    let mut response = Response::new(Bytes::from_owner(bytes).into());
+    *response.headers_mut() = headers;
     response
 }
 
 /// The response to a write. A replay repeats the first response, and is marked as a replay.
 pub fn written<T: Serialize>(status: StatusCode, body: &T, version: u64, replayed: bool) -> Response {
-    let mut response = (status, json(body)).into_response();
+    written_in(HeaderMap::new(), status, body, version, replayed)
+}
+
+/// Like [`written`], with the memory of an empty map for its headers.
+pub(super) fn written_in<T: Serialize>(
+    headers: HeaderMap,
+    status: StatusCode,
+    body: &T,
+    version: u64,
+    replayed: bool,
+) -> Response {
+    let mut response = (status, json_in(headers, body)).into_response();
     response.headers_mut().insert(header::ETAG, headers::etag(version));
     if replayed {
         mark_replayed(&mut response);

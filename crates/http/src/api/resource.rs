@@ -101,9 +101,11 @@ pub fn write<E: Shown>(
 ) -> impl Future<Output = Result<Response, Problem>> {
     // The future is part of every write, so it gets only the parts of the request that it needs.
     let options = change.ask_options();
-    let Change { api, headers, conditions, value: command, .. } = change;
+    let Change { api, mut headers, conditions, value: command, .. } = change;
     let (entity, condition) = (api.cluster.entity::<E>(id), conditions.condition());
     let wait = prefer_wait(&headers, api.options.prefer_wait_max);
+    // The response takes over the map, and hyper then uses it for the next request.
+    headers.clear();
     async move {
         // The block ends before the wait, so that the future does not keep these variables meanwhile.
         let settling = {
@@ -121,7 +123,8 @@ pub fn write<E: Shown>(
             let mut written = Written::<E>::new(id, state, version.unwrap_or(answer.version))?;
             let (replayed, receipt) = (answer.replayed, answer.receipt);
             let respond = move |view: &E::View, version| {
-                let mut response = reply::with_receipt(reply::written(status, view, version, replayed), receipt);
+                let response = reply::written_in(headers, status, view, version, replayed);
+                let mut response = reply::with_receipt(response, receipt);
                 add_waited(&mut response, wait);
                 response
             };

@@ -108,7 +108,7 @@ impl Config {
     pub(crate) fn replica_options(&self, shards: u16) -> (replica::Options, replication::Options) {
         let (mut shard, mut log) = (self.shard.clone(), self.replication.clone());
         let Some(bytes) = self.memory_shares().map(|shares| shares.shard_bytes(shards)) else { return (shard, log) };
-        // The log's cache gets an eighth: a follower's entries can hold buffers of twice their size.
+        // The log's cache can take twice its limit, which is an eighth: a follower's entries hold on to larger buffers.
         MemoryShares::lower(&mut log.log_cache, replication::Options::default().log_cache, ByteSize::b(bytes / 16));
         let default = replica::Options::default();
         // Changes get three eighths: one set is written while the next one grows, each with its table and its entities.

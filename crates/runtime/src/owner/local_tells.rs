@@ -20,11 +20,8 @@ use super::{
     outbox::{Pair, Permit, Pipeline},
     session::Session,
 };
-use crate::{
-    replica::entry::KeyRef,
-    request::{CausalChain, CommandReply, Tell},
-};
-use quorate_entity::{Effect, EntityKey};
+use crate::request::{CausalChain, CommandReply, Tell};
+use quorate_entity::{Effect, EntityKey, shared};
 use quorate_telemetry::Traceparent;
 use std::sync::{Arc, Weak};
 
@@ -87,7 +84,7 @@ pub fn deliver(
     for (number, effect) in (last_effect + 1..).zip(effects) {
         let Effect::Tell { entity_type, id, command } = effect else { continue };
         // `Registry::check_effect` has checked the id.
-        let to = session.machine.peek_mut(|state| state.receiver_key(KeyRef { entity_type: &entity_type, id: &id }));
+        let to = EntityKey::unchecked(&entity_type, shared::id(&id));
         if session.others.group_of(&to) != Some(session.group_id) {
             continue;
         }

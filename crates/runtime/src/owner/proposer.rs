@@ -17,10 +17,10 @@ use crate::{
         ShardMachine,
         entry::{self, Item, Outcome, Pack, Proposal},
         registry::Events,
-        spare::Spare,
     },
     replication::{Group, Position, ProposeError, Proposed},
     request::{CommandReply, Receipt},
+    spare::Spare,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;

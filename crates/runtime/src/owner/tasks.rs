@@ -27,7 +27,7 @@ use crate::{
     request::{CausalChain, Cause, CommandReply, CommandRequest},
 };
 use parking_lot::Mutex;
-use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned, wire};
+use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned, shared, wire};
 use quorate_net::supervision::{self, Panicked};
 use quorate_telemetry::{Traceparent, counter, gauge};
 use std::{
@@ -298,7 +298,7 @@ impl Attempts {
         // permit until that task has ended.
         let span = tracing::debug_span!("attempt", number = context.attempt);
         let app_code = self.session.machine.app_code().clone();
-        let (code, entity) = (Code::Handler(task.handler.as_str().into()), self.from.clone());
+        let (code, entity) = (Code::Handler(shared::id(&task.handler)), self.from.clone());
         #[expect(clippy::disallowed_methods, reason = "the attempt joins it, and reports its panic")]
         let running = tokio::spawn(Traceparent::run(None, span, async move {
             let _turn = turn;

@@ -428,7 +428,7 @@ impl AppliedState {
         match effect {
             EffectRef::Tell { entity_type, id, command } => match EntityKey::check_id(id) {
                 Ok(()) => {
-                    let to = self.receiver_key(KeyRef { entity_type, id });
+                    let to = self.shared_key(KeyRef { entity_type, id });
                     let command = self.spare_effects.command(&command);
                     self.add_outgoing(from, Delivery::Tell { to, command }, chain)?;
                 }

@@ -19,12 +19,12 @@ use super::{
     options::{LARGE_BYTES, Options},
     registry::{Registry, State, app_code::AppCode},
     running_hash::StateHash,
-    spare::Spare,
     standing::{Standing, Stored},
 };
 use crate::{
     replication::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink, SnapshotSource},
     request::{Receipt, StoredEvent, StoredState},
+    spare::Spare,
 };
 use bytes::Bytes;
 use decoded::DecodedEvents;

@@ -33,7 +33,6 @@ pub(crate) mod running_hash;
 pub(crate) mod samples;
 mod scan;
 pub(crate) mod snapshot;
-pub(crate) mod spare;
 pub(crate) mod standing;
 mod stopped;
 pub(crate) mod tap;

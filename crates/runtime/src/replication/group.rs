@@ -336,6 +336,7 @@ impl Group {
         self.dispatch(kind, body).await.map(Bytes::from).map_err(|e| e.to_string())
     }
 
+    /// The futures of rare requests are boxed, because every append would allocate their size otherwise.
     async fn dispatch(&self, kind: RpcKind, body: Bytes) -> io::Result<Vec<u8>> {
         match kind {
             RpcKind::Append => {
@@ -354,8 +355,8 @@ impl Group {
                 let refusal = self.refusal_to_vote().filter(|_| !request.leadership_transfer);
                 let response = match refusal.or_else(|| self.refusal_of_older_log(&request)) {
                     Some(refusal) => Ok(refusal),
-                    None if kind == RpcKind::Vote => self.quiet.run(self.raft.vote(request)).await,
-                    None => self.quiet.run(self.raft.pre_vote(request)).await,
+                    None if kind == RpcKind::Vote => Box::pin(self.quiet.run(self.raft.vote(request))).await,
+                    None => Box::pin(self.quiet.run(self.raft.pre_vote(request))).await,
                 };
                 encode(&response.map_err(io::Error::other)?)
             }
@@ -363,8 +364,9 @@ impl Group {
                 let t: Transfer = decode(&body)?;
                 self.rest.transfer(t.from.leader_id.term);
                 let request = TransferLeaderRequest::new(t.from, t.to, t.last_log_id);
-                let answer =
-                    self.quiet.run(self.raft.handle_transfer_leader(request)).await.map_err(io::Error::other)?;
+                let answer = Box::pin(self.quiet.run(self.raft.handle_transfer_leader(request)))
+                    .await
+                    .map_err(io::Error::other)?;
                 answer.map_err(io::Error::other)?;
                 encode(&())
             }

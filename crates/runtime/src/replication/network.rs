@@ -8,6 +8,7 @@ use super::{
     transfer::Outgoing,
     types::{LogId, SnapshotData, Types, decode, encode_into, position},
 };
+use crate::spare::short_lived;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
@@ -96,17 +97,19 @@ impl PeerClient {
         timeout: Duration,
         write_body: impl FnOnce(&mut BytesMut) + Send,
     ) -> Result<Bytes, Error> {
-        let mut request = self.header(service, BytesMut::with_capacity(SMALL_REQUEST_BYTES));
-        write_body(&mut request);
-        self.transport.request(to, class, request.freeze(), timeout).await
+        let request = short_lived(|request| {
+            self.begin(service, request);
+            write_body(request);
+        });
+        self.transport.request(to, class, request, timeout).await
     }
 
-    /// The beginning of a request, in the memory of `request`.
-    fn header(&self, service: Service, mut request: BytesMut) -> BytesMut {
+    /// Replaces the content of `request` with the header of a new one.
+    fn begin(&self, service: Service, request: &mut BytesMut) {
         request.clear();
+        request.reserve(SMALL_REQUEST_BYTES);
         request.put_u128(self.cluster.0);
         request.put_u8(service as u8);
-        request
     }
 
     /// Splits a request into service and body; refuses other clusters' requests.
@@ -262,9 +265,8 @@ impl Network {
         timeout: Duration,
     ) -> Result<R, Unreachable<Types>> {
         let Factory { peers, group, .. } = &self.factory;
-        let spare = std::mem::take(&mut *self.last_request.lock()).try_into_mut();
-        let mut request =
-            peers.header(Service::Raft, spare.unwrap_or_else(|_| BytesMut::with_capacity(SMALL_REQUEST_BYTES)));
+        let mut request = std::mem::take(&mut *self.last_request.lock()).try_into_mut().unwrap_or_default();
+        peers.begin(Service::Raft, &mut request);
         request.put_u16(group.0);
         request.put_u8(kind);
         encode_into(argument, &mut request).map_err(|e| unreachable(&e))?;

@@ -4,6 +4,7 @@ use super::{
     COMMAND_TAG,
     machine::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink},
 };
+use crate::spare;
 use bincode::enc::write::SizeWriter;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use openraft::{
@@ -132,8 +133,15 @@ pub(crate) fn to_record(entry: &Entry) -> io::Result<EntryRecord> {
 
 /// Compresses a record if that saves space. Needs format 4.
 pub(super) fn compress(record: &mut EntryRecord) {
-    if let Some(payload) = lz4::compress(&record.payload, |frame| [&[COMPRESSED_TAG], frame].concat()) {
-        record.payload = payload.into();
+    let tagged = |frame: &[u8]| {
+        spare::short_lived(|payload| {
+            payload.reserve(1 + frame.len());
+            payload.put_u8(COMPRESSED_TAG);
+            payload.put_slice(frame);
+        })
+    };
+    if let Some(payload) = lz4::compress(&record.payload, tagged) {
+        record.payload = payload;
     }
 }
 

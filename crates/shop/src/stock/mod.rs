@@ -72,7 +72,7 @@ pub use shelf::{Shelf, Survey};
 pub use state::{Levels, State};
 
 use crate::tail::Tail;
-use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row};
+use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row, RowBuffer};
 use std::borrow::Cow;
 
 /// The list of all SKUs that were ever put.
@@ -140,7 +140,11 @@ impl Entity for Stock {
 
     /// Sorted by the entity's id, and so by SKU.
     fn rows(state: &State) -> Vec<Row> {
-        if state.levels.listed { vec![Row::new(LIST, "", 0)] } else { Vec::new() }
+        RowBuffer::collect(|buffer| Self::write_rows(state, buffer))
+    }
+
+    fn write_rows(state: &State, buffer: &mut RowBuffer) {
+        buffer.rows.extend(state.levels.listed.then(|| Row::new(LIST, "", 0)));
     }
 
     /// Lists hold only the levels. Reservations and backorders can take most of a megabyte.

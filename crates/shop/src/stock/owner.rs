@@ -57,7 +57,7 @@ pub enum Answer {
 impl Owner {
     /// The order with this id, as an owner.
     pub fn order(id: &str) -> Self {
-        Self::Order(id.into())
+        Self::Order(quorate_entity::shared::id(id))
     }
 
     /// The standalone reservation with this id, as an owner.

@@ -15,6 +15,7 @@ use crate::{
         entry::Item,
     },
     request::{BatchLane, CommandReply, Tell, TellBatch, Tells, Unavailable},
+    spare::Spare,
 };
 use quorate_entity::GroupId;
 use quorate_telemetry::Traceparent;
@@ -24,14 +25,24 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
+/// Maximum number of delivered batches whose memory is kept for the next ones.
+const SPARE_BATCHES_MAX: usize = 16;
+/// The memory of a batch with more lanes is freed.
+const SPARE_FRONTS_MAX: usize = 16;
 
 /// Collects the lanes that are ready into one batch for each other shard.
 #[derive(Default)]
-pub struct Deliveries(BTreeMap<GroupId, Batch>);
+pub struct Deliveries {
+    batches: BTreeMap<GroupId, Batch>,
+    spare: SpareFronts,
+}
 
-#[derive(Default)]
+type SpareFronts = Spare<Vec<Front>, SPARE_BATCHES_MAX>;
+
 struct Batch {
     fronts: Vec<Front>,
+    /// Takes `fronts` after the delivery.
+    spare: SpareFronts,
     tells: usize,
     command_bytes: usize,
 }
@@ -60,10 +71,10 @@ impl Deliveries {
             return session.spawn(front.deliver(session.clone()));
         }
         let bytes: usize = front.tells.iter().map(|tell| tell.command.bytes.len()).sum();
-        let batch = self.0.entry(target).or_default();
+        let batch = self.batches.entry(target).or_insert_with(|| Batch::new(&self.spare));
         let is_full = batch.tells + front.tells.len() > TELLS_MAX || batch.command_bytes + bytes > COMMAND_BYTES_MAX;
         if is_full && batch.tells > 0 {
-            session.spawn(std::mem::take(batch).deliver(session.clone(), target));
+            session.spawn(std::mem::replace(batch, Batch::new(&self.spare)).deliver(session.clone(), target));
         }
         batch.tells += front.tells.len();
         batch.command_bytes += bytes;
@@ -72,19 +83,23 @@ impl Deliveries {
 
     /// Sends the batches.
     pub fn send(&mut self, session: &Arc<Session>) {
-        while let Some((target, batch)) = self.0.pop_first() {
+        while let Some((target, batch)) = self.batches.pop_first() {
             session.spawn(batch.deliver(session.clone(), target));
         }
     }
 }
 
 impl Batch {
+    fn new(spare: &SpareFronts) -> Self {
+        Self { fronts: spare.take().unwrap_or_default(), spare: spare.clone(), tells: 0, command_bytes: 0 }
+    }
+
     async fn deliver(mut self, session: Arc<Session>, target: GroupId) {
         let lane = |front: &mut Front| BatchLane { to: front.pair.to.clone(), tells: std::mem::take(&mut front.tells) };
         let lanes = self.fronts.iter_mut().map(lane).collect();
         let batch = TellBatch { target, source: session.group_id, done_below: done_below(&session), lanes };
         let mut settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await.into_iter();
-        for mut front in self.fronts {
+        for mut front in self.fronts.drain(..) {
             match settled.next().unwrap_or(0).min(front.permits.len()) {
                 0 => {
                     (front.tells, front.permits) =
@@ -93,6 +108,9 @@ impl Batch {
                 }
                 count => front.end(&session, count).await,
             }
+        }
+        if self.fronts.capacity() <= SPARE_FRONTS_MAX {
+            self.spare.keep(self.fronts);
         }
     }
 }

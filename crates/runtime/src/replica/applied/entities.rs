@@ -15,7 +15,7 @@ use crate::replica::{
     },
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, Row, Versioned, codec, wire::Buffer};
+use quorate_entity::{EntityKey, Row, Versioned, codec, shared, wire::Buffer};
 use quorate_net::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
@@ -140,17 +140,10 @@ impl AppliedState {
 
     /// The key of an entity, whatever its id. It needs no allocation if the entity is cached.
     pub(crate) fn shared_key(&self, key: KeyRef<'_>) -> EntityKey {
-        self.known_key(key).unwrap_or_else(|| EntityKey::unchecked(key.entity_type, key.id))
-    }
-
-    /// Like [`AppliedState::shared_key`], for the receiver of a tell. Its key is usually needed again soon.
-    pub(crate) fn receiver_key(&mut self, key: KeyRef<'_>) -> EntityKey {
-        self.known_key(key).unwrap_or_else(|| self.spare_effects.add_receiver(key))
-    }
-
-    fn known_key(&self, key: KeyRef<'_>) -> Option<EntityKey> {
-        let cached = self.entities.get_key_value(key.lookup()).map(|(cached, _)| cached);
-        cached.or_else(|| self.spare_effects.receiver(key)).cloned()
+        match self.entities.get_key_value(key.lookup()) {
+            Some((cached, _)) => cached.clone(),
+            None => EntityKey::unchecked(key.entity_type, shared::id(key.id)),
+        }
     }
 
     /// Passes the applied entity to `show`. Does not add it to the cache.

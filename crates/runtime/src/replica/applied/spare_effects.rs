@@ -1,9 +1,8 @@
 //! The memory of delivered effects, for the next ones. Most effects leave the outbox within a second.
 
 use super::{Delivery, Outgoing};
-use crate::replica::entry::{KeyRef, TaskRef, VersionedRef};
-use foldhash::HashSet;
-use quorate_entity::{EntityKey, Task, Versioned};
+use crate::replica::entry::{TaskRef, VersionedRef};
+use quorate_entity::{Task, Versioned};
 
 /// Maximum number of kept values of each kind. One log item removes up to half as many effects.
 const SPARE_EFFECTS_MAX: usize = 1024;
@@ -16,8 +15,6 @@ pub(super) struct SpareEffects {
     boxes: Vec<Box<Outgoing>>,
     buffers: Vec<Vec<u8>>,
     texts: Vec<String>,
-    /// The latest receivers of tells that were not in the cache of entities.
-    receivers: HashSet<EntityKey>,
 }
 
 impl SpareEffects {
@@ -54,19 +51,6 @@ impl SpareEffects {
         let [handler, tag] = [task.handler, task.tag].map(|text| copy(text, &mut self.texts));
         Task { handler, tag, payload: copy(task.payload, &mut self.buffers), retry: task.retry }
     }
-
-    pub fn receiver(&self, key: KeyRef<'_>) -> Option<&EntityKey> {
-        self.receivers.get(key.lookup())
-    }
-
-    pub fn add_receiver(&mut self, key: KeyRef<'_>) -> EntityKey {
-        if self.receivers.len() == SPARE_EFFECTS_MAX {
-            self.receivers.clear();
-        }
-        let key = EntityKey::unchecked(key.entity_type, key.id);
-        self.receivers.insert(key.clone());
-        key
-    }
 }
 
 fn copy<T: ToOwned<Owned: Default> + ?Sized>(value: &T, spare: &mut Vec<T::Owned>) -> T::Owned {
@@ -79,7 +63,7 @@ fn copy<T: ToOwned<Owned: Default> + ?Sized>(value: &T, spare: &mut Vec<T::Owned
 mod tests {
     use super::*;
     use crate::{replica::applied::QueuedTask, request::CausalChain};
-    use quorate_entity::Retry;
+    use quorate_entity::{EntityKey, Retry};
 
     fn job(task: Task) -> Outgoing {
         let from = EntityKey::new("order", "a").unwrap();
@@ -100,10 +84,9 @@ mod tests {
         let mut spare = SpareEffects::default();
         for number in 0..3 * SPARE_EFFECTS_MAX {
             spare.keep(Box::new(job(Task::new("mail", "tag", vec![0_u8; number % 2 * 1000]))));
-            spare.add_receiver(KeyRef { entity_type: "order", id: &number.to_string() });
         }
-        let SpareEffects { boxes, buffers, texts, receivers } = spare;
-        assert_eq!([boxes.len(), buffers.len(), texts.len(), receivers.len()], [SPARE_EFFECTS_MAX; 4]);
+        let SpareEffects { boxes, buffers, texts } = spare;
+        assert_eq!([boxes.len(), buffers.len(), texts.len()], [SPARE_EFFECTS_MAX; 3]);
         assert!(buffers.iter().all(|buffer| buffer.capacity() <= BUFFER_BYTES_MAX));
     }
 }

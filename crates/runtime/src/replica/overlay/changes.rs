@@ -8,7 +8,7 @@
 //! times per row.
 
 use super::{order::Order, pages::Pages};
-use crate::replica::{keys::PREFIX_BYTES, spare::Spare};
+use crate::{replica::keys::PREFIX_BYTES, spare::Spare};
 use foldhash::fast::RandomState;
 use hashbrown::{HashTable, hash_table::Entry};
 use parking_lot::{Mutex, MutexGuard};

@@ -1,6 +1,6 @@
 //! The memory of changed rows. It grows page by page, so a row is never moved to make room for another.
 
-use crate::replica::spare::Spare;
+use crate::spare::Spare;
 
 /// Pages begin small, because a node can have hundreds of shards with few changes.
 const PAGE_BYTES_MIN: usize = 1 << 10;
