@@ -21,14 +21,19 @@ def orders_per_second(binary: Path, load: Path, clients: int, seconds: int, sett
         with nodes:
             nodes.start_all()
             nodes.all_shards_owned()
-            options = ["--workload", "checkout", "--concurrency", str(clients), "--duration", f"{seconds}s"]
-            command = [str(load), "bench", "--url", nodes.url(0), "--warmup", "2s", "--json", "-", *options]
-            text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
+            return load_with_orders(load, nodes.url(0), clients, seconds, warmup_seconds=2)
     finally:
         shutil.rmtree(nodes.folder, ignore_errors=True)
+
+
+def load_with_orders(binary: Path, url: str, clients: int, seconds: int, *, warmup_seconds: int) -> float:
+    """Runs the `bench` command of `binary`, and returns the confirmed orders per second."""
+    options = ["--workload", "checkout", "--concurrency", str(clients), "--duration", f"{seconds}s"]
+    command = [str(binary), "bench", "--url", url, "--warmup", f"{warmup_seconds}s", "--json", "-", *options]
+    text = subprocess.run(command, check=True, capture_output=True, text=True).stdout
     report = json.loads(text[text.index("{") :])
     if report["failed"] or report["unanswered"]:
-        raise RuntimeError(f"{binary}: requests failed: {report['errors']}")
+        raise RuntimeError(f"{url}: requests failed: {report['errors']}")
     return float(report["per_second"])
 
 
