@@ -36,7 +36,8 @@ def main() -> None:
     arguments = parser.parse_args()
     folder = HERE / arguments.commit
     record_examples(arguments.sources, folder)
-    crates = Crates(rustdoc.Workspace(arguments.sources).document())
+    # A hidden name is not offered. If an earlier release has offered it, the record of that release has it.
+    crates = Crates(rustdoc.Workspace(arguments.sources).document(), with_hidden=False)
     rust = crates.distinct_names()
     if arguments.binary:
         record_interfaces(arguments.sources, arguments.binary.resolve(), folder)

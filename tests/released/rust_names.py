@@ -15,6 +15,7 @@ from names import Names
 UNSTABLE_TRAITS = {"Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"}
 # Nearly every type has these. Only the signatures list them.
 MINOR_TRAITS = {"RefUnwindSafe", "Unpin", "UnwindSafe"}
+HIDDEN = {"other": "#[doc(hidden)]"}
 
 
 @dataclass(frozen=True)
@@ -28,9 +29,10 @@ class Item:
 
 
 class Crates:
-    """Crates that refer to each other."""
+    """Crates that refer to each other. Without `with_hidden`, they lack the names that have `#[doc(hidden)]`."""
 
-    def __init__(self, files: Iterable[Path]) -> None:
+    def __init__(self, files: Iterable[Path], *, with_hidden: bool = True) -> None:
+        self.with_hidden = with_hidden
         self.crates = {file.stem: json.loads(file.read_text(), object_hook=pruned) for file in files}
         self.ids = {
             (summary["kind"], *summary["path"]): id
@@ -77,7 +79,7 @@ class Crates:
                 named[child.inner["name"], target.kind in ("function", "constant", "static", "macro")] = target
             elif child.kind != "impl":
                 named[child.name, child.kind in ("function", "constant", "static", "macro")] = child
-        return globbed | named
+        return {key: item for key, item in (globbed | named).items() if self.includes(item)}
 
     def item(self, crate: str, id: int | str | None) -> Item:
         """Finds an item in the crate that defines it. An item from outside of the workspace has only its path."""
@@ -91,7 +93,12 @@ class Crates:
         return Item(crate, str(id), "foreign", "::".join(summary["path"]) if summary else "", None, [])
 
     def items(self, crate: str, ids: Iterable[int | None]) -> list[Item]:
-        return [self.item(crate, id) for id in ids if id is not None]
+        items = (self.item(crate, id) for id in ids if id is not None)
+        return [item for item in items if self.includes(item)]
+
+    def includes(self, item: Item) -> bool:
+        """A hidden field or variant always counts, because a literal or a `match` cannot do without it."""
+        return self.with_hidden or item.kind in ("struct_field", "variant") or HIDDEN not in item.attributes
 
     def members(self, item: Item) -> set[str]:
         if item.kind == "trait":

@@ -12,8 +12,8 @@ from conftest import ROOT, TARGET
 from examples import HERE
 from processes import ENVIRONMENT, answers, first_order, free_ports, started, wait_until
 
-each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06", "1fec3ed8"])
-since_5c24d06 = pytest.mark.parametrize("release", ["5c24d06", "1fec3ed8"])
+each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06", "1fec3ed8", "8cdfad10"])
+since_5c24d06 = pytest.mark.parametrize("release", ["5c24d06", "1fec3ed8", "8cdfad10"])
 
 
 @pytest.fixture(scope="module")
@@ -72,8 +72,9 @@ def test_stocks_take_commands_by_their_old_paths(program):
     assert result.split()[0] == "1", "each reservation of the one round has succeeded"
 
 
-def test_ractor_actors_and_entities_call_each_other(program):
-    assert output_of(program, "1fec3ed8/ractor_actors").splitlines() == [
+@pytest.mark.parametrize("release", ["1fec3ed8", "8cdfad10"])
+def test_ractor_actors_and_entities_call_each_other(program, release):
+    assert output_of(program, f"{release}/ractor_actors").splitlines() == [
         "Ada is admitted: badge 1 for Ada",
         "Grace is admitted: badge 2 for Grace",
         "Alan is turned away",
@@ -92,9 +93,7 @@ def test_python_examples_pass_the_type_checker(prepared, release):
     # Fragments leave out bodies and annotations.
     options = ["--strict", "--allow-untyped-defs", "--disable-error-code=empty-body", "--config-file="]
     command = [sys.executable, "-m", "mypy", *options, f"--cache-dir={TARGET}/released/mypy"]
-    subprocess.run(
-        [*command, *blocks, *prepared.glob(f"{release}/examples/python-shop/*.py")], cwd=prepared, check=True
-    )
+    subprocess.run([*command, *blocks, *prepared.glob(f"{release}/examples/python-*/*.py")], cwd=prepared, check=True)
 
 
 @since_5c24d06

@@ -105,3 +105,18 @@ def test_names_that_disappear_behind_a_reexport_are_noticed(tmp_path: Path) -> N
         "outer::shop::Status: Paid.at",
         "outer::shop::register",
     ]
+
+
+def test_a_record_without_hidden_names_lets_only_those_change(tmp_path: Path) -> None:
+    inner = """
+        pub struct Kept;
+        impl Kept { «pub fn offered() {} #[doc(hidden)] pub fn method() {}→» }
+        «#[doc(hidden)] pub mod internal { pub struct Part; }→»
+        #[doc(hidden)] pub fn helper(«→_: u8») {}
+    """
+    outer = "pub use inner::helper; «#[doc(hidden)] pub use inner::Kept as Alias;→»"
+    old, new = versions(tmp_path, inner, outer)
+    old.with_hidden = False
+    assert names.missing(old.names(), new.names()) == ["inner::Kept: offered"]
+    released = describe(old, {})
+    assert signatures.breaks(released, describe(new, released)) == ["inner::Kept::offered is gone"]

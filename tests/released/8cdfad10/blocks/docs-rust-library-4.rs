@@ -1,0 +1,5 @@
+enum Print {
+    Line(String),
+}
+
+impl ractor::Message for Print {}

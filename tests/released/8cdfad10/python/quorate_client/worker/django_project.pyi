@@ -1,0 +1,5 @@
+from _typeshed import Incomplete
+
+ENTRIES: Incomplete
+
+def set_up() -> None: ...

@@ -1,0 +1,3 @@
+from ..app import Quorate as Quorate
+
+def load(name: str) -> Quorate: ...

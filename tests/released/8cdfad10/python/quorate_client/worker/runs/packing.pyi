@@ -1,0 +1,26 @@
+from ...durable.large import LargeValueError as LargeValueError, PIECE as PIECE, Pieces as Pieces, packed as packed, piece_names as piece_names, pieces_in as pieces_in, unpacked as unpacked
+from ...durable.types import Entry as Entry
+from ...durable.values import digest as digest
+from ...transport.http import Caller as Caller, fresh_key as fresh_key
+from ...values.envelopes import ValueCodec as ValueCodec, sealed as sealed, sealed_call as sealed_call, tag_of as tag_of
+from ...workflows.journal import Journal as Journal
+from ...workflows.stored import opened_entry as opened_entry
+from _typeshed import Incomplete
+from collections.abc import Iterable
+from typing import Any
+
+Op = dict[str, Any]
+INPUT_TIMEOUT: str
+
+class Packing:
+    journal: Incomplete
+    ops: list[Op]
+    def __init__(self, caller: Caller, kind: str, key: str) -> None: ...
+    async def load(self, entries: list[Entry]) -> None: ...
+    async def opened(self, entry: Entry) -> Entry: ...
+    def input_waits(self, data: Any) -> list[Op]: ...
+    async def input(self, data: Any) -> Any: ...
+    async def packed_ops(self, ops: Iterable[Op]) -> list[Op]: ...
+    async def packed_then(self, then: Any) -> tuple[list[Op], Any]: ...
+
+async def sealed_op(codec: ValueCodec | None, op: Op) -> Op: ...
