@@ -256,7 +256,6 @@ impl Node {
     async fn join_and_serve(self: Arc<Self>, used: Option<UsedDirectory>, gossip: Option<OpenGossip>) {
         let outcome = match used {
             Some(UsedDirectory { identity, opinions, .. }) => {
-                self.wait_until_leases_expire().await;
                 self.clone().take_part(identity, Some(opinions), gossip).await
             }
             None => match self.bootstrap(gossip.is_some()).await {
@@ -266,15 +265,6 @@ impl Node {
         };
         if let Err(why) = outcome {
             self.fail(why);
-        }
-    }
-
-    /// Waits after a restart with leader leases. This node's replicas may have granted leases just before it stopped,
-    /// and must not vote before those have expired.
-    async fn wait_until_leases_expire(&self) {
-        let replication = &self.config.replication;
-        if replication.leader_leases {
-            tokio::time::sleep(replication.election_max).await;
         }
     }
 

@@ -44,7 +44,6 @@ impl Node {
                 (false, None) => self.tidy_closed(group).await?,
                 (true, Some(host)) if host.machine().standing(|standing| standing.needs_reopening) => {
                     self.close_replica(member, &host).await?;
-                    self.wait_until_leases_expire().await;
                     self.open_replica(member, group, view).await?;
                 }
                 (true, Some(host)) => check_refillable(&host, view)?,

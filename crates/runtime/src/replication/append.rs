@@ -1,9 +1,11 @@
 //! Reads an append whose commands stay in the bytes of the request. These bytes can be a part of the batch in which they
 //! arrived. The transport ensures that such a batch is at most twice as large as the request.
 
-use super::types::{Command, Entry, LogId, Types, decode};
+use super::types::{Command, Entry, LogId, Types, decode, position};
 use bytes::Bytes;
-use openraft::{EntryPayload, Membership, alias::VoteOf, entry::RaftEntry as _, raft::AppendEntriesRequest};
+use openraft::{
+    EntryPayload, LogIdOptionExt as _, Membership, alias::VoteOf, entry::RaftEntry as _, raft::AppendEntriesRequest,
+};
 use serde::Deserialize;
 use std::io;
 
@@ -33,6 +35,20 @@ pub(super) fn decode_append(body: &Bytes) -> io::Result<AppendEntriesRequest<Typ
     };
     let entries = entries.into_iter().map(|(id, payload)| Entry::new(id, shared(payload))).collect();
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+}
+
+/// Refuses the appends that a node of release 0.1.3 or earlier can send when it has just been replaced as the leader.
+///
+/// - With a commit position from a later term, a follower of the old term would apply entries that were never committed.
+/// - With a gap, which a purge leaves under the leader's reader, the follower's log would lack entries.
+pub(super) fn check_append(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
+    if request.leader_commit.as_ref().is_some_and(|commit| position(commit).term > request.vote.leader_id.term) {
+        return Err(io::Error::other("the sender of this append no longer leads"));
+    }
+    if request.entries.iter().zip(request.prev_log_id.next_index()..).any(|(entry, index)| entry.index() != index) {
+        return Err(io::Error::other("the entries of this append have a gap"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use super::{
     types::{LogId, Types, decode, encode, position},
 };
 use openraft::{
-    RaftMetrics,
     async_runtime::watch::WatchReceiver,
     raft::{VoteRequest, VoteResponse},
 };
@@ -48,22 +47,6 @@ impl Group {
             let last = self.raft.data_metrics().borrow_watched().last_log;
             last.as_ref().map(position) >= self.former_log_end
         }
-    }
-
-    /// Turns openraft's elections on once an emptied replica is filled again.
-    pub(super) fn allow_elections_when_refilled(&self) {
-        let (raft, end) = (self.raft.clone(), self.former_log_end);
-        if self.is_refilled() {
-            return raft.runtime_config().elect(true);
-        }
-        quorate_net::supervision::spawn(async move {
-            let is_refilled = move |metrics: &RaftMetrics<Types>| metrics.last_applied.as_ref().map(position) >= end;
-            let mut metrics = raft.metrics();
-            // An error means that the replica has stopped.
-            if metrics.wait_until(is_refilled).await.is_ok() {
-                raft.runtime_config().elect(true);
-            }
-        });
     }
 
     /// The answer to a candidate whose log is older than this replica's was.

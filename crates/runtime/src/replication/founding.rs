@@ -5,7 +5,7 @@
 //! stores the voters before it opens its replica.
 
 use super::{
-    Group, Machine, Position, emptied,
+    Machine, Position, emptied,
     types::{Entry, log_id, to_record},
 };
 use openraft::{EntryPayload, Membership, entry::RaftEntry};
@@ -13,7 +13,7 @@ use quorate_entity::{GroupId, NodeId};
 use quorate_storage::{Storage, Write};
 use std::{io, sync::Arc};
 
-/// Stores the first entry of a closed replica, the same one as [`Group::initialize`] does. Returns `false`, and stores
+/// Stores the first entry of a closed replica, the same one as [`super::Group::initialize`] does. Returns `false`, and stores
 /// nothing, if the replica has ever been part of the group. All founders must name the same voters.
 pub(crate) async fn store_voters(
     storage: &Arc<dyn Storage>,
@@ -30,21 +30,4 @@ pub(crate) async fn store_voters(
     let first = Entry::new(log_id(Position { term: 0, index: 0 }), EntryPayload::Membership(voters));
     storage.write(Write::Append { group, entries: vec![to_record(&first)?] }).await.map_err(io::Error::other)?;
     Ok(true)
-}
-
-impl Group {
-    /// Lets a new replica stand for election when `turn` ends. It starts no election before, unless it has had a leader.
-    pub(crate) async fn elect_after(&self, turn: impl Future<Output = ()>) {
-        self.raft.runtime_config().elect(false);
-        let mut leadership = self.leadership();
-        let is_my_turn = tokio::select! {
-            biased;
-            _ = leadership.wait_for(|now| now.leader.is_some()) => false,
-            () = turn => true,
-        };
-        self.raft.runtime_config().elect(true);
-        if is_my_turn {
-            self.elect().await;
-        }
-    }
 }

@@ -6,7 +6,7 @@
 use super::{
     Position, RpcKind,
     append::decode_append,
-    network::Transfer,
+    messages::{Candidacy, Transfer},
     parse_raft,
     transfer::{self, Place, Request, SnapshotChunk, SnapshotEnd, TransferId, decompress, parse_transfer},
     types::{Entry, Types, decode, encode, from_record, log_id, to_record},
@@ -38,7 +38,7 @@ pub fn raft(bytes: &[u8]) {
             assert_eq!(decode_append(&body).is_ok(), decode::<AppendEntriesRequest<Types>>(&body).is_ok());
             keeps::<AppendEntriesRequest<Types>>(&body);
         }
-        RpcKind::Vote | RpcKind::PreVote => keeps::<VoteRequest<Types>>(&body),
+        RpcKind::Vote | RpcKind::PreVote => keeps::<Candidacy>(&body),
         RpcKind::Transfer => keeps::<Transfer>(&body),
         RpcKind::SnapshotChunk => keeps::<SnapshotChunk>(&body),
         RpcKind::CompressedChunk => {
@@ -84,7 +84,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let chunk = SnapshotChunk { transfer: 1, sequence: 0, bytes: Bytes::from_static(b"bytes") };
     let bodies = [
         (RpcKind::Append, encode(&append)),
-        (RpcKind::Vote, encode(&VoteRequest::<Types>::new(vote, last))),
+        (RpcKind::Vote, encode(&Candidacy::from(VoteRequest::new(vote, last)))),
         (RpcKind::Transfer, encode(&Transfer { from: vote, to: 2, last_log_id: last })),
         (RpcKind::SnapshotChunk, encode(&chunk)),
         (RpcKind::CompressedChunk, encode(&chunk)),

@@ -2,12 +2,13 @@
 
 use super::{
     Options,
-    append::decode_append,
+    append::{check_append, decode_append},
     capacity::{Capacity, Replicas},
     emptied,
     log_store::{LogStore, VotedTerm},
     machine::{Machine, Position},
-    network::{Appended, Factory, PeerClient, RpcKind, Transfer, check_append},
+    messages::{AppendResponse, Appended, Transfer},
+    network::{Factory, PeerClient, RpcKind},
     pacing::Pacing,
     proposal::is_alone,
     quiet::Quiet,
@@ -26,8 +27,9 @@ use openraft::{
     Config, Instant as _, Raft, ServerState, SnapshotPolicy,
     async_runtime::watch::WatchReceiver,
     errors::{InitializeError, RaftError},
-    raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
+    raft::TransferLeaderRequest,
 };
+use parking_lot::Mutex;
 use quorate_entity::{GroupId, NodeId};
 use quorate_net::supervision;
 use quorate_storage::Storage;
@@ -69,6 +71,8 @@ pub struct Group {
     stop: CancellationToken,
     /// The end of the log before a purge emptied this replica.
     pub(super) former_log_end: Option<Position>,
+    /// True while a new replica leaves the first election to another one.
+    pub(super) awaits_turn: Mutex<bool>,
     /// Locked for reading by each peer request while it is answered. False once the replica stops.
     takes_requests: tokio::sync::RwLock<bool>,
 }
@@ -152,7 +156,7 @@ impl Group {
         let leader_check = Arc::new(LeaderCheck { raft: raft.clone(), network: factory.clone(), leader_leases });
         let incoming = Incoming::new((id, me), raft.clone(), machine.clone(), tasks.clone(), stop.clone());
         let read_barrier = ReadBarrier::start(leader_check.clone());
-        let group = Self {
+        Ok(Self {
             id,
             me,
             raft,
@@ -172,10 +176,9 @@ impl Group {
             tasks,
             stop,
             former_log_end,
+            awaits_turn: Mutex::new(false),
             takes_requests: tokio::sync::RwLock::new(true),
-        };
-        group.allow_elections_when_refilled();
-        Ok(group)
+        })
     }
 
     /// The group's number.
@@ -278,17 +281,6 @@ impl Group {
         self.leader_check.ask_quorum().await
     }
 
-    /// Starts an election without waiting for the timeout. The pre-vote makes this harmless while the other replicas
-    /// still hear from a leader.
-    pub async fn elect(&self) {
-        if self.rest.follows(self.voted_term.get(), Duration::ZERO) || !self.is_refilled() || self.machine.is_barred() {
-            return;
-        }
-        if let Err(error) = self.raft.trigger().elect(true).await {
-            tracing::debug!(group = self.id.0, %error, "cannot stand for election");
-        }
-    }
-
     /// Asks `to` to become the leader. [`Group::leadership`] shows the result.
     pub async fn transfer(&self, to: NodeId) {
         let leadership = *self.leadership.borrow();
@@ -306,10 +298,7 @@ impl Group {
             *takes_requests = false;
         }
         self.stop.cancel();
-        // openraft's shutdown is not cancel safe: if its future is dropped, later calls panic.
-        let raft = self.raft.clone();
-        let stopping = supervision::spawn(self.quiet.run(async move { raft.shutdown().await }));
-        if let Ok(Some(Err(error))) | Err(error) = stopping.await {
+        if let Err(error) = self.quiet.run(self.raft.try_shutdown()).await {
             tracing::warn!(group = self.id.0, %error, "a raft task ended badly");
         }
     }
@@ -342,24 +331,14 @@ impl Group {
             RpcKind::Append => {
                 let request = decode_append(&body)?;
                 check_append(&request)?;
-                let _admitted = self.incoming.admit_append()?;
                 let (term, arrived) = (request.vote.leader_id.term, Instant::now());
-                let response = self.raft.append_entries(request).await.map_err(io::Error::other)?;
-                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                let response = self.raft.append_entries(request).await.map_err(io::Error::other)?.into();
+                if !matches!(response, AppendResponse::HigherVote(_)) {
                     self.rest.heard_leader(term, arrived);
                 }
                 encode(&Appended { response, is_full: self.replicas.is_full_here() })
             }
-            RpcKind::Vote | RpcKind::PreVote => {
-                let request: VoteRequest<Types> = decode(&body)?;
-                let refusal = self.refusal_to_vote().filter(|_| !request.leadership_transfer);
-                let response = match refusal.or_else(|| self.refusal_of_older_log(&request)) {
-                    Some(refusal) => Ok(refusal),
-                    None if kind == RpcKind::Vote => Box::pin(self.quiet.run(self.raft.vote(request))).await,
-                    None => Box::pin(self.quiet.run(self.raft.pre_vote(request))).await,
-                };
-                encode(&response.map_err(io::Error::other)?)
-            }
+            RpcKind::Vote | RpcKind::PreVote => encode(&Box::pin(self.answer_candidate(kind, decode(&body)?)).await?),
             RpcKind::Transfer => {
                 let t: Transfer = decode(&body)?;
                 self.rest.transfer(t.from.leader_id.term);

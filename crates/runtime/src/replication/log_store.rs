@@ -196,24 +196,19 @@ impl RaftLogReader<Types> for LogStore {
         Ok(self.0.log.lock().vote)
     }
 
-    /// As many entries as fit into one append request, and at least one. They begin at `start` and have no gap: openraft
-    /// before 0.10.2 can purge them under a former leader's reader, and would send whatever is left.
+    /// As many entries as fit into one append request, and at least one.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         const STEP: u64 = 32;
         probe::pause(Point::ReadsLog, None).await;
-        let (mut entries, mut bytes, mut next) = (Vec::new(), 0, start);
-        while next < end {
-            let read = self.read(next, end.min(next + STEP))?;
-            if read.first().is_none_or(|first| first.index() != next) {
-                break;
-            }
-            for entry in read {
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        for from in (start..end).step_by(STEP as usize) {
+            for entry in self.read(from, end.min(from + STEP))? {
                 bytes += weight(&entry);
-                if entry.index() != next || bytes > self.0.append_bytes_max && !entries.is_empty() {
+                if bytes > self.0.append_bytes_max && !entries.is_empty() {
                     return Ok(entries);
                 }
                 entries.push(entry);
-                next += 1;
             }
         }
         Ok(entries)

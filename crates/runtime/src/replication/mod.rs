@@ -14,6 +14,7 @@
 mod append;
 pub(crate) mod capacity;
 mod compaction;
+mod elections;
 pub(crate) mod emptied;
 pub(crate) mod founding;
 #[cfg(any(test, fuzzing))]
@@ -22,6 +23,7 @@ pub(crate) mod group;
 pub(crate) mod heartbeats;
 pub(crate) mod log_store;
 pub(crate) mod machine;
+mod messages;
 pub(crate) mod network;
 pub(crate) mod options;
 mod pacing;

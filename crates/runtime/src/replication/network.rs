@@ -3,10 +3,11 @@
 use super::{
     capacity::Replicas,
     log_store::weight,
+    messages::{Appended, Candidacy, Transfer},
     pacing::Pacing,
     rest::Rest,
     transfer::Outgoing,
-    types::{LogId, SnapshotData, Types, decode, encode_into, position},
+    types::{SnapshotData, Types, decode, encode_into},
 };
 use crate::spare::short_lived;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -14,19 +15,18 @@ use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
     AnyError, LogIdOptionExt, OptionalSend,
     alias::{SnapshotOf, VoteOf},
-    entry::RaftEntry,
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{Backoff, RPCOption, RaftNetworkFactory, stream_append_sequential, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 use parking_lot::Mutex;
 use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Error, Transport, is_up};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{io, sync::Arc, time::Duration};
+use serde::{Serialize, de::DeserializeOwned};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// Pause between attempts to replicate to a follower without disk space.
@@ -178,22 +178,6 @@ impl TryFrom<u8> for RpcKind {
     }
 }
 
-/// The answer to an append.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Appended {
-    pub response: AppendEntriesResponse<Types>,
-    /// The follower's node refuses writes because its disk is full.
-    pub is_full: bool,
-}
-
-/// `TransferLeaderRequest` has no public fields to serialize.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Transfer {
-    pub from: VoteOf<Types>,
-    pub to: u64,
-    pub last_log_id: Option<LogId>,
-}
-
 /// Splits a Raft request into its group, kind and body.
 pub fn parse_raft(mut body: Bytes) -> Result<(GroupId, RpcKind, Bytes), String> {
     if body.len() < 3 {
@@ -286,21 +270,7 @@ impl Network {
 }
 
 /// The result of one request of a stream.
-type Appending = Result<StreamAppendResult<Types>, RPCError<Types>>;
-
-/// Refuses the appends that openraft before 0.10.2 can build when a leader has just been replaced.
-///
-/// - With a commit position from a later term, a follower of the old term would apply entries that were never committed.
-/// - With a gap, which a purge leaves under the leader's reader, the follower's log would lack entries.
-pub(super) fn check_append(request: &AppendEntriesRequest<Types>) -> io::Result<()> {
-    if request.leader_commit.as_ref().is_some_and(|commit| position(commit).term > request.vote.leader_id.term) {
-        return Err(io::Error::other("the sender of this append no longer leads"));
-    }
-    match request.entries.iter().zip(request.prev_log_id.next_index()..).all(|(entry, index)| entry.index() == index) {
-        true => Ok(()),
-        false => Err(io::Error::other("the entries of this append have a gap")),
-    }
-}
+type Appending = Result<AppendResult<Types>, RPCError<Types>>;
 
 /// The follower has no disk space; openraft tries again later.
 #[derive(Debug, thiserror::Error)]
@@ -314,14 +284,9 @@ fn unreachable<E: std::error::Error + 'static>(error: &E) -> Unreachable<Types> 
 impl RaftNetworkV2<Types> for Network {
     type SnapshotData = SnapshotData;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<Types>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        check_append(&request).map_err(|e| unreachable(&e))?;
+    async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, _option: RPCOption) -> Appending {
         if self.is_for_heartbeats && self.factory.rest.take_voucher(self.target) {
-            return Ok(AppendEntriesResponse::Success);
+            return Ok(Ok(request.prev_log_id));
         }
         if !request.entries.is_empty() && self.factory.replicas.is_spared(self.target) {
             return Err(unreachable(&NoSpace).into());
@@ -330,11 +295,14 @@ impl RaftNetworkV2<Types> for Network {
         let timeout = self.factory.rpc_timeout + Duration::from_millis((bytes / BYTES_PER_MS_MIN) as u64);
         let Appended { response, is_full } = self.call(RpcKind::Append, Class::Raft, &request, timeout).await?;
         self.factory.replicas.heard(self.target, is_full);
-        if let (AppendEntriesResponse::Success, Some(last)) = (&response, request.entries.last()) {
+        let result = response.into_result(&request).map_err(|e| unreachable(&e))?;
+        if !request.entries.is_empty()
+            && let Ok(Some(last)) = result
+        {
             let Factory { replicas, pacing, .. } = &self.factory;
-            replicas.with_voters(|voters| pacing.acknowledged(self.target, last.log_id, voters));
+            replicas.with_voters(|voters| pacing.acknowledged(self.target, last, voters));
         }
-        Ok(response)
+        Ok(result)
     }
 
     fn stream_append<'s, S>(
@@ -362,7 +330,7 @@ impl RaftNetworkV2<Types> for Network {
         request: VoteRequest<Types>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        Ok(self.call(RpcKind::Vote, Class::Raft, &request, self.factory.rpc_timeout).await?)
+        Ok(self.call(RpcKind::Vote, Class::Raft, &Candidacy::from(request), self.factory.rpc_timeout).await?)
     }
 
     async fn pre_vote(
@@ -370,7 +338,7 @@ impl RaftNetworkV2<Types> for Network {
         request: VoteRequest<Types>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        Ok(self.call(RpcKind::PreVote, Class::Raft, &request, self.factory.rpc_timeout).await?)
+        Ok(self.call(RpcKind::PreVote, Class::Raft, &Candidacy::from(request), self.factory.rpc_timeout).await?)
     }
 
     async fn full_snapshot(

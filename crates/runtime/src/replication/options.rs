@@ -21,8 +21,7 @@ pub struct Options {
     pub election_max: Duration,
     /// Lets an owner serve linearizable reads without asking the other replicas, for up to `election_max` after a
     /// majority of them last responded. **Reads can then be stale if the owner's clock stops or runs slow**, for
-    /// example when its virtual machine is suspended or migrated. A node also takes `election_max` longer to start,
-    /// because it waits that long before it takes part in elections.
+    /// example when its virtual machine is suspended or migrated.
     pub leader_leases: bool,
     /// The memory for the recent log entries of each shard. Older entries are read from the journal.
     pub log_cache: ByteSize,

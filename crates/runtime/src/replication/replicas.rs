@@ -4,7 +4,8 @@
 //! voters a b c, wanted a b d:  add learner d ─▶ d has caught up ─▶ joint {abc, abd} ─▶ {abd} ─▶ c is removed
 //! ```
 //!
-//! Openraft implements joint consensus (Ongaro, *Consensus: Bridging Theory and Practice*, 4.3).
+//! Openraft implements joint consensus (Ongaro, *Consensus: Bridging Theory and Practice*, 4.3). It skips the joint
+//! step if every old quorum overlaps every new one.
 
 use super::{
     group::Group,

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 #[derive(Clone)]
 pub(super) struct Rest {
     heartbeat: Duration,
-    election_min: Duration,
+    pub election_min: Duration,
     pub lease: Duration,
     is_allowed: bool,
     state: Arc<Mutex<State>>,
@@ -143,10 +143,14 @@ impl Group {
     /// Does the work of openraft's timers for one heartbeat interval. Returns the heartbeat that the caller must send,
     /// if the group rests. `can_share` is true for the nodes that understand shared heartbeats.
     pub(super) fn beat(&self, can_share: impl Fn(NodeId) -> bool) -> Option<Resting> {
+        let switches = self.raft.runtime_config();
+        if switches.is_tick_enabled() {
+            switches.tick(false);
+        }
+        self.switch_election_timer();
         let metrics = self.raft.metrics();
         let (metrics, term) = (metrics.borrow_watched(), self.voted_term.get());
         let leads = metrics.state == ServerState::Leader && metrics.current_term == term;
-        self.raft.runtime_config().tick(!leads && !self.rest.follows(term, self.rest.election_min));
         if !leads {
             return None;
         }

@@ -3,7 +3,7 @@
 use super::{
     COMMAND_TAG, Group, Options, PeerClient, Position, RpcKind, emptied,
     founding::store_voters,
-    network::{Appended, Transfer},
+    messages::{AppendResponse, Appended, Candidacy, Transfer},
     parse_raft,
     transfer::{SnapshotChunk, SnapshotEnd},
     types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id, position},
@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, select_all};
 use openraft::{
     EntryPayload, Vote,
     entry::RaftEntry,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse},
+    raft::{AppendEntriesRequest, VoteRequest, VoteResponse},
 };
 use quorate_entity::{ClusterId, GroupId, NodeId};
 use quorate_net::transport::{Class, Counterpart, Handler, Peer, memory::Network};
@@ -52,8 +52,11 @@ fn raft_messages_and_stored_values_keep_their_released_bytes() {
     assert_bytes(&membership, &[1, 2, 7, 1, 2, 1, 2, 3, 1, 2, 4]);
 
     let ask = VoteRequest::<Types>::new(Vote::new(4, 2), last);
-    assert_bytes(&ask, &[4, 1, 2, 0, 1, 2, 7, 0]);
-    assert_bytes(&VoteRequest { leadership_transfer: true, ..ask }, &[4, 1, 2, 0, 1, 2, 7, 1]);
+    assert_bytes(&Candidacy::from(ask.clone()), &[4, 1, 2, 0, 1, 2, 7, 0]);
+    assert_bytes(
+        &Candidacy::from(VoteRequest { leadership_transfer_from: Some(vote), ..ask }),
+        &[4, 1, 2, 0, 1, 2, 7, 1],
+    );
     assert_bytes(&VoteResponse::<Types>::new(vote, last, false), &[3, 1, 1, 1, 0, 1, 2, 7]);
 
     let command = EntryPayload::Normal(Command(Bytes::from_static(&[COMMAND_TAG, 9])));
@@ -64,10 +67,10 @@ fn raft_messages_and_stored_values_keep_their_released_bytes() {
         &[3, 1, 1, 1, 1, 2, 7, 3, 3, 8, 0, 3, 9, 1, 2, 1, 9, 3, 10, 2, 1, 2, 1, 2, 3, 1, 2, 4, 0],
     );
     for (response, released) in [
-        (AppendEntriesResponse::Success, &[0, 1][..]),
-        (AppendEntriesResponse::PartialSuccess(last), &[1, 1, 2, 7, 1]),
-        (AppendEntriesResponse::Conflict, &[2, 1]),
-        (AppendEntriesResponse::HigherVote(vote), &[3, 3, 1, 1, 1, 1]),
+        (AppendResponse::Success, &[0, 1][..]),
+        (AppendResponse::PartialSuccess(last), &[1, 1, 2, 7, 1]),
+        (AppendResponse::Conflict, &[2, 1]),
+        (AppendResponse::HigherVote(vote), &[3, 3, 1, 1, 1, 1]),
     ] {
         assert_bytes(&Appended { response, is_full: true }, released);
     }
@@ -105,6 +108,10 @@ async fn start(network: &Network, me: NodeId) -> Arc<Group> {
 }
 
 pub(super) async fn start_on(network: &Network, me: NodeId, storage: Arc<dyn Storage>) -> Arc<Group> {
+    start_with(network, me, storage, &Options::default()).await
+}
+
+async fn start_with(network: &Network, me: NodeId, storage: Arc<dyn Storage>, options: &Options) -> Arc<Group> {
     let peer = |node: NodeId| Peer { node, name: format!("n{node}"), address: format!("n{node}:1") };
     let node = Arc::new(Node::default());
     let transport = network.join(&peer(me).name, &peer(me).address, node.clone());
@@ -113,7 +120,7 @@ pub(super) async fn start_on(network: &Network, me: NodeId, storage: Arc<dyn Sto
     let id = GroupId(3);
     let machine = Arc::new(ShardMachine::open(id, storage.clone(), Arc::new(Registry::default()), 100).unwrap());
     let alive = TaskTracker::new().token();
-    let group = Group::open(id, me, &Options::default(), peers.clone(), storage, machine, alive).await.unwrap();
+    let group = Group::open(id, me, options, peers.clone(), storage, machine, alive).await.unwrap();
     node.0.get_or_init(|| (peers, Arc::new(group))).1.clone()
 }
 
@@ -153,7 +160,43 @@ async fn replica_reports_that_it_has_stopped_after_a_cancelled_shutdown() {
     assert!(matches!(read, Err(super::ReadError::Stopped(_))), "{read:?}");
 }
 
-/// A transfer has no timeout in openraft before 0.10.2. But the leader sends no more heartbeats, so the others elect.
+async fn start_with_long_leases(storage: Arc<dyn Storage>) -> Arc<Group> {
+    let options = Options { election_max: Duration::from_secs(3_600), ..Options::default() };
+    start_with(&Network::new(), NODES[1], storage, &options).await
+}
+
+/// Returns a follower that has just heard from node 1, the leader of term 3.
+async fn follower_with_lease(storage: Arc<dyn Storage>) -> Arc<Group> {
+    let follower = start_with_long_leases(storage).await;
+    let vote = Vote::new_committed(3, 1);
+    let request = AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    follower.handle(RpcKind::Append, encode(&request).unwrap().into()).await.unwrap();
+    follower
+}
+
+async fn grants_vote(replica: &Group, term: u64, leadership_transfer: bool) -> bool {
+    let candidacy = Candidacy { vote: Vote::new(term, 3), last_log_id: None, leadership_transfer };
+    let answer = replica.handle(RpcKind::Vote, encode(&candidacy).unwrap().into()).await.unwrap();
+    decode::<VoteResponse<Types>>(&answer).unwrap().vote_granted
+}
+
+#[tokio::test]
+async fn transfer_overrides_only_the_lease_of_the_leader_that_began_it() {
+    let follower = follower_with_lease(Arc::new(MemoryStorage::new())).await;
+    assert!(!grants_vote(&follower, 4, false).await);
+    assert!(!grants_vote(&follower, 5, true).await);
+    assert!(grants_vote(&follower, 4, true).await);
+}
+
+#[tokio::test]
+async fn restarted_follower_keeps_the_lease_of_its_leader() {
+    let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new());
+    follower_with_lease(storage.clone()).await.shutdown().await;
+    let restarted = start_with_long_leases(storage).await;
+    assert!(!grants_vote(&restarted, 4, false).await);
+    assert!(grants_vote(&restarted, 4, true).await);
+}
+
 #[tokio::test]
 async fn lost_transfer_of_leadership_ends_in_an_election() {
     for successor_dies in [false, true] {
@@ -189,7 +232,7 @@ async fn founders_elect_a_leader_although_their_first_candidate_is_lost() {
         let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new());
         assert!(found_on(&storage).await);
         let group = start_on(&network, *node, storage).await;
-        let ask = VoteRequest::<Types>::new(Vote::new(1, NODES[0].0), Some(at(0, 0)));
+        let ask = Candidacy::from(VoteRequest::new(Vote::new(1, NODES[0].0), Some(at(0, 0))));
         let answer = group.handle(RpcKind::Vote, encode(&ask).unwrap().into()).await.unwrap();
         assert!(decode::<VoteResponse<Types>>(&answer).unwrap().vote_granted);
         groups.push(group);
@@ -250,10 +293,11 @@ async fn emptied_replica_votes_for_no_log_that_is_older_than_its_own_was() {
     storage.write(Write::Truncate { group, from: 0 }).await.unwrap();
     emptied::note_log_end(&storage, group).await.unwrap();
     let replica = start_on(&Network::new(), NODES[1], storage).await;
-    assert!(!replica.is_refilled());
+    replica.beat(|_| true);
+    assert!(!replica.is_refilled() && !replica.raft.runtime_config().is_elect_enabled());
     for (last, is_granted) in [(None, false), (Some(at(1, 9)), false), (Some(at(2, 6)), false), (Some(at(2, 7)), true)]
     {
-        let request = VoteRequest::<Types>::new(Vote::new(4, 1), last);
+        let request = Candidacy::from(VoteRequest::new(Vote::new(4, 1), last));
         let answer = replica.handle(RpcKind::Vote, encode(&request).unwrap().into()).await.unwrap();
         assert_eq!(decode::<VoteResponse<Types>>(&answer).unwrap().vote_granted, is_granted, "{last:?}");
     }
@@ -271,19 +315,6 @@ async fn rows_of_a_snapshot_are_deleted_only_after_its_transfer_has_broken_off()
     assert!(has_rows(&*storage, GroupId(3)).unwrap());
     assert!(replica.delete_broken_transfer(Duration::ZERO).await.unwrap());
     assert!(!has_rows(&*storage, GroupId(3)).unwrap());
-}
-
-#[tokio::test]
-async fn leader_reads_no_entries_that_a_purge_has_cut_off_from_their_start() {
-    use openraft::{RaftLogReader, storage::RaftLogStorage};
-    let (group, storage) = (GroupId(3), Arc::new(MemoryStorage::new()) as Arc<dyn Storage>);
-    let entries = (0..100).map(|index| EntryRecord { index, term: 1, payload: Bytes::from_static(&[0]) }).collect();
-    storage.write(Write::Append { group, entries }).await.unwrap();
-    let mut log = super::log_store::LogStore::open(group, storage, 0, usize::MAX, TaskTracker::new().token()).unwrap();
-    log.purge(at(1, 39)).await.unwrap();
-    for (start, read) in [(5, 0), (39, 0), (40, 60)] {
-        assert_eq!(log.limited_get_log_entries(start, 100).await.unwrap().len(), read, "from {start}");
-    }
 }
 
 #[tokio::test]

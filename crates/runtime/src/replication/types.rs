@@ -55,7 +55,9 @@ impl RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote<LeaderId>;
-    type Payload = EntryPayload<Command, u64, ()>;
+    type Membership = openraft::Membership<u64, ()>;
+    type MembershipEdit = openraft::ChangeMembers<u64, ()>;
+    type Payload = EntryPayload<Command, Self::Membership>;
     type Entry = DefaultEntryOf<Self>;
     type Responder<T>
         = openraft::impls::OneshotResponder<Self, T>

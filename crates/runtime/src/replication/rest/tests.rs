@@ -6,7 +6,9 @@ use crate::{
         entry::{Pack, Proposal},
     },
     replication::{
-        Group, Options, PeerClient, ProposeError, RpcKind, Service, heartbeats, parse_raft,
+        Group, Options, PeerClient, ProposeError, RpcKind, Service, heartbeats,
+        messages::Candidacy,
+        parse_raft,
         types::{Types, decode, encode},
     },
 };
@@ -188,7 +190,8 @@ async fn no_replica_of_a_resting_group_votes() {
     let nodes = start_resting(&Network::new()).await;
     let leader = nodes[0].group();
     let (leadership, last) = (*leader.leadership().borrow(), leader.raft.metrics().borrow_watched().last_applied);
-    let request = encode(&VoteRequest::<Types>::new(Vote::new(leadership.term + 1, nodes[2].me.0), last)).unwrap();
+    let request =
+        encode(&Candidacy::from(VoteRequest::new(Vote::new(leadership.term + 1, nodes[2].me.0), last))).unwrap();
     for node in &nodes[..2] {
         for kind in [RpcKind::PreVote, RpcKind::Vote] {
             let response = node.group().handle(kind, request.clone().into()).await.unwrap();
@@ -226,7 +229,7 @@ async fn write_outlasts_a_gap_in_the_lease_but_not_a_lost_quorum() {
     let [node, others @ ..] = start(&Network::new(), &Options { election_max: lease, ..Options::default() }).await;
     let leader = node.group();
     wait_until("the leader has a lease", || leader.lag().applied_index > 0).await;
-    others.iter().for_each(|other| other.group().raft.runtime_config().elect(false));
+    others.iter().for_each(|other| *other.group().awaits_turn.lock() = true);
     let be_deaf = |is_deaf| others.iter().for_each(|other| other.is_deaf.store(is_deaf, SeqCst));
     let index = write(&leader).await;
 
@@ -305,7 +308,7 @@ async fn one_follower_that_takes_its_leader_for_crashed_gets_no_vote() {
         (*leader.group().leadership().borrow(), leader.group().raft.metrics().borrow_watched().last_applied);
     doubter.group().end_lease(leader.me).await;
     doubter.group().elect().await;
-    let request = encode(&VoteRequest::<Types>::new(Vote::new(before.term + 1, doubter.me.0), last)).unwrap();
+    let request = encode(&Candidacy::from(VoteRequest::new(Vote::new(before.term + 1, doubter.me.0), last))).unwrap();
     let response = other.group().handle(RpcKind::PreVote, request.into()).await.unwrap();
     assert!(!decode::<VoteResponse<Types>>(&response).unwrap().vote_granted);
     write(&leader.group()).await;

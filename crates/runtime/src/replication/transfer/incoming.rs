@@ -10,20 +10,20 @@ use crate::{
         group::RaftOf,
         machine::{Applied, Machine, RowSum, SnapshotSink},
         quiet::Quiet,
-        types::{LogId, SnapshotData, Types, encode, position},
+        types::{SnapshotData, Types, encode, position},
     },
 };
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use openraft::{
     alias::{SnapshotMetaOf, SnapshotOf, VoteOf},
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
+    raft::{AppendEntriesRequest, AppendError},
 };
 use quorate_entity::{GroupId, NodeId};
 use quorate_telemetry::names;
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
-    sync::{Mutex, RwLock, RwLockReadGuard, oneshot},
+    sync::{Mutex, oneshot},
     time::{Instant, timeout},
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -35,7 +35,6 @@ const BUSY_AFTER: Duration = Duration::from_secs(2);
 #[derive(Clone)]
 pub(in crate::replication) struct Incoming {
     receiver: Arc<Mutex<Receiver>>,
-    appends: Arc<RwLock<()>>,
     tasks: TaskTracker,
 }
 
@@ -45,8 +44,6 @@ struct Receiver {
     raft: RaftOf,
     quiet: Quiet,
     machine: Arc<dyn Machine>,
-    /// Locked for reading by each append, and for writing by an installation.
-    appends: Arc<RwLock<()>>,
     stop: CancellationToken,
     stage: Stage,
     /// The latest transfer that has begun. A late request of an earlier one must not replace it.
@@ -87,16 +84,9 @@ impl Incoming {
         tasks: TaskTracker,
         stop: CancellationToken,
     ) -> Self {
-        let appends = Arc::<RwLock<()>>::default();
         let (quiet, stage, latest, heard_at) = (Quiet::current(), Stage::Idle, TransferId::default(), Instant::now());
-        let receiver =
-            Receiver { group, me, raft, quiet, machine, appends: appends.clone(), stop, stage, latest, heard_at };
-        Self { receiver: Arc::new(Mutex::new(receiver)), appends, tasks }
-    }
-
-    /// The permission to pass an append to openraft. There is none during an installation.
-    pub fn admit_append(&self) -> io::Result<RwLockReadGuard<'_, ()>> {
-        self.appends.try_read().map_err(|_| io::Error::other("this replica is installing a snapshot"))
+        let receiver = Receiver { group, me, raft, quiet, machine, stop, stage, latest, heard_at };
+        Self { receiver: Arc::new(Mutex::new(receiver)), tasks }
     }
 
     pub async fn answer(&self, request: Request) -> Reply {
@@ -242,18 +232,16 @@ impl Receiver {
         let verified = self.stop.run_until_cancelled(sink.verify(&applied, sum, Some(sender))).await;
         verified.ok_or_else(stopped)?.map_err(io::Error::other)?;
         probe::pause(Point::InstallsSnapshot, self.me).await;
-        let _no_appends = self.appends.clone().write_owned().await;
-        // Openraft before 0.10.2 can apply entries ahead of an installation that waits behind them. It also acknowledges
-        // a snapshot that its log covers before that log is durable.
-        if let Some(higher) = self.finish_appends(vote, None).await? {
-            return Ok(higher);
-        }
-        // If the log has the snapshot's last entry, an installation would set openraft's record of the log's end back.
-        if let Some(higher) = self.finish_appends(vote, last_log_id).await? {
-            return Ok(higher);
-        }
-        let committed = self.raft.with_raft_state(|state| state.local_committed().copied()).await;
-        if last_log_id > committed.map_err(io::Error::other)? {
+        // An append without entries checks the sender's vote. If the log has the snapshot's last entry, the append also
+        // commits that entry, and waits until it is durable.
+        let commit =
+            AppendEntriesRequest { vote, prev_log_id: last_log_id, entries: Vec::new(), leader_commit: last_log_id };
+        let is_in_log = match self.raft.append_entries(commit).await.map_err(io::Error::other)? {
+            Ok(_) => true,
+            Err(AppendError::Conflict { .. }) => false,
+            Err(AppendError::HigherVote(higher)) => return Ok(higher),
+        };
+        if !is_in_log {
             let meta = SnapshotMetaOf::<Types> { last_log_id, last_membership: membership };
             let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot: SnapshotData::Staged(sink) };
             let response = self.quiet.run(self.raft.install_full_snapshot(vote, snapshot)).await;
@@ -269,20 +257,6 @@ impl Receiver {
             probe::reached(Point::SkipsSnapshot, self.me);
         }
         Ok(vote)
-    }
-
-    /// Waits until openraft has carried out all earlier appends, and they are durable. Commits the log up to `commit`, if
-    /// it has that entry. Returns this replica's vote if it is higher than the sender's.
-    async fn finish_appends(
-        &mut self,
-        vote: VoteOf<Types>,
-        commit: Option<LogId>,
-    ) -> io::Result<Option<VoteOf<Types>>> {
-        let empty = AppendEntriesRequest { vote, prev_log_id: commit, entries: Vec::new(), leader_commit: commit };
-        match self.raft.append_entries(empty).await.map_err(io::Error::other)? {
-            AppendEntriesResponse::HigherVote(higher) => Ok(Some(higher)),
-            _ => Ok(None),
-        }
     }
 
     async fn delete_broken_transfer(&mut self, silence: Duration) -> io::Result<bool> {

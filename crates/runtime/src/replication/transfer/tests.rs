@@ -5,7 +5,7 @@ use crate::{
     replica::{Registry, ShardMachine, generations::has_rows_from, keys, overlay::read_generation},
     replication::{
         Applied, CommittedEntry, EntryKind, Group, Machine, Position, RpcKind,
-        network::Appended,
+        messages::{AppendResponse, Appended},
         tests::{NODES, PATIENCE, at, start_on},
         types::{Entry, decode, encode, progress},
     },
@@ -92,7 +92,7 @@ async fn append(replica: &Group, term: u64, indexes: Range<u64>, prev: Option<Lo
     let vote = Vote::new_committed(term, NODES[0].0);
     let request = AppendEntriesRequest::<Types> { vote, prev_log_id: prev, entries, leader_commit: commit };
     let answer = replica.handle(RpcKind::Append, encode(&request).unwrap().into()).await;
-    answer.is_ok_and(|answer| decode::<Appended>(&answer).unwrap().response.is_success())
+    answer.is_ok_and(|answer| decode::<Appended>(&answer).unwrap().response == AppendResponse::Success)
 }
 
 async fn receiver(storage: &Arc<dyn Storage>) -> Arc<Group> {
@@ -248,21 +248,23 @@ async fn no_entry_is_applied_ahead_of_an_installation() {
     snapshot.send_all(&replica, FIRST).await;
     assert!(append(&replica, LAST.term, 0..2, None, None).await);
     faults.hold();
-    // Openraft postpones the second of these until the first is durable, and an installation would wait behind it.
-    let appends = async {
-        let first = append(&replica, LAST.term, 2..4, Some(at(LAST.term, 1)), None);
-        tokio::join!(first, append(&replica, LAST.term, 0..0, Some(at(LAST.term, 3)), None))
-    };
     tokio::select! {
-        _ = appends => panic!("they are held"),
+        _ = append(&replica, LAST.term, 2..4, Some(at(LAST.term, 1)), None) => panic!("it is held"),
         () = until("the entries are written", || faults.is_holding()) => {}
     }
     assert_eq!(ask(&replica, snapshot.last_request(FIRST)).await, Reply::Busy);
-    assert!(!append(&replica, LAST.term, 4..5, Some(at(LAST.term, 3)), None).await, "no append passes meanwhile");
-    assert_eq!(replica.raft.with_raft_state(|state| state.local_committed().copied()).await, Ok(None));
+    let next = Position { index: LAST.index + 1, ..LAST };
+    let commit = Some(at(next.term, next.index));
+    let mut later =
+        Box::pin(append(&replica, LAST.term, next.index..next.index + 1, Some(at(LAST.term, LAST.index)), commit));
+    assert_eq!(later.as_mut().now_or_never(), None);
+    assert_eq!(replica.raft.with_raft_state(|state| state.local_committed().copied()).await, Ok(commit));
+    assert!(replica.machine.applied().position < Some(LAST));
     faults.release();
     assert_eq!(ask(&replica, snapshot.last_request(FIRST)).await, Reply::Ended(vote()));
-    assert_eq!((replica.machine.applied().position, rows(&*storage)), (Some(LAST), ROWS));
+    assert!(later.await);
+    until("the later entry is applied", || replica.machine.applied().position == Some(next)).await;
+    assert_eq!(rows(&*storage), ROWS);
 }
 
 #[tokio::test]
