@@ -16,6 +16,7 @@ pub enum Condition {
     ResetsNewLinks(usize),
     Loss(usize, f64),
     Delay { from: usize, to: usize, by: Duration },
+    RoundTrip(Duration),
     Disk(usize, Speeds),
     Requests(usize, Shares),
     GossipLoss(f64),
@@ -42,10 +43,18 @@ impl World {
         let cut = |from: usize, to: usize| self.network.cut(&address(from), &address(to));
         self.network.heal_all();
         self.gossip.set_loss(0.0);
+        let round_trip = conditions.iter().find_map(|condition| match condition {
+            Condition::RoundTrip(time) => Some(*time),
+            _ => None,
+        });
+        let one_way = round_trip.unwrap_or_default() / 2;
         for node in nodes.clone() {
             let (mut speeds, mut shares, mut clock_ms, mut is_down) = (Speeds::USUAL, Shares::default(), 0, false);
             let others = || nodes.clone().filter(move |other| *other != node);
             self.gossip.reconnect(&address(node));
+            if !one_way.is_zero() {
+                others().for_each(|other| self.network.delay(&address(node), &address(other), one_way));
+            }
             for condition in conditions.iter().copied() {
                 match condition {
                     Condition::Down(at) if at == node => is_down = true,
@@ -64,7 +73,7 @@ impl World {
                         self.network.drop_probability(&address(other), &address(node), share);
                     }),
                     Condition::Delay { from, to, by } if from == node => {
-                        self.network.delay(&address(from), &address(to), by);
+                        self.network.delay(&address(from), &address(to), one_way + by);
                     }
                     Condition::Disk(at, Speeds { journal, state }) if at == node => {
                         speeds = Speeds { journal: journal.max(speeds.journal), state: state.max(speeds.state) };

@@ -30,6 +30,7 @@ mod points;
 mod replicas;
 mod requests;
 mod settings;
+mod stall;
 mod summary;
 mod tell_order;
 mod trace;
@@ -42,6 +43,7 @@ compile_error!("run cargo in the folder sim/, whose .cargo/config.toml makes the
 
 use bytesize::ByteSize;
 use clap::Parser;
+use conditions::Condition;
 use counters::Counters;
 use loads::Loads;
 use parking_lot::Mutex;
@@ -198,6 +200,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let points = Points::observe(seed);
     let world = World::start(Settings::draw(seed, args.nodes), seed);
     tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");
+    let distance = world.impose(Condition::RoundTrip(world.settings.round_trip));
     assert!(until(FOUNDED_WITHIN, || world.is_settled()).await, "a new cluster becomes ready");
     let backlogs = tokio::spawn(replicas::watch_backlogs(world.clone(), points));
     let verdicts = tokio::spawn(damage::watch_verdicts(world.clone(), points));
@@ -221,6 +224,8 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         let shards: Vec<_> = world.nodes().iter().map(|up| (up.cluster.status(), up.cluster.shards())).collect();
         return (summary, vec![format!("NOT SETTLED: {shards:?}")]);
     }
+    // The checks send thousands of requests, one after the other.
+    drop(distance);
     let after_deploys = deploys::finish(&world).await;
     let ((history, seen, mut found), ()) = tokio::join!(check::check(&world, history), loads.check());
     found.extend(after_deploys);
@@ -229,6 +234,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     for machine in world.members() {
         found.extend(check::through_owner(&world, machine, &seen, &loads).await);
     }
+    found.extend(stall::check(&world, seed).await);
     // The restored world has a node with the same id.
     backlogs.abort();
     verdicts.abort();

@@ -9,6 +9,8 @@ use std::time::Duration;
 pub struct Settings {
     /// The number of nodes that found the cluster.
     pub founders: usize,
+    /// The round trip between any two nodes, without the delays of faults.
+    pub round_trip: Duration,
     /// The configuration of every node, without its name and addresses.
     pub config: Config,
 }
@@ -35,7 +37,9 @@ impl Settings {
         replication.append_bytes_max = ByteSize::kib(one_of(random, &[2, 512]));
         replication.log_cache = ByteSize::kib(one_of(random, &[2, 1_024]));
         config.storage.purge_after = Duration::from_secs(one_of(random, &[16, 60, 7 * 24 * 3_600]));
-        Self { founders, config }
+        config.replication.leader_leases = one_of(random, &[false, false, false, false, true]);
+        let round_trip = Duration::from_millis(one_of(random, &[0, 0, 0, 0, 0, 0, 20, 100, 250, 300]));
+        Self { founders, round_trip, config }
     }
 }
 

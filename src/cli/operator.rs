@@ -59,7 +59,11 @@ fn advice(members: &Value) -> String {
     let down = list(members).iter().filter(|member| member["linked"] == false);
     let down: Vec<String> = down.map(|member| text(&member["name"])).collect();
     match down.is_empty() {
-        true => "all nodes are up, so wait a few seconds and ask again; `quorate shards` has the details".into(),
+        true => {
+            "all nodes are up, so wait a few seconds and ask again; if this lasts, look for a slow network or slow \
+                 disks; `quorate shards` has the details"
+                .into()
+        }
         false => format!(
             "this node cannot reach {}; start the nodes that are down, or repair the network",
             down.join(" and ")

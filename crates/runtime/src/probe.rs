@@ -25,6 +25,8 @@ points! {
     Elected,
     /// A leader hands its group over.
     HandsOver,
+    /// A leader gives way, because no quorum answers it in time.
+    GivesWay,
     /// A replica removes entries that were never committed.
     TruncatesLog,
     /// A leader reads entries for a follower.

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Problem {
-    /// Too few voters are up, or none of them leads: the shard accepts no writes.
+    /// Too few voters are up, none of them leads, or the leader cannot commit: the shard accepts no writes.
     WithoutQuorum,
     /// The number of voters that are up is below the intended number of replicas.
     UnderReplicated,

@@ -36,7 +36,7 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
             let Some(Placement { preferred, replicas, .. }) = member.router.placement(host.group().id()) else {
                 continue;
             };
-            let can_own = |peer: &NodeId| can_own(peer) && !host.group().is_full(*peer);
+            let can_own = |peer: &NodeId| can_own(peer) && host.group().hears(*peer) && !host.group().is_full(*peer);
             let next = if clocks.is_wrong(member.node) {
                 // Take turns, so that a replica that does not take over is not asked first forever.
                 let others: Vec<NodeId> = replicas.into_iter().filter(can_own).collect();

@@ -2,7 +2,27 @@
 
 use super::{Group, RpcKind, messages::Candidacy, types::Types};
 use openraft::raft::VoteResponse;
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+/// Counts the pre-votes that this replica has granted to nodes with a lower id. Cheap to clone.
+///
+/// Two replicas whose pre-votes cross would both stand, and split the vote. With long round trips, most pre-votes cross.
+/// So a replica does not use a pre-vote if this count has risen while it waited for the answer.
+#[derive(Clone, Default)]
+pub(super) struct Rivals(Arc<AtomicU64>);
+
+impl Rivals {
+    pub fn count(&self) -> u64 {
+        self.0.load(Ordering::SeqCst)
+    }
+}
 
 impl Group {
     /// Starts an election without waiting for the timeout. The pre-vote makes this harmless while the other replicas
@@ -66,6 +86,11 @@ impl Group {
         if kind == RpcKind::Vote {
             return self.quiet.run(self.raft.vote(request)).await.map_err(io::Error::other);
         }
-        self.quiet.run(self.raft.pre_vote(request)).await.map_err(io::Error::other)
+        let candidate = request.vote.leader_id.voted_for;
+        let response = self.quiet.run(self.raft.pre_vote(request)).await.map_err(io::Error::other)?;
+        if response.vote_granted && candidate < self.me().0 {
+            self.network.rivals.0.fetch_add(1, Ordering::SeqCst);
+        }
+        Ok(response)
     }
 }

@@ -32,6 +32,7 @@ pub(crate) mod quiet;
 pub(crate) mod read_barrier;
 pub(crate) mod replicas;
 mod rest;
+mod stalls;
 pub(crate) mod state_machine;
 mod step_size;
 #[cfg(test)]

@@ -2,10 +2,12 @@
 
 use super::{
     capacity::Replicas,
+    elections::Rivals,
     log_store::weight,
     messages::{Appended, Candidacy, Transfer},
     pacing::Pacing,
     rest::Rest,
+    stalls::Stalls,
     transfer::Outgoing,
     types::{SnapshotData, Types, decode, encode_into},
 };
@@ -195,6 +197,8 @@ pub(super) struct Factory {
     pub replicas: Replicas,
     pub pacing: Pacing,
     pub rest: Rest,
+    pub stalls: Stalls,
+    pub rivals: Rivals,
     pub outgoing: Outgoing,
     /// Changes with every append to this node's log.
     pub appended: watch::Receiver<()>,
@@ -277,6 +281,11 @@ type Appending = Result<AppendResult<Types>, RPCError<Types>>;
 #[error("the follower has no disk space")]
 struct NoSpace;
 
+/// An append would renew the follower's lease, and keep it from electing another leader.
+#[derive(Debug, thiserror::Error)]
+#[error("this leader has given way")]
+struct Resigned;
+
 fn unreachable<E: std::error::Error + 'static>(error: &E) -> Unreachable<Types> {
     Unreachable::new(error)
 }
@@ -285,6 +294,9 @@ impl RaftNetworkV2<Types> for Network {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, _option: RPCOption) -> Appending {
+        if self.factory.stalls.has_resigned(request.vote.leader_id.term) {
+            return Err(unreachable(&Resigned).into());
+        }
         if self.is_for_heartbeats && self.factory.rest.take_voucher(self.target) {
             return Ok(Ok(request.prev_log_id));
         }
@@ -338,7 +350,11 @@ impl RaftNetworkV2<Types> for Network {
         request: VoteRequest<Types>,
         _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        Ok(self.call(RpcKind::PreVote, Class::Raft, &Candidacy::from(request), self.factory.rpc_timeout).await?)
+        let rivals_before = self.factory.rivals.count();
+        let mut response: VoteResponse<Types> =
+            self.call(RpcKind::PreVote, Class::Raft, &Candidacy::from(request), self.factory.rpc_timeout).await?;
+        response.vote_granted &= self.factory.rivals.count() == rivals_before;
+        Ok(response)
     }
 
     async fn full_snapshot(

@@ -32,7 +32,7 @@ use tokio::time::Instant;
 /// The leases of one replica. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Rest {
-    heartbeat: Duration,
+    pub heartbeat: Duration,
     pub election_min: Duration,
     pub lease: Duration,
     is_allowed: bool,
@@ -150,6 +150,7 @@ impl Group {
         self.switch_election_timer();
         let metrics = self.raft.metrics();
         let (metrics, term) = (metrics.borrow_watched(), self.voted_term.get());
+        self.track_stall(&metrics);
         let leads = metrics.state == ServerState::Leader && metrics.current_term == term;
         if !leads {
             return None;

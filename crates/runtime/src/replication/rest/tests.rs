@@ -47,6 +47,8 @@ struct Node {
     heartbeats: AtomicUsize,
     loses_transfers: AtomicBool,
     is_deaf: AtomicBool,
+    /// The node takes the Raft requests of this peer, and its answers are lost.
+    loses_answers_to: Mutex<Option<NodeId>>,
 }
 
 struct Requests(Arc<Node>);
@@ -68,7 +70,11 @@ impl Handler for Requests {
             if kind == RpcKind::Transfer && node.loses_transfers.load(SeqCst) {
                 return Err("lost".into());
             }
-            node.replica(id).ok_or("no replica")?.handle(kind, body).await
+            let answer = node.replica(id).ok_or("no replica")?.handle(kind, body).await;
+            if *node.loses_answers_to.lock() == Some(from) {
+                return Err("lost".into());
+            }
+            answer
         })
     }
 
@@ -81,8 +87,18 @@ impl Node {
     async fn start(network: &Network, me: NodeId, options: &Options) -> Arc<Self> {
         let (peers, groups, raft_requests, heartbeats, loses_transfers, is_deaf) = Default::default();
         let (options, storage) = (options.clone(), Arc::new(MemoryStorage::new()));
-        let node =
-            Arc::new(Self { me, options, storage, peers, groups, raft_requests, heartbeats, loses_transfers, is_deaf });
+        let node = Arc::new(Self {
+            me,
+            options,
+            storage,
+            peers,
+            groups,
+            raft_requests,
+            heartbeats,
+            loses_transfers,
+            is_deaf,
+            loses_answers_to: Mutex::default(),
+        });
         let transport = network.join(me.to_string(), me.to_string(), Arc::new(Requests(node.clone())));
         transport
             .set_peers(me, NODES.map(|node| Peer { node, name: node.to_string(), address: node.to_string() }).into());
@@ -323,4 +339,56 @@ async fn lease_that_reads_rely_on_is_never_ended_early() {
     wait_until("it has a lease", || group.refusal_to_vote().is_some()).await;
     group.end_lease(leader.me).await;
     assert!(!group.may_end_lease() && group.refusal_to_vote().is_some());
+}
+
+#[tokio::test]
+async fn leader_that_is_heard_but_gets_no_answers_gives_way() {
+    let cases = [(false, false), (false, true), (true, false), (true, true)];
+    join_all(cases.map(|(leader_leases, loses_transfers)| async move {
+        let [old, others @ ..] = start(&Network::new(), &Options { leader_leases, ..Options::default() }).await;
+        wait_until("the leader has a lease", || old.group().lag().applied_index > 0).await;
+        for other in &others {
+            *other.loses_answers_to.lock() = Some(old.me);
+            other.loses_transfers.store(loses_transfers, SeqCst);
+        }
+        let _unanswered = old.group().propose(Pack::new(Proposal::default()).finish()).await.unwrap();
+        wait_until("the leader reports the stall", || old.group().is_stalled()).await;
+        let index = write(&*another_leads(&others).await).await;
+        wait_until("it follows", || old.group().lag().applied_index >= index && !old.group().is_stalled()).await;
+    }))
+    .await;
+}
+
+fn set_round_trip(network: &Network, round_trip: Duration) {
+    for from in NODES {
+        for to in NODES {
+            network.delay(&from.to_string(), &to.to_string(), round_trip / 2);
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_replica_reports_a_stall_until_round_trips_are_shorter_than_a_lease() {
+    let network = Network::new();
+    let nodes = start_resting(&network).await;
+    assert!(!nodes.iter().any(|node| node.group().is_stalled()));
+    set_round_trip(&network, Duration::from_secs(1));
+    wait_until("all report the stall", || nodes.iter().all(|node| node.group().is_stalled())).await;
+    // This is longer than the interval of heartbeats.
+    set_round_trip(&network, Duration::from_millis(250));
+    wait_until("none reports it", || !nodes.iter().any(|node| node.group().is_stalled())).await;
+    write(&*another_leads(&nodes).await).await;
+}
+
+#[tokio::test]
+async fn replicas_whose_pre_votes_cross_do_not_split_the_vote() {
+    let network = Network::new();
+    let [old, others @ ..] = start_resting(&network).await;
+    let term = old.group().leadership().borrow().term;
+    others.iter().for_each(|other| *other.group().awaits_turn.lock() = true);
+    network.crash(&old.me.to_string());
+    set_round_trip(&network, Duration::from_millis(300));
+    wait_until("the leases end", || !others.iter().any(|other| other.group().may_end_lease())).await;
+    join_all(others.iter().map(async |other| other.group().elect().await)).await;
+    assert_eq!(another_leads(&others).await.leadership().borrow().term, term + 1);
 }
