@@ -12,6 +12,7 @@ use std::{path::PathBuf, time::Duration};
     about = "An actor-based clustered runtime: one binary, no broker, no database to run beside it",
     after_help = "\
 Try it:
+  quorate demo                     see an order survive the death of its node
   quorate dev                      a three-node cluster on this machine
   quorate status                   ask the node at http://127.0.0.1:8080
   quorate node --help              run one node of a real cluster
@@ -26,6 +27,8 @@ pub(super) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
+    /// Start three nodes, kill one while orders are placed, and check that nothing is lost
+    Demo(super::demo::Demo),
     /// Start a whole cluster on this machine
     Dev(Dev),
     /// Run one node

@@ -4,6 +4,7 @@
 //! ```text
 //! main ─▶ args (clap) ─┬─ node ──▶ config ─▶ cluster + HTTP interface, until a signal
 //!                      ├─ dev ───▶ N × `quorate node`, watched
+//!                      ├─ demo ──▶ 3 × `quorate node`, with orders and a kill ─▶ verdicts
 //!                      ├─ status, ready, members, leave, remove, hold, erase, shards, entity, tasks, queues, sagas, …
 //!                      │     └─▶ http ─▶ a running node
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
@@ -29,6 +30,7 @@ mod certs;
 mod chaos;
 mod config;
 mod credentials;
+mod demo;
 mod dev;
 mod documents;
 mod erase;
@@ -86,6 +88,7 @@ pub fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<(), Failure> {
     match command {
+        Command::Demo(args) => block_on(&multi_threaded()?, demo::run(args)),
         Command::Dev(args) => block_on(&multi_threaded()?, dev::run(args)),
         Command::Node(args) => node::run(&args),
         Command::Status(args) => block_on(&single_threaded()?, operator::status(&args)),

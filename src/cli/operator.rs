@@ -191,7 +191,7 @@ pub(super) fn list(answer: &Value) -> &[Value] {
     answer.as_array().or_else(|| answer["data"].as_array()).map_or(&[], Vec::as_slice)
 }
 
-fn names(members: &Value) -> BTreeMap<u64, String> {
+pub(super) fn names(members: &Value) -> BTreeMap<u64, String> {
     list(members)
         .iter()
         .filter_map(|member| Some((member["node"].as_u64()?, member["name"].as_str()?.to_owned())))

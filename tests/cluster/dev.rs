@@ -1,4 +1,4 @@
-//! `quorate dev`, the README's first command. `tests/tutorials/run` runs the README's whole session.
+//! `quorate dev`, with which the tutorials start their clusters.
 
 use crate::{
     harness::{Dev, shared_turn},

@@ -8,6 +8,7 @@ mod certified;
 mod certs;
 mod chaos;
 mod cli;
+mod demo;
 mod dev;
 mod documents;
 mod duplicates;

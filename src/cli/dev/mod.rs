@@ -13,7 +13,7 @@ mod test_node;
 
 use super::{Failure, args, output, signals::Signals};
 use futures::future::{join_all, try_join_all};
-use plan::Plan;
+pub(super) use plan::Plan;
 use quorate_chaos::local::{self, Node};
 use std::time::{Duration, Instant};
 
@@ -51,7 +51,7 @@ pub(super) async fn run(args: args::Dev) -> Result<(), Failure> {
 }
 
 /// Returns after a signal, or when no node is left.
-async fn watch(plan: &Plan, signals: &mut Signals) {
+pub(super) async fn watch(plan: &Plan, signals: &mut Signals) {
     loop {
         tokio::select! {
             why = signals.next() => return output::note(&format!("\n{why}: draining the cluster (again to stop at once)")),
@@ -69,7 +69,7 @@ async fn watch(plan: &Plan, signals: &mut Signals) {
 }
 
 /// Makes every node drain and waits for it. The nodes are killed after a second signal or after [`DRAIN_MAX`].
-async fn drain(plan: &Plan, signals: &mut Signals) -> Result<(), Failure> {
+pub(super) async fn drain(plan: &Plan, signals: &mut Signals) -> Result<(), Failure> {
     let running: Vec<&Node> = plan.nodes.iter().filter(|node| node.pid().is_some()).collect();
     running.iter().for_each(|node| node.drain());
     let killed = |why: &str| {

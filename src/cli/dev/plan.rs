@@ -5,8 +5,8 @@ use quorate_chaos::local::{self, Node};
 use quorate_storage as storage;
 use std::{
     fs, io,
-    net::{TcpListener, UdpSocket},
-    path::PathBuf,
+    net::{Ipv4Addr, TcpListener, UdpSocket},
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -14,7 +14,7 @@ use std::{
 /// failures.
 const SEEDS_MAX: usize = 3;
 
-pub(super) struct Plan {
+pub(in crate::cli) struct Plan {
     pub nodes: Vec<Node>,
     pub dir: PathBuf,
     secret: PathBuf,
@@ -33,12 +33,27 @@ impl Plan {
             let listen = format!("127.0.0.1:{}", nth_port(args.cluster_port, i, "--cluster-port")?);
             nodes.push(Node::new(&name, args.data_dir.join(&name), listen, http));
         }
+        Ok(Self::with_seeds(nodes, &args.data_dir))
+    }
+
+    pub fn on_free_ports(count: usize, dir: &Path) -> io::Result<Self> {
+        let address = || local::free_port(&[Ipv4Addr::LOCALHOST]).map(|port| format!("127.0.0.1:{port}"));
+        let mut nodes = Vec::new();
+        for number in 1..=count {
+            let name = format!("n{number}");
+            nodes.push(Node::new(&name, dir.join(&name), address()?, address()?));
+        }
+        Ok(Self::with_seeds(nodes, dir))
+    }
+
+    /// Gives all nodes the same seeds and the same secret.
+    fn with_seeds(mut nodes: Vec<Node>, dir: &Path) -> Self {
         let count = if nodes.len() >= SEEDS_MAX { SEEDS_MAX } else { 1 };
         let seeds: Vec<&str> = nodes.iter().take(count).map(|node| node.listen.as_str()).collect();
-        let secret = args.data_dir.join("secret");
+        let secret = dir.join("secret");
         let options = ["--seeds", &seeds.join(","), "--secret-file", &secret.display().to_string()].map(str::to_owned);
         nodes.iter_mut().for_each(|node| node.options.extend_from_slice(&options));
-        Ok(Self { nodes, dir: args.data_dir.clone(), secret })
+        Self { nodes, dir: dir.to_owned(), secret }
     }
 
     /// Creates the directories and the secret, and checks that every port is free, before any process starts.
@@ -156,7 +171,6 @@ fn quoted(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
 
     fn args(dir: &Path) -> args::Dev {
         let (data_dir, http) = (dir.to_owned(), "127.0.0.1:8080".into());
