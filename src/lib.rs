@@ -122,6 +122,11 @@ pub use deprecated::root::{catalog, impairment, membership, replication, shard, 
 #[doc(hidden)]
 pub use deprecated::root::{commerce, gateway, webhooks};
 
+/// Runs the Rust block of the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
 /// Compiles the Rust blocks of the guide.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/rust/library.md")]

@@ -2,17 +2,20 @@
 
     follow.py [PAGE...]
 
-The folders stay in target/tutorials/checkout/readers until the next run.
+The folders are outside of the checkout, so Cargo finds neither its lock file nor its settings. The folder of a page
+that fails is kept.
 """
 
 import os
+import re
 import shutil
 import sys
+import tempfile
 import time
 from pathlib import Path
 
 from shell import run_steps
-from steps import PageError, Step, read_steps
+from steps import Commands, PageError, Step, read_steps
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
@@ -23,75 +26,85 @@ PAGES = {
     "python.md": "A first task",
 }
 """The name of each page, and its section that is followed. `None` stands for the whole page."""
+ONLINE_PAGES = {"tutorial-rust.md"}
+"""Cargo asks the registry for the newest versions, as it does for a reader. So these pages need their ports to be free."""
+DEMO_VARIES = r"\b(ord_|pay_|chaos-)\w+ *|\b(now|still)\b|\d+"
+"""The ids, nodes and figures in the output of the demo."""
 
 
 def main() -> None:
     names = sys.argv[1:] or list(PAGES)
     if unknown := set(names) - set(PAGES):
         sys.exit(f"error: no page {', '.join(sorted(unknown))}; there are {', '.join(PAGES)}")
-    checkout = ROOT / "target/tutorials/checkout"
-    link_checkout(checkout)
     began = time.monotonic()
     try:
-        environment = run_steps(installation(), checkout, first_environment(checkout), has_network=True)
+        environment = run_steps(installation(), ROOT, first_environment(), has_network=True)
     except PageError as error:
         sys.exit(f"the installation in README.md failed: {error}")
     print(f"tutorials: the installation passed in {time.monotonic() - began:.0f} s", flush=True)
-    passed = [follow(name, checkout / "readers" / Path(name).stem, environment) for name in names]
+    passed = [follow(name, environment) for name in names]
     sys.exit(0 if all(passed) else 1)
 
 
-def follow(name: str, folder: Path, environment: dict[str, str]) -> bool:
-    folder.mkdir(parents=True)
+def follow(name: str, environment: dict[str, str]) -> bool:
+    folder = Path(tempfile.mkdtemp(prefix="quorate-reader-"))
+    environment = environment | {"TMPDIR": str(folder)}
     began = time.monotonic()
     try:
-        run_steps(steps_of(name), folder, environment | {"TMPDIR": str(folder)})
+        if name == "README.md":
+            run_steps(steps_of(name), ROOT, environment, logs=folder)
+        else:
+            run_steps(steps_of(name), folder, environment | app_settings(), has_network=name in ONLINE_PAGES)
     except PageError as error:
-        print(f"tutorials: {name} failed: {error}", flush=True)
+        print(f"tutorials: {name} failed in {folder}: {error}", flush=True)
         return False
+    shutil.rmtree(folder)
     print(f"tutorials: {name} passed in {time.monotonic() - began:.0f} s", flush=True)
     return True
 
 
+def readme_steps() -> list[Step]:
+    """Leaves out `cargo test`, which is a stage of CI, and the Rust program, which that command runs."""
+    page = (ROOT / "README.md").read_text()
+    tested = re.compile(r"^```(sh\ncargo test|rust\n.*?)\n```$", re.MULTILINE | re.DOTALL)
+    steps = read_steps(tested.sub(lambda block: "\n" * block[0].count("\n"), page))
+    for step in steps:
+        if isinstance(step, Commands) and step.script == "cargo run -- demo\n":
+            step.varies = DEMO_VARIES
+    return steps
+
+
+def installs(step: Step) -> bool:
+    return isinstance(step, Commands) and ("cargo build" in step.script or "pip install" in step.script)
+
+
 def installation() -> list[Step]:
-    return read_steps((ROOT / "README.md").read_text(), "Installation")
+    return [step for step in readme_steps() if installs(step)]
 
 
 def steps_of(name: str) -> list[Step]:
     if name == "README.md":
-        installed = installation()
-        return [step for step in read_steps((ROOT / name).read_text()) if step not in installed]
+        return [step for step in readme_steps() if not installs(step)]
     pages = list((ROOT / "docs").rglob(name))
     if len(pages) != 1:
         raise PageError(f"docs/ has {len(pages)} pages of this name")
     return read_steps(pages[0].read_text(), PAGES[name])
 
 
-def link_checkout(checkout: Path) -> None:
-    """Makes a second checkout from links to the first one.
-
-    Cargo reuses a workspace's crates only for a package of a workspace with the same layout. `cargo new` in a folder
-    below this checkout joins its workspace. It changes the manifest and the lock file, so those are copies.
-    """
-    shutil.rmtree(checkout, ignore_errors=True)
-    checkout.mkdir(parents=True)
-    for entry in ROOT.iterdir():
-        if entry.name in ("Cargo.toml", "Cargo.lock"):
-            shutil.copy2(entry, checkout)
-        elif entry.name not in ("target", ".git"):
-            (checkout / entry.name).symlink_to(entry)
+def first_environment() -> dict[str, str]:
+    """The environment of a reader who has set nothing for Quorate."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
 
 
-def first_environment(checkout: Path) -> dict[str, str]:
-    """The environment of a reader who has set nothing for Quorate, but for the variable that a tutorial asks for."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
-    return environment | {
-        "CHECKOUT": str(checkout),
-        # Programs go where the pages say, and all else is shared with the main build. Cargo 1.90 ignores the second
-        # variable, and compiles everything again.
+def app_settings() -> dict[str, str]:
+    """These make the build of a reader's app quicker. They do not change the versions that Cargo chooses."""
+    return {
+        # Programs go where the pages say, and compiled dependencies stay for the next run. Cargo 1.90 ignores the
+        # second variable, and compiles everything again.
         "CARGO_TARGET_DIR": "target",
-        "CARGO_BUILD_BUILD_DIR": os.environ.get("CARGO_TARGET_DIR", str(ROOT / "target")),
-        "CARGO_NET_OFFLINE": "true",
+        "CARGO_BUILD_BUILD_DIR": str(ROOT / "target"),
+        "CARGO_PROFILE_DEV_DEBUG": "false",
+        "CARGO_INCREMENTAL": "0",
     }
 
 

@@ -8,18 +8,19 @@ from pathlib import Path
 
 from steps import Commands, File, PageError, Step
 
-PATIENCE_SECONDS = 900.0
-"""Only a hang exceeds it."""
+PATIENCE_SECONDS = 1800.0
+"""Only a hang exceeds it. A page may compile Quorate with all its dependencies."""
 LOG_LINES = 20
 
 
 def run_steps(
-    steps: Sequence[Step], folder: Path, environment: Mapping[str, str], *, has_network: bool = False
+    steps: Sequence[Step], folder: Path, environment: Mapping[str, str], *, has_network: bool = False, logs: Path | None = None
 ) -> dict[str, str]:
     """Returns the environment after the last step. Raises `PageError` at the first step that differs from the page.
 
     The shell has a process namespace of its own, so all that it has started ends with it. Without `has_network` it
-    also has its own loopback interface, on which the ports of the page are free.
+    also has its own loopback interface, on which the ports of the page are free. An error quotes the log files in
+    `logs`, or else those in `folder`.
     """
     with tempfile.TemporaryDirectory() as temporary:
         records = Path(temporary)
@@ -46,8 +47,8 @@ def run_steps(
 
         for number, step in enumerate(steps):
             if fault := fault_of(step, records / str(number), ending):
-                logs = [records / "errors", *sorted(folder.glob("**/*.log"))]
-                raise PageError("\n".join([f"line {step.line}: {fault}", *map(end_of, logs)]))
+                files = [records / "errors", *sorted((logs or folder).glob("**/*.log"))]
+                raise PageError("\n".join([f"line {step.line}: {fault}", *map(end_of, files)]))
         variables = (records / "environment").read_text().split("\0")[:-1]
         return dict(variable.split("=", 1) for variable in variables)
 

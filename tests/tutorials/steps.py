@@ -33,9 +33,13 @@ class Commands:
     script: str
     shown: str = ""
     is_json: bool = False
+    varies: str | None = None
+    """A pattern for the parts of a shown text that differ from run to run."""
 
     def is_shown(self, printed: str) -> bool:
         """A shown text may end early with "…". Shown JSON may also leave out fields, as elsewhere in the manual."""
+        if self.varies:
+            return re.sub(self.varies, "…", self.shown) == re.sub(self.varies, "…", printed)
         if not self.is_json:
             return matches(self.shown.strip(), printed.strip())
         try:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import shell
-from steps import PageError, read_steps
+from steps import Commands, PageError, read_steps
 
 
 def block(language: str, content: str) -> str:
@@ -76,3 +76,9 @@ def test_a_page_that_hangs_fails(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(shell, "PATIENCE_SECONDS", 0.2)
     with pytest.raises(PageError, match="line 1: the shell did not end"):
         run(tmp_path, block("sh", "sleep 60"))
+
+
+def test_only_the_named_parts_of_an_output_may_vary() -> None:
+    step = Commands(1, "", "12 orders kept\n", varies=r"\d+")
+    assert step.is_shown("7 orders kept\n")
+    assert not step.is_shown("12 orders lost\n")
