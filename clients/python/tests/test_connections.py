@@ -94,15 +94,19 @@ def closing_server():
 
     with Server(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
-        yield f"http://localhost:{server.server_port}", closed
-        server.shutdown()
+        try:
+            yield f"http://localhost:{server.server_port}", closed
+        finally:
+            server.shutdown()
 
 
 async def test_a_connection_that_the_server_has_closed_costs_no_attempt():
     with closing_server() as (url, closed):
         app = Quorate(f"{url}/behind/proxy", timeout=0.0)
         for _ in range(2):
-            assert await app.caller.read(str, "/v1/tasks", {"queue": "a b"}) == "/behind/proxy/v1/tasks?queue=a+b"
+            path = await app.caller.read(str, "/v1/tasks", {"queue": "a b"})
+            # httpx 0.27 writes a space as %20.
+            assert path.replace("%20", "+") == "/behind/proxy/v1/tasks?queue=a+b"
             assert closed.acquire(timeout=30)
 
 
