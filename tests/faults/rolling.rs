@@ -40,7 +40,7 @@ const PROTOCOL_OF_MOVES: u64 = 4;
 async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     let _turn = turn().await;
     let previous = std::env::var("QUORATE_PREVIOUS").ok();
-    let mut cluster = Cluster::plan(3, &["--set", DRAIN_DELAY]);
+    let mut cluster = Cluster::plan(3, &["--allow-faults", "--set", DRAIN_DELAY]);
     // The file names the binary that is started next.
     let binary = cluster.dir().join("binary");
     let next = |name: &str| fs::write(&binary, name).expect("writing");
@@ -69,6 +69,11 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                 let old = cluster.node(2);
                 if versions_of(old).await[1].as_u64().expect("a protocol") < PROTOCOL_OF_MOVES {
                     growth::assert_refused(node, old).await;
+                } else {
+                    // Earlier releases lack the route. The old node is a candidate, a sender, and then only a voter.
+                    for owner in [old, node, cluster.node(0)] {
+                        take_all_shards(owner).await;
+                    }
                 }
             }
             if previous.is_some() && (round, &*node.name) == (1, "n1") {
@@ -121,6 +126,12 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     if let Some(newest) = joined.last() {
         growth::assert_books_add_up(newest, &placed).await;
     }
+}
+
+/// Makes the other nodes hand their shards to this one.
+async fn take_all_shards(node: &Node) {
+    let taken = node.put("/admin/v1/ownership", &serde_json::json!({"duration_ms": 1_000})).await;
+    assert_eq!(taken.json()["shards"], serde_json::json!([0, 1, 2, 3, 4, 5]), "{}: {}", node.name, taken.text());
 }
 
 /// The format of the cluster's data, as a node reports it. Builds of format 2 report none.
