@@ -1,4 +1,4 @@
-//! Two of three nodes are down. The last one reports the lost quorum and still serves local reads.
+//! A majority of the nodes is down or stalled. A running node reports the lost quorum, and still serves local reads.
 
 use crate::{
     audit::audit,
@@ -6,6 +6,7 @@ use crate::{
     shop::{self, Customer, Placed, assert_is_problem},
 };
 use futures::future::join_all;
+use serde_json::json;
 use std::time::Duration;
 
 /// A node that cannot write must refuse within this time.
@@ -47,6 +48,30 @@ async fn without_a_quorum_writes_are_refused_in_time_and_local_reads_answered() 
     }
     placed.extend(place(&cluster, "after").await);
     audit(&cluster, &placed).await;
+}
+
+#[tokio::test]
+async fn status_fails_and_writes_are_refused_while_linked_nodes_cannot_commit() {
+    let _turn = shared_turn().await;
+    let cluster = Cluster::start_with(3, &["--allow-faults", "--set", "cluster.shards=1"]).await;
+    shop::stock_up(cluster.node(0)).await;
+    let stall = json!({"fault": "slow-disk", "delay_ms": 10_000, "duration_ms": 600_000});
+    for node in cluster.nodes() {
+        let response = node.post("/admin/v1/faults", &stall, &[]).await;
+        assert!(response.is_success(), "{}", response.text());
+    }
+    for node in cluster.nodes() {
+        let reports_it = || async {
+            // A write that is not refused begins the next stall.
+            let written = node.put("/v1/documents/notes/a", &json!({"number": rand::random::<u32>()})).await;
+            if written.json()["code"] != "no-quorum" {
+                return false;
+            }
+            let output = run(&["status", "--url", &node.url]).await;
+            output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("have no quorum")
+        };
+        wait_until(&format!("{} reports the stall", node.name), PATIENCE, reports_it).await;
+    }
 }
 
 #[tokio::test]

@@ -426,7 +426,7 @@ impl ShardHost {
             _ if matches!(request.cause, Cause::Effect { source, .. } if source.layout() != self.group.id().layout()) => {
                 CommandReply::TryAgain
             }
-            Some(_) if request.cause == Cause::Client && !self.group.hears_quorum() => {
+            Some(_) if request.cause == Cause::Client && self.group.is_stalled() => {
                 CommandReply::NotOwner { hint: None }
             }
             Some(session) => session.command(request).await,

@@ -47,16 +47,21 @@ impl Stalls {
 }
 
 impl Group {
-    /// True if this voter finds that its group cannot commit, even if it knows a leader.
+    /// True if this voter finds that its group cannot commit, even if it knows a leader. An owner then refuses
+    /// the commands of clients, because their outcomes would stay unknown.
     pub(crate) fn is_stalled(&self) -> bool {
         if !self.hears_quorum() {
             return true;
+        }
+        if self.network.stalls.0.lock().paused_for < self.rest.lease * STALL_LEASES {
+            return false;
         }
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let state = self.network.stalls.0.lock();
         let votes = metrics.membership_config.voter_ids().any(|voter| voter == metrics.id);
-        votes && state.paused_for >= self.rest.lease * STALL_LEASES && self.is_paused(&metrics, &state)
+        // The pause may have ended since the last heartbeat.
+        votes && self.is_paused(&metrics, &state)
     }
 
     /// True if a follower has answered this leader within the time of a lease.

@@ -24,7 +24,7 @@ impl OwnedShard {
         deadline: Instant,
     ) -> Vec<Option<(E::Reply, bool)>> {
         let (began, mut replies) = (Instant::now(), Vec::with_capacity(commands.len()));
-        if self.0.group.hears_quorum() && !self.0.machine.is_barred() {
+        if !self.0.group.is_stalled() && !self.0.machine.is_barred() {
             let keys: Vec<_> = commands.iter().map(|(id, _)| key_of::<E>(id).ok()).collect();
             let offered =
                 keys.iter().zip(commands).map(|(key, (_, sent))| self.offer::<E>(key.clone()?, sent, idempotency));
