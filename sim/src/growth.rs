@@ -23,6 +23,8 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{ops::RangeInclusive, sync::atomic::Ordering, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 
+/// The longest round trip with which a move must end. An attempt to switch has 2 s for all of its round trips.
+pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(100);
 const PAUSE_MS: RangeInclusive<u64> = 3_000..=45_000;
 /// Each shard makes a world slower.
 const SHARDS_MAX: u16 = 6;

@@ -54,6 +54,7 @@ use std::{
     panic,
     path::PathBuf,
     process::ExitCode,
+    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 use summary::Summary;
@@ -200,7 +201,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let points = Points::observe(seed);
     let world = World::start(Settings::draw(seed, args.nodes), seed);
     tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");
-    let distance = world.impose(Condition::RoundTrip(world.settings.round_trip));
+    let mut distance = world.impose(Condition::RoundTrip(world.settings.round_trip));
     assert!(until(FOUNDED_WITHIN, || world.is_settled()).await, "a new cluster becomes ready");
     let backlogs = tokio::spawn(replicas::watch_backlogs(world.clone(), points));
     let verdicts = tokio::spawn(damage::watch_verdicts(world.clone(), points));
@@ -212,6 +213,9 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
     let trouble = async {
         let faults = faults::trouble(&world, points, end, seed).await;
+        if world.may_have_grown.load(Ordering::SeqCst) && world.settings.round_trip > growth::ROUND_TRIP_MAX {
+            distance = world.impose(Condition::RoundTrip(growth::ROUND_TRIP_MAX));
+        }
         points.end_pauses();
         notes.stop();
         loads.stop();
