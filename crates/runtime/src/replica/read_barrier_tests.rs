@@ -67,11 +67,6 @@ impl Replica {
         *self.group.lock() = Some(Arc::new(group.unwrap()));
     }
 
-    async fn restart(&self) {
-        self.group().shutdown().await;
-        self.open().await;
-    }
-
     fn group(&self) -> Arc<Group> {
         self.group.lock().clone().unwrap()
     }
@@ -124,9 +119,9 @@ impl Handler for Requests {
     }
 }
 
-/// After a restart, a follower does not remember its promise not to vote for a while.
+/// A follower that takes its leader for crashed votes before that leader's lease is over.
 #[tokio::test]
-async fn a_leader_answers_no_reads_once_a_restarted_follower_has_voted_for_another() {
+async fn a_leader_answers_no_reads_once_a_follower_has_voted_for_another() {
     let network = Network::new();
     let [leader, other, follower] = Replica::three(&network).await;
     leader.lead().await;
@@ -135,9 +130,9 @@ async fn a_leader_answers_no_reads_once_a_restarted_follower_has_voted_for_anoth
     }
     assert_eq!(leader.group().read_barrier().await, Ok(()));
     network.partition("1", "2");
-    follower.restart().await;
-    // It starts an election only after minutes without the leader, or if it remembers no leader.
-    other.restart().await;
+    for replica in [&other, &follower] {
+        replica.group().end_lease(leader.me).await;
+    }
     other.lead().await;
     assert_eq!(leader.group().read_barrier().await, Err(ReadError::NotLeader));
     assert_eq!(other.group().read_barrier().await, Ok(()));

@@ -291,12 +291,16 @@ async fn followers_of_a_resting_group_catch_up_after_a_partition_and_a_restart()
 }
 
 #[tokio::test]
-async fn resting_group_is_handed_over_even_if_the_request_is_lost() {
+async fn resting_group_is_handed_over_or_elects_a_leader_if_the_request_is_lost() {
     join_all([false, true].map(|is_lost| async move {
         let nodes = start_resting(&Network::new()).await;
         nodes.iter().for_each(|node| node.loses_transfers.store(is_lost, SeqCst));
+        let term = nodes[0].group().leadership().borrow().term;
         nodes[0].group().transfer(nodes[1].me).await;
-        write(&*another_leads(&nodes[1..]).await).await;
+        wait_until("the term ends", || nodes[0].group().leadership().borrow().term > term).await;
+        // After a failed transfer, the former leader stands for election, too.
+        let candidates = if is_lost { &nodes[..] } else { &nodes[1..] };
+        write(&*another_leads(candidates).await).await;
     }))
     .await;
 }
