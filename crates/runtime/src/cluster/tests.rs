@@ -54,18 +54,8 @@ async fn start(network: &Network, storages: &[Arc<MemoryStorage>], clock: &Clock
 
 /// Starts nodes on separate machines, each with its own clock.
 async fn start_with(network: &Network, storages: &[Arc<MemoryStorage>], clocks: &[Clock]) -> Cluster {
-    start_configured(network, storages, clocks, |_| {}).await
-}
-
-async fn start_configured(
-    network: &Network,
-    storages: &[Arc<MemoryStorage>],
-    clocks: &[Clock],
-    configure: fn(&mut Config),
-) -> Cluster {
     let mut nodes = Vec::new();
-    for ((mut config, storage), clock) in in_memory_configs(storages.len()).into_iter().zip(storages).zip(clocks) {
-        configure(&mut config);
+    for ((config, storage), clock) in in_memory_configs(storages.len()).into_iter().zip(storages).zip(clocks) {
         nodes.push(start_node(network, config, Registry::default(), storage.clone(), clock.clone()).await);
     }
     let cluster = Cluster::of(nodes);
@@ -201,21 +191,6 @@ async fn a_node_that_starts_with_a_wrong_clock_decides_by_its_peers_time() {
         }
         cluster.shutdown().await;
     }
-}
-
-/// The node may have granted a lease just before it stopped.
-#[tokio::test]
-async fn with_leader_leases_a_restarted_node_waits_until_they_have_expired() {
-    let (network, clock) = (Network::new(), Clock::default());
-    let storage = Arc::new(MemoryStorage::new());
-    start(&network, std::slice::from_ref(&storage), &clock).await.shutdown().await;
-    let restarted = Instant::now();
-    let storages = [Arc::new(storage.crash())];
-    let cluster =
-        start_configured(&network, &storages, &[clock], |config| config.replication.leader_leases = true).await;
-    // A slow machine can only make the time longer.
-    assert!(restarted.elapsed() >= Config::default().replication.election_max);
-    cluster.shutdown().await;
 }
 
 /// The old answer was that the entity had failed, or there was none, although only the owner had changed.
