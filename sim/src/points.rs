@@ -6,12 +6,14 @@ use quorate::entity::NodeId;
 use quorate_runtime::probe::{self, Observer, Point};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
-use tokio::sync::broadcast;
+use tokio::{sync::broadcast, time::Instant};
 
 /// The share of the points at which a world pauses at all.
 const PAUSED_SHARE: f64 = 0.3;
 /// A leader reads its log all the time, so few reads pause. The long pauses let followers fall behind.
 const READ_PAUSES: (f64, u64) = (0.02, 16_384);
+/// A read that pauses for longer counts as a slow disk.
+const SLOW_READ: Duration = Duration::from_millis(500);
 /// A move passes these points only a few times, so all worlds pause there: with this probability, and for so many
 /// milliseconds. A late seal lets a parent send tells to sealed ones, or aborts the attempt. A late switch keeps all
 /// parents sealed.
@@ -25,6 +27,8 @@ pub struct Points {
     /// The probability and the longest time of a pause, in milliseconds.
     pauses: Mutex<BTreeMap<Point, (f64, u64)>>,
     random: Mutex<StdRng>,
+    /// The latest end of a slow read of a log.
+    slow_read_until: Mutex<Option<Instant>>,
 }
 
 impl Points {
@@ -40,7 +44,12 @@ impl Points {
         }
         pauses.insert(Point::ReadsLog, READ_PAUSES);
         let reached = broadcast::Sender::new(BACKLOG_MAX);
-        let points = Box::leak(Box::new(Self { reached, pauses: Mutex::new(pauses), random: Mutex::new(random) }));
+        let points = Box::leak(Box::new(Self {
+            reached,
+            pauses: Mutex::new(pauses),
+            random: Mutex::new(random),
+            slow_read_until: Mutex::default(),
+        }));
         probe::observe(points);
         points
     }
@@ -61,6 +70,11 @@ impl Points {
                 return (point, node);
             }
         }
+    }
+
+    /// True if some node is in a slow read of its log, or was within this time.
+    pub fn had_slow_read_within(&self, time: Duration) -> bool {
+        self.slow_read_until.lock().is_some_and(|end| Instant::now() < end + time)
     }
 
     pub fn end_pauses(&self) {
@@ -88,6 +102,13 @@ impl Observer for Points {
         // Each order of magnitude is equally likely.
         let longest_ms = longest_ms >> random.random_range(0..longest_ms.ilog2());
         let pause = random.random_bool(probability).then(|| Duration::from_millis(random.random_range(1..=longest_ms)));
+        if point == Point::ReadsLog
+            && let Some(pause) = pause
+            && pause > SLOW_READ
+        {
+            let mut until = self.slow_read_until.lock();
+            *until = (*until).max(Some(Instant::now() + pause));
+        }
         // A long pause can outlast the faults, and would look like a stall of the product.
         pause.inspect(|pause| tracing::debug!(?point, ?pause, "a task pauses"))
     }

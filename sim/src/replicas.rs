@@ -45,7 +45,8 @@ pub async fn watch_backlogs(world: Arc<World>, points: &Points) {
             backlogs.insert(slot, (began, now));
             now - began > BURST
         };
-        if has_stalled {
+        // openraft lets a former leader's purge, and the checkpoints after it, wait for that node's reads of its log.
+        if has_stalled && !points.had_slow_read_within(BURST) {
             let name = name(slot);
             return violation(format!("MINORITY-NEVER-STALLS: {name} has a fast disk, and its checkpoints wait"));
         }
