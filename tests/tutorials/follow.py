@@ -27,7 +27,7 @@ PAGES = {
 }
 """The name of each page, and its section that is followed. `None` stands for the whole page."""
 ONLINE_PAGES = {"tutorial-rust.md"}
-"""Cargo asks the registry for the newest versions, as it does for a reader. So these pages need their ports to be free."""
+"""Cargo asks the registry for the newest versions, as it does for a reader. So their ports must be free."""
 DEMO_VARIES = r"\b(ord_|pay_|chaos-)\w+ *|\b(now|still)\b|\d+"
 """The ids, nodes and figures in the output of the demo."""
 

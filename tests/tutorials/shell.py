@@ -14,7 +14,12 @@ LOG_LINES = 20
 
 
 def run_steps(
-    steps: Sequence[Step], folder: Path, environment: Mapping[str, str], *, has_network: bool = False, logs: Path | None = None
+    steps: Sequence[Step],
+    folder: Path,
+    environment: Mapping[str, str],
+    *,
+    has_network: bool = False,
+    logs: Path | None = None,
 ) -> dict[str, str]:
     """Returns the environment after the last step. Raises `PageError` at the first step that differs from the page.
 
