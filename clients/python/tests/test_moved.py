@@ -14,11 +14,15 @@ from quorate_client.current import framework
 from quorate_client.durable.receivers import Inbox
 from quorate_client.worker.tracebacks import describe
 
+RELEASES = ["5c24d06", "1fec3ed8", "8cdfad10"]
+"""The releases with a Python client, oldest first."""
+
 
 def released_names() -> dict[str, set[str]]:
-    """The public names that each module of any release has defined."""
+    """The public names that each module of any release has defined. Older modules come first."""
     modules: dict[str, set[str]] = {}
-    for release in Path(__file__).parents[3].glob("tests/released/*/python"):
+    records = Path(__file__).parents[3].glob("tests/released/*/python")
+    for release in sorted(records, key=lambda record: RELEASES.index(record.parent.name)):
         for stub in sorted(release.rglob("*.pyi")):
             module = ".".join(stub.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
             names = map(defined_name, ast.parse(stub.read_text()).body)
@@ -96,9 +100,11 @@ def test_a_pickle_with_an_old_path_loads(stored: bytes, value: object) -> None:
 def test_exceptions_keep_the_names_that_journals_have() -> None:
     assert describe(ActorRejectedError({"error": "no"})) == "quorate_client.runs.errors.ActorRejectedError: no"
     short = {"Fail", "Cancelled", "Reject", "StepFailedError", "ChildFailedError"}
+    first_modules: dict[type, str] = {}
     for module, names in released_names().items():
         # This import would change all apps of the process. The module has no exception.
         for name in () if module == "quorate_client.django.apps" else names:
             member = getattr(importlib.import_module(module), name)
             if type(member) is type and issubclass(member, BaseException):
-                assert member.__module__ == ("quorate_client" if name in short else module), name
+                first = first_modules.setdefault(member, module)
+                assert member.__module__ == ("quorate_client" if name in short else first), name
