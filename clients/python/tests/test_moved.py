@@ -100,11 +100,14 @@ def test_a_pickle_with_an_old_path_loads(stored: bytes, value: object) -> None:
 def test_exceptions_keep_the_names_that_journals_have() -> None:
     assert describe(ActorRejectedError({"error": "no"})) == "quorate_client.runs.errors.ActorRejectedError: no"
     short = {"Fail", "Cancelled", "Reject", "StepFailedError", "ChildFailedError"}
-    first_modules: dict[type, str] = {}
+    # An exception has the first released path of its module, also if it was added after the module had moved.
+    first_paths: dict[object, str] = {}
     for module, names in released_names().items():
         # This import would change all apps of the process. The module has no exception.
         for name in () if module == "quorate_client.django.apps" else names:
-            member = getattr(importlib.import_module(module), name)
+            imported = importlib.import_module(module)
+            path = first_paths.setdefault(imported, module)
+            member = getattr(imported, name)
             if type(member) is type and issubclass(member, BaseException):
-                first = first_modules.setdefault(member, module)
+                first = first_paths.setdefault(member, path)
                 assert member.__module__ == ("quorate_client" if name in short else first), name
