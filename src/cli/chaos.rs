@@ -21,6 +21,8 @@ use std::{
 
 /// Interval of the progress lines if the output is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(5);
+/// Begins the error of a run that has started. That error is the last line of the output.
+const NOT_PASSED: &str = "the run did not pass";
 
 /// The decisions before the run starts.
 pub(super) struct Begun {
@@ -79,12 +81,14 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
     let ended = tokio::select! {
         ended = Box::pin(chaos::run_with(settings, extras)) => ended,
         // The run is dropped here, and its processes end with it.
-        why = signals.next() => return Err(Failure::operation(format!("{why}: stopped before the checks"))),
+        why = signals.next() => {
+            return Err(Failure::operation(format!("{NOT_PASSED}: {why}: stopped before the checks")));
+        }
     };
     output::redraw("");
     let (report, history) = ended.map_err(|error| match error {
-        Error::Environment(_) => Failure::operation(error.to_string()),
-        Error::NotStarted(_) => Failure::unavailable(error.to_string()),
+        Error::Environment(_) => Failure::operation(format!("{NOT_PASSED}: {error}")),
+        Error::NotStarted(_) => Failure::unavailable(format!("{NOT_PASSED}: {error}")),
     })?;
     tell(&report, &history, &args.report)
 }
@@ -149,9 +153,12 @@ fn teller() -> Arc<dyn Fn(News) + Send + Sync> {
 fn tell(report: &Report, history: &History, dir: &Path) -> Result<(), Failure> {
     let page = report.write(dir, history);
     output::answer(&report.render())?;
-    let page = page.map_err(|error| Failure::operation(format!("--report {}: {error}", dir.display())))?;
+    let page =
+        page.map_err(|error| Failure::operation(format!("{NOT_PASSED}: --report {}: {error}", dir.display())))?;
     output::answer(&format!("  report: {}", page.display()))?;
-    let Some(failure) = report.failure() else { return Ok(()) };
+    let Some(failure) = report.failure() else {
+        return output::answer(&format!("the run passed: all {} checks hold", report.verdicts.len()));
+    };
     let evidence = report.evidence.as_ref().map_or(String::new(), |dir| format!("; logs and data are in {dir}"));
-    Err(Failure::operation(format!("{failure}{evidence}")))
+    Err(Failure::operation(format!("{NOT_PASSED}: {failure}{evidence}")))
 }

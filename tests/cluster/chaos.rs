@@ -45,6 +45,13 @@ async fn a_run_that_nothing_is_wrong_with_ends_with_0_and_both_reports() {
     let page = fs::read_to_string(target.join("report.html")).expect("a page");
     assert!(page.contains("<svg") && page.contains("passed") && page.contains("kill n"), "{page}");
     assert!(err.contains("healed: "), "{err}");
+    let verdicts = report["verdicts"].as_array().expect("verdicts");
+    for invariant in ["tasks-completed-once", "workflows-completed-once", "documents-written-once"] {
+        let verdict = verdicts.iter().find(|verdict| verdict["invariant"] == invariant).expect(invariant);
+        assert!(verdict["checked"].as_u64() >= Some(3), "{verdict}");
+        assert!(out.contains(&format!("✓ {invariant}")) && page.contains(invariant), "{out}");
+    }
+    assert!(out.ends_with(&format!("\nthe run passed: all {} checks hold\n", verdicts.len())), "{out}");
 }
 
 #[tokio::test]
@@ -60,7 +67,9 @@ async fn a_fault_that_is_not_gone_in_time_is_a_violation_and_leaves_its_evidence
     let output = run(&["chaos", "--plan", plan, "--report", target_path]).await;
     let (out, err) = (text(&output.stdout), text(&output.stderr));
     assert_eq!(output.status.code(), Some(1), "{out}\n{err}");
-    assert!(err.contains("error: violated: heals: kill n2: n2 was not ready within 1ms"), "{err}");
+    let failure = "error: the run did not pass: violated: heals: kill n2: n2 was not ready within 1ms";
+    assert!(err.lines().last().is_some_and(|line| line.starts_with(failure)), "{err}");
+    assert!(!out.contains("the run passed"), "{out}");
     let report = report(&target);
     assert_eq!(report["verdict"], "violated");
     let evidence = report["evidence"].as_str().expect("what is left").to_owned();

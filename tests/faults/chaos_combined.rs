@@ -16,7 +16,13 @@ async fn hits_and_passes(kind: &str) {
     assert_eq!(verdict(&report, "faults-hit-their-phase")["checked"], 1);
     let last = report["faults"].as_array().and_then(|faults| faults.last()?["name"].as_str()).expect("a fault");
     assert!(last.starts_with(kind) && last.contains("hit its phase") && last.ends_with("kills: 1"), "{last}");
-    for invariant in ["every-replica-serves", "no-replica-repaired"] {
+    for invariant in [
+        "every-replica-serves",
+        "no-replica-repaired",
+        "tasks-completed-once",
+        "workflows-completed-once",
+        "documents-written-once",
+    ] {
         assert!(verdict(&report, invariant)["checked"].as_u64() > Some(0), "{said}");
     }
 }
@@ -50,6 +56,7 @@ async fn fault_that_never_hits_its_phase_fails_the_run() {
     let plan = "duration = \"5s\"\nseed = 3\nrecover_within = \"5s\"\n[[combined]]\nkind = \"during-install\"\n";
     let (code, said) = run_plan(plan, &["--binary", &binary], dir.path()).await;
     assert_eq!(code, Some(1), "{said}");
+    assert!(said.lines().last().is_some_and(|line| line.starts_with("error: the run did not pass: ")), "{said}");
     let report = report(dir.path());
     let hit = verdict(&report, "faults-hit-their-phase");
     assert!(

@@ -18,6 +18,7 @@
 //! | `load`, `history`, `check`, `verdict` | the client load, its recorded history, and the checks of that history |
 //! | `growth`, `layouts` | the planned moves to more shards, and the sets of shards before and after them |
 //! | `feed` | a consumer that follows the feed of changes through the faults |
+//! | `work` | a light load of tasks, workflows and documents |
 //! | `final_round` | reads the final state through each node while it owns its shards |
 //! | `run`, `quiet`, `timeline`, `progress`, `report` | the sequence of a run, its live output and its report |
 //!
@@ -47,6 +48,7 @@ pub mod schedule;
 pub mod suspended_clock;
 mod timeline;
 pub mod verdict;
+mod work;
 
 pub use fault::{Fault, Kind};
 pub use run::{Error, Extras, Settings, run, run_with};

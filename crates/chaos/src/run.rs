@@ -22,6 +22,7 @@ use super::{
     schedule::Event,
     timeline::{self, Timeline},
     verdict::Verdict,
+    work,
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -103,10 +104,12 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
         seed: run.settings.plan.seed,
         started,
     });
+    let work = work::Clients::start(&run.cluster.urls(), run.settings.plan.recover_within);
+    let work = work.map_err(Error::Environment)?;
     let (timeline, moves) = run.clone().under_load(&load, started).await;
     run.network.restore_all().await.map_err(Error::Environment)?;
     run.note("all faults have ended; waiting until the cluster is quiet");
-    let history = load.stop().await;
+    let (history, work_verdicts) = futures::future::join(load.stop(), work.finish()).await;
     let consumer = follower.stop().await.map_err(Error::Environment)?;
     let quiet = quiet::wait(&run.cluster, run.settings.plan.recover_within).await;
     run.own.lock().heals.expect(
@@ -123,6 +126,7 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     let readings = consumer.finish(run.settings.plan.recover_within).await.map_err(Error::Environment)?;
     let mut verdicts = check::judge(&history, &seen, Some(&ledger));
     verdicts.push(check::feed::judge(&history, &seen, &readings));
+    verdicts.extend(work_verdicts);
     run.note("reading through each node as the owner of its shards");
     let turns = final_round::run(&run.cluster, &seen, run.settings.plan.recover_within).await;
     verdicts.push(check::owned_reads::judge(&seen, &turns));

@@ -30,6 +30,7 @@ mod stock;
 mod targets;
 #[cfg(test)]
 pub mod testing;
+pub(crate) mod work;
 
 use super::{history::History, verdict::Verdict};
 use observe::Observed;
