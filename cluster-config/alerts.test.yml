@@ -326,6 +326,15 @@ tests:
       - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateReplicasDisputed"}', value: 1 }] }
       - { expr: *firing, eval_time: 32m, exp_samples: [] }
 
+  - name: QuorateSettingsDiffer
+    interval: 1m
+    input_series:
+      - { series: 'quorate_settings_differing{job="quorate", instance="a"}', values: "0x9 3x20 0x10" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 14m, exp_samples: [] }
+      - { expr: *firing, eval_time: 16m, exp_samples: [{ labels: '{alertname="QuorateSettingsDiffer"}', value: 1 }] }
+      - { expr: *firing, eval_time: 32m, exp_samples: [] }
+
   - name: QuorateCertificateExpires
     interval: 1m
     input_series:

@@ -250,6 +250,15 @@ groups:
           summary: "Replicas differ, and no majority agrees"
           runbook: docs/operate/operations.md#quoratereplicasdisputed
 
+      - alert: QuorateSettingsDiffer
+        # A deliberate change, node by node, takes a few minutes.
+        expr: quorate_settings_differing > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Settings of {{ $labels.instance }} differ from its cluster's"
+          runbook: docs/operate/operations.md#quoratesettingsdiffer
+
       - alert: QuorateCertificateExpires
         expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 30 * 86400
         labels: { severity: warning }

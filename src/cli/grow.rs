@@ -142,8 +142,8 @@ fn goes_on(shards: u16) -> String {
 async fn warn_of_feed(operator: &Operator) {
     if ask(&operator.target, "/v1/feed").await.is_ok_and(|feed| !list(&feed["types"]).is_empty()) {
         output::note(
-            "warning: the feed is on; at the switch its consumers must start over, and they miss the deletions that \
-             they have not read by then",
+            "warning: the feed is on; at the switch its consumers get 410, and miss changes unless they go on with its \
+             `successors`, as the newest Python client does (docs/operate/growing.md)",
         );
     }
 }

@@ -17,7 +17,7 @@ use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 /// `quorate status`: after its output, fails if a replica is wrong, if a shard lacks a quorum or replicas, if the disk
-/// is full, or if a link is cut.
+/// is full, if a link is cut, or if a member's settings differ.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let client = client(&args.target)?;
     let mut answer = get(&client, "/admin/v1/status").await?;
@@ -45,6 +45,13 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
         (0, 0) if count("cut_links") > 0 => {
             let cut = render_cut_links(&answer["cut_links"]);
             return Err(Failure::operation(format!("cut links: {cut}; requests are served, but repair the network")));
+        }
+        (0, 0) if count("differing_settings") > 0 => {
+            return Err(Failure::operation(format!(
+                "settings differ from the cluster's: {}; such a node serves nothing that depends on them, so give all \
+                 nodes the same values (docs/operate/settings.md)",
+                render_settings(&answer["differing_settings"]).join("; ")
+            )));
         }
         (0, 0) => return Ok(()),
         (0, missing) => format!("{missing} shards are under-replicated"),
@@ -233,7 +240,17 @@ fn render_status(status: &Value) -> String {
         ("move", grow::render_status(&status["growing_to"])),
     ];
     let warnings = list(&status["warnings"]).iter().map(|warning| ("warning", text(warning)));
-    rows.into_iter().chain(warnings).map(|(label, value)| format!("{label:<18}{value}\n")).collect()
+    let settings = render_settings(&status["differing_settings"]).into_iter().map(|line| ("OTHER SETTINGS", line));
+    rows.into_iter().chain(settings).chain(warnings).map(|(label, value)| format!("{label:<18}{value}\n")).collect()
+}
+
+/// One line for each member whose settings differ: `gateway.api_key, gateway.kind on n4`.
+fn render_settings(differing: &Value) -> Vec<String> {
+    let mut by_node: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for setting in list(differing) {
+        by_node.entry(text(&setting["node"])).or_default().push(text(&setting["key"]));
+    }
+    by_node.into_iter().map(|(node, keys)| format!("{} on {node}", keys.join(", "))).collect()
 }
 
 /// Shards and their ages; shards with the same age are grouped: `0, 1, 5 for 12s; 7 for 3s`.

@@ -264,10 +264,11 @@ impl From<AppBuilder> for Builder {
 #[cfg(feature = "cli")]
 fn with_scheduled_backups(runtime: AppBuilder, options: &quorate_backup::Options) -> Result<AppBuilder, StartError> {
     let store = options.store().map_err(|error| StartError::Config(format!("`backup.to`: {error}")))?;
-    let Some(store) = store else { return Ok(runtime) };
     let options = options.clone();
     Ok(runtime.extend(move |node| {
-        let (store, options) = (store.clone(), options.clone());
+        options.share(node.shared_settings());
+        let Some(store) = store.clone() else { return };
+        let options = options.clone();
         node.restarting_service(move |cluster| quorate_backup::run(cluster, store.clone(), options.clone()));
     }))
 }

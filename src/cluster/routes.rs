@@ -87,7 +87,12 @@ impl Cluster {
 
     pub(crate) fn interface(&self, options: &quorate_http::Options) -> Interface {
         let mounted = self.mounted();
-        let interface = Interface::new(self.0.clone(), options.clone()).config(mounted.config.shown());
+        let mut interface = Interface::new(self.0.clone(), options.clone()).config(mounted.config.shown());
+        // A program may serve a further port with tokens of its own.
+        let own = &mounted.config.http;
+        if options.tokens == own.tokens && options.trusted_origins == own.trusted_origins {
+            interface = interface.sharing_access();
+        }
         mounted.apps().fold(interface, Interface::app)
     }
 

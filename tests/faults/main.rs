@@ -36,6 +36,7 @@ mod replace;
 mod rolling;
 mod routes;
 mod rush;
+mod settings;
 mod settling;
 #[path = "../cluster/shop.rs"]
 mod shop;

@@ -9,7 +9,7 @@ mod growth;
 
 use crate::{
     harness::{BINARY, Cluster, Node, PATIENCE, free_ports, turn, wait_until},
-    shop,
+    settings, shop,
 };
 use quorate::cluster::backup::STATE_FORMAT;
 use quorate_client::node::Client;
@@ -46,7 +46,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     let next = |name: &str| fs::write(&binary, name).expect("writing");
     cluster.start_through(&["sh".into(), "-c".into(), format!("exec \"$(cat {})\" \"$@\"", binary.display())]);
     next(previous.as_deref().unwrap_or(BINARY));
-    cluster.nodes().iter().for_each(Node::restart);
+    cluster.nodes().iter().for_each(start);
     cluster.wait_ready("after the first start").await;
     shop::stock_up(cluster.node(0)).await;
     let has_same_format = format_of(cluster.node(0)).await == Some(STATE_FORMAT.into());
@@ -63,7 +63,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             next(previous.as_deref().filter(|_| is_previous).unwrap_or(BINARY));
             let status = node.terminate().await;
             assert!(status.success(), "{}: {status}", node.name);
-            node.restart();
+            start(node);
             node.wait_ready(&format!("again in round {round}")).await;
             if previous.is_some() && (round, &*node.name) == (1, "n2") {
                 let old = cluster.node(2);
@@ -108,6 +108,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             }
         }
     }
+    settings::until_differing(cluster.node(0), &["n2 http.trusted_origins"]).await;
     pause.send_replace(GROWTH_PAUSE);
     let joined = if previous.is_some() { growth::grow(&cluster).await } else { Vec::new() };
     stop.cancel();
@@ -126,6 +127,12 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     if let Some(newest) = joined.last() {
         growth::assert_books_add_up(newest, &placed).await;
     }
+}
+
+/// One node has another setting from the beginning, which an older release does not notice.
+fn start(node: &Node) {
+    let other = ["--set", "http.trusted_origins=https://shop.example"];
+    node.restart_with(if node.name == "n2" { &other } else { &[] });
 }
 
 /// Makes the other nodes hand their shards to this one.

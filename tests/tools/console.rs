@@ -142,6 +142,7 @@ async fn the_cluster_page_shows_a_move_to_more_shards() {
     let node = cluster.node(0);
     let mut browser = Browser::open(&format!("{}/console#/cluster", node.url)).await;
     browser.wait("frame.data?.growth.value?.move === null").await;
+    browser.read("Payments go to the sandbox").await;
     let shards = 2 * browser.evaluate("frame.data.growth.value.shards").await.as_u64().expect("a number");
     assert_eq!(node.put("/admin/v1/growth", &json!({"shards": shards})).await.status, 200);
     browser.read(&format!("Owns {shards} of {shards}")).await;

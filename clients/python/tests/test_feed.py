@@ -192,18 +192,21 @@ async def test_a_consumer_from_the_oldest_change_takes_a_snapshot_if_parts_were_
         await until(lambda: seen == notes, "all parts are loaded")
 
 
-async def test_a_consumer_loads_all_parts_after_a_move_to_more_shards(
-    alone: Quorate, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("quorate_client.consumer.PARTS_SECONDS", 0.05)
+async def test_a_consumer_gets_each_deletion_from_before_and_after_a_move_to_more_shards(alone: Quorate) -> None:
     parts = len((await alone.feed.configure(["document"]))["parts"])
     notes = await put_notes(alone)
-    seen: set[str] = set()
-    alone.consumer("search", start="now")(lambda changes: seen.update(change["id"] for change in changes))
+    seen: list[Change] = []
+    alone.consumer("search", start="now")(lambda changes: seen.extend(list(changes)))
+    await alone.consumers["search"].register()
+    for number in range(20):
+        await alone.documents.delete("notes", str(number))
+    await alone.caller.write(dict, "PUT", "/admin/v1/growth", {"shards": 2 * parts})
+    await asyncio.to_thread(wait_until, lambda: len(alone.sync.feed.get()["parts"]) > parts, "the cluster has grown")
+    for number in range(20, 40):
+        await alone.documents.delete("notes", str(number))
     async with working(alone):
-        await alone.caller.write(dict, "PUT", "/admin/v1/growth", {"shards": 2 * parts})
-        await until(lambda: seen == notes, "the old and the new parts are loaded")
-    assert len((await alone.feed.get())["parts"]) == 2 * parts
+        await until(lambda: len(seen) >= len(notes), "the old and the new parts are read")
+    assert sorted((change["id"], change["change"]) for change in seen) == [(id, "erased") for id in sorted(notes)]
 
 
 def test_another_worker_repeats_the_page_of_a_killed_one(app, lab, start_worker):

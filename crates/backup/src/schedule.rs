@@ -1,7 +1,7 @@
 //! Takes backups regularly, on one node at a time.
 
 use crate::{Entry, Error, Store};
-use quorate_runtime::cluster::{Cluster, backup::Lineage};
+use quorate_runtime::cluster::{Cluster, SharedSettings, backup::Lineage};
 use quorate_telemetry::names;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -10,6 +10,8 @@ use tokio::time::MissedTickBehavior;
 /// Interval between two looks at the store.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 const LOOK_EVERY_MIN: Duration = Duration::from_millis(10);
+/// The keys of [`Options`].
+const KEYS: [&str; 3] = ["backup.to", "backup.every", "backup.keep"];
 
 /// When nodes take backups, and where they put them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +44,15 @@ impl Options {
     pub fn store(&self) -> Result<Option<Store>, Error> {
         self.to.as_deref().map(Store::open).transpose()
     }
+
+    /// Makes a node compare these options with its cluster's.
+    #[doc(hidden)]
+    pub fn share(&self, settings: &SharedSettings) {
+        let [to, every, keep] = KEYS;
+        settings.add(to, self.to.as_deref().map(|store| store.trim_end_matches('/')));
+        settings.add_duration(every, Some(self.every));
+        settings.add_duration(keep, Some(self.keep));
+    }
 }
 
 /// Takes backups while this node owns the first shard, until it is dropped.
@@ -50,7 +61,7 @@ pub async fn run(cluster: Cluster, store: Store, options: Options) {
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        if !owns_first_shard(&cluster) {
+        if !owns_first_shard(&cluster) || cluster.check_settings(&KEYS).is_err() {
             continue;
         }
         if let Err(error) = take_if_due(&cluster, &store, &options).await {

@@ -57,6 +57,8 @@ pub struct Delays {
 pub fn register(builder: Builder, kinds: Kinds, recorder: Option<Recorder>) -> Builder {
     let eraser = Arc::new(job::Eraser { kinds, recorder });
     builder.entity::<entity::Erasure>().task_queue(entity::HANDLER, job::queue()).extend(move |node| {
+        // A node with another store would not record the erasure beside the backups.
+        node.shared_settings().guard_jobs(entity::HANDLER, &["backup.to"]);
         let (eraser, handle) = (eraser.clone(), node.node());
         node.task_handler(entity::HANDLER, move |context, step: entity::Step| {
             let (eraser, handle) = (eraser.clone(), handle.clone());

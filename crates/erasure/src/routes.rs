@@ -32,6 +32,9 @@ use quorate_runtime::{
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
+/// The settings from which the [`Delays`] follow.
+const DELAY_SETTINGS: [&str; 4] = ["shard.idempotency_retention", "storage.purge_after", "backup.every", "backup.keep"];
+
 const ROUTE: &str = "/admin/v1/erasures";
 /// Nodes with this protocol version read erasures and redacted entities.
 const PROTOCOL: u16 = 3;
@@ -105,6 +108,7 @@ pub async fn read(
     Params::none(&uri)?;
     let id = entity_id("erasure", id)?;
     require_upgrade(&api.cluster)?;
+    api.cluster.check_settings(&DELAY_SETTINGS)?;
     let found = api.cluster.entity::<Erasure>(id.as_str()).state(Consistency::Linearizable).await?;
     ErasureView::of(&id, &found.state, delays).map(Json).ok_or_else(|| Problem::not_found("erasure", &id))
 }
@@ -128,6 +132,7 @@ pub async fn list(
     let since_ms = time(&mut params, "since")?.unwrap_or(0);
     params.finish()?;
     require_upgrade(&api.cluster)?;
+    api.cluster.check_settings(&DELAY_SETTINGS)?;
     let after = match starting_after {
         Some(id) => {
             let id = entity_id("erasure", id.clone()).map_err(|_| no_place(&id, "erasure"))?;

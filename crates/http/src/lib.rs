@@ -77,19 +77,27 @@ pub struct Interface {
     config: Value,
     app: App,
     body_memory: body::Memory,
+    shares_access: bool,
 }
 
 impl Interface {
     /// An interface without the routes of an app.
     pub fn new(cluster: Cluster, options: Options) -> Self {
         let body_memory = body::Memory::new(options.body_memory_max.as_u64());
-        Self { cluster, options, config: Value::Null, app: App::default(), body_memory }
+        Self { cluster, options, config: Value::Null, app: App::default(), body_memory, shares_access: false }
     }
 
     /// The response of `/admin/v1/config`. It must not contain secrets.
     #[must_use]
     pub fn config(self, config: Value) -> Self {
         Self { config, ..self }
+    }
+
+    /// Makes the tokens and the trusted origins those that the node compares with its cluster's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sharing_access(self) -> Self {
+        Self { shares_access: true, ..self }
     }
 
     /// Adds the routes of an app.
@@ -111,7 +119,9 @@ impl Interface {
     }
 
     /// The routes of these groups without a fallback, for an app that answers all other paths itself.
-    pub fn routes(self, groups: &[RouteGroup]) -> Router {
+    pub fn routes(mut self, groups: &[RouteGroup]) -> Router {
+        // The other groups give no access to data.
+        self.shares_access &= groups.contains(&RouteGroup::App) || groups.contains(&RouteGroup::Admin);
         let routes = self.merged(groups);
         self.finish(routes)
     }
@@ -149,8 +159,9 @@ impl Interface {
         // Before the first request is counted.
         quorate_telemetry::metrics();
         let has_feed = self.has_feed();
-        let Self { cluster, options, config, app, body_memory } = self;
-        let gate = request::Gate::new(cluster.phase(), &options);
+        let Self { cluster, options, config, app, body_memory, shares_access } = self;
+        let shared = shares_access.then(|| cluster.shared_settings().clone());
+        let gate = request::Gate::new(cluster.phase(), &options, shared);
         let texts = api::Texts {
             config,
             description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),

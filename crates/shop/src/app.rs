@@ -23,7 +23,7 @@ pub fn register_with(builder: Builder, gateway: impl PaymentGateway) -> Builder 
 
 /// Like [`register_with`], for webhook receivers whose certificate is signed by an authority in `trust`.
 pub fn register_trusting(builder: Builder, gateway: impl PaymentGateway, trust: Trust) -> Builder {
-    let builder = builder
+    let builder = gateway::settings::share_kind(builder, &gateway)
         .publish::<Order>()
         .publish::<Payment>()
         .publish::<Stock>()
@@ -43,6 +43,7 @@ pub fn register_configured(
 ) -> Result<Builder, Invalid> {
     let trust = Trust::of(outbound)
         .map_err(|what| Invalid::new(&["outbound.ca_file"], what, "name a PEM file that this user can read"))?;
+    let builder = gateway::settings::share_options(builder, gateway);
     Ok(match gateway.kind {
         gateway::Kind::Sandbox => register_trusting(builder, Sandbox, trust),
         gateway::Kind::Http => register_trusting(builder, HttpGateway::new(gateway, trust.clone())?, trust),

@@ -102,10 +102,14 @@ impl SledStorage {
     }
 
     fn new_segment(&self, reason: NewSegment, done: Done) {
-        match self.space.is_read_only() || !self.space.has_room(self.segment_bytes) {
-            true => done(Err(no_room("a segment of the journal"))),
-            false => self.journal_pipeline.shared().request(Job::NewSegment(reason), done),
+        let has_room = match reason {
+            NewSegment::ForgetLogs(_) => self.space.has_room_to_free(self.segment_bytes),
+            _ => !self.space.is_read_only() && self.space.has_room(self.segment_bytes),
+        };
+        if !has_room {
+            return done(Err(no_room("a segment of the journal")));
         }
+        self.journal_pipeline.shared().request(Job::NewSegment(reason), done);
     }
 
     fn delete_segments(&self, done: Done) {
@@ -133,7 +137,7 @@ impl SledStorage {
     }
 
     fn request_rewrite(&self, request: RewriteRequest) {
-        if self.space.is_read_only() {
+        if self.space.is_read_only() && request.below.is_none() {
             return (request.done)(Err(no_room("a copy of the state")));
         }
         match self.rewrites.try_send(request) {

@@ -16,7 +16,7 @@ use std::{
 };
 
 /// The newest format of stored data that this build reads and writes. docs/operate/upgrading.md lists the formats.
-pub const FORMAT: u16 = 4;
+pub const FORMAT: u16 = 5;
 /// The oldest format of a data directory that this build opens. A new directory begins with it.
 pub const FORMAT_MIN: u16 = 2;
 
@@ -130,7 +130,7 @@ mod tests {
     fn other_formats_are_named_and_neither_opened_nor_set_aside() {
         for (file, content, expected) in [
             ("sled/conf", SLED_SETTINGS_1, ["format 1", "quorate backup"]),
-            ("format-5", b"".as_slice(), ["format 5", "newer build"]),
+            ("format-99", b"".as_slice(), ["format 99", "newer build"]),
         ] {
             let dir = tempfile::tempdir().unwrap();
             fs::create_dir(dir.path().join(SLED_DIR)).unwrap();

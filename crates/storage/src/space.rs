@@ -151,6 +151,15 @@ impl DiskSpace {
         self.0.dir.as_ref().is_none_or(|dir| measure(dir).map_or(true, |(free, _)| free >= needed))
     }
 
+    /// Returns `true` if a step that frees space may write this many bytes first, even on a read-only node. The step may
+    /// use up to half of the space that is left, which includes the reserve file.
+    #[doc(hidden)]
+    pub fn has_room_to_free(&self, bytes: u64) -> bool {
+        let Some(dir) = &self.0.dir else { return true };
+        let reserve_bytes = fs::metadata(dir.join(FILE)).map_or(0, |file| file.len());
+        measure(dir).is_ok_and(|(free, _)| bytes <= free.saturating_add(reserve_bytes) / 2)
+    }
+
     fn set_read_only(&self, is_read_only: bool) {
         self.0.is_read_only.store(is_read_only, Ordering::Relaxed);
     }

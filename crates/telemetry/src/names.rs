@@ -186,6 +186,8 @@ declare! {
     pub const REPLICAS_DISPUTED: &str = "quorate_replicas_disputed", gauge();
     /// Wrong replicas on this node whose data was replaced by a correct copy.
     pub const REPLICAS_REFILLED: &str = "quorate_replicas_refilled_total", counter();
+    /// Settings in which this node differs from its cluster. See docs/operate/settings.md.
+    pub const SETTINGS_DIFFERING: &str = "quorate_settings_differing", gauge();
 
     // Disk and backups
     /// Duration of each fsync of the journal.

@@ -3,7 +3,7 @@
 use crate::{
     api::{self, keys::RequestKey},
     console,
-    dispatcher::{Dispatcher, runs::Runs},
+    dispatcher::{Dispatcher, notes::OwnerNote, runs::Runs},
     documents::{Document, collections},
     jobs::{effects, occurrences, told},
     queues::{Queue, sweep::Sweeps},
@@ -21,6 +21,7 @@ pub fn register(builder: Builder) -> Builder {
         .entity::<Task>()
         .entity::<Queue>()
         .entity::<Sweeps>()
+        .entity::<OwnerNote>()
         .entity::<RequestKey>()
         .entity::<Schedule>()
         .publish::<Document>();

@@ -135,7 +135,7 @@ async fn a_whole_backup_is_kept_byte_by_byte_for_this_user_only() {
     assert_eq!(summary.to_string(), format!("backup {backup} of cluster {cluster}: 2 shards, 600 pairs, {size}"));
     let expected = json!({
         "backup": backup, "cluster": cluster, "taken_at": TAKEN_AT,
-        "format": 4, "shards": 2, "pairs": 600, "bytes": bytes.len(), "file": file.to_str(),
+        "format": STATE_FORMAT, "shards": 2, "pairs": 600, "bytes": bytes.len(), "file": file.to_str(),
     });
     assert_eq!(summary.json(), expected);
 }
@@ -250,7 +250,7 @@ async fn newer_format_is_named_and_not_called_damaged() {
     let restored = restore_to(&url, &written(&dir(), &newer)).await.map(drop);
     let (taken, names) = backup_from(&node(move || octets(newer.clone())).await, &dir()).await;
     for failed in [restored, taken.map(drop)] {
-        let named = |text: &str| text.contains("format 5, which is newer") && !text.contains("damaged");
+        let named = |text: &str| text.contains("format 6, which is newer") && !text.contains("damaged");
         assert!(matches!(&failed, Err(Failure::Operation(text)) if named(text)), "{failed:?}");
     }
     assert!(sent.lock().await.is_empty() && names.is_empty());

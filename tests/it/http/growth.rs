@@ -3,6 +3,7 @@
 mod command;
 mod effects;
 mod everything;
+mod feed;
 
 use super::{PATIENCE, Shop, backup, hold::set_held};
 use bytesize::ByteSize;
@@ -64,7 +65,7 @@ async fn start_on(builder: Builder, nodes: usize) -> Shop {
     let builder = builder.entity::<Brake>().configure(|config| config.cluster.shards = 2);
     let shop = Shop::start_with_work(builder, nodes).await;
     // A move is refused until the nodes know the versions of all members.
-    let is_known = || (0..nodes).all(|node| shop.cluster.on_node(node).common_protocol() >= 4);
+    let is_known = || (0..nodes).all(|node| shop.cluster.on_node(node).common_protocol() >= 5);
     until("the members know their versions", is_known).await;
     shop
 }
@@ -267,5 +268,27 @@ async fn status_suggests_a_number_of_shards_until_the_move_begins() {
     brake.release();
     until_grown(&shop, 6).await;
     assert_eq!(read(&shop, STATUS).await["warnings"], json!([]));
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn move_knows_its_rows_and_waits_before_it_fills_a_disk() {
+    let shop = start_on(Cluster::in_memory(2).allow_faults(), 2).await;
+    fill(&shop).await;
+    let brake = Brake::apply(&shop, "space").await;
+    begin(&shop, 4).await;
+    let is_counted = |growth: &Value| growth["move"]["rows_estimated"].is_u64();
+    // Each document and the brake have a record and an event.
+    assert_eq!(shop.wait_until(GROWTH, "the rows are counted", is_counted).await["move"]["rows_estimated"], 62);
+
+    let free_bytes = shop.cluster.config().storage.reserve_bytes.as_u64() + (1 << 20);
+    let fault = json!({"fault": "nearly-full-disk", "free_bytes": free_bytes, "duration_ms": 600_000});
+    let fault = shop.send_to(1, "POST", "/admin/v1/faults").json(&fault).await_answer().await.is(201);
+    let waits = |growth: &Value| growth["move"]["problems"].to_string().contains("node-2 has too little disk space");
+    shop.wait_until(GROWTH, "the copy waits", waits).await;
+    brake.release();
+    shop.send("PUT", "/v1/documents/c/new").json(&json!(1)).await_answer().await.is(201);
+    shop.send_to(1, "DELETE", &format!("/admin/v1/faults/{}", fault.body["id"])).await_answer().await;
+    until_grown(&shop, 4).await;
     shop.stop().await;
 }

@@ -7,7 +7,7 @@ each worker: watches each part ──a change──▶ task with the part's `uni
 A part has at most one task, whose lease selects the reader. The task ends when it has caught up, so a consumer without
 changes takes no place in a worker. The cursors are documents, written on the condition of their version.
 
-A move to more shards resets the feed, and spreads each part over several. Every part then begins with a snapshot.
+A move to more shards spreads each part over several. The old part's task stores their cursors, so none overtakes it.
 """
 
 from __future__ import annotations
@@ -138,8 +138,7 @@ class Consumer:
             try:
                 page = await feed.page(part, cursor.text, types=self.types, include=self.include, limit=self.limit)
             except CursorGoneError as error:
-                log.warning("the consumer `%s` loads part %s again: %s", self.name, part, error)
-                if not await cursor.store("snapshot"):
+                if not await cursor.store(await self._pass_on(caller, part, error)):
                     return
                 continue
             if await self._has_missed_changes(caller, cursor.text):
@@ -156,6 +155,18 @@ class Consumer:
                     asyncio.run(outcome)
             if not await cursor.store(page["cursor"]) or not page["has_more"] or time.monotonic() > ends:
                 return
+
+    async def _pass_on(self, caller: Caller, part: int, gone: CursorGoneError) -> str:
+        """Stores the cursors of the other parts that continue this one. Returns the cursor for this one."""
+        successors = gone.successors
+        if not successors:
+            log.warning("the consumer `%s` loads part %s again: %s", self.name, part, gone)
+            return "snapshot"
+        for other, text in successors.items():
+            if other != part:
+                # This changes nothing if an earlier attempt has stored it.
+                await _Cursor(caller, self, other).store(text)
+        return successors[part]
 
     # In the worker
 
@@ -206,7 +217,8 @@ class Consumer:
             try:
                 if not await cursor.find():
                     async with adding:
-                        await self._add_parts(parts)
+                        if not await cursor.find():
+                            await self._add_parts(parts)
                 elif await self._has_work(cursor, places, wait):
                     await (await self._send(part)).get()
             except (QuorateError, TimeoutError, ValueError) as error:
@@ -221,19 +233,30 @@ class Consumer:
         """Stores the cursors of new parts, after the present tasks of the other parts have ended.
 
         Such a task may still be applying an old state of an entity that now belongs to a new part. That state must not
-        arrive after the new part's snapshot.
+        arrive after the new part's changes. A part that gets no cursor from these tasks begins with a snapshot.
         """
-        known = 0
-        while known < parts and await _Cursor(self.app.caller, self, known).find():
-            known += 1
-        if known == parts:
+        cursors = [_Cursor(self.app.caller, self, part) for part in range(parts)]
+        known = [cursor for cursor in cursors if await cursor.find()]
+        if len(known) == parts:
             return
-        log.warning("the consumer `%s` has %s new parts, which wait for its present tasks", self.name, parts - known)
-        for task in [await self._send(part) for part in range(known)]:
+        added = parts - len(known)
+        log.warning("the consumer `%s` has %s new parts, which wait for its present tasks", self.name, added)
+        for task in [await self._send(cursor.part) for cursor in known]:
             with contextlib.suppress(TaskError):
                 await task.get()
-        for part in range(known, parts):
-            await _Cursor(self.app.caller, self, part).load()
+        for cursor in known:
+            # Its task has ended just before the move, or has failed. The caller tries again.
+            if await cursor.find() and await self._has_successors(cursor):
+                return
+        for cursor in cursors:
+            await cursor.load()
+
+    async def _has_successors(self, cursor: _Cursor) -> bool:
+        try:
+            await self.app.feed.page(cursor.part, cursor.text, types=self.types, limit=1)
+        except CursorGoneError as error:
+            return bool(error.successors)
+        return False
 
     def _warn(self, reason: object) -> None:
         if time.monotonic() - self._warned_at >= WARNING_SECONDS:

@@ -45,6 +45,19 @@ pub struct StatusWithLinks {
     growing_to: Option<u16>,
     /// Advice about the cluster that is no failure, for people.
     warnings: Vec<String>,
+    /// Facts about this node's settings that nobody may overlook, such as a gateway that moves no money.
+    notices: Vec<String>,
+    /// The settings in which members differ from the cluster.
+    differing_settings: Vec<DifferingSetting>,
+}
+
+/// A member serves nothing that depends on this setting.
+#[derive(Serialize, ToSchema)]
+pub struct DifferingSetting {
+    #[schema(example = "berlin-4")]
+    node: String,
+    #[schema(example = "gateway.kind")]
+    key: String,
 }
 
 /// Read the status of this node.
@@ -59,7 +72,18 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
     let growing_to = cluster.growing_to();
     let warnings = too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()).into_iter().collect();
-    Ok(Json(StatusWithLinks { node: cluster.status(), cut_links: cluster.cut_links(), hold, growing_to, warnings }))
+    let notices = cluster.notices().iter().map(ToString::to_string).collect();
+    let differences = cluster.setting_differences().into_iter();
+    let differing_settings = differences.map(|(node, key)| DifferingSetting { node, key }).collect();
+    Ok(Json(StatusWithLinks {
+        node: cluster.status(),
+        cut_links: cluster.cut_links(),
+        hold,
+        growing_to,
+        warnings,
+        notices,
+        differing_settings,
+    }))
 }
 
 /// A warning if some nodes can own no shard, and are not needed for the replicas of one.

@@ -74,7 +74,13 @@ pub async fn healthz(uri: Uri) -> Result<Response, Problem> {
     responses((status = 200, description = "Ready", body = Health))
 )]
 pub async fn readyz(State(api): State<Api>, uri: Uri) -> Response {
-    let answer = answer(&uri, readiness(&api.cluster.status()));
+    let mut checks = readiness(&api.cluster.status());
+    // Such a node refuses all clients, so a load balancer must send it none.
+    if api.options.tokens.is_empty() && api.cluster.check_settings(&[crate::auth::agreement::TOKENS]).is_err() {
+        let detail = "the cluster has `http.tokens`, and this node has none".into();
+        checks.push(Check { name: "settings", ok: false, detail });
+    }
+    let answer = answer(&uri, checks);
     (Extension(Readiness(api)), answer).into_response()
 }
 

@@ -61,6 +61,8 @@ pub struct ProblemResponse {
     needs: Option<String>,
     /// With `forbidden`: the role of the token.
     role: Option<String>,
+    /// With `feed-reset` after a move to more shards: the `part` and the `cursor` of each place at which the feed goes on.
+    successors: Option<Value>,
     /// From a probe with `verbose`: the result of each check.
     checks: Option<Value>,
 }

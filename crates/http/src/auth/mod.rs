@@ -15,6 +15,7 @@
 
 #[doc(hidden)]
 pub mod access;
+pub(crate) mod agreement;
 pub(crate) mod local;
 mod tokens;
 
@@ -67,25 +68,24 @@ impl Guard {
         Some(Self { tokens, _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))) })
     }
 
-    /// Returns the response that refuses a request. If the request may pass, removes its token and returns `None`.
-    pub(crate) fn refusal(&self, request: &mut Request) -> Option<Response> {
-        let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return None };
-        match self.admit(request.headers(), needs) {
-            Ok(name) if needs == Role::Admin => log_admin(&name, request),
-            Ok(_) => {}
-            Err(refusal) => return Some(refusal.answer(request)),
+    /// Removes the token of a request that may pass, and returns its fingerprint. The error is the refusal.
+    pub(crate) fn pass(&self, request: &mut Request) -> Result<Option<u64>, Box<Response>> {
+        let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return Ok(None) };
+        let (name, fingerprint) = self.admit(request.headers(), needs).map_err(|refusal| refusal.answer(request))?;
+        if needs == Role::Admin {
+            log_admin(&name, request);
         }
         // Nothing after this needs the token, so nothing can show it.
         request.headers_mut().remove(header::AUTHORIZATION);
-        None
+        Ok(Some(fingerprint))
     }
 
-    /// The name of the token, if its role suffices.
-    fn admit(&self, headers: &HeaderMap, needs: Role) -> Result<Arc<str>, Refusal> {
+    /// The name and the fingerprint of the token, if its role suffices.
+    fn admit(&self, headers: &HeaderMap, needs: Role) -> Result<(Arc<str>, u64), Refusal> {
         let tokens = self.tokens.current();
         let known = tokens.find(presented(headers)?).ok_or(Refusal::UnknownToken)?;
         match known.role >= needs {
-            true => Ok(known.name.clone()),
+            true => Ok((known.name.clone(), known.fingerprint)),
             false => Err(Refusal::Role { name: known.name.to_string(), has: known.role, needs }),
         }
     }
@@ -93,9 +93,9 @@ impl Guard {
 
 /// The access check as a layer, for routes outside of an [`Interface`](crate::Interface).
 pub async fn check(State(guard): State<Guard>, mut request: Request, next: Next) -> Response {
-    match guard.refusal(&mut request) {
-        Some(refusal) => refusal,
-        None => next.run(request).await,
+    match guard.pass(&mut request) {
+        Err(refusal) => *refusal,
+        Ok(_) => next.run(request).await,
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
     }
 
     fn admitted(values: &[&str], needs: Role) -> Result<String, Refusal> {
-        guard().admit(&headers(values), needs).map(|name| name.to_string())
+        guard().admit(&headers(values), needs).map(|(name, _)| name.to_string())
     }
 
     #[test]

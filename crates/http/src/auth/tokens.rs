@@ -12,7 +12,7 @@ use crate::options::{
     Role,
     tokens::{Digest, LEN_MAX, TokenOptions, problems, same, sha256},
 };
-use quorate_runtime::config::Invalid;
+use quorate_runtime::{cluster::SharedSettings, config::Invalid};
 use ring::hmac;
 use std::sync::Arc;
 
@@ -26,6 +26,8 @@ pub struct Tokens {
 pub(super) struct Known {
     pub name: Arc<str>,
     pub role: Role,
+    /// The nodes compare their tokens by it. It covers the role, and not the name.
+    pub fingerprint: u64,
     tag: hmac::Tag,
 }
 
@@ -50,9 +52,14 @@ impl Tokens {
         let mut tokens = Self::none();
         for (entry, digest) in entries.iter().zip(digests) {
             let tag = hmac::sign(&tokens.key, &digest);
-            tokens.known.push(Known { name: entry.name.as_str().into(), role: entry.role, tag });
+            let fingerprint = SharedSettings::fingerprint(&[&digest[..], entry.role.to_string().as_bytes()].concat());
+            tokens.known.push(Known { name: entry.name.as_str().into(), role: entry.role, fingerprint, tag });
         }
         Ok(tokens)
+    }
+
+    pub(super) fn fingerprints(&self) -> Vec<u64> {
+        self.known.iter().map(|known| known.fingerprint).collect()
     }
 
     /// The entry of this token. Takes the same time for a known token as for an unknown one.

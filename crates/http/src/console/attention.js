@@ -1,6 +1,6 @@
 // Everything that makes no progress without a person. Its page comes first in the navigation, with the number of cases.
 
-/* global addPage, ask, attempt, button, call, card, change, count, draw, frame, h, link, notify, of, problem */
+/* global addPage, ask, attempt, button, call, card, change, count, draw, frame, h, link, nodes, notify, of, patch, problem */
 /* global refresh, table, time, words */
 /* exported addConcern, attention, countCases, isUp, LIST_MAX, oldest, openLink, retry */
 
@@ -66,6 +66,7 @@ async function countCases() {
 async function clusterCases() {
   const [node, members, violations, replicas] = await Promise.all([
     call("GET /admin/v1/status"), call("GET /admin/v1/members"), call("GET /admin/v1/violations"), call("GET /admin/v1/replicas")]);
+  patch(of("notices"), nodes((node.notices ?? []).map((notice) => h("p", { class: "notice warn" }, notice.replace(/`(.*?)`/g, "“$1”")))));
   const since = (ms) => new Date(Date.now() - ms).toISOString();
   const shard = (lack, why) => ({ key: `${why} ${lack.shard}`, what: `Shard ${lack.shard}`, why, since: since(lack.for_ms), actions: openLink("cluster") });
   const isRelayed = (member) => node.cut_links.some((cut) => cut.between.includes(member.name));
@@ -73,6 +74,8 @@ async function clusterCases() {
     why: "It refuses writes, and runs no timers or jobs. End the hold with “quorate hold --off”." });
   return [
     ...(node.hold ? [held(node.hold)] : []),
+    ...(node.differing_settings ?? []).map((setting) => ({ key: `setting ${setting.node} ${setting.key}`, what: `Node ${setting.node}`,
+      why: `Its setting ${setting.key} differs from the cluster’s, so it serves nothing that depends on it.`, since: null, actions: openLink("cluster") })),
     ...node.cut_links.map(({ between, via }) => ({
       key: `link ${between.join(" ")}`, what: `Link between ${between.join(" and ")}`,
       why: `It is cut, and ${via} relays the requests. Repair the network.`, since: null, actions: openLink("cluster") })),

@@ -25,12 +25,14 @@ addPage({
     return { beside: unowned > 0 ? badge(`${count(unowned, "shard")} without an owner`, "bad")
       : wrong.some((replica) => replica.state === "disputed") ? badge("Replicas differ", "bad")
       : wrong.length > 0 ? badge(`${count(wrong.length, "replica")} barred`, "warn")
+      : node.differing_settings?.length > 0 ? badge("Settings differ", "bad")
       : node.hold ? badge("Held: no writes", "warn")
       : down > 0 ? badge(`${count(down, "node")} down, all shards served`, "warn")
       : node.growing_to ? badge(`Growing to ${node.growing_to} shards`, "accent") : badge("All nodes up", "good") };
   },
   show: ({ node, growth, members, shards, wrong, news }) => [
     ...node.warnings.map((warning) => card("Warning", h("p", {}, warning))),
+    showSettings(node.differing_settings ?? []),
     showGrowth(node, growth),
     h("div", { class: "charts", "data-key": "charts" }, charts.filter((chart) => !chart.page).map(showChart)),
     h("div", { class: "map", "data-key": "map" }, members.map((member) => showMember(member, shards, wrong.filter((replica) => replica.node === member.name)))),
@@ -183,4 +185,11 @@ function queuesOf(metrics) {
     handlers.set(labels.handler, row);
   }
   return [...handlers].sort(([a], [b]) => a.localeCompare(b));
+}
+
+function showSettings(differing) {
+  const keysOf = (name) => differing.filter((setting) => setting.node === name).map((setting) => setting.key).join(", ");
+  const names = [...new Set(differing.map((setting) => setting.node))];
+  return names.length > 0 && card("Settings that differ from the cluster’s", facts(names.map((name) => [name, keysOf(name), "bad"])),
+    h("p", { class: "quiet" }, "A node serves nothing that depends on such a setting. Give all nodes the same value, and restart those that you change."));
 }

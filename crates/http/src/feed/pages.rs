@@ -4,7 +4,7 @@ use crate::{
     api::{
         Api, Draining,
         extract::{Params, invalid},
-        problem::Problem,
+        problem::{Code, Problem},
         schemas::ProblemResponse,
         sse::stopping,
         time::{duration_ms, rfc3339},
@@ -19,9 +19,10 @@ use axum::{
 };
 use quorate_entity::ShardId;
 use quorate_runtime::cluster::{
-    ChangeKind, FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedChange, FeedCursor, FeedEvent, FeedJson, FeedOptions,
+    ChangeKind, FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedChange, FeedCursor, FeedError, FeedEvent, FeedJson, FeedOptions,
 };
 use serde::Serialize;
+use serde_json::json;
 use std::time::Duration;
 use utoipa::ToSchema;
 
@@ -100,7 +101,8 @@ enum Include {
 
 /// Read the committed changes of one part of the feed.
 ///
-/// Begin with `cursor=snapshot`, and continue with the cursor of each page, at any node. After a 410, begin again.
+/// Begin with `cursor=snapshot`, and continue with the cursor of each page, at any node. After a 410, go on with its
+/// `successors`, or begin again if it has none.
 #[utoipa::path(
     get, operation_id = "read_changes", path = "/v1/feed/{part}", tag = "feed",
     params(
@@ -133,7 +135,10 @@ pub async fn read_changes(
     let (cursor, options) = request(&uri)?;
     let (has_events, has_state) = (options.events, options.state);
     let stop = stopping(&api, draining.map(|Extension(draining)| draining));
-    let page = feed.read_until(&cursor, options, stop).await?;
+    let page = match feed.read_until(&cursor, options, stop).await {
+        Err(FeedError::Reset) => return Err(reset(&feed.successors(&cursor).await?)),
+        page => page?,
+    };
     Ok(Json(PageView {
         cursor: page.cursor.to_string(),
         has_more: page.has_more,
@@ -141,6 +146,15 @@ pub async fn read_changes(
         in_snapshot: page.cursor.is_in_snapshot(),
         data: page.data.into_iter().map(|change| ChangeView::of(change, has_events, has_state)).collect(),
     }))
+}
+
+fn reset(successors: &[(ShardId, FeedCursor)]) -> Problem {
+    if successors.is_empty() {
+        return FeedError::Reset.into();
+    }
+    let shown = successors.iter().map(|(shard, cursor)| json!({"part": shard.0, "cursor": cursor.to_string()}));
+    Problem::new(Code::FeedReset, "the cluster has moved to more shards; go on with each cursor in `successors`")
+        .with("successors", shown.collect())
 }
 
 fn request(uri: &Uri) -> Result<(FeedCursor, FeedOptions), Problem> {

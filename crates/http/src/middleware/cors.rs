@@ -29,7 +29,7 @@ impl Trusted {
         Self(origins.into())
     }
 
-    fn includes(&self, headers: &HeaderMap) -> bool {
+    pub fn includes(&self, headers: &HeaderMap) -> bool {
         headers
             .get(header::ORIGIN)
             .is_some_and(|origin| self.0.iter().any(|trusted| trusted.as_bytes() == origin.as_bytes()))

@@ -15,7 +15,10 @@ use crate::{
         headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
         problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
     },
-    auth::Guard,
+    auth::{
+        Guard,
+        agreement::{self, Admission},
+    },
     options::Options,
 };
 use axum::{
@@ -30,7 +33,7 @@ use futures::{
     FutureExt,
     future::{Either, ready},
 };
-use quorate_runtime::cluster::Phase;
+use quorate_runtime::cluster::{Phase, SharedSettings, Unavailable};
 use quorate_telemetry::{Traceparent, counter, histogram, names};
 use std::{
     convert::Infallible,
@@ -48,11 +51,25 @@ pub struct Gate {
     trusted: Trusted,
     /// `None` without tokens.
     guard: Option<Guard>,
+    /// `None` if the cluster's settings do not apply to these routes.
+    shared: Option<SharedSettings>,
+}
+
+/// The result of the checks before a route.
+enum Checked {
+    Answered(Response),
+    Passed,
+    /// The node has let the request in, but does not know its cluster's settings yet.
+    BeforeJoin(Admission),
 }
 
 impl Gate {
-    pub fn new(phase: watch::Receiver<Phase>, options: &Options) -> Arc<Self> {
-        Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard: Guard::of(&options.tokens) })
+    pub fn new(phase: watch::Receiver<Phase>, options: &Options, shared: Option<SharedSettings>) -> Arc<Self> {
+        let guard = Guard::of(&options.tokens);
+        if let Some(shared) = &shared {
+            agreement::share(shared, guard.as_ref(), &options.trusted_origins);
+        }
+        Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard, shared })
     }
 
     /// Wraps each route of a router; see the module.
@@ -63,12 +80,47 @@ impl Gate {
         }))
     }
 
-    /// The response to a request that must not reach its route.
-    fn own_answer(&self, request: &mut Request, cors: Option<&Cors>) -> Option<Response> {
+    fn check(&self, request: &mut Request, cors: Option<&Cors>) -> Checked {
         // Before the access check: a browser asks without a token whether it may send one.
-        let answer = cors.filter(|cors| cors.is_preflight).map(|_| StatusCode::NO_CONTENT.into_response());
-        let answer = answer.or_else(|| self.guard.as_ref()?.refusal(request));
-        answer.or_else(|| cors::cross_site_refusal(&self.trusted, request))
+        if cors.is_some_and(|cors| cors.is_preflight) {
+            return Checked::Answered(StatusCode::NO_CONTENT.into_response());
+        }
+        let token = match self.guard.as_ref().map_or(Ok(None), |guard| guard.pass(request)) {
+            Ok(token) => token,
+            Err(refusal) => return Checked::Answered(*refusal),
+        };
+        if let Some(refusal) = cors::cross_site_refusal(&self.trusted, request) {
+            return Checked::Answered(refusal);
+        }
+        if self.shared.is_none() || agreement::is_exempt(request) {
+            return Checked::Passed;
+        }
+        let origin = request.headers().get(header::ORIGIN).filter(|_| self.trusted.includes(request.headers()));
+        let admission =
+            Admission { token, origin: origin.map(|origin| SharedSettings::fingerprint(origin.as_bytes())) };
+        if *self.phase.borrow() == Phase::Joining {
+            return Checked::BeforeJoin(admission);
+        }
+        self.refusal_by_cluster(admission).map_or(Checked::Passed, Checked::Answered)
+    }
+
+    fn refusal_by_cluster(&self, admission: Admission) -> Option<Response> {
+        let key = admission.objection(self.shared.as_ref()?)?;
+        Some(Problem::from(Unavailable::setting_differs(key)).into_response())
+    }
+
+    /// A route waits for the node to join. If the cluster's settings then refuse the request, the route does not go on.
+    async fn answer_across_join(
+        self: Arc<Self>,
+        admission: Admission,
+        route: impl Future<Output = Response>,
+    ) -> Response {
+        let mut route = std::pin::pin!(route);
+        std::future::poll_fn(|context| match self.refusal_by_cluster(admission) {
+            Some(refusal) => std::task::Poll::Ready(refusal),
+            None => route.as_mut().poll(context),
+        })
+        .await
     }
 }
 
@@ -87,11 +139,17 @@ fn wrap(
     let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
 
     let cors = Cors::of(&gate.trusted, &request);
-    let own_answer = span.in_scope(|| catch_unwind(AssertUnwindSafe(|| gate.own_answer(&mut request, cors.as_ref()))));
-    let answered = match own_answer.transpose() {
-        Some(answer) => Either::Left(ready(answer)),
-        // A route is always ready, and begins its work when it is polled.
-        None => Either::Right(AssertUnwindSafe(next.call(request).map(|Ok(response)| response)).catch_unwind()),
+    let checked = span.in_scope(|| catch_unwind(AssertUnwindSafe(|| gate.check(&mut request, cors.as_ref()))));
+    // A route is always ready, and begins its work when it is polled.
+    let call = || next.call(request).map(|Ok(response)| response);
+    let answered = match checked {
+        Err(panic) => Either::Left(ready(Err(panic))),
+        Ok(Checked::Answered(answer)) => Either::Left(ready(Ok(answer))),
+        Ok(Checked::Passed) => Either::Right(AssertUnwindSafe(Either::Left(call())).catch_unwind()),
+        Ok(Checked::BeforeJoin(admission)) => {
+            let answer = gate.clone().answer_across_join(admission, call()).boxed();
+            Either::Right(AssertUnwindSafe(Either::Right(answer)).catch_unwind())
+        }
     };
     Traceparent::run(Some(context), span.clone(), answered).map(move |outcome| {
         let _in_request = span.enter();
@@ -198,7 +256,7 @@ mod tests {
             .route("/bare", get(|| async { (StatusCode::IM_A_TEAPOT, "short and stout") }))
             .method_not_allowed_fallback(fallback::method_not_allowed)
             .fallback(fallback::route_not_found);
-        Gate::new(watch::channel(phase).1, &Options::default()).around(routes).with_state(limits)
+        Gate::new(watch::channel(phase).1, &Options::default(), None).around(routes).with_state(limits)
     }
 
     fn panic_in_handler() -> &'static str {

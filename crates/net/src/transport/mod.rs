@@ -75,9 +75,9 @@ pub struct Peer {
     pub address: String,
 }
 
-/// The versions of the protocol between nodes that this build speaks: its own, and those of the two releases before it.
+/// The versions of the protocol between nodes that this build speaks: its own, and those of the three releases before it.
 /// See docs/internals/protocol.md for what each one has changed.
-pub const PROTOCOLS: RangeInclusive<u16> = 2..=4;
+pub const PROTOCOLS: RangeInclusive<u16> = 2..=5;
 
 /// The state of the link with a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

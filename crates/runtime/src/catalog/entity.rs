@@ -10,12 +10,17 @@
 
 mod moves;
 
-use super::{Incarnation, Layouts, Member, Move, MoveStep, Placement, Start, plan};
+use super::{
+    Incarnation, Layouts, Member, Move, MoveStep, Placement, Start,
+    agreements::{Agreements, Declaration},
+    plan,
+};
 use quorate_entity::{ClusterId, Codec, Context, Decision, Entity, GroupId, InstanceId, NodeId, codec::Tail};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    sync::Arc,
 };
 
 /// There is one catalog per cluster.
@@ -52,7 +57,27 @@ pub struct State {
     /// The highest epoch of a placement.
     pub epoch: u64,
     /// Needs format 4 unless it has its default value.
-    pub layouts: Tail<Layouts>,
+    #[serde(rename = "layouts")]
+    pub later: Tail<Later>,
+}
+
+/// The part of the catalog that format 3 does not have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Later {
+    #[serde(flatten)]
+    pub layouts: Layouts,
+    /// Needs format 5 unless it has its default value.
+    #[serde(default)]
+    pub settings: Arc<Agreements>,
+}
+
+impl Catalog {
+    /// Removes the settings from a state that an operator reads. A fingerprint would let its reader test guesses of a secret.
+    pub fn hide_settings(state: &mut serde_json::Value) {
+        if let Some(serde_json::Value::Object(later)) = state.get_mut("layouts") {
+            later.remove("settings");
+        }
+    }
 }
 
 /// The agreement of the founding nodes.
@@ -87,6 +112,8 @@ pub enum Command {
     Grow { shards: u16 },
     /// A step of the move to the layout with this number. Needs protocol 4.
     StepMove { layout: u16, step: MoveStep },
+    /// The shared settings of a member. Needs protocol 5.
+    Declare { node: NodeId, declaration: Declaration },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -124,6 +151,10 @@ pub enum Event {
         placements: Vec<Placement>,
     },
     MoveStepped(MoveStep),
+    Declared {
+        node: NodeId,
+        declaration: Declaration,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -212,6 +243,7 @@ impl Entity for Catalog {
             Command::Settled { group, epoch } => settled(state, group, epoch),
             Command::Grow { shards } => moves::begin(state, shards, context.now_ms),
             Command::StepMove { layout, step } => moves::step(state, layout, step),
+            Command::Declare { node, declaration } => declare(state, node, declaration),
         }
     }
 
@@ -249,6 +281,10 @@ impl Entity for Catalog {
             }
             Event::MoveBegan { next, placements } => state.begin_move(*next, placements),
             Event::MoveStepped(step) => state.step_move(step),
+            Event::Declared { node, declaration } => {
+                let members = state.members.keys().copied().collect();
+                Arc::make_mut(&mut state.later.settings).declare(*node, declaration, &members);
+            }
             Event::Left { node } => state.strike_off(*node),
             Event::Started { node, incarnation } => {
                 state.incarnations.insert(*node, *incarnation);
@@ -284,6 +320,8 @@ impl State {
         self.leaving.remove(&node);
         self.away.remove(&node);
         self.incarnations.remove(&node);
+        let members = self.members.keys().copied().collect();
+        Arc::make_mut(&mut self.later.settings).remove(node, &members);
         self.moving.retain(|_, nodes| {
             nodes.remove(&node);
             !nodes.is_empty()
@@ -326,7 +364,7 @@ impl State {
         let members = self.holders(coming, going);
         // Without shards, the plan has only the catalog.
         let mut changed = plan(&members, 0, usize::from(self.replication_factor));
-        for layout in [self.layout()].into_iter().chain(self.layouts.next.map(|next| next.to)) {
+        for layout in [self.layout()].into_iter().chain(self.later.layouts.next.map(|next| next.to)) {
             changed.extend(layout.plan(&members, self.replication_factor));
         }
         changed.retain(|wanted| !self.placements.iter().any(|present| present.agrees_with(wanted)));
@@ -417,6 +455,13 @@ fn leave(state: &State, name: String) -> Decision<Catalog> {
         false => events.push(Event::Left { node }),
     }
     Decision::accept(events, Reply::Member(node))
+}
+
+fn declare(state: &State, node: NodeId, declaration: Declaration) -> Decision<Catalog> {
+    if !state.members.contains_key(&node) || state.later.settings.has(node, &declaration) {
+        return Decision::accept(Vec::new(), Reply::Done);
+    }
+    Decision::accept(vec![Event::Declared { node, declaration }], Reply::Done)
 }
 
 fn settled(state: &State, group: GroupId, epoch: u64) -> Decision<Catalog> {

@@ -2,7 +2,7 @@
 //! creates a second one.
 
 use super::{
-    Incarnation, Layout, Layouts, Member, Placement, Start,
+    Incarnation, Later, Layout, Member, Placement, Start,
     entity::{Founding, State},
 };
 use quorate_entity::{
@@ -53,7 +53,7 @@ pub struct View {
     /// Number of catalog changes in this view. 0 for the founding state.
     pub version: u64,
     /// It must be the last field of everything that contains a view.
-    pub layouts: Tail<Layouts>,
+    pub later: Tail<Later>,
 }
 
 impl View {
@@ -78,7 +78,7 @@ impl View {
             away: BTreeSet::new(),
             incarnations: BTreeMap::new(),
             version: 0,
-            layouts: Tail::default(),
+            later: Tail::default(),
         }
     }
 
@@ -96,18 +96,18 @@ impl View {
             away: state.away.clone(),
             incarnations: state.incarnations.clone(),
             version,
-            layouts: state.layouts.clone(),
+            later: state.later.clone(),
         })
     }
 
     /// The layout that serves.
     pub fn layout(&self) -> Layout {
-        Layout { number: self.layouts.serving, shards: self.shards }
+        Layout { number: self.later.layouts.serving, shards: self.shards }
     }
 
     /// All groups of which a node may have data, also those of retired layouts.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> {
-        self.placements.iter().map(|placement| placement.group).chain(self.layouts.retired_groups())
+        self.placements.iter().map(|placement| placement.group).chain(self.later.layouts.retired_groups())
     }
 
     /// The voters with which a group may be created, by any of them: those of the founding placement. With other

@@ -4,18 +4,21 @@
 //! the shard map change only through consensus. [`bootstrap`] forms one cluster from a seed list, in whatever order
 //! the nodes start. [`Identity`] is the part that a node keeps on disk.
 
+mod agreements;
 pub mod bootstrap;
 mod callers;
 mod entity;
 mod identity;
 mod layouts;
 mod placement;
+mod shared_settings;
 pub mod strangers;
 mod types;
 
 pub use callers::Callers;
-pub use entity::{CATALOG_ID, Catalog, Command, Founding, OLD_DIRECTORY_FIX, Rejection, Reply};
+pub use entity::{CATALOG_ID, Catalog, Command, Founding, Later, OLD_DIRECTORY_FIX, Rejection, Reply};
 pub use identity::{Identity, LastStart, View, load_instance};
 pub use layouts::{Layout, Layouts, MOVES_MAX, Move, MoveStep};
 pub use placement::plan;
+pub use shared_settings::SharedSettings;
 pub use types::{Incarnation, LogEnd, Member, Placement, Start};

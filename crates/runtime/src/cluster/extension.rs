@@ -2,6 +2,7 @@
 
 use super::handle::Cluster;
 use crate::{
+    catalog::SharedSettings,
     node::Node,
     owner::{
         Services,
@@ -146,6 +147,8 @@ pub(super) type Extend = Box<dyn Fn(&mut Extension<'_>) + Send>;
 impl Extended {
     pub fn of(mut registry: Registry, extensions: &[Extend]) -> Self {
         let (node, mut services, mut owner_services) = (NodeHandle::default(), Vec::new(), Services::default());
+        // The nodes of one process must not share them.
+        registry.settings = SharedSettings::default();
         for extend in extensions {
             extend(&mut Extension {
                 registry: &mut registry,

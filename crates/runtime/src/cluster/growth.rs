@@ -3,8 +3,8 @@
 use super::handle::Cluster;
 use crate::{
     catalog::{Command, Layout, MOVES_MAX, Move, MoveStep as CatalogStep, View},
-    config::memory_needed,
-    node::growth::look,
+    config::{Config, memory_needed},
+    node::growth::{look, spare_bytes},
     owner::moving::{Progress, Resources},
     request::{CommandReply, Unavailable},
     routing::Router,
@@ -19,6 +19,8 @@ use tokio::time::Instant;
 const GROWTH_PROTOCOL: u16 = 4;
 /// A copy is not merged as far as its original, so it gets this many times the space.
 const DISK_FACTOR: f64 = 1.5;
+/// The journal compresses less than the state does, so the copy may take this many times its space there.
+const JOURNAL_FACTOR: u64 = 3;
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -92,7 +94,7 @@ pub struct MemberNeeds {
     pub replicas: usize,
     /// False if it is down. Its disk and its memory are not checked then.
     pub has_answered: bool,
-    /// An estimate of the space for those replicas.
+    /// An estimate of the space for those replicas and for their logs, and the space that a copy leaves to the clients.
     pub disk_needed_bytes: u64,
     /// The space that it can use before it takes no more writes.
     pub disk_free_bytes: Option<u64>,
@@ -157,7 +159,7 @@ impl Cluster {
             if router.serving_hosts().iter().any(|host| host.machine().is_restoring()) {
                 return Err(Unavailable::Restoring { shard: ShardId(0) }.into());
             }
-            let (replicas, members) = tokio::join!(self.replicas(), needs(&router, &view, to));
+            let (replicas, members) = tokio::join!(self.replicas(), needs(&router, &view, to, self.config()));
             if let Some(wrong) = replicas.iter().find(|one| one.bar.is_some() || !one.differs_from.is_empty()) {
                 return Err(GrowError::WrongReplica(wrong.shard));
             }
@@ -168,7 +170,7 @@ impl Cluster {
     }
 
     /// Begins a move to `shards` shards, which must be a multiple of the present number. The cluster copies its data in
-    /// the background, and then switches once, with a pause of up to 2 seconds. [`Cluster::growth`] shows the progress.
+    /// the background, and then switches once, with a short pause. [`Cluster::growth`] shows the progress.
     ///
     /// It does nothing if this move is under way, or if the cluster has this number of shards.
     ///
@@ -181,7 +183,7 @@ impl Cluster {
         let view = self.change_catalog(Command::Grow { shards }).await?;
         // The catalog has refused it if another caller was first.
         match next_layout(&view, shards)? {
-            Some(_) if view.layouts.cancelled.is_none() => Err(catalog_is_silent().into()),
+            Some(_) if view.later.layouts.cancelled.is_none() => Err(catalog_is_silent().into()),
             _ => Ok(()),
         }
     }
@@ -193,10 +195,12 @@ impl Cluster {
     /// [`GrowError::NoMove`] if the cluster has switched before.
     pub async fn cancel_growth(&self) -> Result<(), GrowError> {
         let (_, mut view) = self.catalog().await?;
-        let Some(next) = view.layouts.next else { return view.layouts.0.cancelled.map(drop).ok_or(GrowError::NoMove) };
+        let Some(next) = view.later.layouts.next else {
+            return view.later.0.layouts.cancelled.map(drop).ok_or(GrowError::NoMove);
+        };
         let step = CatalogStep::Cancel { reason: "an operator has cancelled it".into() };
         view = self.change_catalog(Command::StepMove { layout: next.to.number, step }).await?;
-        if view.layouts.serving == next.from.number { Ok(()) } else { Err(GrowError::NoMove) }
+        if view.later.layouts.serving == next.from.number { Ok(()) } else { Err(GrowError::NoMove) }
     }
 
     /// The number of shards, and the progress of a move.
@@ -206,11 +210,11 @@ impl Cluster {
     pub fn growth(&self) -> BoxFuture<'_, Result<Growth, Unavailable>> {
         Box::pin(async move {
             let (router, view) = self.catalog().await?;
-            let moving = match view.layouts.next {
+            let moving = match view.later.layouts.next {
                 Some(next) => Some(status(next, &look(&router, next.from).await)),
                 None => None,
             };
-            Ok(Growth { shards: view.shards, moving, cancelled: view.layouts.0.cancelled })
+            Ok(Growth { shards: view.shards, moving, cancelled: view.later.0.layouts.cancelled })
         })
     }
 
@@ -274,18 +278,18 @@ impl MemberNeeds {
 
 /// The layout of a move to `shards` shards; `None` if no further move is needed for that.
 fn next_layout(view: &View, shards: u16) -> Result<Option<Layout>, GrowError> {
-    match view.layouts.next.map(|next| next.to.shards) {
+    match view.later.layouts.next.map(|next| next.to.shards) {
         Some(wanted) if wanted == shards => Ok(None),
         Some(shards) => Err(GrowError::OtherMove { shards }),
         None if view.shards == shards => Ok(None),
         None if !view.layout().can_grow_to(shards) => {
             Err(GrowError::NoMultiple { present: view.shards, wanted: shards })
         }
-        None => Ok(Some(Layout { number: view.layouts.unused_number().ok_or(GrowError::TooManyMoves)?, shards })),
+        None => Ok(Some(Layout { number: view.later.layouts.unused_number().ok_or(GrowError::TooManyMoves)?, shards })),
     }
 }
 
-async fn needs(router: &Router, view: &View, to: Layout) -> Vec<MemberNeeds> {
+async fn needs(router: &Router, view: &View, to: Layout, config: &Config) -> Vec<MemberNeeds> {
     let mut members = view.members.clone();
     let resources = join_all(members.iter().map(|member| router.resources_of(member.node, ASK_TIMEOUT))).await;
     let answered = || members.iter().zip(&resources).filter_map(|(member, has)| Some((member.node, (*has)?)));
@@ -301,13 +305,19 @@ async fn needs(router: &Router, view: &View, to: Layout) -> Vec<MemberNeeds> {
             name: member.name.clone(),
             replicas,
             has_answered: has.is_some(),
-            disk_needed_bytes: (new_bytes * replicas as f64) as u64,
+            disk_needed_bytes: if replicas > 0 { disk_needed((new_bytes * replicas as f64) as u64, config) } else { 0 },
             disk_free_bytes: has.and_then(|has| has.free_bytes),
             memory_needed_bytes: memory_needed(view.shards + to.shards),
             memory_max_bytes: has.and_then(|has| has.memory_max_bytes),
         }
     });
     needs.collect()
+}
+
+fn disk_needed(state_bytes: u64, config: &Config) -> u64 {
+    let journal_bytes = config.storage.journal_kept.as_u64().min(state_bytes * JOURNAL_FACTOR);
+    // The journal grows by whole segments.
+    state_bytes + journal_bytes + config.storage.segment_bytes.as_u64() + spare_bytes(config)
 }
 
 fn status(next: Move, parents: &[Result<Progress, Unavailable>]) -> MoveStatus {

@@ -248,8 +248,11 @@ impl Cluster {
             }
         };
         let state = state.map(|state| registered.state_json(&state)).transpose();
-        let state = state.map_err(|error| Unavailable::caller_too_old(&key, error))?.unwrap_or_default();
+        let mut state = state.map_err(|error| Unavailable::caller_too_old(&key, error))?.unwrap_or_default();
         let group = router.group_of(&key)?;
+        if group == quorate_entity::GroupId::CATALOG {
+            crate::catalog::Catalog::hide_settings(&mut state);
+        }
         let (owner, StoredState { version, applied_index, stopped, .. }) = (router.owner(group), stored);
         let status = EntityStatus { key, shard: group.shard(), owner, version, applied_index, stopped };
         Ok((status, state))

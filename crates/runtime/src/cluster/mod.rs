@@ -18,6 +18,7 @@ mod owner_requests;
 mod ownership;
 mod receipt;
 mod replicas;
+mod settings;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -58,9 +59,9 @@ pub use crate::{
     },
     replication::RowSum,
 };
-// The included app for documents uses these.
+// The included apps use these.
 #[doc(hidden)]
-pub use crate::{owner::services::IndexReader, replica::lists::IndexRow};
+pub use crate::{catalog::SharedSettings, owner::services::IndexReader, replica::lists::IndexRow};
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, Settling};
 pub use extension::{Extension, NodeHandle};

@@ -37,7 +37,7 @@ fn stored_protocol(storage: &dyn Storage) -> u16 {
 
 /// The newest format of stored data that a build with this protocol reads.
 pub fn format_of(protocol: u16) -> u16 {
-    protocol.clamp(2, 4)
+    protocol.clamp(2, 5)
 }
 
 /// Stores the common version whenever it changes, and marks the data directory with its format.

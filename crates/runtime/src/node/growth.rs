@@ -1,13 +1,14 @@
 //! Leads a move to more shards. The catalog's owner does this, and the next one continues from the catalog's state.
 //!
 //! ```text
-//! all shards are ready ─▶ Seal ─▶ each parent finishes within 2 s? ─ yes ─▶ Switch
-//!                                                                  └ no ──▶ Abort, and a pause
+//! all shards are ready ─▶ Seal ─▶ each parent finishes in time? ─ yes ─▶ Switch
+//!                                                               └ no ──▶ Abort, and a pause
 //! ```
 
 mod resources;
 
-pub(super) use resources::measure;
+pub(crate) use resources::spare_bytes;
+pub(super) use resources::{measure, watch_space};
 
 use super::parts::InCluster;
 use crate::{
@@ -30,6 +31,9 @@ const TICK: Duration = Duration::from_millis(250);
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Requests wait during an attempt, so this bounds their pause.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
+/// After so many aborted attempts, the next ones get the longer time. Distant nodes need it.
+const SHORT_ATTEMPTS: u32 = 2;
+const LONG_ATTEMPT_MAX: Duration = Duration::from_secs(5);
 /// The pause after an aborted attempt doubles up to this time.
 const ABORT_PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -99,7 +103,8 @@ fn are_ready(shards: &[Result<Progress, Unavailable>]) -> bool {
 async fn attempt(member: &InCluster, next: Move) {
     let (began, layout, attempt) = (Instant::now(), next.to.number, next.attempts);
     probe::pause(Point::AttemptsSwitch, member.node).await;
-    let finish = |group| member.router.ask_group(group, Ask::Move(MoveAsk::Finish { layout, attempt }), ATTEMPT_MAX);
+    let time_max = if attempt <= SHORT_ATTEMPTS { ATTEMPT_MAX } else { LONG_ATTEMPT_MAX };
+    let finish = |group| member.router.ask_group(group, Ask::Move(MoveAsk::Finish { layout, attempt }), time_max);
     let answers = join_all(next.from.groups().map(finish)).await;
     let is_done = |answer: &Result<Answer, Unavailable>| matches!(answer, Ok(Answer::Move(MoveAnswer::Done)));
     if answers.iter().all(is_done) {

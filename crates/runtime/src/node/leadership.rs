@@ -1,7 +1,9 @@
-//! Moves the leadership of shards to their preferred owners, and away from a node that stops or whose clock is wrong.
+//! Moves the leadership of shards to their preferred owners, and away from a node that stops, whose clock is wrong,
+//! or whose settings differ.
 
 use super::{clocks::Comparison, comparison::compare, every_second::every_second, parts::InCluster};
-use crate::{catalog::Placement, replication::Capacity, routing::Router};
+use crate::{catalog::Placement, owner::ShardHost, replication::Capacity, routing::Router};
+use futures::future::join_all;
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, is_up};
@@ -18,10 +20,11 @@ const DRAIN_MAX: Duration = Duration::from_secs(5);
 const HAND_OVER_PATIENCE: Duration = Duration::from_millis(500);
 const DRAIN_TICK: Duration = Duration::from_millis(20);
 
-/// Hands shards to their preferred owners, once those are up and almost caught up. A node with a wrong clock gets no
-/// shards, and hands its own to any replica that can take them. Until then it keeps serving them. With `compares`, a
-/// replica is compared before it gets a shard.
+/// Hands shards to their preferred owners, once those are up and almost caught up. A node with a wrong clock or with other
+/// settings gets no shards, and hands its own to any replica that can take them. Until then it keeps serving them. With
+/// `compares`, a replica is compared before it gets a shard.
 pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, compares: bool) {
+    let settings = &member.router.registry().settings;
     let mut linked_since: HashMap<NodeId, Instant> = HashMap::new();
     let mut tick = every_second();
     for turn in 0_usize.. {
@@ -30,14 +33,14 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
         let clocks = clocks.read().clone();
         let can_own = |peer: &NodeId| {
             let is_settled = linked_since.get(peer).is_some_and(|since| since.elapsed() >= SETTLED_AFTER);
-            is_settled && clocks.is_right(*peer)
+            is_settled && clocks.is_right(*peer) && settings.may_own(*peer)
         };
         for host in member.router.hosts().into_iter().filter(|host| host.is_serving()) {
             let Some(Placement { preferred, replicas, .. }) = member.router.placement(host.group().id()) else {
                 continue;
             };
             let can_own = |peer: &NodeId| can_own(peer) && host.group().hears(*peer) && !host.group().is_full(*peer);
-            let next = if clocks.is_wrong(member.node) {
+            let next = if clocks.is_wrong(member.node) || !settings.may_own(member.node) {
                 // Take turns, so that a replica that does not take over is not asked first forever.
                 let others: Vec<NodeId> = replicas.into_iter().filter(can_own).collect();
                 others.get(turn % others.len().max(1)).copied()
@@ -106,6 +109,7 @@ fn note_links(linked_since: &mut HashMap<NodeId, Instant>, links: &LinkView) {
 /// no longer candidates, because several nodes may be stopping.
 pub(super) async fn drain(router: &Router, links: &watch::Receiver<LinkView>) {
     let (hosts, started) = (router.hosts(), Instant::now());
+    hosts.iter().for_each(|host| host.note_node_stopping());
     loop {
         let led: Vec<_> = hosts.iter().filter(|h| h.leadership().is_me).collect();
         if led.is_empty() || started.elapsed() >= DRAIN_MAX {
@@ -117,21 +121,26 @@ pub(super) async fn drain(router: &Router, links: &watch::Receiver<LinkView>) {
         let up: Vec<NodeId> = links.borrow().iter().filter(|(_, link)| link.up).map(|(node, _)| *node).collect();
         // If a replica does not take over within some time, ask the next one.
         let turn = (started.elapsed().as_millis() / HAND_OVER_PATIENCE.as_millis()) as usize;
-        let mut possible = false;
+        let mut hand_overs = Vec::new();
         for host in led {
             let placement = router.placement(host.group().id());
             let mut others = placement.map(|placement| placement.replicas).unwrap_or_default();
             others.retain(|replica| up.contains(replica));
-            possible |= !others.is_empty();
-            for i in 0..others.len() {
-                if host.hand_over(others[(turn + i) % others.len()]).await {
-                    break;
-                }
+            if !others.is_empty() {
+                hand_overs.push(hand_over_to_any(host, others, turn));
             }
         }
-        if !possible {
+        if join_all(hand_overs).await.is_empty() {
             return;
         }
         tokio::time::sleep(DRAIN_TICK).await;
+    }
+}
+
+async fn hand_over_to_any(host: &ShardHost, replicas: Vec<NodeId>, turn: usize) {
+    for i in 0..replicas.len() {
+        if host.hand_over(replicas[(turn + i) % replicas.len()]).await {
+            return;
+        }
     }
 }

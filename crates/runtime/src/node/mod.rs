@@ -32,6 +32,7 @@ mod purge;
 mod replicas;
 mod restart;
 mod roster;
+mod settings;
 mod status;
 pub mod types;
 
@@ -84,6 +85,8 @@ use tokio::sync::{OnceCell, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 const READY_TICK: Duration = Duration::from_millis(20);
+/// A node becomes ready after this time even if its settings are not compared yet.
+const SETTINGS_PATIENCE: Duration = Duration::from_secs(3);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens the node links, with the handler for requests.
@@ -195,6 +198,8 @@ impl Node {
             if used.is_none() {
                 deploy::note_first(&storage, &registry).await;
             }
+            settings::share(&registry.settings, &config);
+            registry.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
             let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
             let node = Arc::new(Self {
                 config,
@@ -328,6 +333,7 @@ impl Node {
         let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE, measure);
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
+        self.registry.settings.compare_with(&identity.view);
         let (view, command_timeout) = (self.view.clone(), self.config.shard.command_timeout);
         let in_cluster = InCluster { node: me, peers, router, view, command_timeout };
         if self.member.set(in_cluster.clone()).is_err() {
@@ -372,6 +378,9 @@ impl Node {
         self.spawn(replicas::follow_placements(member.clone()));
         self.spawn(growth::follow(member.clone()));
         self.spawn(growth::coordinate(member.clone()));
+        self.spawn(growth::watch_space(member.clone(), growth::spare_bytes(config)));
+        self.spawn(comparison::rounds::run_for_moves(member.clone()));
+        self.spawn(self.clone().follow_settings(member.clone()));
         self.spawn(down_members::watch(member.clone(), members, config.cluster.replace_after));
         self.spawn(self.clone().follow_catalog(identity.clone()));
         self.spawn(self.clone().check_regularly());
@@ -408,6 +417,14 @@ impl Node {
             let (storage, registry, view) = (&self.storage, &*self.registry, &self.view());
             if let Err(why) = (deploy::Stored { storage, registry, node: member.node, view }).check_join().await {
                 return self.fail(why);
+            }
+        }
+        // Nodes without gossip are in one process, and have the same settings.
+        let has_gossip = self.gossip.lock().is_some();
+        if has_gossip && let Some(member) = self.member.get() {
+            let began = tokio::time::Instant::now();
+            while self.awaits_settings(member.node) && began.elapsed() < SETTINGS_PATIENCE {
+                tokio::time::sleep(READY_TICK).await;
             }
         }
         self.phase.send_if_modified(|phase| {
@@ -552,6 +569,8 @@ impl Node {
             self.begin_draining();
             if let Some(member) = self.member.get() {
                 leadership::drain(&member.router, &self.transport.links()).await;
+                // The services of a later session could not send commands, and their callers would get errors.
+                member.router.hosts().iter().for_each(|host| host.stop_serving());
             }
             self.stop.cancel();
             let gossip = self.gossip.lock().take();

@@ -34,7 +34,8 @@ const PEER_PATIENCE: Duration = Duration::from_secs(5);
 const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(150);
 /// The transfer of a snapshot has broken off if no chunk came for a part of `storage.purge_after`, within these bounds.
 const TRANSFER_SILENCE: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(120)];
-/// Interval of the checks if the clock was set back, and if a move has retired a layout.
+/// Interval of the checks if the clock was set back, and if a move has retired a layout. A node that is low on
+/// space checks more often.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Owners delete an answer within this time after its expiry.
 const ANSWER_DELAY_MS: u64 = 120_000;
@@ -73,13 +74,18 @@ impl Purger {
         };
         self.clock.compared().await;
         let (purge_after, mut pause) = (self.options.purge_after, RETRY_PAUSE_MIN);
+        let mut layouts = self.member.router.layouts();
         let half_ms = millis(purge_after / 2);
         loop {
             // A last purge far in the future was timed by a wrong clock, so it may be long ago.
             let waiting = last_ms.saturating_sub(half_ms / 2)..last_ms.saturating_add(half_ms);
             while waiting.contains(&self.clock.now_ms()) && Box::pin(self.free_retired_rows()).await {
                 let check_ms = waiting.end.min(self.clock.now_ms().saturating_add(millis(CLOCK_CHECK_INTERVAL)));
-                _ = timeout(CLOCK_CHECK_INTERVAL, self.clock.sleep_until(check_ms)).await;
+                let interval = if self.storage.space().is_low() { RETRY_PAUSE_MIN } else { CLOCK_CHECK_INTERVAL };
+                tokio::select! {
+                    _ = timeout(interval, self.clock.sleep_until(check_ms)) => {}
+                    Ok(()) = layouts.changed() => {}
+                }
             }
             let (began_ms, began) = (self.clock.now_ms(), Instant::now());
             let hurry_ms = last_ms.min(began_ms).saturating_add(half_ms).saturating_add(half_ms / 2);
@@ -229,7 +235,8 @@ impl Purger {
             return Ok(Deleted::Files);
         }
         match self.step(PurgeStep::DeleteBelow(end)).await {
-            Err(Error::Refused { .. }) => {
+            // Deleting single rows takes space before it frees any.
+            Err(Error::Refused { .. }) if !self.storage.space().is_read_only() => {
                 generations::delete(&self.storage, group, 0..in_use).await.map(|()| Deleted::RowByRow)
             }
             deleted => deleted.map(|()| Deleted::Files),
@@ -287,7 +294,7 @@ impl Purger {
     /// True if the disk has the old or the unused copy of a move. It is as large as all other data, so it goes at once.
     fn has_retired_rows(&self) -> bool {
         let view = self.member.view.get();
-        let mut closed = view.layouts.retired_groups().filter(|group| self.member.router.host(*group).is_none());
+        let mut closed = view.later.layouts.retired_groups().filter(|group| self.member.router.host(*group).is_none());
         self.storage.format() >= Some(EMPTYING_FORMAT)
             && closed.any(|group| generations::has_rows(&*self.storage, group).unwrap_or_default())
     }

@@ -39,7 +39,7 @@ impl Node {
             match (view.may_hold(member.node, group), member.router.host(group)) {
                 (true, None) => self.open_replica(member, group, view).await?,
                 // A backup from before the switch can still be read to its end.
-                (false, Some(host)) if view.layouts.has_retired(group) && host.cuts().is_read() => {}
+                (false, Some(host)) if view.later.layouts.has_retired(group) && host.cuts().is_read() => {}
                 (false, Some(host)) => self.close_replica(member, &host).await?,
                 (false, None) => self.tidy_closed(group).await?,
                 (true, Some(host)) if host.machine().standing(|standing| standing.needs_reopening) => {
@@ -53,7 +53,7 @@ impl Node {
     }
 
     async fn open_replica(self: &Arc<Self>, member: &InCluster, id: GroupId, view: &View) -> Result<(), String> {
-        let shards = shards_in_memory(view.shards, &view.layouts);
+        let shards = shards_in_memory(view.shards, &view.later.layouts);
         let (options, log_options) = self.config().replica_options(shards);
         let machine = self.open_machine(id, options.entities_cached)?;
         machine.keep_receipts(self.config().shard.receipts_kept);
@@ -74,7 +74,7 @@ impl Node {
         let (clock, queues, spawner) = (self.clock.clone(), self.queues.clone(), self.spawner());
         let services = self.services.clone();
         let node = Arc::downgrade(self);
-        let common_protocol = Box::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
+        let common_protocol = Arc::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
         let scans = Scans::new(self.scan_turn.clone());
         let backlog_bytes_max = self.config().backlog_bytes_max(shards, &options);
         let parts = Parts {
@@ -132,7 +132,11 @@ impl Node {
         self.groups.write().remove(&id);
         host.stop().await;
         host.group().released().await;
-        host.machine().checkpoint().await.map_err(|e| e.to_string())?;
+        // The checkpoint of a retired shard only frees the journal sooner, and must not use up the reserve.
+        let is_retired = member.router.layouts().borrow().has_retired(id);
+        if !(is_retired && self.storage.space().is_low()) {
+            host.machine().checkpoint().await.map_err(|e| e.to_string())?;
+        }
         // A new shard with the same number may be here.
         if id == GroupId::CATALOG || member.router.host(member.router.layout().group(id.shard())).is_none() {
             self.feed().replica_closed(id.shard());

@@ -91,6 +91,7 @@ impl Node {
         if let Some(member) = self.member.get() {
             member.router.set_routes(Routes::from(&view));
         }
+        self.registry.settings.compare_with(&view);
         self.view.set(view);
         self.feed.roster_changed();
     }

@@ -36,6 +36,9 @@ use std::sync::{
 };
 use tracing::{Span, field};
 
+/// The setting that gives a stored reply its expiry.
+pub const RETENTION_KEY: &str = "shard.idempotency_retention";
+
 /// The decoded events of a larger item are not kept until its commit, because no limit counts their memory.
 const DECODED_BYTES_MAX: usize = 4 << 10;
 
@@ -200,6 +203,13 @@ impl EntityActor {
             Capacity::Enough => {}
             Capacity::Elsewhere => return Ok(Step::Now(CommandReply::TryAgain)),
             Capacity::None => return Err(Unavailable::DiskFull { shard: self.session.shard }),
+        }
+        // SETTINGS-AGREE. An operator must be able to remove the node, so the catalog is exempt.
+        if request.idempotency.is_some()
+            && self.session.group_id.layout().is_some()
+            && let Some(key) = self.session.machine.registry().settings.difference(&[RETENTION_KEY])
+        {
+            return Err(Unavailable::setting_differs(key));
         }
         if self.has_unknown_event {
             return Err(Unavailable::owner_too_old(&self.key, "it cannot read one of the entity's events"));

@@ -27,6 +27,8 @@ pub const REST_FACTOR: u32 = 19;
 const FIRST_WORK: Duration = Duration::from_millis(100);
 /// The work between two rests.
 const WORK: Duration = Duration::from_millis(2);
+/// The same for a scan that a move to more shards waits for.
+const AWAITED_WORK: Duration = Duration::from_millis(10);
 
 /// Requests to any replica.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -130,6 +132,7 @@ impl ShardHost {
     pub async fn ask_compare(self: &Arc<Self>, ask: CompareAsk) -> Answer {
         let done = |is_done| if is_done { CompareAnswer::Done } else { CompareAnswer::Declined };
         Answer::Compare(match ask {
+            CompareAsk::Look if self.is_node_stopping() => CompareAnswer::Declined,
             CompareAsk::Look => CompareAnswer::Evidence(self.evidence()),
             CompareAsk::Pin { index } => self.pin_rows(index).await.map_or_else(CompareAnswer::Passed, done),
             CompareAsk::Scan { index } => done(self.begin_scan(index)),
@@ -193,6 +196,7 @@ impl ShardHost {
 
     async fn scan(self: Arc<Self>, mut scan: DigestScan, generation: u32) {
         let (mut worked, mut rested_for) = (Duration::ZERO, FIRST_WORK);
+        let mut worked_at_pause = Duration::ZERO;
         let digest = loop {
             let began = Instant::now();
             match scan.step() {
@@ -204,6 +208,17 @@ impl ShardHost {
                 }
             }
             worked += began.elapsed();
+            if let Some(parents) = self.parents_of_waiting_move() {
+                // On a busy node, each yield and each turn takes far longer than a step. The rests keep the scans of all
+                // parents below one core.
+                if worked >= worked_at_pause + AWAITED_WORK {
+                    sleep((worked - worked_at_pause) * u32::from(parents)).await;
+                    worked_at_pause = worked;
+                    rested_for = worked;
+                }
+                continue;
+            }
+            worked_at_pause = worked;
             if worked >= rested_for + WORK {
                 let _turn = self.scans().turn.lock().await;
                 sleep((worked - rested_for) * REST_FACTOR).await;
@@ -218,6 +233,14 @@ impl ShardHost {
             digest.is_some()
         });
         (state.is_running, state.last) = (false, Some((Instant::now(), worked)));
+    }
+
+    /// The number of old shards, if a move has copied this one.
+    fn parents_of_waiting_move(&self) -> Option<u16> {
+        self.machine().peek(|state| {
+            let outflow = state.moving.outflow.as_ref()?;
+            outflow.position.is_catching_up().then_some(outflow.of.from.shards)
+        })
     }
 
     fn begin_refill(self: &Arc<Self>, to: NodeId) -> bool {

@@ -17,7 +17,7 @@ use crate::{
         entry::{self, Pack, Proposal},
         moving::Access,
     },
-    replication::{Group, Lag, Leadership, Machine as _},
+    replication::{Capacity, Group, Lag, Leadership, Machine as _},
     request::{
         Cause, CommandReply, CommandRequest, Consistency, HISTORY_EVENTS_MAX, Query, QueryReply, QueryRequest,
         Unavailable,
@@ -26,7 +26,10 @@ use crate::{
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, NodeId, ShardId};
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::sync::Notify;
@@ -55,7 +58,7 @@ impl OwnerLost {
 }
 
 /// Returns the newest protocol version that every member speaks.
-type CommonProtocol = Box<dyn Fn() -> u16 + Send + Sync>;
+pub(super) type CommonProtocol = Arc<dyn Fn() -> u16 + Send + Sync>;
 
 pub struct ShardHost {
     group: Arc<Group>,
@@ -71,6 +74,7 @@ pub struct ShardHost {
     scans: Scans,
     /// The shard does not return to its preferred owner before this time.
     kept_until: Mutex<Instant>,
+    is_node_stopping: AtomicBool,
     /// Its token is cancelled when this host stops.
     spawner: Spawner,
 }
@@ -119,6 +123,7 @@ impl ShardHost {
             cuts: Cuts::default(),
             scans,
             kept_until: Mutex::new(Instant::now()),
+            is_node_stopping: AtomicBool::new(false),
             spawner: Spawner { stop: CancellationToken::new(), ..spawner },
         });
         host.spawn(host.clone().follow_leadership(others));
@@ -159,6 +164,15 @@ impl ShardHost {
 
     pub fn is_stopped(&self) -> bool {
         self.spawner.stop.is_cancelled()
+    }
+
+    /// Keeps the next owner from handing the shard back. An owner compares a replica first, and this one now declines.
+    pub fn note_node_stopping(&self) {
+        self.is_node_stopping.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_node_stopping(&self) -> bool {
+        self.is_node_stopping.load(Ordering::Relaxed)
     }
 
     /// Size of the changes after which a checkpoint is due.
@@ -286,6 +300,7 @@ impl ShardHost {
             others: others.clone(),
             options: self.options.clone(),
             clock: self.clock.clone(),
+            common_protocol: self.common_protocol.clone(),
             queues: self.queues.clone(),
             services: self.services.clone(),
             tasks: self.spawner.tasks.clone(),
@@ -354,7 +369,7 @@ impl ShardHost {
                     .await;
             }
             progress.mark_unchanged();
-            if self.group.is_full_here() || self.machine.is_barred() {
+            if self.group.is_full_here() && !self.can_free_journal() || self.machine.is_barred() {
                 // The log still contains all changes.
                 self.machine.free_spare();
                 continue;
@@ -380,6 +395,12 @@ impl ShardHost {
                 self.machine.free_spare();
             }
         }
+    }
+
+    /// True if a checkpoint lets the journal delete old segments, and fits into the space that a full disk has left.
+    fn can_free_journal(&self) -> bool {
+        let space = self.machine.peek(|state| state.overlay.storage().space().clone());
+        self.machine.outdated_log().is_some() && space.has_room_to_free(self.machine.dirty_bytes() as u64)
     }
 
     async fn delete_replaced_rows(self: Arc<Self>) {
@@ -550,7 +571,12 @@ impl ShardHost {
         let close = lag.matched.get(&to).is_some_and(|matched| matched + TRANSFER_LAG_MAX >= lag.last_log_index);
         if close {
             probe::pause(Point::HandsOver, self.group.me()).await;
-            self.group.transfer(to).await;
+            // An owner that cannot commit would wait in vain.
+            let can_commit = self.group.capacity() == Capacity::Enough && !self.group.is_stalled();
+            match self.session() {
+                Some(session) if can_commit => Box::pin(session.drain_and_transfer(to)).await,
+                _ => self.group.transfer(to).await,
+            }
         }
         close
     }

@@ -189,6 +189,8 @@ pub enum Ask {
     Move(MoveAsk),
     /// The room on the receiver's node, whatever the group. Needs protocol 4.
     Resources,
+    /// The number below which the shard has settled all its tells. Needs protocol 5.
+    TellsDoneBelow,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -221,6 +223,7 @@ pub enum Answer {
     Replicas(Vec<ReplicaStatus>),
     Move(MoveAnswer),
     Resources(Option<Resources>),
+    TellsDoneBelow(u64),
 }
 
 /// Handles a request as the owner.
@@ -243,6 +246,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
             change(session, &key.clone(), idempotency, |answer| Ok(Some(Item::SetStopped { key, stopped, answer })))
                 .await
         }
+        Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.peek(|state| state.first_waiting_tell()))),
         // The host handles these.
         Ask::StateHash
         | Ask::Cut { .. }
@@ -414,6 +418,7 @@ impl ShardHost {
         };
         // The caller asks again while a service restarts.
         let Some((service, run)) = service else { return Answer::NotOwner { hint: self.not_owner() } };
+        let Some(_busy) = session.service_requests.begin() else { return Answer::NotOwner { hint: None } };
         tokio::select! {
             biased;
             () = run.cancelled() => Answer::NotOwner { hint: self.not_owner() },

@@ -13,6 +13,7 @@
 pub mod actor;
 pub mod comparison;
 pub mod cut;
+mod drain;
 pub mod feed;
 pub mod gauges;
 pub mod hold;
@@ -25,6 +26,7 @@ pub mod moving;
 mod other_shards;
 mod outbox;
 mod proposer;
+mod received;
 mod restorer;
 mod retry_limit;
 mod scheduler;
@@ -42,3 +44,6 @@ pub use inspection::{Answer, Ask, ShardRequest};
 pub use other_shards::OtherShards;
 pub use services::Services;
 pub use spawner::Spawner;
+
+/// Nodes with this protocol version read format 5.
+pub const FORMAT_5_PROTOCOL: u16 = 5;

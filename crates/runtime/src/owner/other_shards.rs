@@ -23,6 +23,9 @@ pub trait OtherShards: Send + Sync {
     /// The catalog's layouts, as far as this node knows them.
     fn layouts(&self) -> watch::Receiver<Layouts>;
 
+    /// During a move: the name of a member whose disk has no room for more of the copy.
+    fn short_of_space(&self) -> Option<String>;
+
     /// Sends a request to the owner of a group. Tries for at most `timeout`.
     fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>>;
 

@@ -50,6 +50,8 @@ pub trait OwnerService: Send + Sync + 'static {
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
     /// Answers a request. The future is dropped when the session ends, or when the link with the caller's node is lost.
+    ///
+    /// A planned hand-over and a move to more shards first wait up to 1.5 s for it, unless it is in [`OwnedShard::idle`].
     fn answer(self: Arc<Self>, request: Self::Request) -> impl Future<Output = Self::Reply> + Send;
 }
 
@@ -80,6 +82,12 @@ impl OwnedShard {
     /// Waits while an operator holds the shard.
     pub async fn until_not_held(&self) {
         self.0.machine.hold().until_off().await;
+    }
+
+    /// Marks a long wait in [`OwnerService::answer`], before which the request has changed nothing. A planned hand-over does
+    /// not wait for an idle request: it drops it, and the next owner gets it again. Use it once at a time in each request.
+    pub fn idle<T>(&self, wait: impl Future<Output = T>) -> impl Future<Output = T> {
+        self.0.service_requests.idle(wait)
     }
 
     /// True if the shard has at least half of the dead letters that it can keep.

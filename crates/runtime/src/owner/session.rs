@@ -3,15 +3,16 @@
 use super::{
     OtherShards,
     actor::InFlight,
+    drain::{DRAIN_MAX, ServiceRequests},
     feed::{self, OwnedFeed},
     gauges,
-    host::OwnerLost,
+    host::{CommonProtocol, OwnerLost},
     large_commands::LargeCommands,
     local_tells::LocalTell,
     moving::Sending,
     outbox::{self, Outbox},
     proposer::{self, Proposer, Sender, SessionStart, Submitter},
-    retry_limit,
+    received, retry_limit,
     scheduler::Scheduler,
     services::{OpenServices, Services},
     task_queues::Queues,
@@ -26,7 +27,7 @@ use crate::{
 };
 use futures::future::{BoxFuture, Either};
 use parking_lot::Mutex;
-use quorate_entity::{GroupId, ShardId};
+use quorate_entity::{GroupId, NodeId, ShardId};
 use quorate_net::supervision;
 use std::{any::type_name, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, oneshot};
@@ -46,6 +47,7 @@ pub struct Session {
     pub others: Arc<dyn OtherShards>,
     pub options: Arc<Options>,
     pub clock: ClusterClock,
+    pub common_protocol: CommonProtocol,
     pub queues: Queues,
     pub outbox: Outbox,
     pub tasks: tasks::RunningTasks,
@@ -64,6 +66,7 @@ pub struct Session {
     pub(super) in_flight: InFlight,
     /// Empty before they are opened and after the session has ended.
     pub(super) services: Mutex<OpenServices>,
+    pub(super) service_requests: ServiceRequests,
     lost: OwnerLost,
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
@@ -80,6 +83,7 @@ pub struct Opening {
     pub others: Arc<dyn OtherShards>,
     pub options: Arc<Options>,
     pub clock: ClusterClock,
+    pub common_protocol: CommonProtocol,
     pub queues: Queues,
     pub services: Services,
     pub tasks: TaskTracker,
@@ -99,6 +103,7 @@ impl Session {
             others,
             options,
             clock,
+            common_protocol,
             queues,
             services,
             tasks: running,
@@ -142,6 +147,7 @@ impl Session {
             large_commands: backlog_bytes_max.map(LargeCommands::new),
             options,
             clock,
+            common_protocol,
             queues,
             outbox,
             tasks: tasks::RunningTasks::default(),
@@ -156,6 +162,7 @@ impl Session {
             scheduler,
             in_flight: InFlight::default(),
             services: Mutex::default(),
+            service_requests: ServiceRequests::default(),
             lost: lost.clone(),
         });
         if group_id != GroupId::CATALOG {
@@ -173,6 +180,7 @@ impl Session {
             session.spawn(outbox::run(session.clone(), delivered));
             session.spawn(timers::run(session.clone()));
             session.spawn(timers::forget_answers(session.clone()));
+            session.spawn(received::forget_settled(session.clone()));
             session.spawn(feed::trim(session.clone()));
         }
         session.spawn(gauges::measure(session.clone()));
@@ -197,6 +205,18 @@ impl Session {
                 lost.tell();
             }
         }));
+    }
+
+    /// Hands the shard over, after the clients' requests in progress have got their replies.
+    pub(super) async fn drain_and_transfer(&self, to: NodeId) {
+        let _drain = self.service_requests.drain();
+        let answered = async {
+            // The services come first, because they send commands.
+            self.service_requests.until_drained().await;
+            self.admission.acquire_many(u32::try_from(self.options.commands_in_flight).unwrap_or(u32::MAX)).await
+        };
+        let _all_permits = tokio::time::timeout(DRAIN_MAX, self.stop.run_until_cancelled(answered)).await;
+        self.group.transfer(to).await;
     }
 
     /// Ends the session: stops its actors, and tells waiting callers to try again.
@@ -238,6 +258,10 @@ impl Session {
     }
 
     fn overloaded(&self, request: &CommandRequest, limit: &str) -> CommandReply {
+        // A hand-over takes all permits.
+        if self.service_requests.is_draining() {
+            return CommandReply::TryAgain;
+        }
         let overloaded = CommandReply::Unavailable(Unavailable::Overloaded { limit: limit.into() });
         self.check_hold(request).err().unwrap_or(overloaded)
     }

@@ -44,6 +44,8 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::field;
 
 const RESULT_BACKOFF: Duration = Duration::from_millis(50);
+/// The pause of a job that depends on a setting in which this node differs.
+const SETTING_PAUSE: Duration = Duration::from_millis(500);
 /// The longest pause between two calls of the task fallback.
 const FALLBACK_BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// The commit of a younger task shows that this node still leads: no election is that fast.
@@ -210,7 +212,12 @@ impl Attempts {
         }
         // Listed before the check: either the hold waits for this attempt, or the attempt sees the hold.
         tasks.unrecorded.lock().insert(self.number);
-        !machine.hold().is_set()
+        !machine.hold().is_set() && !self.is_stopped_by_setting()
+    }
+
+    /// SETTINGS-AGREE: the job waits for another owner, or for a change of the cluster's settings.
+    fn is_stopped_by_setting(&self) -> bool {
+        self.session.machine.registry().settings.stops_jobs(&self.queued.task.handler)
     }
 
     /// Always pauses: while only one follower knows of a later term, each check depends on who answers first.
@@ -218,7 +225,9 @@ impl Attempts {
         loop {
             tokio::time::sleep(RESULT_BACKOFF).await;
             self.session.machine.hold().until_off().await;
-            if Box::pin(self.session.group.read_barrier()).await.is_ok() {
+            if self.is_stopped_by_setting() {
+                tokio::time::sleep(SETTING_PAUSE).await;
+            } else if Box::pin(self.session.group.read_barrier()).await.is_ok() {
                 return;
             }
         }

@@ -89,6 +89,8 @@ pub struct AppliedState {
     /// Due time and number of the next timer. May be too early after a cancellation, but never too late. Scans start
     /// here, so that they skip the timers that have fired since the last checkpoint.
     next_timer: Option<(u64, u64)>,
+    /// No stored answer expires before this time. Scans start here, so that they skip the deleted ones.
+    first_expiry_ms: u64,
     pub applied_entries: AppliedEntryIndex,
     /// The entry that is being applied.
     current_entry: LogPlace,
@@ -147,6 +149,7 @@ impl AppliedState {
             letters: BTreeSet::new(),
             stopped: BTreeSet::new(),
             next_timer: None,
+            first_expiry_ms: 0,
             lists: lists::Versions::new(),
             lists_changed: false,
             unlisted: lists::Unlisted::default(),
@@ -176,7 +179,8 @@ impl AppliedState {
         Ok(state)
     }
 
-    /// Loads the parts that are kept in memory: outbox, dead letters, stopped entities, received effects, next timer.
+    /// Loads the parts that are kept in memory: outbox, dead letters, stopped entities, received effects, and
+    /// the times of the next timer and of the next expiry.
     pub fn load(&mut self) -> Result<(), Error> {
         self.effects.clear();
         self.outbox.clear();
@@ -192,6 +196,7 @@ impl AppliedState {
         self.load_letters()?;
         self.load_stopped()?;
         self.load_received()?;
+        self.find_first_expiry(0)?;
         // Start the search at the beginning.
         self.next_timer = Some((0, 0));
         self.refresh_next_timer()
@@ -298,6 +303,10 @@ impl AppliedState {
                 for number in numbers {
                     self.drop_outgoing(number);
                 }
+                Ok(Outcome::Done)
+            }
+            Item::TellsDone { source, below } => {
+                self.raise_watermark(GroupId(source.0), below)?;
                 Ok(Outcome::Done)
             }
             Item::TaskFailed { number, attempts, retry_at_ms, error } => {

@@ -100,6 +100,11 @@ pub enum Item {
     Index(IndexStep),
     /// A step of a move to more shards. Needs format 4.
     Move(moving::Step),
+    /// The shard `source` has settled all its tells with lower numbers. Needs format 5.
+    TellsDone {
+        source: quorate_entity::ShardId,
+        below: u64,
+    },
 }
 
 impl Item {

@@ -24,6 +24,7 @@
 //! | `g` number | a page of the index of applied entries: term and hash of 64 entries |
 //! | `f` index | the changes of a log entry that the feed shows |
 //! | `F` | settings and bounds of the feed, once it was on |
+//! | `Fa` | for a shard that a move has made: the feeds that its feed continues |
 //! | `c` | the running hash over replicated rows |
 //! | `br` | progress of a restore, while there is one |
 //! | `bo` | for a restored shard: the numbers that another cluster gave to effects |
@@ -31,6 +32,7 @@
 //! | `bh` | an operator's hold, or the end of the last one |
 //! | `bm` | for a parent in a move to more shards: its progress and its seal |
 //! | `k` index, part | for such a parent: keys that a log entry has changed, until they are sent |
+//! | `bn` | for such a parent: the index below which the rows of the feed are sent |
 //! | `bc` | for a child: its last chunk, and whether it is open |
 //! | `bi` | for a child: its inheritance, until it opens |
 
@@ -56,6 +58,8 @@ pub const INHERITANCE: &[u8] = b"bi";
 /// The range of the rows with tracked keys.
 pub const TRACKED: (&[u8], &[u8]) = (b"k", b"l");
 pub const FEED: &[u8] = b"F";
+pub const FEED_ANCESTRY: &[u8] = b"Fa";
+pub const FEED_SENT: &[u8] = b"bn";
 /// It is after all keys.
 pub const END: &[u8] = &[0xff];
 /// Takes the place of the generation in the keys of a replica's notes about its generations. Snapshots lack the notes.

@@ -429,6 +429,9 @@ pub struct Registry {
     app_version: Option<String>,
     /// The types whose stored entities never prevent a start.
     pub(crate) misread_accepted: BTreeSet<String>,
+    pub(crate) settings: crate::catalog::SharedSettings,
+    /// Sentences about the settings, for operators.
+    pub(crate) notices: Vec<&'static str>,
 }
 
 /// Two Rust types have the same entity type name.

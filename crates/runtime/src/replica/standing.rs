@@ -17,6 +17,10 @@ pub struct Standing {
     pub stored: Stored,
     /// The result of the last scan of the rows.
     pub digest: Option<Digest>,
+    /// The last entry after which a majority of the replicas was found to have these rows.
+    pub agreed_at: Option<u64>,
+    /// By the layout to which a move leads: an entry by which the move had read all rows.
+    pub copied_at: BTreeMap<u16, u64>,
     /// The differences from other replicas that still exist.
     pub differences: BTreeMap<(NodeId, Aspect), Difference>,
     /// The other replicas that were barred when they last answered.
@@ -88,6 +92,11 @@ impl Standing {
     /// True if this replica differs from another one, and nobody knows which of them is right.
     pub fn is_disputed(&self) -> bool {
         self.stored.bar.is_none() && self.differences.values().any(|difference| !difference.is_decided)
+    }
+
+    /// True if this replica differs from another one, or if another one is barred.
+    pub fn knows_of_wrong_rows(&self) -> bool {
+        !self.differences.is_empty() || !self.barred_peers.is_empty()
     }
 
     pub fn differs_from(&self, peer: NodeId) -> bool {

@@ -11,6 +11,7 @@ const OWNER_TOO_OLD: &str = "the owner runs a build that is too old";
 const CALLER_TOO_OLD: &str = "the node that was asked runs a build that is too old";
 const HELD: &str = "an operator has held the cluster";
 const REPLICAS_DIFFER: &str = "replicas differ, and no majority agrees";
+const SETTING_DIFFERS: &str = "a node differs from its cluster in the setting";
 
 impl Unavailable {
     /// The error for an owner's reply that does not fit the request.
@@ -62,12 +63,25 @@ impl Unavailable {
     pub fn is_replicas_differ(&self) -> bool {
         matches!(self, Self::Overloaded { limit } if limit.starts_with(REPLICAS_DIFFER))
     }
+
+    /// The error of a node that differs from its cluster in a setting on which the request depends.
+    #[doc(hidden)]
+    pub fn setting_differs(key: &str) -> Self {
+        Self::Overloaded { limit: format!("{SETTING_DIFFERS} `{key}`; `quorate status` names the node") }
+    }
+
+    /// True if a node has refused the request, because one of its settings differs from the cluster's. Nothing happened.
+    pub fn is_setting_differs(&self) -> bool {
+        matches!(self, Self::Overloaded { limit } if limit.starts_with(SETTING_DIFFERS))
+    }
 }
 
 /// The text of [`Unavailable::Overloaded`].
 pub(super) fn describe_overload(limit: &str) -> String {
     match limit == HELD
-        || [OWNER_TOO_OLD, CALLER_TOO_OLD, REPLICAS_DIFFER].iter().any(|reason| limit.starts_with(reason))
+        || [OWNER_TOO_OLD, CALLER_TOO_OLD, REPLICAS_DIFFER, SETTING_DIFFERS]
+            .iter()
+            .any(|reason| limit.starts_with(reason))
     {
         true => limit.to_owned(),
         false => format!("overloaded: {limit} is at its limit"),

@@ -43,7 +43,7 @@ pub struct Routes {
 impl From<&View> for Routes {
     fn from(view: &View) -> Self {
         let placements = view.placements.iter().map(|p| (p.group, p.clone())).collect();
-        Self { version: view.version, layout: view.layout(), layouts: view.layouts.0.clone(), placements }
+        Self { version: view.version, layout: view.layout(), layouts: view.later.layouts.clone(), placements }
     }
 }
 
@@ -63,6 +63,8 @@ struct Inner {
     /// The end of the last [`SWITCH_GRACE`].
     grace_end: Mutex<Option<Instant>>,
     measure: Measure,
+    /// See [`OtherShards::short_of_space`].
+    short_of_space: Mutex<Option<String>>,
     hosts: RwLock<HashMap<GroupId, Arc<ShardHost>>>,
     hints: Mutex<HashMap<GroupId, NodeId>>,
     /// The entity type that is stored in the catalog's group and not in a shard.
@@ -92,6 +94,7 @@ impl Router {
             layouts: watch::Sender::default(),
             grace_end: Mutex::default(),
             measure,
+            short_of_space: Mutex::default(),
             hosts: RwLock::default(),
             hints: Mutex::default(),
             catalog_type,
@@ -168,6 +171,10 @@ impl Router {
 
     pub(super) fn measure(&self) -> Option<Resources> {
         (self.0.measure)()
+    }
+
+    pub fn set_short_of_space(&self, member: Option<String>) {
+        *self.0.short_of_space.lock() = member;
     }
 
     pub fn routes(&self) -> Routes {
@@ -521,6 +528,10 @@ impl OtherShards for Router {
 
     fn layouts(&self) -> watch::Receiver<Layouts> {
         self.layouts()
+    }
+
+    fn short_of_space(&self) -> Option<String> {
+        self.0.short_of_space.lock().clone()
     }
 
     fn ask(&self, group: GroupId, ask: Ask, timeout: Duration) -> BoxFuture<'_, Result<Answer, Unavailable>> {

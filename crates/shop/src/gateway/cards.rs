@@ -14,13 +14,14 @@
 //! | `ctoken_ok`, `ctoken_declined`, … | a confirmation token that behaves like the card of that name |
 //! | anything else | declines the authorization: `unknown_payment_method` |
 
-use super::messages::{GatewayRequest, GatewayResponse, NextAction, Operation, operation_of};
+use super::messages::{GatewayRequest, GatewayResponse, NextAction, Operation, key, operation_of};
 use std::borrow::Cow;
 
 /// The delay of `pm_card_slow`, in milliseconds.
 pub const SLOW_MS: u64 = 2000;
 /// The number of attempts that `pm_card_flaky` fails.
 const FLAKY_FAILURES: u32 = 2;
+const UNKNOWN_CARD: &str = "unknown_payment_method";
 
 /// The result of an attempt. The async code around the sandbox carries it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +55,22 @@ pub fn answer(request: &GatewayRequest, attempt: u32) -> SandboxAnswer {
     }
 }
 
+/// True if the sandbox has authorized the payment.
+pub(super) fn has_authorized(request: &GatewayRequest) -> bool {
+    let own = || reference(Operation::Authorize, &key(request.payment_id(), Operation::Authorize, 1));
+    request.authorization.as_ref().is_some_and(|authorization| *authorization == own())
+}
+
+/// True if another gateway has authorized the payment, or may have done so.
+pub(super) fn is_foreign(request: &GatewayRequest, attempt: u32) -> bool {
+    if request.authorization.is_some() {
+        return !has_authorized(request);
+    }
+    // The sandbox declines an unknown card at once, so an earlier attempt without an answer went elsewhere.
+    let is_repeated = attempt > 1 || request.operation == Operation::Query;
+    is_repeated && matches!(respond(request), GatewayResponse::Declined { reason } if reason == UNKNOWN_CARD)
+}
+
 fn card_of(request: &GatewayRequest) -> Cow<'_, str> {
     let method = request.payment_method.as_str();
     method.strip_prefix("ctoken_").map_or(method.into(), |name| format!("pm_card_{name}").into())
@@ -68,7 +85,7 @@ fn respond(request: &GatewayRequest) -> GatewayResponse {
         _ if operation != Operation::Authorize => None,
         "pm_card_ok" | "pm_card_timeout" | "pm_card_slow" | "pm_card_flaky" | "pm_card_3ds" => None,
         "pm_card_declined" => Some("card_declined"),
-        _ => Some("unknown_payment_method"),
+        _ => Some(UNKNOWN_CARD),
     };
     match decline {
         Some(reason) => GatewayResponse::Declined { reason: reason.to_owned() },

@@ -25,6 +25,7 @@ pub mod messages;
 mod options;
 mod progress;
 mod sandbox;
+pub(crate) mod settings;
 mod shop_id;
 pub(crate) mod stripe;
 pub(crate) mod task;

@@ -13,6 +13,9 @@ pub struct Sandbox;
 
 impl PaymentGateway for Sandbox {
     async fn attempt(&self, request: &GatewayRequest, attempt: u32) -> Result<GatewayResponse, Error> {
+        if sandbox::is_foreign(request, attempt) {
+            return Err(Error::Fatal("the payment belongs to another gateway, and this node has the sandbox".into()));
+        }
         match sandbox::answer(request, attempt) {
             SandboxAnswer::Reply(response) => Ok(response),
             SandboxAnswer::Slow { ms, response } => {
@@ -24,6 +27,14 @@ impl PaymentGateway for Sandbox {
             SandboxAnswer::Unavailable => Err(Error::Unanswered("the gateway is unavailable".into())),
         }
     }
+}
+
+/// Keeps a gateway that moves money from answering for a payment of the sandbox.
+pub(super) fn refuse_sandbox_payment(request: &GatewayRequest) -> Result<(), Error> {
+    if sandbox::has_authorized(request) {
+        return Err(Error::Fatal("the payment was made in the sandbox, and this node has another gateway".into()));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -67,6 +78,21 @@ mod tests {
         let second = attempt("pm_card_timeout", 2).await.expect("answered");
         assert!(matches!(second, GatewayResponse::Approved { .. }));
         assert_eq!(second, attempt("pm_card_timeout", 3).await.expect("answered"));
+    }
+
+    #[tokio::test]
+    async fn sandbox_and_other_gateways_do_not_answer_for_each_other() {
+        let Ok(GatewayResponse::Approved { reference }) = attempt("pm_card_ok", 1).await else { panic!("declined") };
+        for operation in [Operation::Capture, Operation::Void, Operation::Refund] {
+            let request = GatewayRequest::decode(&request(operation, "pm_card_ok")).expect("decodes");
+            let own = GatewayRequest { authorization: Some(reference.clone()), ..request.clone() };
+            let foreign = GatewayRequest { authorization: Some("pi_1".into()), ..request };
+            assert!(Sandbox.attempt(&own, 1).await.is_ok() && refuse_sandbox_payment(&foreign).is_ok());
+            assert!(matches!(Sandbox.attempt(&foreign, 1).await, Err(Error::Fatal(_))));
+            assert!(matches!(refuse_sandbox_payment(&own), Err(Error::Fatal(_))));
+        }
+        assert!(matches!(attempt("pm_real", 1).await, Ok(GatewayResponse::Declined { .. })));
+        assert!(matches!(attempt("pm_real", 2).await, Err(TaskError::Fatal(_))), "the card may be charged");
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@
 
 use crate::{
     FieldError, Payment, PaymentView, format,
+    gateway::settings,
     openapi::{ConsistencyParam, CreateHeaders, ProblemResponse, SettleHeaders},
     payment::{
         Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment, is_confirmation_token,
@@ -12,9 +13,14 @@ use crate::{
     },
     problem::invalid,
 };
-use axum::{Extension, extract::Path, http::StatusCode, response::Response};
+use axum::{
+    Extension,
+    extract::{Path, State},
+    http::StatusCode,
+    response::Response,
+};
 use quorate_http::{
-    Routes,
+    Api, Routes,
     change::{Change, Form, OptionalChange},
     extract::entity_id,
     identity,
@@ -54,9 +60,11 @@ pub fn routes() -> Routes {
     )
 )]
 pub(crate) async fn create(
+    State(api): State<Api>,
     Extension(AuthorizationValidity(valid)): Extension<AuthorizationValidity>,
     payment: Form<CreatePaymentBody>,
 ) -> Result<Response, Problem> {
+    api.cluster.check_settings(&[settings::AUTHORIZATION_VALIDITY])?;
     // The key determines the payment's id, so a retry reaches the same payment through any node.
     let id = identity::derived_id("pay_", ROUTE, payment.conditions().required_key()?);
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);

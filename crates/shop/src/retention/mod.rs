@@ -18,7 +18,7 @@ use crate::{
 use pass::{Pass, Walks};
 use quorate_runtime::{
     Builder,
-    cluster::{NodeHandle, OwnedShard},
+    cluster::{Cluster, NodeHandle, OwnedShard, Phase},
 };
 use std::time::Duration;
 
@@ -26,12 +26,18 @@ use std::time::Duration;
 const INTERVAL_MS: (u64, u64) = (200, 60_000);
 /// Pause after a pass that could not be made.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const REDACT_AFTER: &str = "shop.retention.redact_after";
+const DELETE_AFTER: &str = "shop.retention.delete_after";
 
 /// Registers the retention. Call it in addition to [`crate::register`], with the same settings on every node.
 pub fn register(builder: Builder, retention: &Retention) -> Builder {
     let (redact_ms, delete_ms) = (retention.redact_after.map(millis), retention.delete_after.map(millis));
     let every = retention.stock_snapshot_every;
     builder.entity::<ArchivedChange>().extend(move |node| {
+        let settings = node.shared_settings();
+        settings.add_duration(REDACT_AFTER, redact_ms.map(Duration::from_millis));
+        settings.add_duration(DELETE_AFTER, delete_ms.map(Duration::from_millis));
+        settings.add(snapshots::SETTING, Some(&every.to_string()));
         let handle = node.node();
         node.owner_task(move |shard| snapshots::run(shard, handle.clone(), every));
         let handle = node.node();
@@ -46,7 +52,7 @@ async fn run(shard: OwnedShard, node: NodeHandle, redact_ms: Option<u64>, delete
     loop {
         shard.until_not_held().await;
         let now_ms = shard.now_ms();
-        let Some(cluster) = node.cluster().filter(format::is_reached) else {
+        let Some(cluster) = node.cluster().filter(may_delete) else {
             tokio::time::sleep(RETRY_PAUSE).await;
             continue;
         };
@@ -60,6 +66,12 @@ async fn run(shard: OwnedShard, node: NodeHandle, redact_ms: Option<u64>, delete
             }
         }
     }
+}
+
+/// SETTINGS-AGREE. A node that has just started may not know the cluster's values before it is ready.
+fn may_delete(cluster: &Cluster) -> bool {
+    let is_ready = *cluster.phase().borrow() == Phase::Ready;
+    is_ready && format::is_reached(cluster) && cluster.check_settings(&[REDACT_AFTER, DELETE_AFTER]).is_ok()
 }
 
 fn millis(age: Duration) -> u64 {

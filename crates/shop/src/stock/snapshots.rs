@@ -17,6 +17,8 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_secs(1);
 /// Attempts at one snapshot while people change the stock. Its next change begins more.
 const ATTEMPTS_MAX: usize = 10;
+/// The key of the number of events at which a snapshot is due.
+pub(crate) const SETTING: &str = "shop.retention.stock_snapshot_every";
 
 pub(super) fn decide(state: &State, last_supply: u64, context: &Context<'_>) -> Decision<Stock> {
     if state.version == 0 || state.last_supply != last_supply {
@@ -33,6 +35,7 @@ pub async fn run(shard: OwnedShard, node: NodeHandle, every: u64) {
         // After too many, the busy stocks are among the next ones.
         if let Changed::Entities(ids) = changes.next().await
             && let Some(cluster) = node.cluster().filter(format::is_reached)
+            && cluster.check_settings(&[SETTING]).is_ok()
         {
             for id in ids {
                 if let Err(problem) = Box::pin(take_if_due(&shard, &cluster, &id, every)).await {

@@ -8,6 +8,7 @@ use super::{
     StateStore,
     block::{Block, Codec},
     engine::grown_by,
+    find,
     manifest::{Partition, partition},
     merge::{Merge, is_lasting, pick, rest_after, should_wait},
     merged,
@@ -38,6 +39,8 @@ use std::{
 const SCRUB_PAUSE: Duration = Duration::from_secs(1);
 /// Interval at which the thread checks whether its rest must end.
 const REST_STEP: Duration = Duration::from_millis(20);
+/// A deletion that keeps at most this many bytes of its partition works on a full disk.
+const REST_BYTES_MAX: u64 = 64 << 10;
 
 /// A running compactor. Dropping it stops the merge in progress and waits for the thread.
 pub(super) struct Compactor {
@@ -116,7 +119,7 @@ impl Work {
     }
 
     /// Runs the merges that are due, and calls `after_each` with the time that each one took.
-    fn merge_all(&self, closing: &AtomicBool, after_each: impl Fn(Duration)) -> Result<(), Error> {
+    pub(super) fn merge_all(&self, closing: &AtomicBool, after_each: impl Fn(Duration)) -> Result<(), Error> {
         for partition in self.store.partitions() {
             let mut began = Instant::now();
             while !closing.load(Ordering::Relaxed) && self.merge(partition, due_merge, b"", closing)? {
@@ -178,13 +181,14 @@ impl Work {
         let Some(range) = pick(&list) else { return Ok(false) };
         let inputs = &list[range.clone()];
         // More runs make reads slower, but a full disk is worse.
-        if !self.space.has_room(grown_by(inputs.iter().map(|run| run.entry.bytes()).sum())) {
+        let has_room = self.space.has_room(grown_by(inputs.iter().map(|run| run.entry.bytes()).sum()));
+        if !has_room && !self.make_room_for_rest(inputs, from)? {
             return Ok(false);
         }
         let pairs = merged(inputs, from, Source::File)?;
         let codec = self.store.codec(sizes(inputs).iter().sum(), is_lasting(&sizes(&list), range.clone()));
         let codec = codec.map_err(|e| failed("a merged run", e))?;
-        let Some(output) = self.write(pairs, range.start == 0, codec, closing)? else { return Ok(false) };
+        let Some(output) = self.write(pairs, &list[..range.start], codec, closing)? else { return Ok(false) };
         if let Some(run) = output.as_ref().filter(|_| range.start == 0) {
             run.set_clean();
         }
@@ -204,13 +208,34 @@ impl Work {
         Ok(true)
     }
 
-    /// Writes the pairs as a run. Deletions are left out if there is no older run. `None` if the store closes or the disk
-    /// fills up in the meantime; `Some(None)` if no pair is left.
+    /// Returns `true` if little of the runs is left from the key `from` on, and the disk has room for that.
+    fn make_room_for_rest(&self, runs: &[Arc<Run>], from: &[u8]) -> Result<bool, Error> {
+        let needed_bytes = grown_by(REST_BYTES_MAX);
+        if from.is_empty() || !self.space.has_room_to_free(needed_bytes) {
+            return Ok(false);
+        }
+        let mut pairs = merged(runs, from, Source::File)?;
+        let mut bytes = 0;
+        while let Some((key, value)) = pairs.pair() {
+            bytes += (key.len() + value.map_or(0, <[u8]>::len)) as u64;
+            if bytes > REST_BYTES_MAX {
+                return Ok(false);
+            }
+            pairs.advance()?;
+        }
+        self.space.make_room(needed_bytes);
+        Ok(true)
+    }
+
+    /// Writes the pairs as a run. It keeps only the deletions that hide a pair of the `older` runs, because every scan of
+    /// their range must pass them.
+    ///
+    /// `None` if the store closes or the disk fills up in the meantime; `Some(None)` if no pair is left.
     #[expect(clippy::option_option, reason = "an aborted merge differs from an empty result")]
     fn write(
         &self,
         mut pairs: Merge,
-        is_oldest: bool,
+        older: &[Arc<Run>],
         codec: Codec,
         closing: &AtomicBool,
     ) -> Result<Option<Option<Arc<Run>>>, Error> {
@@ -228,14 +253,14 @@ impl Work {
                 return Ok(None);
             }
             let has_no_deletion = |block: &Block| (0..block.len()).all(|at| block.value(at).is_some());
-            if let Some(whole) = pairs.whole_block().filter(|whole| !is_oldest || has_no_deletion(whole.block)) {
+            if let Some(whole) = pairs.whole_block().filter(|whole| has_no_deletion(whole.block)) {
                 if let Err(error) = writer.push_block(&whole) {
                     return unwritable(error);
                 }
                 pairs.skip_block()?;
                 continue;
             }
-            if (value.is_some() || !is_oldest)
+            if (value.is_some() || find(older, key)?.is_some())
                 && let Err(error) = writer.push(key, value)
             {
                 return unwritable(error);

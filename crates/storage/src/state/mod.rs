@@ -241,7 +241,7 @@ impl StateStore {
 }
 
 /// Looks up a key in the runs of a list.
-fn find(list: &List, key: &[u8]) -> Result<Option<Bytes>, Error> {
+fn find(list: &[Arc<Run>], key: &[u8]) -> Result<Option<Bytes>, Error> {
     let hash = filter::hash(key);
     for run in list.iter().rev() {
         if let Some(found) = run.find(key, hash)? {

@@ -24,12 +24,17 @@ fn try_open(dir: &Path) -> (sled::Db, Result<StateStore, Error>) {
     (db, store)
 }
 
-fn compactor(dir: &Path, db: &sled::Db, store: &StateStore) -> (Compactor, Poison) {
-    let (db, store, poison) = (db.clone(), store.clone(), Poison::default());
+fn work(dir: &Path, db: &sled::Db, store: &StateStore) -> Work {
     let file = File::open(dir.join("db")).unwrap();
     let space = DiskSpace::in_memory(&Options::default(), Faults::none());
     let rewrites = crossbeam_channel::never();
-    (Compactor::start(Work { db, store, file, space, rewrites, poison: poison.clone() }).unwrap(), poison)
+    Work { db: db.clone(), store: store.clone(), file, space, rewrites, poison: Poison::default() }
+}
+
+fn compactor(dir: &Path, db: &sled::Db, store: &StateStore) -> (Compactor, Poison) {
+    let work = work(dir, db, store);
+    let poison = work.poison.clone();
+    (Compactor::start(work).unwrap(), poison)
 }
 
 fn any_change(random: &mut StdRng) -> StateChange {
@@ -371,4 +376,45 @@ fn a_scrub_finds_damage_that_nobody_reads_and_the_next_open_refuses_it() {
     let (_db, store) = open(dir.path());
     assert_eq!(stored(dir.path()), named(&store));
     assert_eq!(fs::read_dir(dir.path().join("runs")).unwrap().count(), 2, "no suspicion is left");
+}
+
+/// The number of deletions that a scan of all keys with this prefix passes.
+fn deletions_passed(store: &StateStore, prefix: &[u8]) -> usize {
+    let mut pairs = merged(&store.list(partition(prefix)), prefix, Source::File).unwrap();
+    let mut deletions = 0;
+    while let Some((_, value)) = pairs.pair().filter(|(key, _)| key.starts_with(prefix)) {
+        deletions += usize::from(value.is_none());
+        pairs.advance().unwrap();
+    }
+    deletions
+}
+
+/// Each order leaves an event for good, a row in a list of open orders until the next checkpoint, and a reply for a day.
+#[test]
+fn deletions_that_a_scan_passes_do_not_pile_up_with_the_age_of_the_store() {
+    const CHECKPOINTS_PER_DAY: usize = 12;
+    const ORDERS: usize = 20;
+    let dir = tempfile::tempdir().unwrap();
+    let (db, store) = open(dir.path());
+    let work = work(dir.path(), &db, &store);
+    let rows = |kind: char, checkpoint: usize, bytes: Option<usize>| -> Vec<StateChange> {
+        let key = |order| format!("0:{kind}{checkpoint:04}{order:02}").into_bytes();
+        (0..ORDERS).map(|order| (key(order), bytes.map(|bytes| vec![7; bytes].into()))).collect()
+    };
+    // The store is large already, so no merge reaches its oldest run.
+    store.apply(borrowed(&rows('a', 0, Some(100_000))).collect()).unwrap();
+    let mut most = [[0; 2]; 31];
+    for now in CHECKPOINTS_PER_DAY..31 * CHECKPOINTS_PER_DAY {
+        let written = [rows('h', now, Some(40)), rows('l', now, Some(0)), rows('x', now, Some(8))];
+        let deleted = [rows('l', now - 1, None), rows('x', now - CHECKPOINTS_PER_DAY, None)];
+        store.apply(borrowed(&[written.concat(), deleted.concat()].concat()).collect()).unwrap();
+        work.merge_all(&false.into(), |_| ()).unwrap();
+        for (most, prefix) in most[now / CHECKPOINTS_PER_DAY].iter_mut().zip([b"0:l", b"0:x"]) {
+            *most = deletions_passed(&store, prefix).max(*most);
+        }
+    }
+    eprintln!("deletions passed in the list and in the replies: {:?} on day 3, {:?} on day 30", most[3], most[30]);
+    let [in_list, in_replies] = most[30];
+    let per_day = CHECKPOINTS_PER_DAY * ORDERS;
+    assert!(in_list <= per_day && in_replies <= 8 * per_day, "{most:?}");
 }

@@ -218,3 +218,17 @@ fn purge_is_refused_on_a_full_disk_and_works_afterwards() {
         }
     }
 }
+
+#[test]
+fn replica_can_be_deleted_on_a_full_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let faults = Faults::armed();
+    let store = SledStorage::open_with_faults(dir.path(), &options(StateEngine::Runs), faults.clone()).unwrap();
+    write(&store, append(GROUP, 1..9, 1)).unwrap();
+    put(&store, &[0, 1, 0], Some(MARK));
+    faults.limit_free_space(Some(0));
+    assert!(store.space().check().unwrap().is_read_only);
+    take(&store, PurgeStep::ForgetLogs(vec![GROUP])).unwrap();
+    take(&store, PurgeStep::DeleteBelow(vec![0, 1, 1])).unwrap();
+    assert_eq!(marked_files(dir.path()), Vec::<PathBuf>::new());
+}

@@ -1,7 +1,11 @@
 //! A worker's request for tasks or runs, which waits until there is one.
 
-use crate::{dispatcher::LeaseRequest, tasks::request::LeaseTasks};
+use crate::{
+    dispatcher::{FORMAT_5_PROTOCOL, LeaseRequest},
+    tasks::request::LeaseTasks,
+};
 use axum::Extension;
+use futures::{FutureExt as _, future::BoxFuture};
 use quorate_http::{
     Api, Draining,
     problem::{Code, Problem},
@@ -17,6 +21,10 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 pub const WAIT_STEP: Duration = Duration::from_secs(5);
 /// Maximum time to lease after the wait. If the answer came too late, the leases would belong to nobody.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A stopping node waits this long for the owner's answer to a request in progress.
+const END_TIMEOUT: Duration = Duration::from_secs(3);
+/// It asks for that answer at this interval, because the request may not have reached the owner yet.
+const END_PAUSE: Duration = Duration::from_millis(100);
 
 /// An owner's answer to a lease request.
 pub trait Leases: Sized + Send + 'static {
@@ -24,6 +32,9 @@ pub trait Leases: Sized + Send + 'static {
 
     /// False if the request should go on waiting.
     fn is_answer(&self) -> bool;
+
+    /// Makes the owner answer the requests that wait at a queue.
+    fn end_waits(api: &Api, queue: &str) -> impl Future<Output = ()> + Send;
 
     /// The answer to a request that stops waiting, because this node stops.
     fn end_early(api: &Api, request: LeaseRequest) -> impl Future<Output = Result<Self, Problem>> + Send;
@@ -55,19 +66,45 @@ pub async fn lease<L: Leases>(
         is_last: false,
     };
     let wait = asked.wait.map_or(Duration::ZERO, |wait| wait.duration().min(WAIT_MAX));
-    let (client, leased) = oneshot::channel();
-    supervision::spawn(lease_for::<L>(api.clone(), request.clone(), wait, client));
+    let draining = draining.map(|Extension(draining)| draining);
+    let (client, mut leased) = oneshot::channel();
+    supervision::spawn(lease_for::<L>(api.clone(), request.clone(), wait, stopping(api, draining.clone()), client));
     tokio::select! {
         biased;
-        leased = leased => leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))?,
+        () = stopping(api, draining) => {}
+        leased = &mut leased => return leased.map_err(|_| Problem::new(Code::Internal, "the lease gave no answer"))?,
+    }
+    match Box::pin(last_leases(api, queue, leased)).await {
+        Some(leases) => Ok(leases),
         // The worker asks another node.
-        () = stopping(api, draining.map(|Extension(draining)| draining)) => L::end_early(api, request).await,
+        None => L::end_early(api, request).await,
+    }
+}
+
+/// Ends the wait of a request at the owner. Otherwise the owner could lease a task for it just as this node is gone.
+async fn last_leases<L: Leases>(api: &Api, queue: &str, leased: oneshot::Receiver<Result<L, Problem>>) -> Option<L> {
+    let end_waits = async {
+        while api.cluster.common_protocol() >= FORMAT_5_PROTOCOL {
+            L::end_waits(api, queue).await;
+            tokio::time::sleep(END_PAUSE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        leased = leased => leased.ok()?.ok().filter(L::is_answer),
+        _ = tokio::time::timeout(END_TIMEOUT, end_waits) => None,
     }
 }
 
 /// Goes on when the client has gone, so that its leases are given back.
-async fn lease_for<L: Leases>(api: Api, request: LeaseRequest, wait: Duration, mut client: Client<L>) {
-    let leased = wait_in_steps(&api, &request, wait, &mut client).await;
+async fn lease_for<L: Leases>(
+    api: Api,
+    request: LeaseRequest,
+    wait: Duration,
+    stop: BoxFuture<'static, ()>,
+    mut client: Client<L>,
+) {
+    let leased = wait_in_steps(&api, &request, wait, stop, &mut client).await;
     if let Err(Ok(leases)) = client.send(leased) {
         leases.give_back(&api, &request).await;
     }
@@ -77,6 +114,7 @@ async fn wait_in_steps<L: Leases>(
     api: &Api,
     request: &LeaseRequest,
     wait: Duration,
+    mut stop: BoxFuture<'static, ()>,
     client: &mut Client<L>,
 ) -> Result<L, Problem> {
     let deadline = Instant::now() + wait;
@@ -85,7 +123,9 @@ async fn wait_in_steps<L: Leases>(
         let is_last = Instant::now() + step >= deadline;
         let wait_ms = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
         let leased = L::ask(api, LeaseRequest { wait_ms, is_last, ..request.clone() }, step + LEASE_TIMEOUT).await?;
-        if leased.is_answer() || is_last || client.is_closed() {
+        // Another node that stops may have ended the wait early.
+        let is_over = is_last && Instant::now() + END_PAUSE >= deadline;
+        if leased.is_answer() || is_over || client.is_closed() || (&mut stop).now_or_never().is_some() {
             return Ok(leased);
         }
     }

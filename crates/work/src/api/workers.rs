@@ -124,6 +124,11 @@ impl Leases for Leased {
         !self.tasks.is_empty() || self.replayed
     }
 
+    async fn end_waits(api: &Api, queue: &str) {
+        let request = dispatcher::Request::EndWaits(queue.to_owned());
+        _ = api.cluster.ask_owner::<dispatcher::Dispatcher>(queue, &request, api.options.write_timeout).await;
+    }
+
     /// Without a key, tasks that are leased for the request later go back to the queue. With a key, the answer is stored
     /// first, so that none is leased later.
     async fn end_early(api: &Api, request: LeaseRequest) -> Result<Self, Problem> {

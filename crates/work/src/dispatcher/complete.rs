@@ -80,7 +80,8 @@ impl Dispatcher {
                 Ok(Ok(()))
             }
             Err(AskError::Rejected(rejection) | AskError::RejectedBefore(rejection)) => {
-                self.note_stopping(&Notice { id: task.id, token: task.token, lease_ms: None })?;
+                let notice = Notice { id: task.id, token: task.token, lease_ms: None };
+                Box::pin(self.note_stopping(&notice)).await?;
                 Ok(Err(rejection))
             }
             Err(error) => Err(error.into()),

@@ -2,6 +2,7 @@
 
 use super::{
     leasable::Leasable,
+    notes::Unsaved,
     open_queue::{OpenQueue, Seen},
     window::Window,
 };
@@ -16,6 +17,7 @@ pub struct Index<E> {
     due: Window,
     /// The queues that clients or workers have asked for.
     queues: HashMap<Arc<str>, OpenQueue>,
+    pub unsaved: Unsaved,
     of: PhantomData<E>,
 }
 
@@ -27,7 +29,7 @@ pub enum Due {
 
 impl<E> Default for Index<E> {
     fn default() -> Self {
-        Self { due: Window::default(), queues: HashMap::new(), of: PhantomData }
+        Self { due: Window::default(), queues: HashMap::new(), unsaved: Unsaved::new(), of: PhantomData }
     }
 }
 
@@ -55,7 +57,7 @@ impl<E: Leasable> Index<E> {
         let next = self.due.lowest();
         self.due.set(id, seen.due);
         if let Some((name, queue)) = E::queue_of(id).and_then(|name| Some((name, self.queues.get_mut(name)?))) {
-            queue.update(name, id, seen);
+            self.unsaved.extend(queue.update(name, id, seen).map(|note| (id.clone(), note)));
         }
         self.due.lowest() != next
     }

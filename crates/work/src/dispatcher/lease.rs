@@ -1,7 +1,7 @@
 //! Leases tasks to workers.
 
 use super::{
-    Dispatcher, Refused, Reply, Request, is_upgraded, keyed_lease::Once, leasable::Leasable, open_queue::Taken,
+    Dispatcher, Refused, Reply, Request, is_upgraded, keyed_lease::Once, leasable::Leasable, notes, open_queue::Taken,
     wake::WAKE_STEP,
 };
 use crate::{
@@ -115,22 +115,18 @@ pub(super) enum Try<T> {
 
 impl Dispatcher {
     pub(super) async fn lease(self: &Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
-        match request.idempotency {
-            // Its leases must be stored under the key even if the caller is lost, because it may ask again.
-            Some(_) => self.detached(self.clone().wait_and_lease(request)).await,
-            None => self.clone().wait_and_lease(request).await,
-        }
-    }
-
-    async fn wait_and_lease(self: Arc<Self>, request: LeaseRequest) -> Result<Leased, Refused> {
-        let (this, request) = (&*self, &request);
+        let request = &request;
         let try_once = |is_over: bool| async move {
-            match &request.idempotency {
-                Some(key) => this.try_lease_once(request, key, is_over && request.is_last).await,
-                None => this.try_lease(request).await.map(Once::First).map_err(Refused::from),
-            }
+            let Some(key) = request.idempotency.clone() else { return Ok(Once::First(self.try_lease(request).await?)) };
+            let this = self.clone();
+            let request = request.clone();
+            // Its leases must be stored under the key even if the caller is lost, because it may ask again.
+            self.detached(Box::pin(
+                async move { this.try_lease_once(&request, &key, is_over && request.is_last).await },
+            ))
+            .await
         };
-        let (tasks, replayed) = this.wait_for_leases(request, try_once).await?;
+        let (tasks, replayed) = self.wait_for_leases(request, try_once).await?;
         Ok(Leased { tasks, replayed })
     }
 }
@@ -161,11 +157,11 @@ impl<E: Leasable> Dispatcher<E> {
     ) -> Result<(Vec<E::Leased>, bool), Refused> {
         let _waiting = Waiting::begin(&self.waiting)?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms);
-        let (changed, gathering) = {
+        let (changed, waits_ended, gathering) = {
             let mut index = self.index.lock();
             let queue = index.queue(&self.shard, &request.queue)?;
             queue.workers.see(&request.worker, self.shard.now_ms());
-            (queue.changed(), queue.gathering.clone())
+            (queue.changed(), queue.waits_ended.clone(), queue.gathering.clone())
         };
         self.end_leases_that_ran_out(&request.queue).await?;
         loop {
@@ -182,11 +178,23 @@ impl<E: Leasable> Dispatcher<E> {
                 Once::First(Try::Nothing(_)) if is_over => return Ok((Vec::new(), false)),
                 Once::First(Try::Nothing(at)) => at.map_or(deadline, |at| at.min(deadline)),
             };
-            tokio::select! {
-                () = changed.notified() => {}
-                () = tokio::time::sleep_until(next) => {}
+            let goes_on = async {
+                tokio::select! {
+                    () = changed.notified() => true,
+                    () = tokio::time::sleep_until(next) => true,
+                    () = waits_ended.notified() => false,
+                }
+            };
+            if !self.shard.idle(goes_on).await {
+                return Ok((Vec::new(), false));
             }
         }
+    }
+
+    /// Gives the waiting requests of a queue an empty answer. Those of nodes that go on are sent again.
+    pub(super) fn end_waits(&self, queue: &str) -> Result<(), Unavailable> {
+        self.index.lock().queue(&self.shard, queue)?.waits_ended.notify_waiters();
+        Ok(())
     }
 
     /// Frees these tasks and their places, even if many other tasks wait to be woken before them.
@@ -210,6 +218,10 @@ impl<E: Leasable> Dispatcher<E> {
                 Taken::Nothing(at) => return Ok(Try::Nothing(at)),
             };
             if !leased.is_empty() {
+                if let Some(note) = notes::of_lease(&self.shard, &request.queue, &settings) {
+                    self.index.lock().unsaved.insert(notes::rate_id(&request.queue), note);
+                    Box::pin(self.save_notes()).await;
+                }
                 return Ok(Try::Leased(leased));
             }
             tokio::task::yield_now().await;

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! The index is in memory and follows the committed changes of the tasks. It is built from the shard's list rows. So a
-//! new owner continues where the last one stopped, and no lease is lost: it is part of the task's state.
+//! new owner continues where the last one stopped, and no lease is lost: it is part of the task's state. The few facts
+//! that are in no task are stored as [`notes`].
 //!
 //! All tasks of a queue and the queue itself are in one shard. So the owner alone decides about priority, concurrency,
 //! rate and unique keys, and they are exact.
@@ -27,6 +28,7 @@ mod keyed_lease;
 mod keyed_locks;
 mod leasable;
 mod lease;
+pub mod notes;
 mod open_queue;
 mod rate;
 mod retry;
@@ -79,12 +81,16 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 /// The protocol version of the requests after [`Request::Complete`], and of all that format 2 cannot store.
 pub const UPGRADED_PROTOCOL: u16 = 3;
+/// The protocol version of [`notes`], and of [`Request::EndWaits`].
+pub const FORMAT_5_PROTOCOL: u16 = 5;
 
 pub struct Dispatcher<E = Task> {
     shard: OwnedShard,
     node: NodeHandle,
     index: Mutex<Index<E>>,
     due_changed: Notify,
+    notes_changed: Notify,
+    saving_notes: tokio::sync::Mutex<()>,
     /// The last sequence number of a task.
     sequence: AtomicU64,
     /// Number of lease requests in progress.
@@ -121,6 +127,8 @@ pub enum Request {
     LeaseWith(LeaseRequest),
     /// From protocol 4 on.
     Stopping(stopping::Notice),
+    /// Answers the lease requests that wait at the queue with this name.
+    EndWaits(String),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -196,7 +204,8 @@ impl OwnerService for Dispatcher {
             Request::QueueNames { after, limit } => Reply::QueueNames(self.queue_names(after.as_deref(), limit)),
             Request::LeaseWith(request) => Reply::LeasedWith(self.lease(request).await.map(Leased::with_attempts_max)),
             Request::Settle => Reply::Settled(self.settle().await),
-            Request::Stopping(notice) => Reply::Noted(self.note_stopping(&notice)),
+            Request::Stopping(notice) => Reply::Noted(Box::pin(self.note_stopping(&notice)).await),
+            Request::EndWaits(queue) => Reply::Noted(self.end_waits(&queue)),
         }
     }
 }
@@ -219,6 +228,8 @@ impl<E: Leasable> Dispatcher<E> {
             node,
             index: Mutex::default(),
             due_changed: Notify::new(),
+            notes_changed: Notify::new(),
+            saving_notes: tokio::sync::Mutex::default(),
             sequence: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
             commands: Semaphore::new(COMMANDS_MAX),
@@ -229,6 +240,7 @@ impl<E: Leasable> Dispatcher<E> {
         shard.spawn(dispatcher.clone().follow_entities(entities));
         shard.spawn(dispatcher.clone().follow_queues(queues));
         shard.spawn(dispatcher.clone().wake_due());
+        shard.spawn(dispatcher.clone().keep_notes_saved());
         dispatcher
     }
 
@@ -314,6 +326,9 @@ impl<E: Leasable> Dispatcher<E> {
             Ok(seen) => {
                 if index.update(id, seen.unwrap_or_default()) {
                     self.due_changed.notify_one();
+                }
+                if !index.unsaved.is_empty() {
+                    self.notes_changed.notify_one();
                 }
             }
             // The node fails, too, and the next owner reads everything again.

@@ -3,9 +3,10 @@
 use super::{
     gathering::Gathering,
     leasable::Leasable,
+    notes::{self, Note, Subject},
     rate::Rate,
     running::{Running, SeenLease, Tally},
-    stopping::{Interruption, Stopping},
+    stopping::{Attempt, Interruption, Stopping},
     turns::Turns,
     window::Window,
     workers::Workers,
@@ -69,6 +70,8 @@ pub struct OpenQueue {
     rate: Rate,
     /// Notified once for each worker that may find a task.
     changed: Arc<Notify>,
+    /// Makes all waiting workers return.
+    pub waits_ended: Arc<Notify>,
 }
 
 /// The part of a task's state that matters here, as in its rows.
@@ -97,7 +100,8 @@ impl OpenQueue {
             return Ok(());
         }
         self.configure(shard, name)?;
-        self.read_interrupted::<E>(shard, name)?;
+        let noted = if self.was_read { HashMap::new() } else { self.read_notes::<E>(shard, name)? };
+        self.read_interrupted::<E>(shard, name, &noted)?;
         (self.ready, self.turns, self.running, self.queued_from_ms) = Default::default();
         let mut after: Option<Place> = None;
         loop {
@@ -115,8 +119,43 @@ impl OpenQueue {
         Ok(())
     }
 
+    /// Takes over the notes of earlier owners. Returns the end of each task whose attempt has one.
+    fn read_notes<E: Leasable>(
+        &mut self,
+        shard: &OwnedShard,
+        name: &str,
+    ) -> Result<HashMap<Arc<str>, u64>, Unavailable> {
+        let mut noted = HashMap::new();
+        for (id, subject) in notes::read(shard, name)? {
+            match subject {
+                // A kind of run may have the name of a queue.
+                Subject::Attempt(_) if E::queue_of(&id).is_none() => {}
+                Subject::Attempt(attempt) => {
+                    noted.insert(id.clone(), attempt.ended_at_ms);
+                    self.stopping.set(id, attempt);
+                }
+                Subject::LastLease { at_ms } => {
+                    let ago = Duration::from_millis(shard.now_ms().saturating_sub(at_ms));
+                    self.rate = Rate::used_up_at(Instant::now().checked_sub(ago));
+                }
+            }
+        }
+        Ok(noted)
+    }
+
+    /// The note lasts as long as a new owner would otherwise give the attempt a place.
+    pub fn note_of(&self, name: &str, attempt: Attempt) -> Note {
+        let expires_at_ms = attempt.until_ms.max(attempt.ended_at_ms.saturating_add(self.settings.lease_ms()));
+        Note { queue: name.to_owned(), expires_at_ms, subject: Subject::Attempt(attempt) }
+    }
+
     /// Finds the attempts whose tasks have ended while the index did not follow them.
-    fn read_interrupted<E: Leasable>(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
+    fn read_interrupted<E: Leasable>(
+        &mut self,
+        shard: &OwnedShard,
+        name: &str,
+        noted: &HashMap<Arc<str>, u64>,
+    ) -> Result<(), Unavailable> {
         if !self.is_limited() {
             return Ok(());
         }
@@ -127,7 +166,9 @@ impl OpenQueue {
             tasks.extend(newest.into_iter().map(|place| (place.id.into(), None)));
         }
         for (id, lease) in tasks {
-            if let Some(end) = shard.look::<E, _>(&id, |state| E::seen(&id, state).interruption)?.flatten() {
+            if let Some(end) = shard.look::<E, _>(&id, |state| E::seen(&id, state).interruption)?.flatten()
+                && noted.get(&id) != Some(&end.at_ms)
+            {
                 self.stopping.add(&id, end, lease, self.settings.lease_ms());
             }
         }
@@ -167,17 +208,17 @@ impl OpenQueue {
         self.changed.clone()
     }
 
-    pub fn update(&mut self, name: &str, id: &Arc<str>, seen: Seen) {
+    /// Returns a note if the task has ended in the middle of an attempt.
+    pub fn update(&mut self, name: &str, id: &Arc<str>, seen: Seen) -> Option<Note> {
         self.queued_from_ms = self.queued_from_ms.min(seen.queued_since_ms.unwrap_or(u64::MAX));
         if self.leasing.contains_key(id) {
-            return;
+            return None;
         }
         let is_leased = seen.lease.is_some();
         let (before, is_just_leased) = (self.set_lease(id, seen.lease), self.just_leased.remove(id));
         let has_ended = before.is_some() && !is_leased;
-        if let Some(end) = seen.interruption.filter(|_| self.is_limited() && (has_ended || is_just_leased)) {
-            self.stopping.add(id, end, before, self.settings.lease_ms());
-        }
+        let interruption = seen.interruption.filter(|_| self.is_limited() && (has_ended || is_just_leased));
+        let attempt = interruption.map(|end| self.stopping.add(id, end, before, self.settings.lease_ms()));
         let is_ready = match (seen.key, seen.ready) {
             (Some(key), Some(place)) => {
                 self.turns.add(name, &key, place);
@@ -188,6 +229,7 @@ impl OpenQueue {
         if is_ready || has_ended {
             self.changed.notify_one();
         }
+        attempt.map(|attempt| self.note_of(name, attempt))
     }
 
     /// Returns the lease that the task had before.

@@ -14,6 +14,11 @@ pub struct Rate {
 const BURST: f64 = 0.1;
 
 impl Rate {
+    /// A rate that allowed no further lease at this time.
+    pub fn used_up_at(at: Option<Instant>) -> Self {
+        Self { tokens: 0.0, at }
+    }
+
     /// The number of leases that may begin now, up to `wanted`. If it is none, the time of the next one.
     pub fn allowed(&mut self, per_second: f64, wanted: usize, now: Instant) -> Result<usize, Instant> {
         let burst = (per_second * BURST).max(1.0);

@@ -3,7 +3,8 @@
 //! A cancellation, a deadline or an erasure ends a task at once, but its worker learns of that later. So the attempt keeps
 //! its place in the limits of concurrency until the worker reports its end, or until its lease would have ended.
 //!
-//! These attempts are only in memory. A new owner finds them among the newest ended tasks.
+//! Each has a [note](super::notes) for the next owner. That owner also looks among the newest ended tasks, because the last
+//! one may have been lost before it wrote a note.
 
 use super::{
     Dispatcher, Request,
@@ -20,7 +21,8 @@ use std::{
 
 /// The protocol version of [`Request::Stopping`].
 const PROTOCOL: u16 = 4;
-const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
+/// It is long enough for a change of the owner.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A worker has sent a request about a lease that is lost.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -34,7 +36,7 @@ pub struct Notice {
 /// The end of a task in the middle of an attempt.
 #[derive(Debug)]
 pub struct Interruption {
-    at_ms: u64,
+    pub at_ms: u64,
     /// 0 if the task is erased.
     attempt: u32,
     key: Option<Arc<str>>,
@@ -47,10 +49,14 @@ pub struct Stopping {
     pub by_key: Tally,
 }
 
-struct Attempt {
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    /// The time at which its task has ended.
+    pub ended_at_ms: u64,
     /// `None` if it is unknown. Then every token counts.
     token: Option<u64>,
-    until_ms: u64,
+    /// It keeps its place until this time; 0 once it has stopped.
+    pub until_ms: u64,
     key: Option<Arc<str>>,
     /// True if the worker has learned that the task has ended.
     is_told: bool,
@@ -67,15 +73,28 @@ pub async fn send(cluster: &Cluster, notice: Notice) {
 }
 
 impl Dispatcher {
-    pub(super) fn note_stopping(&self, notice: &Notice) -> Result<(), Unavailable> {
-        let Some(name) = id::queue_of(&notice.id) else { return Ok(()) };
+    pub(super) async fn note_stopping(&self, notice: &Notice) -> Result<(), Unavailable> {
+        if self.apply_notice(notice)? {
+            // The caller may be lost before the note is stored.
+            self.notes_changed.notify_one();
+            self.save_notes().await;
+        }
+        Ok(())
+    }
+
+    /// Returns `false` if the notice is about no attempt that has a place.
+    fn apply_notice(&self, notice: &Notice) -> Result<bool, Unavailable> {
+        let Some(name) = id::queue_of(&notice.id) else { return Ok(false) };
+        let id: Arc<str> = notice.id.as_str().into();
         let mut index = self.index.lock();
         // The index may not know yet that the task has ended.
-        self.update_in(&mut index, &notice.id.as_str().into());
+        self.update_in(&mut index, &id);
         let queue = index.queue(&self.shard, name)?;
-        queue.stopping.note(notice, self.shard.now_ms());
+        let Some(attempt) = queue.stopping.apply(&id, notice, self.shard.now_ms()) else { return Ok(false) };
         queue.changed().notify_one();
-        Ok(())
+        let note = queue.note_of(name, attempt);
+        index.unsaved.insert(id, note);
+        Ok(true)
     }
 }
 
@@ -99,15 +118,16 @@ impl Stopping {
     }
 
     /// `usual_ms` is the time for an attempt whose `lease` is unknown, or was shortened by the deadline.
-    pub fn add(&mut self, id: &Arc<str>, end: Interruption, lease: Option<SeenLease>, usual_ms: u64) {
+    pub fn add(&mut self, id: &Arc<str>, end: Interruption, lease: Option<SeenLease>, usual_ms: u64) -> Attempt {
         let known = lease.as_ref().filter(|_| end.attempt > 0);
         let token = known.map(|lease| token::of_request(id, end.attempt, lease.request));
         let until_ms = lease.as_ref().map(|lease| lease.until_ms).filter(|until_ms| *until_ms > end.at_ms);
         let until_ms = until_ms.unwrap_or(end.at_ms.saturating_add(usual_ms));
         let key = lease.map_or(end.key, |lease| lease.key);
         self.expire(end.at_ms);
-        self.remove(id);
-        self.insert(id.clone(), Attempt { token, until_ms, key, is_told: false });
+        let attempt = Attempt { ended_at_ms: end.at_ms, token, until_ms, key, is_told: false };
+        self.set(id.clone(), attempt.clone());
+        attempt
     }
 
     /// Frees the places whose time is over. Returns the time of the next one.
@@ -122,18 +142,24 @@ impl Stopping {
     }
 
     /// The first refused extension only tells the worker to stop. A further one shows that the attempt still runs.
-    fn note(&mut self, notice: &Notice, now_ms: u64) {
-        let id: Arc<str> = notice.id.as_str().into();
-        if self.attempts.get(&id).is_none_or(|attempt| attempt.token.is_some_and(|token| token != notice.token)) {
-            return;
-        }
-        if let (Some(attempt), Some(lease_ms)) = (self.remove(&id), notice.lease_ms) {
-            let until_ms = if attempt.is_told { now_ms.saturating_add(lease_ms) } else { attempt.until_ms };
-            self.insert(id, Attempt { until_ms, is_told: true, ..attempt });
-        }
+    /// Returns the attempt as it is afterwards.
+    fn apply(&mut self, id: &Arc<str>, notice: &Notice, now_ms: u64) -> Option<Attempt> {
+        let known =
+            self.attempts.get(id).filter(|known| known.token.is_none_or(|token| token == notice.token))?.clone();
+        let attempt = match notice.lease_ms {
+            None => Attempt { until_ms: 0, key: None, ..known },
+            Some(lease_ms) if known.is_told => Attempt { until_ms: now_ms.saturating_add(lease_ms), ..known },
+            Some(_) => Attempt { is_told: true, ..known },
+        };
+        self.set(id.clone(), attempt.clone());
+        Some(attempt)
     }
 
-    fn insert(&mut self, id: Arc<str>, attempt: Attempt) {
+    pub fn set(&mut self, id: Arc<str>, attempt: Attempt) {
+        self.remove(&id);
+        if attempt.until_ms == 0 {
+            return;
+        }
         attempt.key.iter().for_each(|key| self.by_key.add(key));
         self.by_end.insert((attempt.until_ms, id.clone()));
         self.attempts.insert(id, attempt);

@@ -90,3 +90,48 @@ async fn next_owner_keeps_the_place_of_a_cancelled_attempt() {
     network.heal_all();
     shop.stop().await;
 }
+
+/// Hands all shards to a node that does not own `mail`.
+async fn change_owner(shop: &Shop) {
+    let next = (owner(shop, "queue", "mail").await + 1) % 3;
+    shop.cluster.on_node(next).take_shards(Duration::from_secs(600)).await.expect("it takes over");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn next_owner_knows_how_long_an_attempt_runs_and_that_it_has_stopped() {
+    let (clock, hand) = Clock::movable();
+    let shop = start_on(Cluster::in_memory(3).clock(clock), 3).await;
+    limit(&shop, "concurrency", 3).await;
+    let stopped = next(&shop).await;
+    cancel(&shop, &stopped).await;
+    report(&shop, 0, &stopped, "release", json!({})).await.is(409);
+    change_owner(&shop).await;
+
+    let long = lease(&shop, 0, "mail", json!({"wait": "20s", "lease": "3h"})).await.pop().expect("the place is free");
+    cancel(&shop, &long).await;
+    report(&shop, 0, &long, "extend", json!({"lease": "3h"})).await.is(409);
+    change_owner(&shop).await;
+    hand.advance(Duration::from_secs(2 * 3600));
+    assert!(is_full(&shop).await, "the queue's usual lease is over, and the attempt's is not");
+    hand.advance(Duration::from_secs(3601));
+    next(&shop).await;
+    let note = format!("/admin/v1/entities/quorate_queue_note/{}", long["id"].as_str().expect("an id"));
+    let is_deleted = async {
+        while shop.get(&note).await_answer().await.body["state"].is_object() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(crate::http::PATIENCE, is_deleted).await.expect("the note expires");
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn next_owner_keeps_a_slow_rate() {
+    let shop = start(3).await;
+    shop.send("PUT", "/v1/queues/mail").json(&json!({"rate_per_second": 0.002})).await_answer().await.is(200);
+    enqueue_many(&shop, json!({"queue": "mail", "payload": 1}), 2).await;
+    next(&shop).await;
+    change_owner(&shop).await;
+    assert!(is_full(&shop).await);
+    shop.stop().await;
+}

@@ -20,7 +20,15 @@ Include = Literal["events", "state"]
 
 
 class CursorGoneError(ApiError, statuses=(410,)):
-    """The cursor has expired, or the feed was reset. Changes may be missing, so start again with `"snapshot"`."""
+    """The cursor has expired, or the feed was reset.
+
+    Go on with its `successors`. If there are none, changes may be missing, so start again with `"snapshot"`.
+    """
+
+    @property
+    def successors(self) -> dict[int, str]:
+        """After a move to more shards: the cursor for each part that continues this one, which is among them."""
+        return {place["part"]: place["cursor"] for place in self.problem.get("successors") or ()}
 
 
 class FeedEvent(TypedDict):

@@ -272,6 +272,9 @@ codes! {
     ///
     /// If the check `joined` keeps failing, the node cannot reach its seeds, so check `node.seeds` and the network. If
     /// the check `shards` keeps failing, the node cannot catch up, so check that a majority of the other nodes is up.
+    ///
+    /// Any request gets it if it depends on a setting in which a node differs from its cluster. `detail` names the setting.
+    /// Nothing happened. See docs/operate/settings.md.
     NotReady "not-ready" SERVICE_UNAVAILABLE "This node is not ready"
         "Wait until `/readyz` responds with 200, or use another node. `/readyz?verbose` names the check that fails.";
 
@@ -329,10 +332,11 @@ codes! {
         "Start again with `cursor=snapshot`, and delete from your copy what the snapshot does not contain. A longer \
          `retention` prevents this error.";
 
-    /// The cursor is from another cluster, or from before a restore. Or the feed was off in the meantime, or the
-    /// published types have changed. See docs/reference/feed.md.
+    /// The cursor is from another cluster, or from before a restore or a move to more shards. Or the feed was off in the
+    /// meantime, or the published types have changed. See docs/reference/feed.md.
     FeedReset "feed-reset" GONE "The cursor does not continue this feed"
-        "List the feed's partitions again, because their number may have changed. Start each with `cursor=snapshot`, \
+        "If the problem has `successors`, go on with each of those cursors, and you miss nothing. Otherwise list the \
+         feed's partitions again, because their number may have changed. Start each with `cursor=snapshot`, \
          and delete from your copy what the snapshots do not contain.";
 
     /// A query needs an index that fits it. The field `index` lists the fields of an index that would fit. See

@@ -108,7 +108,7 @@ async fn another_version_is_named_on_both_sides() {
     let (mut near, mut far) = duplex(1 << 20);
     far.write_all(&[&MAGIC[..], &9u16.to_be_bytes()].concat()).await.unwrap();
     let error = dial(&mut near, &keys, VERSION, Purpose::Link, b"").await.unwrap_err();
-    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 2 to 4; "), "{error}");
+    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 2 to 5; "), "{error}");
     assert!(error.to_string().contains("its format is newer: upgrade this node"), "{error}");
 }
 

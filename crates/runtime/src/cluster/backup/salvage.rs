@@ -254,7 +254,7 @@ impl Replica {
 /// The replicas of the layout that serves. The node may have stopped before it has stored the switch to a new one.
 fn serving_replicas(storage: &Arc<dyn Storage>, view: &View) -> Result<Vec<Replayed>, storage::Error> {
     let open = |layout: Layout| layout.groups().map(|group| Replayed::open(storage, group)).collect();
-    let mut replicas: Vec<Replayed> = view.layouts.next.map_or(Ok(Vec::new()), |next| open(next.to))?;
+    let mut replicas: Vec<Replayed> = view.later.layouts.next.map_or(Ok(Vec::new()), |next| open(next.to))?;
     if !replicas.iter().any(|child| child.machine.access() == Access::Open) {
         replicas = open(view.layout())?;
     }

@@ -15,10 +15,10 @@ use super::handle::Cluster;
 use crate::{
     clock::millis,
     owner::{
-        Answer, Ask,
+        Answer, Ask, FORMAT_5_PROTOCOL,
         feed::{
             changes::FeedChange,
-            messages::{FeedAnswer, FeedAsk, FeedError, Page, Read, Start},
+            messages::{FeedAnswer, FeedAsk, FeedError, Page, Read, Start, Succession},
         },
     },
     request::Unavailable,
@@ -117,7 +117,11 @@ impl ShardFeed {
                 () = &mut stop => break,
                 next = self.next_page(&page, &options, deadline) => next,
             };
-            page = next?;
+            match next {
+                // A word has no successors, so the caller needs the cursor of the empty page first.
+                Err(FeedError::Reset) if cursor.shard.is_none() => break,
+                next => page = next?,
+            }
         }
         Ok(FeedPage {
             data: page.changes,
@@ -125,6 +129,28 @@ impl ShardFeed {
             has_more: page.has_more,
             behind: Duration::from_millis(page.behind_ms),
         })
+    }
+
+    /// The cursors that continue one from before a move to more shards, each with its shard. This shard is among them.
+    /// Together they have every change after `cursor`. The list is empty if [`FeedError::Reset`] has another cause.
+    ///
+    /// # Errors
+    /// The shard did not answer.
+    pub async fn successors(&self, cursor: &FeedCursor) -> Result<Vec<(ShardId, FeedCursor)>, Unavailable> {
+        let Start::At(position) = &cursor.start else { return Ok(Vec::new()) };
+        let is_of_shard = cursor.shard == Some(self.shard) && Some(self.shard.0) < self.cluster.node().shard_count();
+        let oldest = self.cluster.members().iter().filter_map(|member| member.protocol).min();
+        if !is_of_shard || oldest < Some(FORMAT_5_PROTOCOL) {
+            return Ok(Vec::new());
+        }
+        match self.ask(FeedAsk::Succession(position.clone()), Duration::ZERO).await? {
+            FeedAnswer::Succession(Some(Succession { position, shards_then, shards_now })) => {
+                let shards = (self.shard.0..shards_now).step_by(usize::from(shards_then)).map(ShardId);
+                Ok(shards.map(|shard| (shard, FeedCursor::at(shard, position.clone()))).collect())
+            }
+            FeedAnswer::Succession(None) => Ok(Vec::new()),
+            _ => Err(Unavailable::unexpected_reply()),
+        }
     }
 
     fn first_page<'a>(
@@ -135,8 +161,11 @@ impl ShardFeed {
         Box::pin(async move {
             let router = self.cluster.founded_way().await?;
             // Another node may have heard of the switch to more shards a moment before this one.
-            if self.shard.0 >= router.shards() {
-                self.cluster.node().refresh_routes().await;
+            if self.shard.0 >= router.shards() && self.cluster.node().refresh_routes().await.is_none() {
+                // Only a cluster whose catalog is not founded yet has certainly not grown.
+                if router.version() > 0 {
+                    return Err(Unavailable::NoQuorum { shard: self.shard }.into());
+                }
             }
             let parts = router.shards();
             match (cursor.shard, self.shard.0 < parts) {

@@ -87,15 +87,21 @@ pub(super) async fn compare(member: &InCluster, host: &ShardHost) -> Comparison 
     let witnesses = Witnesses { voters: &voters, evidence: &evidence };
     let pairs = evidence.keys().filter(|peer| **peer != me).flat_map(|peer| ASPECTS.map(|aspect| (*peer, aspect)));
     let relations: BTreeMap<_, _> = pairs.map(|(peer, of)| ((peer, of), witnesses.relation(me, peer, of))).collect();
+    let is_same = |voter: &NodeId| *voter == me || relations.get(&(*voter, Aspect::Rows)) == Some(&Relation::Same);
+    let has_majority = 2 * voters.iter().filter(|voter| is_same(voter)).count() > voters.len();
+    // A scan that still runs may yet outvote this replica's states.
+    let is_agreed = has_majority && evidence.values().all(|theirs| !theirs.is_scanning);
     host.machine().change_standing(generation, |standing| {
         note(standing, host, &witnesses, &relations);
+        if is_agreed {
+            standing.agreed_at = standing.agreed_at.max(evidence[&me].digest.map(|digest| digest.index));
+        }
         false
     });
     let against_me = relations.iter().find_map(|((_, aspect), relation)| match relation {
         Relation::Differ { index, wrong } if *wrong == Some(me) => Some((*aspect, *index)),
         _ => None,
     });
-    let is_same = |voter: &NodeId| *voter == me || relations.get(&(*voter, Aspect::Rows)) == Some(&Relation::Same);
     let stored = match against_me {
         Some((aspect, index)) => {
             probe::reached(Point::IsOutvoted, me);
@@ -107,9 +113,11 @@ pub(super) async fn compare(member: &InCluster, host: &ShardHost) -> Comparison 
     if let Err(error) = stored {
         tracing::error!(shard = %host.shard(), %error, "the result of a comparison cannot be stored");
     }
-    let is_wrong = |standing: &Standing| !standing.differences.is_empty() || !standing.barred_peers.is_empty();
     let is_awaited = |theirs: &Evidence| theirs.is_scanning && !host.scans().is_running();
-    Comparison { is_urgent: host.machine().standing(is_wrong) || evidence.values().any(is_awaited), evidence }
+    Comparison {
+        is_urgent: host.machine().standing(Standing::knows_of_wrong_rows) || evidence.values().any(is_awaited),
+        evidence,
+    }
 }
 
 /// Updates the differences. One stands until a comparison shows none, or the other replica has other rows or is gone.

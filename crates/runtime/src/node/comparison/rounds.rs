@@ -6,7 +6,7 @@
 //!
 //! A round writes nothing to the log, so an idle group stays at rest. Any replica may begin one.
 
-use super::{ASK_TIMEOUT, ask, gather};
+use super::{ASK_TIMEOUT, ask, compare, gather};
 use crate::{
     node::parts::InCluster,
     owner::{
@@ -28,6 +28,7 @@ const INTERVALS: u32 = 60;
 const SCAN_SHARE: u32 = 5;
 /// Number of entries that one round tries. Each is further ahead.
 const ATTEMPTS: usize = 4;
+const MOVE_TICK: Duration = Duration::from_millis(100);
 
 /// Begins the rounds that are due, one after the other.
 pub(in crate::node) async fn run(member: InCluster, interval: Duration) {
@@ -45,6 +46,27 @@ pub(in crate::node) async fn run(member: InCluster, interval: Duration) {
                 }
             }
         }
+    }
+}
+
+/// Compares the replicas of the shards that a move to more shards has copied from this node.
+pub(in crate::node) async fn run_for_moves(member: InCluster) {
+    let mut layouts = member.router.layouts();
+    while layouts.wait_for(|layouts| layouts.next.is_some()).await.is_ok() {
+        sleep(MOVE_TICK).await;
+        let hosts = member.router.serving_hosts();
+        join_all(hosts.iter().map(|host| compare_parent(&member, host))).await;
+    }
+}
+
+/// Collects the result of the last round, and begins another one if that is not enough.
+async fn compare_parent(member: &InCluster, host: &ShardHost) {
+    if host.scans().is_running() || !host.awaits_comparison() {
+        return;
+    }
+    let is_undecided = compare(member, host).await.is_urgent;
+    if !is_undecided && host.awaits_comparison() {
+        round(member, host).await;
     }
 }
 

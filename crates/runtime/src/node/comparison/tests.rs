@@ -290,3 +290,21 @@ async fn last_replica_with_an_acknowledged_write_is_not_barred_by_an_operator() 
     assert_eq!(refill().await, Err(RefillError::SourceIsBehind(SHARD)));
     cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn move_to_more_shards_is_cancelled_if_it_has_copied_a_wrong_owner() {
+    // No regular comparison comes in time.
+    let cluster = start_with(Network::new(), Duration::from_secs(3600)).await;
+    for n in 1..=TALLIES {
+        cluster.entity::<Tally>(n.to_string()).ask(n).await.expect("acknowledged");
+    }
+    let wrong = host(&cluster, owner(&cluster).await, GroupId(SHARD.0)).await;
+    wrong.machine().checkpoint().await.expect("it is written");
+    damage(&wrong, b'e', 1, add_one_to_the_last_byte).await;
+    until("the move begins", async || cluster.grow(2).await.is_ok()).await;
+    until("the move ends", async || cluster.growth().await.is_ok_and(|growth| growth.moving.is_none())).await;
+    let growth = cluster.growth().await.expect("the catalog answers");
+    assert!(growth.cancelled.is_some_and(|why| why.contains("was wrong")) && growth.shards == 1);
+    assert_tallies(&cluster).await;
+    cluster.shutdown().await;
+}

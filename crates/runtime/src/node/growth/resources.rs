@@ -1,20 +1,50 @@
-//! Measures a node's room for more shards.
+//! Measures a node's room for more shards, and pauses a copy before it fills a disk.
 
-use crate::{config::Config, owner::moving::Resources, routing::Measure};
+use crate::{config::Config, node::parts::InCluster, owner::moving::Resources, routing::Measure};
+use futures::future::join_all;
 use quorate_storage::Storage;
-use std::{fs, path::Path, sync::Arc};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 /// The folders of a data directory that hold the state, with either engine.
 const STATE_FOLDERS: [&str; 2] = ["runs", "sled"];
+/// A copy pauses while the space of this many segments of the journal is left. Its rounds and checkpoints in progress can
+/// still take half of that.
+const SPARE_SEGMENTS: u64 = 8;
+/// The pause between two checks of the space, for each member that is asked.
+const CHECK_PAUSE: Duration = Duration::from_millis(50);
+const ASK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A copy waits while a member has less space than this before it would refuse writes.
+pub(crate) fn spare_bytes(config: &Config) -> u64 {
+    config.storage.segment_bytes.as_u64().saturating_mul(SPARE_SEGMENTS)
+}
+
+/// During a move, tells this node's owners of a member that gets new shards and is short of space.
+pub(in crate::node) async fn watch_space(member: InCluster, spare_bytes: u64) {
+    let router = &member.router;
+    let mut layouts = router.layouts();
+    while layouts.wait_for(|now| now.next.is_some()).await.is_ok() {
+        let Some(next) = layouts.borrow().next else { continue };
+        let placements: Vec<_> = next.to.groups().filter_map(|group| router.placement(group)).collect();
+        let mut holders = member.view.members();
+        holders.retain(|holder| placements.iter().any(|placement| placement.is_on(holder.node)));
+        let resources = join_all(holders.iter().map(|holder| router.resources_of(holder.node, ASK_TIMEOUT))).await;
+        let short =
+            resources.iter().position(|has| has.and_then(|has| has.free_bytes).is_some_and(|free| free < spare_bytes));
+        router.set_short_of_space(short.map(|at| holders[at].name.clone()));
+        tokio::time::sleep(CHECK_PAUSE * (1 + holders.len() as u32)).await;
+    }
+}
 
 pub(in crate::node) fn measure(config: &Config, storage: &Arc<dyn Storage>) -> Measure {
     let (space, directory) = (storage.space().clone(), config.node.data_dir.clone());
     let memory_max_bytes = config.node.memory_max.map(|limit| limit.as_u64());
+    let reserve_in_memory = config.storage.reserve_bytes.as_u64();
     Box::new(move || {
         let usage = space.check().ok()?;
         let folders = STATE_FOLDERS.iter().filter(|_| space.is_on_disk());
         // The node takes no writes while less than the size of its reserve is free.
-        let reserve = if space.is_on_disk() { bytes_in(&directory.join("reserve")) } else { 0 };
+        let reserve = if space.is_on_disk() { bytes_in(&directory.join("reserve")) } else { reserve_in_memory };
         let free_bytes = if usage.is_read_only { 0 } else { usage.free_bytes.saturating_sub(reserve) };
         Some(Resources {
             state_bytes: folders.map(|folder| bytes_in(&directory.join(folder))).sum(),

@@ -16,6 +16,8 @@ pub enum FeedAsk {
     },
     /// Gives the shard these settings, unless it has them or later ones.
     Set(Settings),
+    /// Asks where a position from before a move to more shards goes on. Needs protocol 5.
+    Succession(Position),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -44,6 +46,15 @@ pub enum FeedAnswer {
     },
     /// The oldest and the newest position; `None` if the feed is off.
     Bounds(Option<(Position, Position)>),
+    Succession(Option<Succession>),
+}
+
+/// The place at which a position from before a move goes on, in each shard that descends from its own.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Succession {
+    pub position: Position,
+    pub shards_then: u16,
+    pub shards_now: u16,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -64,7 +75,8 @@ pub enum FeedError {
     /// Changes after the cursor are beyond the retention, and were deleted. Start again with a snapshot.
     #[error("changes after the cursor are older than the retention, and were deleted; start again with `snapshot`")]
     CursorExpired,
-    /// The cursor does not continue this feed. Start again with a snapshot.
+    /// The cursor does not continue this feed. Go on with its [successors](crate::cluster::ShardFeed::successors), or
+    /// start again with a snapshot if it has none.
     #[error(
         "the cursor is from another cluster, or from before a restore or a change of the published types; start again \
          with `snapshot`"

@@ -50,7 +50,7 @@ impl ShardHost {
         let session = match ask {
             // The caller reads afterwards, so a wait needs no quorum.
             FeedAsk::Wait { .. } => self.session().filter(|_| self.group().hears_quorum()),
-            FeedAsk::Read(_) | FeedAsk::Set(_) => self.leading().await.ok(),
+            FeedAsk::Read(_) | FeedAsk::Set(_) | FeedAsk::Succession(_) => self.leading().await.ok(),
         };
         let Some(session) = session else { return Answer::NotOwner { hint: self.not_owner() } };
         tokio::select! {
@@ -66,6 +66,9 @@ async fn answer(session: &Session, ask: FeedAsk) -> Answer {
         FeedAsk::Wait { index, timeout_ms } => {
             let waited = tokio::time::timeout(Duration::from_millis(timeout_ms), until_grown(session, index)).await;
             Answer::Feed(FeedAnswer::Waited { has_grown: waited.is_ok() })
+        }
+        FeedAsk::Succession(position) => {
+            Answer::Feed(FeedAnswer::Succession(session.machine.peek(|state| position.succession(state))))
         }
         FeedAsk::Set(settings) => set(session, settings).await,
     }

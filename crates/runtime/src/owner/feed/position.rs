@@ -1,6 +1,6 @@
 //! [`Position`]: a place in a shard's feed. It names only log entries and keys, so it is valid on every replica.
 
-use super::messages::{FeedError, Start};
+use super::messages::{FeedError, Start, Succession};
 use crate::replica::applied::AppliedState;
 use quorate_entity::EntityKey;
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ impl Position {
 
     /// `None` if the feed is off.
     pub fn newest(state: &AppliedState) -> Option<Self> {
-        Self::at(state, state.next_index())
+        Self::at(state, state.next_feed_index())
     }
 
     pub fn of(start: Start, state: &AppliedState, now_ms: u64) -> Result<Self, FeedError> {
@@ -62,13 +62,21 @@ impl Position {
             return Err(FeedError::Reset);
         }
         // The cluster has started from older copies of its disks.
-        if self.index > state.next_index() {
+        if self.index > state.next_feed_index() {
             return Err(FeedError::Reset);
         }
         if self.index < record.first {
             return Err(FeedError::CursorExpired);
         }
         Ok(())
+    }
+
+    /// The same place in this shard and its relatives, if the position is from a shard whose feed they continue.
+    pub fn succession(self, state: &AppliedState) -> Option<Succession> {
+        let ancestry = &state.feed.ancestry;
+        let (_, shards_then) = *ancestry.earlier.iter().find(|(epoch, _)| *epoch == self.epoch)?;
+        let position = Self { epoch: state.feed.record.epoch, ..self };
+        Some(Succession { position, shards_then, shards_now: ancestry.shards })
     }
 
     fn at(state: &AppliedState, index: u64) -> Option<Self> {

@@ -119,7 +119,8 @@ impl<'a> Reader<'a> {
         }
         loop {
             let index = self.position.index;
-            let (rows, end) = self.look(|state| Ok((state.feed_rows(index, ROWS_PER_LOOK)?, state.next_index())))?;
+            let (rows, end) =
+                self.look(|state| Ok((state.feed_rows(index, ROWS_PER_LOOK)?, state.next_feed_index())))?;
             self.show.views.clear();
             for row in &rows {
                 self.add_row(row)?;
@@ -136,7 +137,7 @@ impl<'a> Reader<'a> {
     fn settle(&self) -> Result<(), Error> {
         let settled_below = &self.session.feed.settled_below;
         if settled_below.load(Ordering::Acquire) < self.position.index {
-            let index = self.session.machine.peek_mut(|state| state.settle().map(|()| state.next_index()))?;
+            let index = self.session.machine.peek_mut(|state| state.settle().map(|()| state.next_feed_index()))?;
             settled_below.fetch_max(index, Ordering::AcqRel);
         }
         Ok(())
@@ -174,13 +175,16 @@ impl<'a> Reader<'a> {
             (self.position.index, self.position.offset) = (row.index, 0);
         }
         self.row_at_ms = row.at_ms;
-        for pointer in row.pointers()?.iter().skip(self.position.offset) {
+        for (offset, pointer) in row.changes()? {
+            if offset < self.position.offset {
+                continue;
+            }
             if let Some(publisher) = self.publishers.get(&*pointer.key.entity_type).copied() {
                 self.check_room()?;
-                let change = self.show.change(&publisher, pointer)?;
+                let change = self.show.change(&publisher, &pointer)?;
                 self.add(change)?;
             }
-            self.position.offset += 1;
+            self.position.offset = offset + 1;
         }
         (self.position.index, self.position.offset) = (row.index + 1, 0);
         Ok(())

@@ -8,18 +8,20 @@
 //! A session ends whenever the shard's [`Access`] changes. A session that is not open runs no entity, effect or service.
 //! Requests then get `NotOwner`, so their senders wait, and follow the catalog to the shard that serves.
 
+mod estimate;
 mod pace;
 mod sender;
 
 pub use sender::Sending;
 
-use super::{Answer, ShardHost, host::OwnerLost, session::Session};
+use super::{Answer, ShardHost, drain::DRAIN_MAX, host::OwnerLost, session::Session};
 use crate::{
     catalog::Layouts,
     probe::{self, Point},
     replica::{
         entry::Item,
         moving::{Access, Chunk, Step},
+        standing::Standing,
     },
     replication::{Capacity, Machine as _},
 };
@@ -30,6 +32,8 @@ use std::sync::Arc;
 const RECEIVED_MAX: usize = 20_000;
 /// A child takes no chunk while the changes of this many checkpoints are not written.
 const CHECKPOINTS_WAITING: usize = 4;
+/// So many attempts are given up for a service that does not finish its requests. Later ones seal the shard nevertheless.
+const PATIENT_ATTEMPTS: u32 = 3;
 
 /// A request about a move. Each may be repeated.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -55,7 +59,7 @@ pub enum MoveAnswer {
 pub struct Progress {
     /// Number of scanned rows that the children have committed.
     pub rows: u64,
-    /// The rough number of the shard's rows; `None` until its replicas were compared.
+    /// The rough number of the shard's rows; `None` until they are counted.
     pub rows_estimated: Option<u64>,
     /// True if the scan of all rows has ended.
     pub is_catching_up: bool,
@@ -78,6 +82,11 @@ pub struct Resources {
 }
 
 impl ShardHost {
+    /// True if this node owns a parent that cannot switch before its replicas were compared.
+    pub fn awaits_comparison(&self) -> bool {
+        self.session().is_some_and(|session| session.awaits_comparison())
+    }
+
     pub(super) async fn ask_move(&self, ask: MoveAsk) -> Answer {
         if self.machine().is_restoring() {
             return Answer::Unavailable(self.restoring());
@@ -155,10 +164,30 @@ impl Session {
         self.submitter.upkeep(&Item::Move(step)).await
     }
 
+    /// WRONG-REPLICA-NEVER-SERVES: true from the end of the scan until a later comparison has shown that a majority of the
+    /// replicas has the same rows as this one.
+    fn awaits_comparison(&self) -> bool {
+        let Some(outflow) = self.machine.peek(|state| state.moving.outflow.clone()) else { return false };
+        let is_compared = !self.options.audit_interval.is_zero() && self.group.voters().len() > 1;
+        if !is_compared || outflow.is_cancelled || !outflow.position.is_catching_up() {
+            return false;
+        }
+        let layout = outflow.of.to.number;
+        let applied = self.machine.position().map_or(0, |position| position.index);
+        self.machine.change_standing(self.machine.generation(), |standing| {
+            standing.copied_at.entry(layout).or_insert(applied);
+            false
+        });
+        self.machine.standing(|standing| standing.agreed_at < standing.copied_at.get(&layout).copied())
+    }
+
     fn progress(&self) -> Progress {
         let (outflow, backlog, received) =
             self.machine.peek(|state| (state.moving.outflow.clone(), state.move_backlog(), state.received_count()));
-        let problem = if !self.machine.may_send() {
+        // Read first: the comparison that ends the wait may find a difference.
+        let is_copied = self.sending.has_caught_up() && !self.awaits_comparison();
+        // A wrong replica may have been the owner before. It cancels the move.
+        let problem = if !self.machine.may_send() || self.machine.standing(Standing::knows_of_wrong_rows) {
             Some("its replicas differ".to_owned())
         } else if self.group.capacity() != Capacity::Enough {
             Some("its disks are full".to_owned())
@@ -170,19 +199,17 @@ impl Session {
             self.sending.problem()
         };
         let is_ready = match self.access {
-            Access::Open => self.sending.has_caught_up(),
+            Access::Open => is_copied,
             Access::Sealed => false,
             Access::Filling => true,
         };
-        // The rows are assumed to have grown with the log since their last comparison.
-        let (compared, applied) = (self.machine.standing(|standing| standing.digest), self.machine.position());
-        let rows_estimated = compared
-            .zip(applied)
-            .map(|(then, now)| (then.rows.rows as f64 * now.index as f64 / then.index.max(1) as f64) as u64);
+        let rows = outflow.as_ref().map_or(0, |outflow| outflow.position.rows);
+        let counted = outflow.as_ref().and(self.sending.rows_counted());
+        let is_catching_up = outflow.is_some_and(|outflow| outflow.position.is_catching_up());
         Progress {
-            rows: outflow.as_ref().map_or(0, |outflow| outflow.position.rows),
-            rows_estimated,
-            is_catching_up: outflow.is_some_and(|outflow| outflow.position.is_catching_up()),
+            rows,
+            rows_estimated: if is_catching_up { Some(rows) } else { counted.map(|counted| counted.max(rows)) },
+            is_catching_up,
             backlog: backlog.unwrap_or_default(),
             is_ready: is_ready && problem.is_none(),
             problem,
@@ -201,6 +228,11 @@ impl Session {
         };
         if !is_sealed()? {
             probe::pause(Point::Seals, self.group.me()).await;
+            let _drain = self.service_requests.drain();
+            let drained = tokio::time::timeout(DRAIN_MAX, self.service_requests.until_drained()).await;
+            if drained.is_err() && attempt <= PATIENT_ATTEMPTS {
+                return Some(MoveAnswer::Outdated);
+            }
             self.propose_step(Step::Seal { layout, attempt }).await.then_some(())?;
         }
         match (is_sealed()?, self.access) {

@@ -25,11 +25,12 @@ pub(super) struct Pace {
     fastest: Duration,
     factor: f64,
     round_bytes: usize,
+    is_overloaded: bool,
 }
 
 impl Default for Pace {
     fn default() -> Self {
-        Self { fastest: Duration::MAX, factor: 2.0, round_bytes: FIRST_ROUND_BYTES }
+        Self { fastest: Duration::MAX, factor: 2.0, round_bytes: FIRST_ROUND_BYTES, is_overloaded: false }
     }
 }
 
@@ -43,7 +44,8 @@ impl Pace {
         self.fastest = self.fastest.min(took);
         let change = if took > self.fastest + DELAY_MAX { 1.5 } else { 0.85 };
         self.factor = (self.factor * change).clamp(FACTOR_MIN, FACTOR_MAX);
-        if took > self.fastest + OVERLOAD_DELAY {
+        self.is_overloaded = took > self.fastest + OVERLOAD_DELAY;
+        if self.is_overloaded {
             self.back_off();
         }
     }
@@ -55,6 +57,11 @@ impl Pace {
 
     pub fn rest_after(&self, round: Duration) -> Duration {
         round.mul_f64(self.factor).min(REST_MAX)
+    }
+
+    /// The rest after a round that has sent only changes. They pile up during a rest, and would fill every round.
+    pub fn rest_after_changes(&self, round: Duration) -> Duration {
+        if self.is_overloaded { self.rest_after(round) } else { round.mul_f64(FACTOR_MIN).min(REST_MAX) }
     }
 }
 
@@ -70,6 +77,16 @@ mod tests {
             pace.rest_after(Duration::from_millis(500)).as_millis()
         };
         assert_eq!([rest_ms(300), rest_ms(500), rest_ms(400)], [250, 4000, 250]);
+    }
+
+    #[test]
+    fn changes_wait_long_only_during_an_overload() {
+        let mut pace = Pace::default();
+        let mut rests = |commit_ms| {
+            pace.note_commit(Duration::from_millis(commit_ms));
+            pace.rest_after_changes(Duration::from_millis(500)).as_millis() > 250
+        };
+        assert_eq!([rests(10), rests(300), rests(600), rests(300)], [false, false, true, false]);
     }
 
     #[test]

@@ -8,16 +8,17 @@
 
 use super::{
     MoveAnswer, MoveAsk,
+    estimate::count_rows,
     pace::{Pace, ROUND_BYTES_MAX},
 };
 use crate::{
     catalog::Move,
-    owner::{Answer, Ask, session::Session},
+    owner::{Answer, Ask, FORMAT_5_PROTOCOL, session::Session},
     probe::{self, Point},
     replica::moving::{Access, Chunk, ChunkId, Outflow, Reader, Receiver, Row, Step, size},
     replication::Machine as _,
 };
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use quorate_entity::{EntityKey, ShardId};
 use std::{
@@ -36,7 +37,12 @@ const CHUNK_BYTES: usize = 128 << 10;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause of a parent that has caught up. It lets the changes of one entity share a round.
 const CAUGHT_UP_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of rows of the feed that are read at once.
+const FEED_STEP: usize = 32;
 const PROBLEM_PAUSE: Duration = Duration::from_secs(1);
+
+/// The rows for each child.
+type Divided = BTreeMap<ShardId, Vec<Row>>;
 
 /// The state of a session's sender.
 #[derive(Default)]
@@ -44,6 +50,7 @@ pub struct Sending {
     chunks: AtomicU64,
     has_caught_up: AtomicBool,
     problem: Mutex<Option<String>>,
+    rows_counted: Mutex<Option<u64>>,
     /// True once the children of a sealed parent have everything.
     is_finished: watch::Sender<bool>,
 }
@@ -57,6 +64,11 @@ impl Sending {
 
     pub(super) fn problem(&self) -> Option<String> {
         self.problem.lock().clone()
+    }
+
+    /// The number of rows to send; `None` until they are counted.
+    pub(super) fn rows_counted(&self) -> Option<u64> {
+        *self.rows_counted.lock()
     }
 
     pub(super) async fn until_finished(&self) {
@@ -73,7 +85,17 @@ struct Sender<'a> {
 }
 
 /// Returns when a sealed parent has sent everything.
-pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow) {
+pub(super) async fn run(session: &Session, outflow: Outflow) {
+    let position = outflow.position.clone();
+    let count = async {
+        *session.sending.rows_counted.lock() = None;
+        let rows = count_rows(session, position).await;
+        *session.sending.rows_counted.lock() = rows;
+    };
+    tokio::join!(count, send_all(session, outflow));
+}
+
+async fn send_all(session: &Session, Outflow { of, position, .. }: Outflow) {
     let sending = &session.sending;
     let mut sender = Sender { session, of, reader: Reader::from(position), pace: Pace::default() };
     sending.has_caught_up.store(false, Ordering::Relaxed);
@@ -89,6 +111,8 @@ pub(super) async fn run(session: &Session, Outflow { of, position, .. }: Outflow
                     sending.is_finished.send_replace(true);
                 } else if is_complete {
                     sleep(CAUGHT_UP_PAUSE).await;
+                } else if session.access == Access::Open && sender.reader.position().rows == position.rows {
+                    sleep(sender.pace.rest_after_changes(began.elapsed())).await;
                 } else if session.access == Access::Open {
                     sleep(sender.pace.rest_after(began.elapsed())).await;
                 }
@@ -109,8 +133,24 @@ impl Sender<'_> {
     /// Returns `true` if the children now have all changes from before the call. The error is for the operator.
     async fn round(&mut self) -> Result<bool, String> {
         let (session, from) = (self.session, self.reader.position().clone());
-        let (mut rows, is_complete) = self.read().await?;
-        let is_last = is_complete && session.access == Access::Sealed;
+        let is_sealed = session.access == Access::Sealed;
+        // A copy that has caught up goes on, because its switch frees space.
+        if !is_sealed
+            && !session.sending.has_caught_up()
+            && let Some(member) = session.others.short_of_space()
+        {
+            return Err(format!("{member} has too little disk space left for the copy"));
+        }
+        let bytes_max = if is_sealed { ROUND_BYTES_MAX } else { self.pace.next_round_bytes() };
+        let (mut rows, mut is_complete) = self.read(bytes_max).await?;
+        let mut divided = Divided::new();
+        let mut steps = Vec::new();
+        if is_complete && let Some(first) = self.first_unsent_feed_index().await? {
+            let mut below = first;
+            is_complete = self.read_feed(&mut below, bytes_max, &mut divided)?;
+            steps.extend((below > first).then_some(Step::FeedSent { layout: self.of.to.number, below }));
+        }
+        let is_last = is_complete && is_sealed;
         if is_last {
             probe::pause(Point::SendsInheritance, session.group.me()).await;
             let inheritance = session.machine.peek(|state| state.inheritance(self.of, session.others.cluster()));
@@ -123,22 +163,24 @@ impl Sender<'_> {
         if !session.machine.may_send() {
             return Err("its replicas differ".into());
         }
-        let sent: Vec<_> = self.divide(rows)?.into_iter().map(|(child, rows)| self.send(child, rows)).collect();
+        self.divide(rows, &mut divided)?;
+        let sent: Vec<_> = divided.into_iter().map(|(child, rows)| self.send(child, rows)).collect();
         try_join_all(sent).await?;
         let position = self.reader.position().clone();
+        if position != from {
+            steps.push(Step::Sent { layout: self.of.to.number, position });
+        }
         // The switch need not wait for the last position.
-        if position != from && !is_last {
+        if !steps.is_empty() && !is_last {
             let proposed = Instant::now();
-            session.propose_step(Step::Sent { layout: self.of.to.number, position }).await;
+            join_all(steps.into_iter().map(|step| session.propose_step(step))).await;
             self.pace.note_commit(proposed.elapsed());
         }
         Ok(is_complete)
     }
 
-    async fn read(&mut self) -> Result<(Vec<Row>, bool), String> {
+    async fn read(&mut self, bytes_max: usize) -> Result<(Vec<Row>, bool), String> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        let is_sealed = self.session.access == Access::Sealed;
-        let bytes_max = if is_sealed { ROUND_BYTES_MAX } else { self.pace.next_round_bytes() };
         self.reader.follow_first();
         loop {
             let before = rows.len();
@@ -153,8 +195,43 @@ impl Sender<'_> {
         }
     }
 
-    fn divide(&self, rows: Vec<Row>) -> Result<BTreeMap<ShardId, Vec<Row>>, String> {
-        let (parent, mut divided) = (self.session.shard, BTreeMap::<ShardId, Vec<Row>>::new());
+    /// `None` if the children get no rows of the feed: it is off, or a member could not read them.
+    async fn first_unsent_feed_index(&self) -> Result<Option<u64>, String> {
+        let session = self.session;
+        let stored = || session.machine.peek(|state| state.feed_sent_below()).map_err(|error| error.to_string());
+        let is_on = session.machine.peek(|state| state.feed.record.is_on());
+        if is_on && stored()?.is_none() && (session.common_protocol)() >= FORMAT_5_PROTOCOL {
+            session.propose_step(Step::FeedSent { layout: self.of.to.number, below: 0 }).await;
+        }
+        stored()
+    }
+
+    /// Adds the rows of the feed from the index `next` on, and advances it. Returns `true` after the last row.
+    fn read_feed(&self, next: &mut u64, bytes_max: usize, divided: &mut Divided) -> Result<bool, String> {
+        let unreadable = |error: quorate_storage::Error| error.to_string();
+        let mut bytes = 0;
+        while bytes < bytes_max {
+            let rows = self.session.machine.peek(|state| state.feed_rows(*next, FEED_STEP)).map_err(unreadable)?;
+            for row in &rows {
+                let mut parts = BTreeMap::<ShardId, Vec<_>>::new();
+                for (offset, pointer) in row.changes().map_err(unreadable)? {
+                    parts.entry(self.child_of(&pointer.key)?).or_default().push((offset, pointer));
+                }
+                for (child, changes) in parts {
+                    divided.entry(child).or_default().push(row.with_only(changes).map_err(unreadable)?);
+                }
+                bytes += row.size();
+                *next = row.index + 1;
+            }
+            if rows.len() < FEED_STEP {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn divide(&self, rows: Vec<Row>, divided: &mut Divided) -> Result<(), String> {
+        let parent = self.session.shard;
         for row in rows {
             match Receiver::of(&row).map_err(|error| error.to_string())? {
                 Receiver::ShardOf(entity) => divided.entry(self.child_of(&entity)?).or_default().push(row),
@@ -164,7 +241,7 @@ impl Sender<'_> {
                 }
             }
         }
-        Ok(divided)
+        Ok(())
     }
 
     fn child_of(&self, entity: &EntityKey) -> Result<ShardId, String> {

@@ -21,6 +21,7 @@ impl AppliedState {
         rejected: bool,
     ) -> Result<(), Error> {
         let expiry = keys::answer_expiry(answer.expires_at_ms, entity, answer.idempotency_key);
+        self.first_expiry_ms = self.first_expiry_ms.min(answer.expires_at_ms);
         // The pair has the bytes of a `Kept`.
         let kept = encode_in_buffer(&(answer, rejected))?;
         self.overlay.replicated().put(keys::answer(entity, answer.idempotency_key), kept);
@@ -41,17 +42,61 @@ impl AppliedState {
 
     /// True if an answer expired before `now_ms`.
     pub fn has_expired_answers(&self, now_ms: u64) -> Result<bool, Error> {
-        Ok(!self.overlay.scan(b"x", &[b"x".as_slice(), &now_ms.to_be_bytes()].concat(), 1)?.is_empty())
+        Ok(!self.overlay.scan(&expiry_key(self.first_expiry_ms), &expiry_key(now_ms), 1)?.is_empty())
     }
 
     pub(super) fn forget_answers(&mut self, before_ms: u64, limit: usize) -> Result<(), Error> {
-        let end = [b"x".as_slice(), &before_ms.to_be_bytes()].concat();
-        for (key, _) in self.overlay.scan(b"x", &end, limit)? {
-            if let Some((_, answer)) = keys::parse_answer_expiry(&key) {
+        let mut last_ms = self.first_expiry_ms;
+        for (key, _) in self.overlay.scan(&expiry_key(last_ms), &expiry_key(before_ms), limit)? {
+            if let Some((at_ms, answer)) = keys::parse_answer_expiry(&key) {
                 self.overlay.replicated().delete(answer);
+                last_ms = at_ms;
             }
             self.overlay.replicated().delete(key);
         }
+        self.find_first_expiry(last_ms)
+    }
+
+    /// No answer may expire before `from_ms`.
+    pub(super) fn find_first_expiry(&mut self, from_ms: u64) -> Result<(), Error> {
+        self.first_expiry_ms = match self.overlay.scan(&expiry_key(from_ms), b"y", 1)?.first() {
+            Some((key, _)) => keys::parse_answer_expiry(key).map_or(from_ms, |(at_ms, _)| at_ms),
+            None => u64::MAX,
+        };
         Ok(())
+    }
+}
+
+/// It sorts before the rows of all answers that expire at this time or later.
+fn expiry_key(at_ms: u64) -> keys::Key {
+    keys::join(&[b"x", &at_ms.to_be_bytes()])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_entity::GroupId;
+    use quorate_storage::MemoryStorage;
+    use std::sync::Arc;
+
+    fn keep(state: &mut AppliedState, expires_at_ms: u64) {
+        let idempotency_key = expires_at_ms.to_string();
+        let answer = KeyedAnswer { idempotency_key, fingerprint: [0; 16], reply: vec![], version: 1, expires_at_ms };
+        state.keep_answer(&EntityKey::new("tally", "a").unwrap(), answer).unwrap();
+    }
+
+    #[test]
+    fn search_for_expired_answers_begins_after_the_deleted_ones_and_misses_none() {
+        let mut state = AppliedState::open(Arc::new(MemoryStorage::new()), GroupId(0), Arc::default()).unwrap();
+        [10, 20, 30, 40].into_iter().for_each(|at_ms| keep(&mut state, at_ms));
+        state.forget_answers(35, 2).unwrap();
+        assert_eq!(state.first_expiry_ms, 30);
+        state.load().unwrap();
+        assert_eq!(state.first_expiry_ms, 30);
+        assert!(!state.has_expired_answers(30).unwrap());
+        keep(&mut state, 5);
+        assert!(state.has_expired_answers(6).unwrap(), "an owner's clock was behind");
+        state.forget_answers(50, 10).unwrap();
+        assert!(state.overlay.scan(b"i", b"y", 10).unwrap().is_empty());
     }
 }

@@ -1,7 +1,7 @@
 //! A shard's feed of committed changes: one row for each log entry that changes entities of the published types.
 //!
 //! ```text
-//! row:  time of its latest change (u64, big endian) · pointers
+//! row:  time of its latest change (u64, big endian) · pointers · their offsets, if a move has divided the row
 //! ```
 //!
 //! A row has only pointers to events. So data that an entity deletes leaves no copy here.
@@ -10,10 +10,12 @@
 //! backup contains neither the rows nor the record, so a restored shard begins a new epoch.
 
 mod lookup;
+mod moves;
 #[cfg(test)]
 mod tests;
 
 pub use lookup::Current;
+pub use moves::Ancestry;
 
 use super::{AppliedState, decode, encode};
 use crate::replica::{
@@ -21,7 +23,7 @@ use crate::replica::{
     keys,
 };
 use bytes::Bytes;
-use quorate_entity::EntityKey;
+use quorate_entity::{EntityKey, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -66,6 +68,7 @@ pub struct FeedRecord {
 #[derive(Default)]
 pub struct AppliedFeed {
     pub record: FeedRecord,
+    pub ancestry: Ancestry,
     /// No row and no change of the settings has this index or a higher one.
     pub end: u64,
     /// The changes of the entry that is being applied.
@@ -100,8 +103,16 @@ pub struct FeedRow {
 }
 
 impl FeedRow {
-    pub fn pointers(&self) -> Result<Vec<Pointer>, Error> {
-        decode(&self.pointers)
+    /// The changes, each with its offset among those of its log entry.
+    pub fn changes(&self) -> Result<Vec<(usize, Pointer)>, Error> {
+        let (pointers, offsets): (Vec<Pointer>, Tail<Vec<usize>>) = decode(&self.pointers)?;
+        let with_offset = |(at, pointer): (usize, Pointer)| (offsets.get(at).copied().unwrap_or(at), pointer);
+        Ok(pointers.into_iter().enumerate().map(with_offset).collect())
+    }
+
+    /// The size of its pointers, in bytes.
+    pub fn size(&self) -> usize {
+        self.pointers.len()
     }
 
     fn parse(key: &[u8], value: &Bytes) -> Option<Self> {
@@ -127,6 +138,16 @@ impl AppliedState {
         self.meta.progress.position.map_or(0, |position| position.index + 1)
     }
 
+    /// The index that the row of the next log entry gets.
+    pub(crate) fn next_feed_index(&self) -> u64 {
+        self.feed.ancestry.base + self.next_index()
+    }
+
+    /// The index of the row of the present log entry.
+    fn feed_index(&self) -> u64 {
+        self.feed.ancestry.base + self.current_entry.index
+    }
+
     /// Up to `limit` rows, from `index` on.
     pub fn feed_rows(&self, index: u64, limit: usize) -> Result<Vec<FeedRow>, Error> {
         if index >= self.feed.end {
@@ -144,7 +165,10 @@ impl AppliedState {
 
     pub(super) fn load_feed(&mut self) -> Result<(), Error> {
         if let Some(record) = self.overlay.get(keys::FEED)? {
-            self.feed = AppliedFeed { record: decode(&record)?, end: self.next_index(), pending: Vec::new() };
+            let ancestry = self.overlay.get(keys::FEED_ANCESTRY)?.map(|row| decode(&row)).transpose()?;
+            self.feed.record = decode(&record)?;
+            self.feed.ancestry = ancestry.unwrap_or_default();
+            self.feed.end = self.next_feed_index();
         }
         Ok(())
     }
@@ -168,8 +192,8 @@ impl AppliedState {
     /// Writes the row of the present entry, if it has changes.
     pub(super) fn write_feed_row(&mut self) -> Result<(), Error> {
         let Some(at_ms) = self.feed.pending.iter().map(|pointer| pointer.at_ms).max() else { return Ok(()) };
-        let (index, row) =
-            (self.current_entry.index, [&at_ms.to_be_bytes()[..], &encode(&self.feed.pending)?].concat());
+        let index = self.feed_index();
+        let row = [&at_ms.to_be_bytes()[..], &encode(&self.feed.pending)?].concat();
         self.overlay.replicated().put_new(keys::feed_row(index), row);
         self.feed.pending.clear();
         self.feed.end = index + 1;
@@ -187,15 +211,9 @@ impl AppliedState {
         Ok(())
     }
 
-    /// Gives a new shard the settings of its parent. It begins another epoch, so that no cursor of the parent fits.
-    pub(in crate::replica) fn inherit_feed(&mut self, parent: FeedRecord) -> Result<(), Error> {
-        let FeedRecord { revision, retention_ms, epoch, types, .. } = parent;
-        let settings = Settings { revision, types: types.into_keys().collect(), retention_ms };
-        self.step_feed(FeedStep::Set { settings, epoch: epoch.wrapping_add(1) })
-    }
-
     fn set_feed(&mut self, Settings { revision, types, retention_ms }: Settings, epoch: u64) {
-        let (record, index) = (&mut self.feed.record, self.current_entry.index);
+        let index = self.feed_index();
+        let record = &mut self.feed.record;
         if !record.is_on() {
             (record.epoch, record.first) = (epoch, index);
         }

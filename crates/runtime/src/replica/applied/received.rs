@@ -19,6 +19,14 @@ pub(super) struct ReceivedEffects {
     numbers: BTreeMap<u64, bool>,
 }
 
+/// A shard whose tells have records here.
+pub struct Sender {
+    pub shard: ShardId,
+    /// Its watermark.
+    pub below: u64,
+    pub records: usize,
+}
+
 impl AppliedState {
     pub(super) fn load_received(&mut self) -> Result<(), Error> {
         for (key, value) in self.overlay.scan(b"r", b"s", usize::MAX / 2)? {
@@ -57,11 +65,23 @@ impl AppliedState {
         self.received.values().map(|received| received.numbers.len()).sum()
     }
 
+    pub(crate) fn senders_with_records(&self) -> Vec<Sender> {
+        let senders = self.received.iter().filter(|(_, of)| !of.numbers.is_empty());
+        senders
+            .map(|(source, of)| Sender { shard: source.shard(), below: of.below, records: of.numbers.len() })
+            .collect()
+    }
+
     pub(super) fn receive(&mut self, source: GroupId, number: u64, done_below: u64) -> Result<(), Error> {
         let source = GroupId(source.shard().0);
         let received = self.received.entry(source).or_default();
         received.numbers.entry(number).or_insert(false);
         self.overlay.running_hash.put(&keys::received(source, number), &[]);
+        self.raise_watermark(source, done_below)
+    }
+
+    pub(super) fn raise_watermark(&mut self, source: GroupId, done_below: u64) -> Result<(), Error> {
+        let received = self.received.entry(source).or_default();
         if done_below <= received.below {
             return Ok(());
         }

@@ -7,14 +7,17 @@ use super::Row;
 use crate::{
     catalog::Move,
     replica::{
-        applied::{AppliedState, decode, encode, feed::FeedRecord},
+        applied::{
+            AppliedState, decode, encode,
+            feed::{Ancestry, FeedRecord},
+        },
         backup::Restored,
         hold::ShardHold,
         keys,
     },
 };
 use bytes::Bytes;
-use quorate_entity::{ClusterId, GroupId, ShardId};
+use quorate_entity::{ClusterId, GroupId, ShardId, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +33,8 @@ struct Inheritance {
     received: Vec<(ShardId, u64, Vec<u64>)>,
     hold: ShardHold,
     feed: FeedRecord,
+    /// Exists if the child has the rows of the feed.
+    ancestry: Tail<Option<Ancestry>>,
 }
 
 impl AppliedState {
@@ -44,6 +49,7 @@ impl AppliedState {
             received: self.received_tells(),
             hold: self.hold.clone(),
             feed: self.feed.record.clone(),
+            ancestry: Tail(self.ancestry_of_children(of)?),
         };
         Ok((Bytes::from_static(keys::INHERITANCE), Some(encode(&inheritance)?.into())))
     }
@@ -51,7 +57,7 @@ impl AppliedState {
     /// Makes a child continue where its parent was sealed. Returns `false` if it has no inheritance.
     pub(super) fn inherit(&mut self, at_ms: u64) -> Result<bool, Error> {
         let Some(row) = self.overlay.get(keys::INHERITANCE)? else { return Ok(false) };
-        let Inheritance { of, effects, timers, past, version_floor, received, hold, feed } = decode(&row)?;
+        let Inheritance { of, effects, timers, past, version_floor, received, hold, feed, ancestry } = decode(&row)?;
         self.overlay.replicated().delete(keys::INHERITANCE);
         (self.meta.next_effect, self.meta.next_timer) = (effects, timers);
         self.inherit_past(&past, version_floor)?;
@@ -66,7 +72,7 @@ impl AppliedState {
         }
         self.load()?;
         self.inherit_hold(hold, at_ms)?;
-        self.inherit_feed(feed)?;
+        self.inherit_feed(feed, ancestry.0)?;
         Ok(true)
     }
 }

@@ -51,6 +51,8 @@ pub enum Step {
     Chunk(Chunk),
     /// The catalog has switched to the child's layout.
     Open { at_ms: u64 },
+    /// The children have the rows of the feed below this index. The first such step precedes them all. Needs format 5.
+    FeedSent { layout: u16, below: u64 },
 }
 
 /// Says whether a shard serves.
@@ -107,6 +109,7 @@ impl AppliedState {
             }),
             Step::Track(next) => self.begin_tracking(next),
             Step::Sent { layout, position } => self.note_sent(layout, position),
+            Step::FeedSent { layout, below } => self.note_feed_sent(layout, below),
             Step::Seal { layout, attempt } => self.seal(layout, attempt),
             Step::Unseal { layout, attempt, at_ms } => self.unseal(layout, attempt, at_ms),
             Step::Forget { layout, at_ms } => self.forget_move(layout, at_ms),

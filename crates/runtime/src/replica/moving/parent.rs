@@ -71,6 +71,13 @@ impl AppliedState {
         self.store_outflow(Outflow { position, ..outflow })
     }
 
+    pub(super) fn note_feed_sent(&mut self, layout: u16, below: u64) -> Result<(), Error> {
+        if self.outflow_to(layout).is_some() {
+            self.overlay.replicated().put(keys::FEED_SENT, encode(&below)?);
+        }
+        Ok(())
+    }
+
     pub(super) fn seal(&mut self, layout: u16, attempt: u32) -> Result<(), Error> {
         match self.outflow_to(layout).filter(|outflow| outflow.attempt < attempt) {
             Some(outflow) => self.store_outflow(Outflow { attempt, is_sealed: true, ..outflow }),
@@ -92,6 +99,10 @@ impl AppliedState {
             return Ok(());
         };
         self.overlay.set_tracking(None);
+        // The running hash covers even the deletion of an absent row, and format 4 has none here.
+        if self.feed_sent_below()?.is_some() {
+            self.overlay.replicated().delete(keys::FEED_SENT);
+        }
         match self.delete_tracked(&outflow.position.tracked, keys::TRACKED.1)? {
             Some(next) => {
                 outflow.position.tracked = next;

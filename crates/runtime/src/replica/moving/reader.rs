@@ -163,6 +163,11 @@ impl Reader {
         }
     }
 
+    /// Passes the next rows of the scan, and only counts them.
+    pub fn skip(&mut self, state: &mut AppliedState) -> Result<(), Error> {
+        range_of(&self.position.scan).map_or(Ok(()), |range| self.scan(state, range, &mut Vec::new()))
+    }
+
     fn scan(&mut self, state: &mut AppliedState, range: usize, rows: &mut Vec<Row>) -> Result<(), Error> {
         // This writes the records of the entities that have changed.
         state.settle()?;

@@ -76,6 +76,7 @@ impl PaymentGateway for HttpGateway {
     }
 
     async fn attempt_with(&self, request: &GatewayRequest, progress: &Progress) -> Result<GatewayResponse, Error> {
+        super::sandbox::refuse_sandbox_payment(request)?;
         let may_send = progress.reference.is_none() && progress.key_is_known(self.key_lifetime);
         if may_send && request.operation != Operation::Query {
             return self.find(request, vec![Call::for_payer(request, &progress.payer)?]).await;

@@ -74,6 +74,7 @@ impl PaymentGateway for StripeGateway {
     }
 
     async fn attempt_with(&self, request: &GatewayRequest, progress: &Progress) -> Result<GatewayResponse, Error> {
+        super::sandbox::refuse_sandbox_payment(request)?;
         let operation = operation_of(&request.key);
         let operation = operation.ok_or_else(|| Error::Fatal(format!("{} is the key of no operation", request.key)))?;
         let attempt = Attempt { api: &self.api, request, progress, operation };

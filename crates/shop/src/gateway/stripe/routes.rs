@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Payment, format,
-    gateway::{Error, Options},
+    gateway::{Error, Options, settings},
     payment::{BY_AUTHORIZATION, Command, DisputeStatus, History, ID_BYTES_MAX, Notice, Report},
 };
 use axum::{
@@ -69,6 +69,9 @@ pub async fn receive(
     request: Request,
 ) -> Result<Response, Problem> {
     Params::none(request.uri())?;
+    // Stripe sends the event again after a 503.
+    api.cluster.check_settings(settings::CALLS)?;
+    api.cluster.check_settings(&[settings::WEBHOOK_SECRET])?;
     let refused = |detail: String| Problem::field(Code::InvalidHeader, SIGNATURE, detail);
     let secret = secret.ok_or_else(|| refused("it cannot be checked: `gateway.webhook_secret` is not set".into()))?;
     let header = request.headers().get(SIGNATURE).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();

@@ -90,6 +90,10 @@ impl Leases for Vec<owner::LeasedRun> {
         !self.is_empty()
     }
 
+    async fn end_waits(api: &Api, kind: &str) {
+        _ = owner::ask_owner(&api.cluster, kind, &Request::EndWaits(kind.to_owned()), api.options.write_timeout).await;
+    }
+
     async fn end_early(_: &Api, _: LeaseRequest) -> Result<Self, Problem> {
         Ok(Vec::new())
     }

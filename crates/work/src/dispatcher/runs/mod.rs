@@ -54,6 +54,8 @@ pub enum Request {
     Counts,
     /// Wake the runs that are due.
     Settle,
+    /// Answers the lease requests that wait for this kind. From protocol 5 on.
+    EndWaits(String),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -66,6 +68,7 @@ pub enum Reply {
     /// The values of the list `KIND_STATUS`, with their numbers of rows.
     Counts(Vec<(String, u64)>),
     Settled(Option<u64>),
+    WaitsEnded,
 }
 
 impl OwnerService for Runs {
@@ -84,6 +87,7 @@ impl OwnerService for Runs {
             }
             Request::Counts => Reply::Counts(counts::read(self.shard())?),
             Request::Settle => Reply::Settled(self.dispatcher.settle().await?),
+            Request::EndWaits(kind) => self.dispatcher.end_waits(&kind).map(|()| Reply::WaitsEnded)?,
         })
     }
 }

@@ -88,7 +88,7 @@ impl Runs {
                 Ok(Some(Ending::Ended(version, render(&WorkflowView::of(id, &state, version))?)))
             }
         };
-        Ok(self.watches.until(id, wait_ms, look).await?.unwrap_or(Ending::NotYet))
+        Ok(self.shard().idle(self.watches.until(id, wait_ms, look)).await?.unwrap_or(Ending::NotYet))
     }
 
     pub(super) async fn await_reply(&self, id: &str, number: u64, wait_ms: u64) -> Result<Replied, Unavailable> {
@@ -102,7 +102,7 @@ impl Runs {
             let found = self.shard().look::<Run, _>(id, |state| replied(state, now_ms))?;
             Ok(Some(found.unwrap_or(Replied::Unknown)).filter(|found| *found != Replied::NotYet))
         };
-        match self.watches.until(id, wait_ms, look).await?.unwrap_or(Replied::NotYet) {
+        match self.shard().idle(self.watches.until(id, wait_ms, look)).await?.unwrap_or(Replied::NotYet) {
             // An owner that was just replaced may not know the message.
             Replied::Unknown => {
                 let found = self.dispatcher.cluster()?.entity::<Run>(id).state(Consistency::Linearizable).await?;

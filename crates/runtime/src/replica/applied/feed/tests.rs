@@ -51,7 +51,7 @@ fn change(entity_type: &str, base_version: u64, at_ms: u64, events: usize, effec
 
 fn pointers(state: &AppliedState) -> Vec<Pointer> {
     let rows = state.oldest_feed_rows(100).expect("readable");
-    rows.iter().flat_map(|row| row.pointers().expect("readable")).collect()
+    rows.iter().flat_map(|row| row.changes().expect("readable")).map(|(_, pointer)| pointer).collect()
 }
 
 fn versions(state: &AppliedState) -> Vec<u64> {

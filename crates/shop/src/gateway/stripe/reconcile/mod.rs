@@ -14,7 +14,7 @@ mod cursor;
 mod difference;
 mod run;
 
-use crate::{format, openapi::ProblemResponse, payment::routes::AuthorizationValidity};
+use crate::{format, gateway::settings, openapi::ProblemResponse, payment::routes::AuthorizationValidity};
 use axum::{Extension, Json};
 use cursor::Cursor;
 use difference::Difference;
@@ -91,6 +91,8 @@ pub(crate) async fn reconcile(
     OptionalChange(request): OptionalChange<Reconcile>,
 ) -> Result<Json<Reconciliation>, Problem> {
     let (cluster, Reconcile { since, apply, only_own, cursor }) = (request.api.cluster, request.value);
+    cluster.check_settings(settings::CALLS)?;
+    cluster.check_settings(&[settings::AUTHORIZATION_VALIDITY])?;
     let stripe = super::shared(&cluster).ok_or_else(|| {
         Problem::new(Code::Conflict, "only Stripe's records can be compared, and `gateway.kind` is not \"stripe\"")
             .with("reason", "gateway-not-stripe".into())

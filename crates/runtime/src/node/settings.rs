@@ -1,0 +1,100 @@
+//! Declares this node's shared settings to the catalog, and reports those in which it differs from the cluster.
+
+use super::{
+    Node,
+    every_second::{every_second, next_check},
+    parts::InCluster,
+};
+use crate::{
+    catalog::{Command, SharedSettings},
+    config::Config,
+    owner::{FORMAT_5_PROTOCOL, actor::RETENTION_KEY},
+    request::Consistency,
+};
+use quorate_entity::NodeId;
+use quorate_telemetry::names;
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Adds the shared settings of the runtime.
+pub(super) fn share(settings: &SharedSettings, config: &Config) {
+    settings.add_duration(RETENTION_KEY, Some(config.shard.idempotency_retention));
+    settings.add_duration("storage.purge_after", Some(config.storage.purge_after));
+    // A lease is safe only if the other replicas refuse votes for as long.
+    let lease = config.replication.leader_leases.then_some(config.replication.election_max);
+    settings.add_duration("replication.leader_leases", lease);
+}
+
+impl Node {
+    /// Runs until the node stops.
+    pub(super) async fn follow_settings(self: Arc<Self>, member: InCluster) {
+        let settings = &self.registry.settings;
+        let mut tick = every_second();
+        let mut links = member.watch_links();
+        let mut reported = Vec::new();
+        loop {
+            let differing = settings.differing();
+            report(&reported, &differing);
+            reported = differing;
+            if !self.awaits_settings(member.node) && reported.is_empty() {
+                if next_check(&mut tick, &mut links).await {
+                    continue;
+                }
+                return;
+            }
+            let declaration = settings.declaration();
+            let is_declared = settings.agreements().has(member.node, &declaration);
+            let version = settings.version();
+            let view = if is_declared {
+                member.changed_catalog(version).await
+            } else {
+                // The view shows whether this has succeeded.
+                _ = member.ask_catalog(&Command::Declare { node: member.node, declaration }).await;
+                member.read_catalog(Consistency::Linearizable).await
+            };
+            settings.compare_with(&view.unwrap_or_else(|| self.view()));
+            if settings.version() == version {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// True until the catalog has this node's settings, and a value of the cluster for each of them.
+    pub(super) fn awaits_settings(&self, me: NodeId) -> bool {
+        let declaration = self.registry.settings.declaration();
+        let agreements = self.registry.settings.agreements();
+        let has_values = declaration.keys().all(|key| agreements.value(key).is_some());
+        let is_complete = has_values && agreements.has(me, &declaration);
+        // A new node does not know the version of a member that is down, but values show that all are upgraded.
+        !is_complete && (has_values || self.common_protocol() >= FORMAT_5_PROTOCOL)
+    }
+
+    /// The name of a member and the key of a setting, for each difference from the cluster.
+    pub fn setting_differences(&self) -> Vec<(String, String)> {
+        let settings = &self.registry.settings;
+        let agreements = settings.agreements();
+        let mut found = Vec::new();
+        for member in self.known_members() {
+            let is_me = member.name == self.config.node.name;
+            let keys: Vec<&str> =
+                if is_me { settings.differing() } else { agreements.differences(member.node).collect() };
+            found.extend(keys.into_iter().map(|key| (member.name.clone(), key.to_owned())));
+        }
+        found
+    }
+}
+
+fn report(before: &[&str], now: &[&str]) {
+    metrics::gauge!(names::SETTINGS_DIFFERING).set(now.len() as f64);
+    for key in now.iter().filter(|key| !before.contains(key)) {
+        tracing::warn!(
+            "`{key}` differs from the cluster's value, so this node serves nothing that depends on it; see \
+             docs/operate/settings.md"
+        );
+    }
+    for key in before.iter().filter(|key| !now.contains(key)) {
+        tracing::info!("`{key}` equals the cluster's value now");
+    }
+}

@@ -1,0 +1,167 @@
+//! Stores the limits' part of an owner's memory, so that the next owner has it, too. It needs format 5.
+//!
+//! Most queues have no notes. They are about [attempts that stop](super::stopping), and about slow rates.
+
+use super::{ASK_PAUSE, Dispatcher, FORMAT_5_PROTOCOL, leasable::Leasable, stopping::Attempt};
+use crate::{
+    queues::{Never, Settings},
+    tasks::id,
+};
+use futures::future::join_all;
+use quorate_entity::{Context, Decision, Effect, Entity, Row};
+use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The notes of each queue.
+const BY_QUEUE: &str = "queue";
+const RATE_PREFIX: &str = "rate:";
+const TIMER: &str = "expiry";
+/// Maximum number of notes that are read or written at once.
+const STEP: usize = 256;
+
+/// The entity of one note. Its id is that of its task, or [`rate_id`].
+pub struct OwnerNote;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    pub queue: String,
+    /// The note is deleted at this time.
+    pub expires_at_ms: u64,
+    pub subject: Subject,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subject {
+    Attempt(Attempt),
+    /// The last lease of a queue with a slow rate.
+    LastLease {
+        at_ms: u64,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    Store(Note),
+    /// Deletes the note if its time has come.
+    Expire,
+}
+
+/// The latest notes that are not stored yet, by id.
+pub type Unsaved = BTreeMap<Arc<str>, Note>;
+
+impl Entity for OwnerNote {
+    const TYPE: &'static str = "quorate_queue_note";
+    const LISTS_VERSION: u16 = 1;
+
+    type State = Option<Note>;
+    type Command = Command;
+    type Event = Note;
+    type Reply = ();
+    type Rejection = Never;
+
+    fn placement(id: &str) -> &str {
+        id.strip_prefix(RATE_PREFIX).or_else(|| id::queue_of(id)).unwrap_or(id)
+    }
+
+    fn decide(state: &Option<Note>, command: Command, context: &Context<'_>) -> Decision<Self> {
+        let timer = |note: &Note| Effect::schedule::<Self>(TIMER, note.expires_at_ms, &Command::Expire);
+        match (command, state) {
+            (Command::Store(note), _) => {
+                // A timer that comes too early sets the next one, so none is ever replaced.
+                let first_timer = state.is_none().then(|| timer(&note));
+                Decision::accept(vec![note], ()).with(Effect::forget_history()).with_all(first_timer)
+            }
+            (Command::Expire, Some(note)) if context.now_ms < note.expires_at_ms => {
+                Decision::reply(()).with(timer(note))
+            }
+            (Command::Expire, _) => Decision::reply(()).with(Effect::erase()),
+        }
+    }
+
+    fn evolve(state: &mut Option<Note>, note: &Note) {
+        *state = Some(note.clone());
+    }
+
+    fn rows(state: &Option<Note>) -> Vec<Row> {
+        state.iter().map(|note| Row::new(BY_QUEUE, note.queue.clone(), 0)).collect()
+    }
+}
+
+pub fn rate_id(queue: &str) -> Arc<str> {
+    [RATE_PREFIX, queue].concat().into()
+}
+
+/// The note of a lease that begins now, if the rate is below one a second. A new owner begins a faster rate with one burst.
+pub fn of_lease(shard: &OwnedShard, queue: &str, settings: &Settings) -> Option<Note> {
+    let per_second = settings.rate_per_second.filter(|per_second| *per_second < 1.0)?;
+    let at_ms = shard.now_ms();
+    let expires_at_ms = at_ms.saturating_add((1000.0 / per_second) as u64);
+    Some(Note { queue: queue.to_owned(), expires_at_ms, subject: Subject::LastLease { at_ms } })
+}
+
+/// The stored notes of a queue, by id.
+pub fn read(shard: &OwnedShard, queue: &str) -> Result<BTreeMap<Arc<str>, Subject>, Unavailable> {
+    let mut notes = BTreeMap::new();
+    let mut after = None;
+    loop {
+        let mut places = shard.places::<OwnerNote>((BY_QUEUE, queue), after.as_ref(), STEP)?;
+        for place in &places {
+            if let Some(note) = shard.look::<OwnerNote, _>(&place.id, Clone::clone)?.flatten() {
+                notes.insert(place.id.as_str().into(), note.subject);
+            }
+        }
+        if places.len() < STEP {
+            return Ok(notes);
+        }
+        after = places.pop();
+    }
+}
+
+impl<E: Leasable> Dispatcher<E> {
+    /// Stores the notes for which no request waits, and those that could not be stored at once.
+    pub(super) async fn keep_notes_saved(self: Arc<Self>) {
+        loop {
+            self.notes_changed.notified().await;
+            self.shard.until_not_held().await;
+            if !self.save_notes().await {
+                tokio::time::sleep(ASK_PAUSE).await;
+            }
+        }
+    }
+
+    /// Stores the notes that exist now. Returns `false` if some are left for [`Dispatcher::keep_notes_saved`].
+    pub(super) async fn save_notes(&self) -> bool {
+        // An older note must not overtake a newer one.
+        let _one_at_a_time = self.saving_notes.lock().await;
+        let Ok(cluster) = self.cluster() else { return false };
+        // A note stays unsaved until it is stored, because this future may be dropped.
+        let notes: Vec<_> = self.index.lock().unsaved.clone().into_iter().collect();
+        for step in notes.chunks(STEP) {
+            if !Box::pin(store(&cluster, step)).await {
+                self.notes_changed.notify_one();
+                return false;
+            }
+            let unsaved = &mut self.index.lock().unsaved;
+            for (id, note) in step {
+                if unsaved.get(id) == Some(note) {
+                    unsaved.remove(id);
+                }
+            }
+        }
+        true
+    }
+}
+
+/// Returns `true` if the notes need not be sent again.
+async fn store(cluster: &Cluster, notes: &[(Arc<str>, Note)]) -> bool {
+    if cluster.common_protocol() < FORMAT_5_PROTOCOL {
+        return true;
+    }
+    let mut asks = Vec::with_capacity(notes.len());
+    for (id, note) in notes {
+        let entity = cluster.entity::<OwnerNote>(&**id);
+        asks.push(async move { entity.ask(Command::Store(note.clone())).await.is_ok() });
+    }
+    !join_all(asks).await.contains(&false)
+}
