@@ -20,14 +20,12 @@ use quorate::{
 };
 use quorate_runtime::probe::Point;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use std::{ops::RangeInclusive, sync::atomic::Ordering, time::Duration};
+use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// The longest round trip with which a move must end. An attempt to switch has 2 s for all of its round trips.
-pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(100);
 const PAUSE_MS: RangeInclusive<u64> = 3_000..=45_000;
 /// Each shard makes a world slower.
-const SHARDS_MAX: u16 = 6;
+pub const SHARDS_MAX: u16 = 6;
 const CANCELLED_SHARE: f64 = 0.3;
 const CANCEL_AFTER_MS: RangeInclusive<u64> = 0..=4_000;
 const POLL: Duration = Duration::from_millis(500);
@@ -68,14 +66,17 @@ pub async fn grow_now_and_then(world: &World, points: &Points, end: Instant, see
     let keep_tells_in_progress = async {
         loop {
             points.next_of(&[Point::TracksChanges, Point::SendsChanges, Point::AttemptsSwitch]).await;
-            tell_order::send_many(world, BUSY_FOR, &mut for_tells).await;
+            // These tells cause further steps, and would overload a world with long round trips for good.
+            if Instant::now() < end {
+                tell_order::send_many(world, BUSY_FOR, &mut for_tells).await;
+            }
         }
     };
     tokio::select! {
         biased;
         () = operate => {}
         () = keep_tells_in_progress => {}
-        () = repeat_requests(world, points, &mut for_repeats) => {}
+        () = repeat_requests(world, points, end, &mut for_repeats) => {}
     }
 }
 
@@ -89,8 +90,7 @@ pub fn first_group(cluster: &Cluster) -> u16 {
 }
 
 /// Returns `true` if the cluster has switched.
-async fn grow(world: &World, shards: u16, end: Instant, random: &mut StdRng) -> bool {
-    world.may_have_grown.store(true, Ordering::Relaxed);
+pub async fn grow(world: &World, shards: u16, end: Instant, random: &mut StdRng) -> bool {
     let begin = async |up: &Up| match up.cluster.grow(shards).await {
         Ok(()) => true,
         // A node that has just started does not know the versions of the others.
@@ -136,7 +136,7 @@ async fn grow(world: &World, shards: u16, end: Instant, random: &mut StdRng) -> 
     }
 }
 
-async fn repeat_requests(world: &World, points: &Points, random: &mut StdRng) {
+async fn repeat_requests(world: &World, points: &Points, end: Instant, random: &mut StdRng) {
     let repeat = |kind, counter| {
         let running: Vec<String> = (0..world.size()).filter(|i| world.node(*i).is_some()).map(address).collect();
         if world.requests.repeat(kind, &running) > 0 {
@@ -145,7 +145,10 @@ async fn repeat_requests(world: &World, points: &Points, random: &mut StdRng) {
     };
     loop {
         if points.next_of(&[Point::SendsInheritance, Point::OpensChild]).await.0 == Point::SendsInheritance {
-            repeat(Late::Chunk, LATE_CHUNKS);
+            // This fault ends with the others. With long round trips, the repeated chunks can use up every attempt.
+            if Instant::now() < end {
+                repeat(Late::Chunk, LATE_CHUNKS);
+            }
             continue;
         }
         for _ in 0..TELL_REPEATS {

@@ -26,6 +26,7 @@ mod load;
 mod loads;
 mod many;
 mod operator;
+mod planned;
 mod points;
 mod replicas;
 mod requests;
@@ -54,7 +55,6 @@ use std::{
     panic,
     path::PathBuf,
     process::ExitCode,
-    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 use summary::Summary;
@@ -105,6 +105,9 @@ struct Args {
     /// Move to more shards in every world [default: the seed chooses]
     #[arg(long)]
     grow: bool,
+    /// Make only planned changes, and allow no failed request
+    #[arg(long)]
+    planned: bool,
     /// Clients that place orders
     #[arg(long, default_value_t = 4)]
     customers: u32,
@@ -147,8 +150,9 @@ fn main() -> ExitCode {
     let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry().with(trace.clone()));
     limits::watch(trace.clone(), Duration::from_secs(args.wall_max));
     note_panics();
+    let world = async move || if args.planned { planned::live(&args, seed).await } else { live(&args, seed).await };
     // If the thread panicked, `VIOLATIONS` has the reason.
-    let (summary, wrong) = simulate(seed, async move || live(&args, seed).await).unwrap_or_default();
+    let (summary, wrong) = simulate(seed, world).unwrap_or_default();
     let mut found = std::mem::take(&mut *VIOLATIONS.lock());
     found.extend(wrong);
     let (lines, hash) = trace.finish();
@@ -201,7 +205,7 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let points = Points::observe(seed);
     let world = World::start(Settings::draw(seed, args.nodes), seed);
     tracing::info!(founders = world.settings.founders, config = ?world.settings.config, "the settings");
-    let mut distance = world.impose(Condition::RoundTrip(world.settings.round_trip));
+    let distance = world.impose(Condition::RoundTrip(world.settings.round_trip));
     assert!(until(FOUNDED_WITHIN, || world.is_settled()).await, "a new cluster becomes ready");
     let backlogs = tokio::spawn(replicas::watch_backlogs(world.clone(), points));
     let verdicts = tokio::spawn(damage::watch_verdicts(world.clone(), points));
@@ -213,9 +217,6 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let end = tokio::time::Instant::now() + Duration::from_secs(60 * args.minutes);
     let trouble = async {
         let faults = faults::trouble(&world, points, end, seed).await;
-        if world.may_have_grown.load(Ordering::SeqCst) && world.settings.round_trip > growth::ROUND_TRIP_MAX {
-            distance = world.impose(Condition::RoundTrip(growth::ROUND_TRIP_MAX));
-        }
         points.end_pauses();
         notes.stop();
         loads.stop();

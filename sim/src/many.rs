@@ -165,6 +165,7 @@ impl Tally {
         let mut unreached = self.counters.at_zero();
         // A world that must grow has no damage.
         unreached.retain(|counter| !(args.grow && damage::needs_damage(counter)));
+        unreached.retain(|counter| !args.planned || counter.starts_with(crate::planned::COUNTER_PREFIX));
         let unreached = unreached.join(", ");
         if !args.expect_violation && !unreached.is_empty() {
             if *worlds >= WORLDS_FOR_COUNTERS {
@@ -187,7 +188,8 @@ fn arguments(args: &Args, seed: u64) -> Vec<String> {
         pair("memory-max", format!("{}B", args.memory_max.as_u64())),
     ];
     let pairs = pairs.into_iter().chain(args.nodes.map(|nodes| pair("nodes", nodes.to_string())));
-    pairs.flatten().chain(args.grow.then(|| "--grow".to_owned())).collect()
+    let flags = [args.grow.then_some("--grow"), args.planned.then_some("--planned")];
+    pairs.flatten().chain(flags.into_iter().flatten().map(str::to_owned)).collect()
 }
 
 /// The command that reproduces a world.

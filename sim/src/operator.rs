@@ -26,7 +26,7 @@ const PAUSE_MS: RangeInclusive<u64> = 1_000..=20_000;
 const HOLD_PAUSE_MS: RangeInclusive<u64> = 5_000..=90_000;
 const HELD_MS: RangeInclusive<u64> = 0..=4_000;
 /// No member leaves a cluster of this size, so that it survives the loss of a disk.
-const MEMBERS_MIN: usize = 3;
+pub const MEMBERS_MIN: usize = 3;
 /// The time that a cluster has to settle after the last fault.
 pub const SETTLED_WITHIN: Duration = Duration::from_secs(180);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -45,7 +45,7 @@ pub async fn operate(world: &Arc<World>, points: &Points, end: Instant, must_gro
     let [changes_members, damages, holds] = [(); 3].map(|()| random.random_bool(WORLDS_SHARE));
     let damages = damages && !must_grow;
     growth::declare_counters();
-    // A move copies damaged rows if it ends before they are found.
+    // Damage cancels a move, and damage just before the switch can be copied.
     let grows = !damages && random.random_bool(GROWING_SHARE) || must_grow;
     let moves = async {
         if grows {
@@ -109,7 +109,7 @@ async fn change_members(world: &Arc<World>, end: Instant, damage_share: f64, mut
     }
 }
 
-async fn remove(world: &World, member: usize, random: &mut StdRng) {
+pub async fn remove(world: &World, member: usize, random: &mut StdRng) {
     world.set_role(member, Role::Leaver);
     let leaver = name(member);
     let is_gone = |up: &Up| {

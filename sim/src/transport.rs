@@ -54,7 +54,9 @@ impl Connection for Node {
 /// Sends a request to the node on one machine.
 pub async fn send(world: &World, machine: usize, mut request: http::Request<Body>) -> Result<Response, Error> {
     let down = || Error::Unreachable { url: name(machine), reason: "the node is down".into() };
-    let Up { router, gone, .. } = world.node(machine).ok_or_else(down)?;
+    let up = world.node(machine).filter(|up| !world.settings.is_planned || up.is_in_balancer());
+    let Up { router, gone, requests, .. } = up.ok_or_else(down)?;
+    let _in_progress = requests.token();
     // Operators' routes answer only the node's own machine.
     request.extensions_mut().insert(ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1024))));
     let broken = |reason: String| Error::Broken { url: name(machine), reason };

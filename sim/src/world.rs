@@ -18,10 +18,9 @@ use quorate::{
     entity::NodeId,
 };
 use quorate_net::{membership, transport};
-use std::sync::atomic::AtomicBool;
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// Interval at which [`until`] looks at its condition.
 const POLL: Duration = Duration::from_millis(250);
@@ -34,8 +33,6 @@ pub struct World {
     pub gateway: Gateway,
     pub conditions: Mutex<Vec<Condition>>,
     pub deploys: Arc<Deploys>,
-    /// True once the operator has asked for a move to more shards.
-    pub may_have_grown: AtomicBool,
     slots: Vec<Mutex<Slot>>,
     this: std::sync::Weak<Self>,
 }
@@ -78,6 +75,15 @@ pub struct Up {
     pub build: u16,
     /// Cancelled when the node crashes, so that pending requests stop waiting.
     pub gone: CancellationToken,
+    /// The requests in progress. It is closed when the node takes no more.
+    pub requests: TaskTracker,
+}
+
+impl Up {
+    /// True if a load balancer would send requests to the node.
+    pub fn is_in_balancer(&self) -> bool {
+        !self.requests.is_closed() && *self.cluster.phase().borrow() == Phase::Ready
+    }
 }
 
 impl World {
@@ -120,7 +126,6 @@ impl World {
             gateway,
             conditions: Mutex::default(),
             deploys: Arc::default(),
-            may_have_grown: AtomicBool::new(false),
             this: this.clone(),
         });
         (0..world.settings.founders).for_each(|i| world.set_role(i, Role::Founder));
@@ -224,6 +229,22 @@ impl World {
         self.start_if_wanted(i, &mut slot);
     }
 
+    /// Takes a node out of the load balancer, and waits for its requests.
+    pub async fn drain(&self, i: usize) {
+        let up = self.node(i).expect("the node runs");
+        up.requests.close();
+        up.requests.wait().await;
+    }
+
+    /// Stops a node as SIGTERM does without `http.drain_delay`, and starts it again.
+    pub async fn restart_in_order(&self, i: usize) {
+        let up = self.node(i).expect("the node runs");
+        up.cluster.begin_draining();
+        self.drain(i).await;
+        up.cluster.shutdown().await;
+        self.deploy(i, up.build);
+    }
+
     /// Sets the conditions of a machine.
     pub fn set_machine(&self, i: usize, speeds: Speeds, clock_off_ms: i64, is_down: bool) {
         let mut slot = self.slot(i);
@@ -285,7 +306,7 @@ impl World {
         };
         let router = cluster.node_router(&quorate::http::Options::default());
         tracing::info!(node = i, "up");
-        self.slot(i).up = Some(Up { cluster: cluster.clone(), router, build, gone });
+        self.slot(i).up = Some(Up { cluster: cluster.clone(), router, build, gone, requests: TaskTracker::new() });
         cluster.failed().await
     }
 

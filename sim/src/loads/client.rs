@@ -131,9 +131,11 @@ impl Client {
 
     /// Sends a request once.
     pub async fn attempt(&self, request: &Request) -> Outcome {
-        let members = self.world.members();
+        let is_planned = self.world.settings.is_planned;
+        let mut members = self.world.members();
+        members.retain(|member| !is_planned || self.world.node(*member).is_some_and(|up| up.is_in_balancer()));
         let machine = request.machine.unwrap_or_else(|| members[self.draw(0..=members.len() as u64 - 1) as usize]);
-        let time = if self.one_in(10) { SHORT_TIMEOUT } else { TIMEOUT };
+        let time = if !is_planned && self.one_in(10) { SHORT_TIMEOUT } else { TIMEOUT };
         let (outcome, text) = match timeout(time, transport::send(&self.world, machine, request.to_http())).await {
             Ok(Ok(response)) => {
                 let version = response.headers.get("etag").and_then(|tag| tag.to_str().ok());
@@ -153,6 +155,7 @@ impl Client {
         };
         let text = format!("{request} at node-{}: {text}", machine + 1);
         tracing::debug!(load = self.name, "{text}");
+        self.expect(!is_planned || matches!(outcome, Outcome::Decided(_)), || format!("FAILED REQUEST: {text}"));
         self.notes.lock().last_response = text;
         outcome
     }

@@ -21,6 +21,8 @@ const PURGED: &str = "Zq7-purged";
 const PAUSE_MS: RangeInclusive<u64> = 0..=30_000;
 /// A world does not wait for a later purge.
 const PURGE_AFTER_MAX: Duration = Duration::from_secs(60);
+/// A backup that has broken off keeps the old shards of a move for this long.
+const BROKEN_BACKUP: Duration = Duration::from_secs(60);
 const DISK_POLL: Duration = Duration::from_secs(4);
 
 const IN_FAULTS: &str = "erasure: one is done during the faults";
@@ -127,7 +129,11 @@ async fn check_disks(client: &Client) {
     if !checks_disks(client) {
         return;
     }
-    let deadline = Instant::now() + client.world.settings.config.storage.purge_after;
+    let config = &client.world.settings.config;
+    let mut deadline = Instant::now() + config.storage.purge_after;
+    if client.world.shards() > config.cluster.shards {
+        deadline += BROKEN_BACKUP;
+    }
     while let Some(machine) = holder(client) {
         if !client.expect(Instant::now() < deadline, || format!("the disk of {} has erased text", name(machine))) {
             return;

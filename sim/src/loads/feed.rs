@@ -1,15 +1,12 @@
 //! Follows the feed of documents and runs through the faults, at a random node for each page.
 //!
-//! Each part has two consumers. One begins at the oldest change, and must get every acknowledged write, in order and
-//! once. The other begins with a snapshot at a random time. Both must end with an exact copy. After a move to more
-//! shards, both must be told to start over.
+//! There are two consumers. One begins at the oldest change, and must get every acknowledged write, in order and once.
+//! The other begins with a snapshot at a random time. Both must end with an exact copy, also across moves to more shards.
 
 use super::client::{Client, Written, difference, items, text};
 use crate::counters;
-use futures::future::join_all;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use std::sync::atomic::Ordering::Relaxed;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -22,8 +19,8 @@ const LIMIT: RangeInclusive<u64> = 3..=60;
 
 const SNAPSHOT: &str = "feed: a snapshot continues on another page";
 const ERASED: &str = "feed: a consumer gets a deletion";
-const RESET: &str = "feed: a consumer starts over after a move";
-pub const COUNTERS: &[&str] = &[SNAPSHOT, ERASED, RESET];
+const MOVED: &str = "feed: a consumer goes on after a move";
+pub const COUNTERS: &[&str] = &[SNAPSHOT, ERASED, MOVED];
 
 #[derive(Default)]
 pub struct Feed {
@@ -33,9 +30,9 @@ pub struct Feed {
 
 #[derive(Default, Clone)]
 struct Consumer {
-    part: u16,
     start: &'static str,
-    cursor: String,
+    /// By part.
+    cursors: BTreeMap<u64, String>,
     /// The [`identity`] of each change.
     changes: Vec<Value>,
     /// The last version of each entity, and that of its state.
@@ -51,85 +48,95 @@ pub async fn turn_on(client: &Client) {
 
 impl Feed {
     pub async fn run(&self, client: &Client) {
-        let follow = |part, start| async move {
-            let mut consumer = Consumer::new(part, start);
+        let follow = |start| async move {
             if start == "snapshot" {
                 client.pause(SNAPSHOT_AFTER_MS).await;
             }
-            consumer.catch_up(client).await;
+            let mut consumer = Consumer::begin(client, start).await;
             while client.pause(PAUSE_MS).await {
                 consumer.catch_up(client).await;
             }
             self.consumers.lock().push(consumer);
         };
-        join_all(parts(client).flat_map(|part| [follow(part, "oldest"), follow(part, "snapshot")])).await;
+        tokio::join!(follow("oldest"), follow("snapshot"));
     }
 
     /// Call it when nothing is written any more.
     pub async fn check(&self, client: &Client, written: &[Written]) {
-        let (consumers, mut changes, mut whole_parts) = (self.consumers.lock().clone(), Vec::new(), 0);
-        for part in parts(client) {
-            let mut present = Consumer::new(part, "snapshot");
-            present.catch_up(client).await;
-            for mut consumer in consumers.iter().filter(|consumer| consumer.part == part).cloned() {
-                consumer.catch_up(client).await;
-                let copies = [&consumer.copy, &present.copy].map(|copy| copy.iter().map(|pair| json!(pair)).collect());
-                client.expect(copies[0] == copies[1], || {
-                    format!("a copy from `{}` differs: {}", consumer.start, difference(&copies[0], &copies[1]))
-                });
-                if consumer.start == "oldest" {
-                    let again = client.keep(&format!("/v1/feed/{part}?limit=1000")).await;
-                    let (first, again) = (json!(consumer.changes), items(&again).iter().map(identity).collect());
-                    client
-                        .expect(first == again, || format!("part {part} has changed: {}", difference(&first, &again)));
-                    changes.append(&mut consumer.changes);
-                    whole_parts += 1;
-                }
+        let consumers = self.consumers.lock().clone();
+        let mut present = Consumer::begin(client, "snapshot").await;
+        present.catch_up(client).await;
+        for mut consumer in consumers {
+            consumer.catch_up(client).await;
+            let copies = [&consumer.copy, &present.copy].map(|copy| copy.iter().map(|pair| json!(pair)).collect());
+            client.expect(copies[0] == copies[1], || {
+                format!("a copy from `{}` differs: {}", consumer.start, difference(&copies[0], &copies[1]))
+            });
+            if consumer.start == "oldest" {
+                expect_writes(client, written, &consumer.changes);
+                expect_same_again(client, consumer.changes).await;
             }
-        }
-        if whole_parts == parts(client).len() {
-            expect_writes(client, written, &changes);
         }
     }
 
     /// A restored cluster has none of the old changes, so it must refuse the old cursors.
     pub async fn check_restored(&self, client: &Client) {
         let consumers = self.consumers.lock().clone();
-        for Consumer { part, cursor, .. } in consumers {
+        for (part, cursor) in consumers.into_iter().flat_map(|consumer| consumer.cursors) {
             let response = client.get(&format!("/v1/feed/{part}?cursor={cursor}")).await;
-            client.expect(response.body["code"] == "feed-reset", || format!("an old cursor gets {response}"));
+            let is_refused = response.body["code"] == "feed-reset" && response.body["successors"].is_null();
+            client.expect(is_refused, || format!("an old cursor gets {response}"));
         }
     }
 }
 
 impl Consumer {
-    fn new(part: u16, start: &'static str) -> Self {
-        Self { part, start, cursor: start.to_owned(), ..Self::default() }
-    }
-
-    /// Reads to the end of the part.
-    async fn catch_up(&mut self, client: &Client) {
+    /// Reads the first page of each part. It starts over if parts were added meanwhile.
+    async fn begin(client: &Client, start: &'static str) -> Self {
         loop {
-            let (part, cursor, limit) = (self.part, &self.cursor, client.draw(LIMIT));
-            let page = client.get(&format!("/v1/feed/{part}?cursor={cursor}&limit={limit}&include=state")).await;
-            // The oldest change of a new shard is not the first one.
-            if (page.body["code"] == "feed-reset" || cursor == "oldest") && client.world.may_have_grown.load(Relaxed) {
-                counters::count(RESET);
-                *self = Self::new(part, "snapshot");
-                continue;
+            let parts = count_parts(client).await;
+            let cursors = (0..parts).map(|part| (part, start.to_owned())).collect();
+            let mut consumer = Self { start, cursors, ..Self::default() };
+            for part in 0..parts {
+                consumer.read_page(client, part).await;
             }
-            if !client.expect(page.status == 200, || format!("part {part} answers {page} to the cursor {cursor}")) {
-                return;
-            }
-            items(&page.body["data"]).iter().for_each(|change| self.apply(client, change));
-            self.cursor = text(&page.body["cursor"]).to_owned();
-            if page.body["has_more"] != true {
-                return;
-            }
-            if page.body["in_snapshot"] == true {
-                counters::count(SNAPSHOT);
+            if count_parts(client).await == parts {
+                return consumer;
             }
         }
+    }
+
+    /// Reads to the end of each part, also of those that it learns of on the way.
+    async fn catch_up(&mut self, client: &Client) {
+        let mut next = 0;
+        while let Some(part) = self.cursors.keys().copied().find(|part| *part >= next) {
+            while self.read_page(client, part).await {}
+            next = part + 1;
+        }
+    }
+
+    /// Returns `true` if the part has more.
+    async fn read_page(&mut self, client: &Client, part: u64) -> bool {
+        let cursor = &self.cursors[&part];
+        let limit = client.draw(LIMIT);
+        let page = client.get(&format!("/v1/feed/{part}?cursor={cursor}&limit={limit}&include=state")).await;
+        if let Some(successors) = page.body["successors"].as_array() {
+            counters::count(MOVED);
+            for next in successors {
+                let part = next["part"].as_u64().expect("a part is a number");
+                self.cursors.insert(part, text(&next["cursor"]).to_owned());
+            }
+            return true;
+        }
+        if !client.expect(page.status == 200, || format!("part {part} answers {page} to the cursor {cursor}")) {
+            return false;
+        }
+        items(&page.body["data"]).iter().for_each(|change| self.apply(client, change));
+        self.cursors.insert(part, text(&page.body["cursor"]).to_owned());
+        if page.body["in_snapshot"] == true {
+            counters::count(SNAPSHOT);
+        }
+        page.body["has_more"] == true
     }
 
     fn apply(&mut self, client: &Client, change: &Value) {
@@ -156,6 +163,23 @@ impl Consumer {
 
 pub fn parts(client: &Client) -> std::ops::Range<u16> {
     0..client.world.shards()
+}
+
+async fn count_parts(client: &Client) -> u64 {
+    items(&client.get("/v1/feed").await.body["parts"]).len() as u64
+}
+
+/// A new reader of all parts must get the same changes of each entity, in the same order.
+async fn expect_same_again(client: &Client, first: Vec<Value>) {
+    let mut again = Vec::new();
+    for part in parts(client) {
+        again.extend(items(&client.keep(&format!("/v1/feed/{part}?limit=1000")).await).iter().map(identity));
+    }
+    let [first, again] = [first, again].map(|mut changes| {
+        changes.sort_by(|one, other| text(&one[0]).cmp(text(&other[0])));
+        json!(changes)
+    });
+    client.expect(first == again, || format!("the feed has changed: {}", difference(&first, &again)));
 }
 
 /// Each acknowledged version of a document or a workflow must be among the changes, and each deletion.

@@ -6,6 +6,7 @@
 //!
 //! A client repeats a request until it is decided, so the records are exact. The time limits are all in this file.
 
+mod attempts;
 mod client;
 mod documents;
 mod erasure;
@@ -53,6 +54,8 @@ enum Load {
     Runs(Runs),
     Erasure(Erasure),
     Feed(Feed),
+    /// It checks while it runs.
+    Attempts,
 }
 
 impl Loads {
@@ -68,9 +71,14 @@ impl Loads {
             ("QUEUES", Load::Queues(Queues::default())),
             ("RUNS", Load::Runs(Runs::default())),
             ("ERASURE", Load::Erasure(Erasure::default())),
+            ("ATTEMPTS", Load::Attempts),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
-            if !random.random_bool(WORLDS_SHARE) {
+            let is_chosen = match load {
+                Load::Attempts => world.settings.is_planned,
+                _ => random.random_bool(WORLDS_SHARE),
+            };
+            if !is_chosen {
                 continue;
             }
             if let Load::Feed(_) = load {
@@ -131,6 +139,7 @@ impl Load {
             Self::Runs(load) => load.run(&client).await,
             Self::Erasure(load) => load.run(&client).await,
             Self::Feed(load) => load.run(&client).await,
+            Self::Attempts => attempts::run(&client).await,
         }
     }
 
@@ -140,8 +149,8 @@ impl Load {
             Self::Queues(load) => load.check(client).await,
             Self::Runs(load) => load.check(client).await,
             Self::Erasure(load) => load.check(client).await,
-            // Its check needs the writes of all other loads.
-            Self::Feed(_) => {}
+            // The feed's check needs the writes of all other loads.
+            Self::Feed(_) | Self::Attempts => {}
         }
     }
 
@@ -152,6 +161,7 @@ impl Load {
             Self::Runs(load) => load.check_restored(client, requested).await,
             Self::Erasure(load) => load.check_reads(client, requested).await,
             Self::Feed(load) => load.check_restored(client).await,
+            Self::Attempts => {}
         }
     }
 }
