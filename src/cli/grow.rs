@@ -33,7 +33,7 @@ const FOLLOW_PATIENCE: Duration = Duration::from_secs(120);
   quorate grow --shards 48             copy in the background, then switch with a short pause
   quorate grow --cancel                keep the old shards; possible until the switch
 Add the nodes first. Waits until the switch; --timeout limits each request, not this wait. The move goes on if the
-command ends: run it again to follow the same move. At the switch, consumers of the feed must start over."
+command ends: run it again to follow the same move. At the switch, consumers of the feed get new cursors."
 )]
 pub(super) struct Grow {
     /// Number of shards after the move: a multiple of the present number, up to 1024
