@@ -225,7 +225,7 @@ declare! {
     /// Time since the present move last came closer to its end.
     /// A move comes closer while its first copy goes on, and afterwards whenever its backlog is lower than ever before.
     pub const MOVE_STALLED_SECONDS: &str = "quorate_move_stalled_seconds", gauge();
-    /// Attempts to switch to the new shards that were given up. Each has paused the cluster for up to 2 seconds.
+    /// Attempts to switch to the new shards that were given up. Each has paused the cluster for up to 5 seconds.
     pub const MOVE_ATTEMPTS_ABORTED: &str = "quorate_move_attempts_aborted_total", counter();
 
     // The node and its process

@@ -88,9 +88,7 @@ pub(super) async fn compare(member: &InCluster, host: &ShardHost) -> Comparison 
     let pairs = evidence.keys().filter(|peer| **peer != me).flat_map(|peer| ASPECTS.map(|aspect| (*peer, aspect)));
     let relations: BTreeMap<_, _> = pairs.map(|(peer, of)| ((peer, of), witnesses.relation(me, peer, of))).collect();
     let is_same = |voter: &NodeId| *voter == me || relations.get(&(*voter, Aspect::Rows)) == Some(&Relation::Same);
-    let has_majority = 2 * voters.iter().filter(|voter| is_same(voter)).count() > voters.len();
-    // A scan that still runs may yet outvote this replica's states.
-    let is_agreed = has_majority && evidence.values().all(|theirs| !theirs.is_scanning);
+    let is_agreed = witnesses.agree_with(me);
     host.machine().change_standing(generation, |standing| {
         note(standing, host, &witnesses, &relations);
         if is_agreed {

@@ -304,7 +304,8 @@ async fn move_to_more_shards_is_cancelled_if_it_has_copied_a_wrong_owner() {
     until("the move begins", async || cluster.grow(2).await.is_ok()).await;
     until("the move ends", async || cluster.growth().await.is_ok_and(|growth| growth.moving.is_none())).await;
     let growth = cluster.growth().await.expect("the catalog answers");
-    assert!(growth.cancelled.is_some_and(|why| why.contains("was wrong")) && growth.shards == 1);
+    assert!(growth.cancelled.as_ref().is_some_and(|why| why.contains("was wrong")), "{growth:?}");
+    assert_eq!(growth.shards, 1);
     assert_tallies(&cluster).await;
     cluster.shutdown().await;
 }

@@ -45,6 +45,19 @@ impl Witnesses<'_> {
         Relation::Differ { index: *index, wrong }
     }
 
+    /// True if a majority has the rows of this replica's last scan, and no result that is missing could outvote its states.
+    pub fn agree_with(&self, node: NodeId) -> bool {
+        let others = || self.voters.iter().copied().filter(|voter| *voter != node);
+        let has_same_rows = |voter| self.relation(node, voter, Aspect::Rows) == Relation::Same;
+        let has_other_states = |voter| matches!(self.relation(node, voter, Aspect::Derived), Relation::Differ { .. });
+        // The states of an app whose `evolve` is not deterministic never have a majority.
+        if others().all(has_same_rows) {
+            return true;
+        }
+        let agreeing = 1 + others().filter(|voter| has_same_rows(*voter) && !has_other_states(*voter)).count();
+        2 * agreeing > self.voters.len() && self.evidence.values().all(|theirs| !theirs.is_scanning)
+    }
+
     /// The voters that have answered, and are not barred.
     fn trusted_voters(&self) -> impl Iterator<Item = NodeId> {
         self.voters.iter().copied().filter(|voter| self.evidence.get(voter).is_some_and(|theirs| !theirs.is_barred))
@@ -86,7 +99,11 @@ fn values(evidence: &Evidence, aspect: Aspect) -> BTreeMap<Point, u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::{Mark, StateHash};
+    use crate::replication::RowSum;
+    use crate::replica::{
+        Mark, StateHash,
+        digest::{Derived, Digest},
+    };
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
@@ -125,6 +142,22 @@ mod tests {
         assert_eq!(relation([one(), other(), replica(&[7])]), differ(2, None), "the third is behind");
         assert_eq!(relation([one(), other()]), differ(2, None), "the third does not answer");
         assert_eq!(relation([one(), other(), Evidence { is_barred: true, ..other() }]), differ(2, None));
+    }
+
+    #[test]
+    fn different_states_are_not_agreed_before_the_third_replica_has_scanned() {
+        let scanned = |checksum| {
+            let derived = Some(Derived { build: 1, checksum });
+            let digest = Digest { index: 1, rows: RowSum { rows: 1, checksum: 1 }, derived, at_ms: 0 };
+            Evidence { digest: Some(digest), ..replica(&[7]) }
+        };
+        let is_agreed = |replicas: [Evidence; 3]| {
+            let evidence = NODES.into_iter().zip(replicas).collect();
+            Witnesses { voters: &NODES, evidence: &evidence }.agree_with(NODES[0])
+        };
+        assert!(!is_agreed([scanned(1), scanned(2), replica(&[7])]));
+        assert!(is_agreed([scanned(1), scanned(1), replica(&[7])]));
+        assert!(is_agreed([scanned(1), scanned(2), scanned(3)]), "`evolve` is not deterministic");
     }
 
     #[test]
