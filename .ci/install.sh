@@ -63,7 +63,7 @@ need_postgresql_versions() {
     done
 }
 
-# The manual's site, and its diagrams. tests/manual/run calls this.
+# The manual's site, and its diagrams. tests/docs/manual/run calls this.
 need_mdbook() {
     local mdbook=0.5.2 mermaid=0.17.0 prefix
     prefix=$programs-mdbook-$mdbook-$mermaid

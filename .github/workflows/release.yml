@@ -32,7 +32,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: apt-get update && apt-get install -y --no-install-recommends python3-venv qemu-user
       - name: Build and test the wheels
-        run: tests/packages/run release
+        run: tests/deploy/packages/run release
       - name: Take the binary from its wheel
         run: |
           cp -r target/packages/wheels dist
@@ -41,7 +41,7 @@ jobs:
         run: test "$(./quorate --version)" = "quorate ${GITHUB_REF_NAME#v}"
       - name: The binary starts with every page size
         if: matrix.machine == 'aarch64'
-        run: tests/packages/page-sizes ./quorate
+        run: tests/deploy/packages/page-sizes ./quorate
       - name: Make the archive
         run: |
           tar -czf "dist/$ARCHIVE" LICENSE-APACHE LICENSE-MIT cluster-config quorate

@@ -1,4 +1,4 @@
-//! The wrapped functions do what they did. tests/released has the old examples, and the list of old paths.
+//! The wrapped functions do what they did. tests/releases/released has the old examples, and the list of old paths.
 
 use crate::{
     Cluster, Config,

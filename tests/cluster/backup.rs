@@ -88,7 +88,7 @@ async fn what_was_acknowledged_before_a_backup_is_in_it_whoever_dies_meanwhile()
     audit_on(into.nodes(), &again).await;
 }
 
-/// The store is a directory, or the bucket of `tests/s3/run`.
+/// The store is a directory, or the bucket of `tests/api/s3/run`.
 #[tokio::test]
 async fn nodes_take_backups_by_themselves_and_any_cluster_can_restore_them() {
     let _turn = shared_turn().await;

@@ -1,4 +1,4 @@
-//! `quorate demo`, the README's first command. `tests/tutorials/run` compares its output with the README.
+//! `quorate demo`, the README's first command. `tests/docs/tutorials/run` compares its output with the README.
 
 use crate::harness::{PATIENCE, quorate, shared_turn, wait_until};
 use quorate_client::node::Client;

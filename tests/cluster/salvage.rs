@@ -89,7 +89,7 @@ async fn shards_without_a_replica_on_the_node_are_named() {
 #[tokio::test]
 async fn directory_of_format_2_is_salvaged() {
     let _turn = shared_turn().await;
-    let (fixture, dir) = (Path::new("tests/compat/5c24d06"), tempfile::tempdir().expect("a directory"));
+    let (fixture, dir) = (Path::new("tests/releases/compat/5c24d06"), tempfile::tempdir().expect("a directory"));
     let tar = Command::new("tar").arg("-xzf").arg(fixture.join("data.tar.gz")).arg("-C").arg(dir.path()).status();
     assert!(tar.expect("tar runs").success());
     let (_, into) = salvage_and_restore(&dir.path().join("n2/data")).await;

@@ -1,7 +1,7 @@
 //! A rolling restart behind HAProxy, configured by `cluster-config/haproxy.cfg`. No client request may fail. Needs
 //! `haproxy`.
 //!
-//! `tests/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one. Two are
+//! `tests/releases/upgrade/run` names the binary of another commit in `QUORATE_PREVIOUS`. The nodes then begin with that one. Two are
 //! upgraded to this one and go back, and then all are upgraded. If both builds have the same format, all go back and are
 //! upgraded again. At last the cluster gets more shards and more nodes, under a lighter load.
 

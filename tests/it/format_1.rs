@@ -1,7 +1,7 @@
-//! Backups of format 1, which commit 4fdab28 wrote. `tests/compat/run` compares the answers of a quiet cluster. These
-//! tests restore one from the middle of things: `tests/compat/4fdab28-busy/make.rs` describes it.
+//! Backups of format 1, which commit 4fdab28 wrote. `tests/releases/compat/run` compares the answers of a quiet cluster. These
+//! tests restore one from the middle of things: `tests/releases/compat/4fdab28-busy/make.rs` describes it.
 
-#[path = "../compat/4fdab28-busy/guest.rs"]
+#[path = "../releases/compat/4fdab28-busy/guest.rs"]
 mod guest;
 
 use axum::{Json, Router};
@@ -29,8 +29,8 @@ use std::{
 };
 use tokio::net::TcpListener;
 
-const BACKUP: &[u8] = include_bytes!("../compat/4fdab28-busy/backup.qb");
-const OUTSIDE: &str = include_str!("../compat/4fdab28-busy/outside.json");
+const BACKUP: &[u8] = include_bytes!("../releases/compat/4fdab28-busy/backup.qb");
+const OUTSIDE: &str = include_str!("../releases/compat/4fdab28-busy/outside.json");
 /// The address of the backup's webhook endpoint.
 const WEBHOOKS: &str = "127.0.0.1:25430";
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 #[test]
 fn every_broken_promise_has_a_checker_and_a_plan() {
-    let tests = Path::new("tests/sabotage");
+    let tests = Path::new("tests/faults/sabotage");
     for patch in fs::read_dir(tests.join("patches")).expect("a directory") {
         let patch = patch.expect("a file").path();
         let text = fs::read_to_string(&patch).expect("a patch");

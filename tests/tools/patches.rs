@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 fn every_patch_applies() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut count = 0;
-    for dir in ["tests/sabotage/patches", "sim/bugs"] {
+    for dir in ["tests/faults/sabotage/patches", "sim/bugs"] {
         let files = fs::read_dir(root.join(dir)).expect("a directory").map(|file| file.expect("a file").path());
         for patch in files.filter(|file| file.extension().is_some_and(|extension| extension == "patch")) {
             let mut git = GIT.command();

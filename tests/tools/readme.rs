@@ -1,4 +1,4 @@
-//! Runs a session that kills a node of `quorate dev`, and checks its output. `tests/tutorials/run` follows the README.
+//! Runs a session that kills a node of `quorate dev`, and checks its output. `tests/docs/tutorials/run` follows the README.
 
 use crate::{
     documented,
@@ -11,7 +11,7 @@ const SEPARATOR: &str = "----8<----";
 
 #[tokio::test]
 async fn any_node_of_dev_replays_and_reads_an_order() {
-    run("tests/sessions/dev.md", 5).await;
+    run("tests/docs/sessions/dev.md", 5).await;
 }
 
 async fn run(file: &str, steps_min: usize) {

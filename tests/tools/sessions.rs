@@ -1,4 +1,4 @@
-//! Runs the `curl` sessions of the manual and of tests/sessions against a node, and checks the documented output.
+//! Runs the `curl` sessions of the manual and of tests/docs/sessions against a node, and checks the documented output.
 
 use crate::{
     documented::{self, Output, SHOP, Step},

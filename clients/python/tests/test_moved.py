@@ -21,7 +21,7 @@ RELEASES = ["5c24d06", "1fec3ed8", "8cdfad10"]
 def released_names() -> dict[str, set[str]]:
     """The public names that each module of any release has defined. Older modules come first."""
     modules: dict[str, set[str]] = {}
-    records = Path(__file__).parents[3].glob("tests/released/*/python")
+    records = Path(__file__).parents[3].glob("tests/releases/released/*/python")
     for release in sorted(records, key=lambda record: RELEASES.index(record.parent.name)):
         for stub in sorted(release.rglob("*.pyi")):
             module = ".".join(stub.relative_to(release).with_suffix("").parts).removesuffix(".__init__")

@@ -1,6 +1,6 @@
 //! The names of all metrics, with their types, labels and descriptions. Dashboards depend on the names.
 
-/// Declares each metric once. The first line of its comment is its `# HELP` text. `tests/manual/run --update` writes
+/// Declares each metric once. The first line of its comment is its `# HELP` text. `tests/docs/manual/run --update` writes
 /// docs/reference/metrics.md from these declarations, with a section for each plain comment between them.
 macro_rules! declare {
     ($(

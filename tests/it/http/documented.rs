@@ -1,4 +1,4 @@
-//! Reads the shell sessions of the manual and of tests/sessions.
+//! Reads the shell sessions of the manual and of tests/docs/sessions.
 
 use serde_json::Value;
 
@@ -33,11 +33,11 @@ pub struct Session {
 pub const SHOP: [Session; 7] = [
     Session { file: "docs/shop/shop.md", steps_min: 4 },
     Session { file: "docs/shop/webhooks.md", steps_min: 1 },
-    Session { file: "tests/sessions/operations.md", steps_min: 7 },
-    Session { file: "tests/sessions/orders.md", steps_min: 8 },
-    Session { file: "tests/sessions/payments.md", steps_min: 4 },
-    Session { file: "tests/sessions/stock.md", steps_min: 6 },
-    Session { file: "tests/sessions/webhooks.md", steps_min: 4 },
+    Session { file: "tests/docs/sessions/operations.md", steps_min: 7 },
+    Session { file: "tests/docs/sessions/orders.md", steps_min: 8 },
+    Session { file: "tests/docs/sessions/payments.md", steps_min: 4 },
+    Session { file: "tests/docs/sessions/stock.md", steps_min: 6 },
+    Session { file: "tests/docs/sessions/webhooks.md", steps_min: 4 },
 ];
 
 impl Session {

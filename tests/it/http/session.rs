@@ -7,7 +7,7 @@ use super::{
 
 #[test]
 fn every_released_route_has_a_curl_that_is_run() {
-    let names = include_str!("../../released/5c24d06/names/routes.txt");
+    let names = include_str!("../../releases/released/5c24d06/names/routes.txt");
     let names: Vec<&str> = names.lines().filter_map(|line| line.split(": ").next()).collect();
     let released: Vec<String> = routes().into_iter().filter(|route| names.contains(&route.as_str())).collect();
     assert!(released.len() >= 70, "{released:?}");

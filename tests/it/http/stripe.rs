@@ -1,5 +1,5 @@
 //! Payments at a server like Stripe that replays a 500, forgets keys, loses answers, decides later and sends webhooks.
-//! `tests/stripe/run` tests against an independent server.
+//! `tests/api/stripe/run` tests against an independent server.
 
 mod methods;
 mod reconcile;

@@ -1,6 +1,6 @@
 //! The files for HAProxy and Kubernetes in `cluster-config/` agree with the limits of a node.
 //!
-//! `clients/python/tests/test_haproxy.py` and `tests/kubernetes/run` run them with the real programs.
+//! `clients/python/tests/test_haproxy.py` and `tests/deploy/kubernetes/run` run them with the real programs.
 
 use quorate::http::Options;
 use std::time::Duration;

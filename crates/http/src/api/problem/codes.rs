@@ -1,4 +1,4 @@
-//! The table of error codes. `tests/manual/run --update` writes docs/reference/errors.md from it.
+//! The table of error codes. `tests/docs/manual/run --update` writes docs/reference/errors.md from it.
 
 use axum::http::StatusCode;
 
