@@ -2,9 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
 
-mod audit;
 mod backup;
-mod certified;
 mod certs;
 mod chaos;
 mod cli;
@@ -14,21 +12,18 @@ mod documents;
 mod duplicates;
 mod engines;
 mod events;
-mod exposition;
 mod garbage;
 mod grow;
-mod harness;
-#[path = "../it/http/https.rs"]
-#[allow(dead_code, reason = "it can do more than these scenarios ask of it")]
-mod https;
-mod marks;
 mod metrics;
 mod purge;
 mod quorum;
 mod resources;
 mod restart;
 mod salvage;
-mod shop;
+#[path = "../support/rust/mod.rs"]
+mod support;
 mod tokens;
 mod traces;
 mod verify;
+
+use support::{audit, certified, exposition, harness, https, marks, shop};

@@ -2,11 +2,7 @@
 //!
 //! `cargo test` leaves them out, so that it stays quick; `cargo test --test faults` runs them, and so does CI.
 
-#[path = "../cluster/audit.rs"]
-mod audit;
 mod books;
-#[path = "../it/http/card_gateway.rs"]
-mod card_gateway;
 mod cards;
 mod catch_up;
 mod chaos;
@@ -18,19 +14,10 @@ mod copies;
 mod cut_off;
 mod forming;
 mod frozen;
-#[path = "../cluster/harness.rs"]
-mod harness;
 mod hold;
-#[path = "../it/http/https.rs"]
-#[allow(dead_code, reason = "it can do more than these scenarios ask of it")]
-mod https;
 mod kills;
 mod members;
 mod mirror;
-#[path = "../cluster/mirrored.rs"]
-mod mirrored;
-#[path = "../cluster/postgres.rs"]
-mod postgres;
 mod purges;
 mod replace;
 mod rolling;
@@ -38,7 +25,9 @@ mod routes;
 mod rush;
 mod settings;
 mod settling;
-#[path = "../cluster/shop.rs"]
-mod shop;
+#[path = "../support/rust/mod.rs"]
+mod support;
 mod wrong_replicas;
 mod zones;
+
+use support::{audit, card_gateway, harness, https, mirrored, postgres, shop};

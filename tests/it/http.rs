@@ -3,10 +3,8 @@
 mod backorders;
 mod backup;
 mod bad_input;
-mod card_gateway;
 mod conditions;
 mod console;
-mod documented;
 mod erasure;
 mod events;
 mod every_post;
@@ -17,7 +15,6 @@ mod feed;
 mod gateway;
 mod growth;
 mod hold;
-mod https;
 mod idempotency;
 mod inventory;
 mod lists;
@@ -45,6 +42,7 @@ mod tokens;
 mod webhooks;
 mod work;
 
+use crate::support::{card_gateway, documented, https};
 use axum::{
     Router,
     body::{Body, to_bytes},

@@ -17,6 +17,8 @@ mod options;
 mod partitions;
 mod patches;
 mod scheduler;
+#[path = "../support/rust/mod.rs"]
+mod support;
 mod tasks;
 mod tell_order;
 mod traces;

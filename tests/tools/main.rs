@@ -6,28 +6,18 @@
 #![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
 
 mod browser;
-#[path = "../cluster/certified.rs"]
-mod certified;
 mod console;
-#[path = "../it/http/documented.rs"]
-mod documented;
 mod erasure;
-#[path = "../cluster/exposition.rs"]
-mod exposition;
 mod full_disk;
-#[path = "../cluster/harness.rs"]
-mod harness;
 mod ignored;
-#[path = "../cluster/marks.rs"]
-mod marks;
 mod mirror;
-#[path = "../cluster/mirrored.rs"]
-mod mirrored;
 mod patches;
-#[path = "../cluster/postgres.rs"]
-mod postgres;
 mod programs;
 mod prometheus;
 mod readme;
 mod sessions;
+#[path = "../support/rust/mod.rs"]
+mod support;
 mod week;
+
+use support::{certified, documented, exposition, harness, marks, mirrored, postgres};

@@ -1,7 +1,7 @@
 //! The shell sessions cover every released route. `tests/tools/sessions.rs` runs them, and a curl for each newer route.
 
 use super::{
-    documented::{SHOP, Step},
+    documented::{SHOP, Step, steps_of},
     routes_table::routes,
 };
 
@@ -59,4 +59,15 @@ fn a_curl_is_read_as_the_shell_reads_it() {
     assert_eq!(curls(script), [owned("POST", "/v1/orders/$ORDER/cancel"), owned("GET", "/livez")]);
     assert!(is_of("/v1/orders/{id}/cancel", "/v1/orders/$ORDER/cancel"));
     assert!(!is_of("/v1/orders/{id}", "/v1/orders/$ORDER/cancel") && !is_of("/v1/orders/{id}", "/v1/orders/"));
+}
+
+#[test]
+fn json_block_may_leave_out_only_fields_and_the_end_of_a_text() {
+    let steps = steps_of("```sh\ncurl\n```\n```json\n{\"id\": \"tsk_…\", \"tags\": [1]}\n```");
+    let shown = &steps[0].1;
+    assert!(shown.matches(r#"{"id":"tsk_7","tags":[1],"more":true}"#));
+    for wrong in [r#"{"id":"ord_7","tags":[1]}"#, r#"{"id":"tsk_7","tags":[1,2]}"#, r#"{"id":"tsk_7"}"#, "", "502 Bad"]
+    {
+        assert!(!shown.matches(wrong), "{wrong}");
+    }
 }

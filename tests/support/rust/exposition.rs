@@ -1,6 +1,6 @@
 //! The metrics of a cluster that has used certificates, orders, queues, workflows and backups.
 
-use crate::{
+use super::{
     certified::{cluster, confirm, metric},
     harness::{PATIENCE, wait_until},
 };

@@ -60,7 +60,7 @@ fn read(document: &str) -> String {
 }
 
 /// The shell blocks of a text, each with what it prints.
-fn steps_of(session: &str) -> Vec<Step> {
+pub fn steps_of(session: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     // Text and code alternate between fences. A code block starts with its language.
     let mut follows_script = false;
@@ -95,16 +95,5 @@ fn value_matches(shown: &Value, printed: &Value) -> bool {
             shown.strip_suffix('…').map_or(shown == printed, |start| printed.starts_with(start))
         }
         _ => shown == printed,
-    }
-}
-
-#[test]
-fn json_block_may_leave_out_only_fields_and_the_end_of_a_text() {
-    let steps = steps_of("```sh\ncurl\n```\n```json\n{\"id\": \"tsk_…\", \"tags\": [1]}\n```");
-    let shown = &steps[0].1;
-    assert!(shown.matches(r#"{"id":"tsk_7","tags":[1],"more":true}"#));
-    for wrong in [r#"{"id":"ord_7","tags":[1]}"#, r#"{"id":"tsk_7","tags":[1,2]}"#, r#"{"id":"tsk_7"}"#, "", "502 Bad"]
-    {
-        assert!(!shown.matches(wrong), "{wrong}");
     }
 }

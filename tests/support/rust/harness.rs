@@ -2,7 +2,6 @@
 //!
 //! Every node is a process of the binary under test, on free loopback ports, with its data in a temporary directory.
 //! The harness kills the nodes by pid when the test ends. If the test panics, it prints the tails of their logs.
-#![allow(dead_code, reason = "not every scenario uses every tool")]
 #![allow(clippy::print_stderr, reason = "a failing test shows the logs of its nodes")]
 
 use quorate_chaos::local;

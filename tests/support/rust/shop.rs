@@ -2,7 +2,7 @@
 //!
 //! A [`Customer`] sends the requests that a test chooses. A [`Load`] runs the customers of `quorate chaos`.
 
-use crate::{
+use super::{
     audit::assert_no_violation,
     harness::{Cluster, Node, PATIENCE, Response, wait_until},
 };

@@ -1,8 +1,7 @@
 //! Runs `quorate mirror`, and compares its copy with the API.
-#![allow(dead_code, reason = "not every scenario uses every tool")]
 #![allow(clippy::print_stderr, reason = "a failing test shows the output of its mirrors")]
 
-use crate::{
+use super::{
     harness::{Cluster, Node, PATIENCE, quorate, wait_until},
     postgres::Postgres,
 };

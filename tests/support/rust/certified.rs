@@ -1,6 +1,6 @@
 //! Starts nodes with certificates, and places orders through them.
 
-use crate::harness::{Cluster, Node, PATIENCE, Response, run, wait_until};
+use super::harness::{Cluster, Node, PATIENCE, Response, run, wait_until};
 use serde_json::{Value, json};
 use std::{path::Path, process::Output};
 

@@ -3,7 +3,7 @@
 //! The orders of the tests are never cancelled and their gateway answers in time. So each must also end exactly as its
 //! card and the stock imply.
 
-use crate::{
+use super::{
     harness::{Cluster, Node, PATIENCE, Response, wait_until},
     shop::{self, Placed},
 };
@@ -60,7 +60,6 @@ fn assert_expected_end(placed: &Placed, order: &Value) {
 }
 
 /// Retries until the status is neither 5xx nor 429, and returns that response.
-#[allow(dead_code, reason = "only the fault tests use it")]
 pub async fn answered(client: &Client, path: &str) -> Response {
     let answer = Mutex::default();
     wait_until(&format!("{} has an answer to {path}", client.url()), PATIENCE, || async {
@@ -74,7 +73,6 @@ pub async fn answered(client: &Client, path: &str) -> Response {
 }
 
 /// Reads until `good`; fails with the last answer.
-#[allow(dead_code, reason = "only the fault tests use it")]
 pub async fn read_until(client: &Client, path: &str, reason: &str, good: impl Fn(&Value) -> bool) -> Value {
     let last: Mutex<Option<Response>> = Mutex::default();
     let outcome = tokio::time::timeout(

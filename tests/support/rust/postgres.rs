@@ -1,7 +1,6 @@
 //! A real PostgreSQL server for one test, with the database `shop` and its owner `shop`. Queries go through `psql`.
-#![allow(dead_code, reason = "not every scenario uses every tool")]
 
-use crate::harness::{PATIENCE, free_ports, wait_until};
+use super::harness::{PATIENCE, free_ports, wait_until};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use std::{
