@@ -12,7 +12,7 @@ cached=(
     # The output of rustdoc.
     target/doc target/.rustdoc_fingerprint.json target/released/rustdoc
     # Python packages, npm packages and mdBook.
-    target/{contract,layers,lint,manual,released,stripe,tutorials}/venv 'target/python-client/venv-*'
+    target/checks/venv 'target/python-client/venv-*'
     target/lint/{node_modules,package.json,package-lock.json,ready} 'target/ci-mdbook-*'
 )
 

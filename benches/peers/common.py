@@ -1,15 +1,10 @@
-"""What all measurements share: servers, load, figures."""
+"""The figures of all systems, and HTTP load from wrk."""
 
-import http.client
-import os
 import re
-import signal
-import subprocess
-import sys
-import time
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Callable
+
+from harness.processes import output
 
 HERE = Path(__file__).parent
 # A kind of work, and the number of clients.
@@ -26,84 +21,6 @@ class Figure:
     per_second: float
     p50_ms: float | None = None
     p99_ms: float | None = None
-
-
-class Servers:
-    """Servers that end with the `with` block. Logs go to `folder`."""
-
-    def __init__(self, folder: Path):
-        self.folder = folder
-        self.running: list[subprocess.Popen] = []
-        folder.mkdir(parents=True, exist_ok=True)
-
-    def __enter__(self) -> "Servers":
-        os.sync()  # or the servers' fsyncs would wait for what a build has left unwritten
-        return self
-
-    def start(self, name: str, *command: str | Path, env: dict[str, str] | None = None, cwd: Path | None = None):
-        log = open(self.folder / f"{name}.log", "ab")
-        process = subprocess.Popen(
-            [str(part) for part in command],
-            env={**os.environ, **(env or {})},
-            cwd=cwd,
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-        )
-        self.running.append(process)
-        return process
-
-    def __exit__(self, *_):
-        for process in reversed(self.running):
-            if process.poll() is None:
-                process.send_signal(signal.SIGTERM)
-                process.send_signal(signal.SIGCONT)  # a benchmark may have stopped it
-        for process in self.running:
-            try:
-                process.wait(timeout=30)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
-
-
-def output(*command: str | Path, env: dict[str, str] | None = None, cwd: Path | None = None) -> str:
-    """The command's output. Raises with what it printed if it fails."""
-    done = subprocess.run(
-        [str(part) for part in command],
-        env={**os.environ, **(env or {})},
-        cwd=cwd,
-        text=True,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-    )
-    if done.returncode != 0:
-        raise RuntimeError(f"{' '.join(map(str, command))} failed:\n{done.stdout[-2000:]}")
-    return done.stdout
-
-
-def environment(folder: Path, *packages: str | Path, version: str = "") -> Path:
-    """The interpreter of a virtual environment with the packages. They are installed again if `version` changes."""
-    python, installed = folder / "bin/python", folder / "installed"
-    if not installed.exists() or installed.read_text() != version:
-        if not python.exists():
-            output(sys.executable, "-m", "venv", folder)
-        output(python, "-m", "pip", "install", "-q", *packages)
-        installed.write_text(version)
-    return python
-
-
-def until(reason: str, condition: Callable[[], object], seconds: float = 60):
-    """Waits until the condition holds."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if found := condition():
-                return found
-        except (OSError, http.client.HTTPException, RuntimeError, ValueError):
-            pass
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"gave up waiting: {reason}")
-        time.sleep(0.01)
 
 
 def wrk(system: str, work: str, clients: int, seconds: int, url: str, script: Path, **env: str) -> Figure:

@@ -4,7 +4,9 @@ import base64
 import json
 from pathlib import Path
 
-from common import HERE, Figure, Servers, output, until, wrk
+from common import HERE, Figure, wrk
+from harness.processes import Servers, output
+from harness.waiting import retry_until
 
 
 def writes(folder: Path, seconds: int) -> list[Figure]:
@@ -36,7 +38,7 @@ def writes(folder: Path, seconds: int) -> list[Figure]:
                 "--quota-backend-bytes",
                 str(8 << 30),
             )
-        until(
+        retry_until(
             "etcd is healthy",
             lambda: output(
                 "etcdctl", "--endpoints", "http://127.0.0.1:23790", "endpoint", "health", env={"ETCDCTL_API": "3"}

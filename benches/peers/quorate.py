@@ -1,13 +1,17 @@
 """Three Quorate nodes on loopback, started as `quorate dev` does."""
 
 import json
+import os
 from pathlib import Path
 from urllib.request import urlopen
 
 import tasks_load
-from common import HERE, Figure, Load, Servers, output, until, wrk
+from common import HERE, Figure, Load, wrk
+from harness.processes import Servers
+from harness.waiting import retry_until
+from support import ROOT, closed_loop
 
-CLIENT = HERE.resolve().parent.parent / "clients/python"
+CLIENT = ROOT / "clients/python"
 PORT = 18080
 URL = f"http://127.0.0.1:{PORT}"
 NODES = ",".join(f"http://127.0.0.1:{PORT + i}" for i in range(3))
@@ -17,7 +21,7 @@ def start(servers: Servers, binary: Path) -> None:
     ports = ["--http", f"127.0.0.1:{PORT}", "--cluster-port", str(PORT + 100)]
     servers.start("quorate", binary, "dev", "--data-dir", servers.folder / "data", *ports)
     for i in range(3):
-        until(f"node {i + 1} is ready", lambda: urlopen(f"http://127.0.0.1:{PORT + i}/readyz").status == 200)
+        retry_until(f"node {i + 1} is ready", lambda: urlopen(f"http://127.0.0.1:{PORT + i}/readyz").status == 200)
 
 
 def orders(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[Figure]:
@@ -28,25 +32,7 @@ def orders(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[
 
 
 def bench(binary: Path, workload: str, clients: int, seconds: int) -> Figure:
-    text = output(
-        binary,
-        "bench",
-        "--url",
-        URL,
-        "--workload",
-        workload,
-        "--concurrency",
-        str(clients),
-        "--duration",
-        f"{seconds}s",
-        "--warmup",
-        "2s",
-        "--json",
-        "-",
-    )
-    report = json.loads(text[text.index("{") :])
-    if report["failed"] or report["unanswered"]:
-        raise RuntimeError(f"quorate, {workload}: requests failed: {report['errors']}")
+    report = closed_loop.bench(binary, URL, clients, seconds, warmup=2, workload=workload)
     latency = report["latency_ms"]
     return Figure("quorate", workload, clients, report["per_second"], latency["p50"], latency["p99"])
 
@@ -75,7 +61,8 @@ def writes(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[
 def tasks(folder: Path, binary: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
     """Tasks without work, with two worker processes."""
     # The client of this checkout takes precedence over the installed copy, which may be older.
-    env = {"QUORATE_URL": NODES, "STARTS": str(folder / "starts"), "PYTHONPATH": f"{HERE}:{CLIENT / 'src'}"}
+    path = f"{HERE}:{CLIENT / 'src'}:{os.environ['PYTHONPATH']}"
+    env = {"QUORATE_URL": NODES, "STARTS": str(folder / "starts"), "PYTHONPATH": path}
     with Servers(folder) as servers:
         start(servers, binary)
         for i in range(2):

@@ -8,7 +8,9 @@ import struct
 import time
 from pathlib import Path
 
-from common import Figure, Load, output, until
+from common import Figure, Load
+from harness.processes import output
+from harness.waiting import retry_until
 
 NOTE = struct.Struct("dd")
 
@@ -28,7 +30,7 @@ def measure(system: str, python: Path, program: Path, env: dict[str, str], secon
         starts.unlink(missing_ok=True)
         sent, per_second = output(python, program, str(clients), str(length), env=env, cwd=program.parent).split()[-2:]
         size = int(sent) * NOTE.size
-        until(f"{sent} tasks are done", lambda: starts.exists() and starts.stat().st_size >= size, 600)
+        retry_until(f"{sent} tasks are done", lambda: starts.exists() and starts.stat().st_size >= size, 600)
         return float(per_second)
 
     run(1, 1)  # the workers must have started before anything is measured

@@ -6,7 +6,9 @@ from urllib.request import urlopen
 
 import postgres
 import tasks_load
-from common import HERE, Figure, Load, Servers, output, until, wrk
+from common import HERE, Figure, Load, wrk
+from harness.processes import Servers, output
+from harness.waiting import retry_until
 
 URL = "http://127.0.0.1:18000"
 REDIS = 16392
@@ -26,7 +28,7 @@ def redis(servers: Servers) -> None:
     servers.start(
         "redis", "redis-server", "--port", str(REDIS), "--bind", "127.0.0.1", "--dir", servers.folder / "redis"
     )
-    until("Redis answers", lambda: "PONG" in output("redis-cli", "-p", str(REDIS), "ping"))
+    retry_until("Redis answers", lambda: "PONG" in output("redis-cli", "-p", str(REDIS), "ping"))
 
 
 def orders(folder: Path, python: Path, seconds: int) -> list[Figure]:
@@ -36,7 +38,7 @@ def orders(folder: Path, python: Path, seconds: int) -> list[Figure]:
         "PYTHONDONTWRITEBYTECODE": "1",
     }
     tools, here = python.parent, HERE / "python_stack"
-    with postgres.Postgres(folder / "postgres", replicated=False), Servers(folder / "logs") as servers:
+    with postgres.running(folder / "postgres", replicated=False), Servers(folder / "logs") as servers:
         postgres.load_schema()
         redis(servers)
         servers.start(
@@ -53,7 +55,7 @@ def orders(folder: Path, python: Path, seconds: int) -> list[Figure]:
             env=env,
             cwd=here,
         )
-        until("the API answers", lambda: urlopen(f"{URL}/openapi.json").status == 200)
+        retry_until("the API answers", lambda: urlopen(f"{URL}/openapi.json").status == 200)
         place = lambda length: wrk(
             "FastAPI + Celery", "place", 64, length, URL, HERE / "load.lua", PATH_="/orders", BODY=ORDER
         )
@@ -83,7 +85,7 @@ def confirmed(place, seconds: int) -> Figure:
     """Places orders for a while, and waits until the workers have finished all of them."""
     place(max(1, seconds // 5))
     open_orders = "SELECT count(*) FROM orders WHERE status IN ('PENDING', 'RESERVED', 'PAID')"
-    until("the workers have finished", lambda: postgres.sql(postgres.PRIMARY, "-c", open_orders).strip() == "0", 600)
+    retry_until("the workers have finished", lambda: postgres.sql(postgres.PRIMARY, "-c", open_orders).strip() == "0", 600)
     count, span, p50, p99 = map(float, postgres.sql(postgres.PRIMARY, "-c", CONFIRMED).split("|"))
     return Figure("FastAPI + Celery", "checkout", 64, count / span, p50, p99)
 

@@ -4,7 +4,9 @@ import shutil
 from pathlib import Path
 from urllib.request import Request, urlopen
 
-from common import HERE, Figure, Servers, output, until, wrk
+from common import HERE, Figure, wrk
+from harness.processes import Servers, output
+from harness.waiting import retry_until
 
 INGRESS, ADMIN, SERVICE = 18081, 19070, 19080
 URL = f"http://127.0.0.1:{INGRESS}"
@@ -33,11 +35,11 @@ def start(servers: Servers, tools: Path) -> None:
         "RESTATE_ADMIN__BIND_PORT": str(ADMIN),
     }
     servers.start("server", server, "--no-logo", "--node-name", "n1", "--base-dir", servers.folder / "data", env=settings)
-    until("Restate answers", lambda: urlopen(f"http://127.0.0.1:{ADMIN}/health").status == 200)
+    retry_until("Restate answers", lambda: urlopen(f"http://127.0.0.1:{ADMIN}/health").status == 200)
 
 
 def register(port: int) -> None:
-    until(
+    retry_until(
         "the service is registered",
         lambda: post(f"http://127.0.0.1:{ADMIN}/deployments", f'{{"uri":"http://127.0.0.1:{port}"}}'),
     )
@@ -49,7 +51,7 @@ def orders(folder: Path, tools: Path, seconds: int) -> list[Figure]:
         service = {"PORT": str(SERVICE), "NODE_ENV": "production", "RESTATE_LOGGING": "ERROR"}
         servers.start("service", "node", "--import", tools / "node20.mjs", tools / "orders.js", env=service)
         register(SERVICE)
-        until("an order is placed", lambda: post(f"{URL}/order/first/place", ORDER))
+        retry_until("an order is placed", lambda: post(f"{URL}/order/first/place", ORDER))
         return [
             wrk(
                 "Restate",

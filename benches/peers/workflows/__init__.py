@@ -10,7 +10,10 @@ from pathlib import Path
 import postgres
 import quorate
 import restate
-from common import HERE, Figure, Load, Servers, environment, output, until, wrk
+from common import HERE, Figure, Load, wrk
+from harness.processes import Servers, output
+from harness.waiting import retry_until
+from support.venvs import environment
 
 DBOS, RESTATE = "DBOS + PostgreSQL", "Restate, Python SDK"
 FOLDER = HERE / "workflows"
@@ -32,7 +35,7 @@ def on_quorate(folder: Path, binary: Path, python: Path, seconds: int, loads: li
         for i in range(PROCESSES):
             worker = servers.start(
                 f"worker-{i}", python.parent / "quorate-worker", "on_quorate:app", "--concurrency=64", env=env, cwd=FOLDER)
-            until(f"worker {i} has started", lambda: worker.poll() is not None or "serves" in (folder / f"worker-{i}.log").read_text())
+            retry_until(f"worker {i} has started", lambda: worker.poll() is not None or "serves" in (folder / f"worker-{i}.log").read_text())
         request = {"METHOD": "PUT", "PATH_": "/v1/workflows/three/KEY", "BODY": '{"input": {"args": [100]}}', "PREFER": "wait=25"}
         return over_http("quorate", quorate.URL, seconds, loads, **request, EXPECT='"result":103')
 
@@ -45,7 +48,7 @@ def on_restate(folder: Path, tools: Path, python: Path, seconds: int, loads: lis
             port = restate.SERVICE + i
             servers.start(f"service-{i}", python, FOLDER / "on_restate.py", f"three{i}", str(port), cwd=FOLDER)
             restate.register(port)
-            until("a workflow has run", lambda: restate.post(f"{restate.URL}/three{i}/first/run", "100"))
+            retry_until("a workflow has run", lambda: restate.post(f"{restate.URL}/three{i}/first/run", "100"))
         # A workflow's key already makes the request idempotent, and Restate refuses a second key.
         return over_http(RESTATE, restate.URL, seconds, loads, PATH_="/threeTURN/KEY/run", BODY="100", EXPECT="103", NO_KEY="1")
 
@@ -74,6 +77,6 @@ def on_dbos(folder: Path, python: Path, seconds: int, loads: list[Load]) -> list
             found = sorted(latency for part in parts for latency in part)
         return Figure(DBOS, "workflow", clients, len(found) / seconds, found[len(found) // 2], found[len(found) * 99 // 100])
 
-    with postgres.Postgres(folder, replicated=True):
+    with postgres.running(folder, replicated=True):
         latencies_ms("schema", 1, 0)
         return [run(clients) for _, clients in loads]

@@ -1,4 +1,4 @@
-//! Counts the work of one operation in a cluster without faults. `benches/counts.py` runs this under callgrind.
+//! Counts the work of one operation in a cluster without faults. `benches/run counts` runs this under callgrind.
 //!
 //! Virtual time gives each run the same batches and the same timers, however slow the machine is.
 

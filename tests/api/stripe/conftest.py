@@ -3,7 +3,6 @@
 import os
 import re
 import socket
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,8 +10,9 @@ from pathlib import Path
 
 import pytest
 import requests
+from harness.processes import started
 
-from harness import API_KEY, BINARY, NODES, STRIPE, WEBHOOK_SECRET, Shop, stripe, wait
+from clients import API_KEY, BINARY, NODES, STRIPE, WEBHOOK_SECRET, Shop, stripe, wait
 
 SETTINGS = {
     "QUORATE__GATEWAY__KIND": "stripe",
@@ -24,15 +24,8 @@ SETTINGS = {
 
 @contextmanager
 def running(command: list[str], output: Path) -> Iterator[None]:
-    with output.open("w") as file:
-        process = subprocess.Popen(
-            command, env=os.environ | SETTINGS, stdin=subprocess.DEVNULL, stdout=file, stderr=file
-        )
-    try:
+    with output.open("w") as file, started(command, os.environ | SETTINGS, stdout=file, stderr=file):
         yield
-    finally:
-        process.terminate()
-        process.wait()
 
 
 @contextmanager

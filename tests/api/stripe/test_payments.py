@@ -12,7 +12,7 @@ import requests
 import stripe as official
 from typing_extensions import get_type_hints
 
-from harness import API_KEY, NODES, Json, Shop, card, refunded_at_stripe, stripe, wait
+from clients import API_KEY, NODES, Json, Shop, card, refunded_at_stripe, stripe, wait
 
 GOOD = "4242424242424242"
 NEEDS_CONFIRMATION = "4000002500003155"

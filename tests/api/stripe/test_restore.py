@@ -4,8 +4,8 @@ import json
 import re
 from pathlib import Path
 
+from clients import NODES, Json, Shop, refunded_at_stripe, stripe
 from conftest import cluster
-from harness import NODES, Json, Shop, refunded_at_stripe, stripe
 
 ORDER = {
     "customer_id": "ada",

@@ -4,7 +4,7 @@ import os
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Json, Shop, card, refunded_at_stripe, stripe
+from clients import Json, Shop, card, refunded_at_stripe, stripe
 
 SHOPIFY_INVENTORY = """\
 Handle,Title,Option1 Name,Option1 Value,SKU,HS Code,COO,Location,Incoming,Unavailable,Committed,Available,On hand

@@ -4,23 +4,12 @@ import contextlib
 import json
 import os
 import secrets
-import socket
 import subprocess
 import tempfile
-import time
 from pathlib import Path
 
-
-def wait_until(condition, why, timeout=120):
-    deadline = time.monotonic() + timeout
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {timeout} s: {why}"
-        time.sleep(0.1)
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+from harness.ports import free_ports
+from harness.waiting import wait_until
 
 
 @contextlib.contextmanager
@@ -36,7 +25,7 @@ def started():
             stack.callback(process.kill)
             return process
 
-        clients, peers, port = free_ports(3)
+        clients, peers, port = (free_ports(1) for _ in range(3))
         write_credentials(folder, port)
         etcd = f"http://127.0.0.1:{clients}"
         start(
@@ -70,7 +59,7 @@ def started():
             )
             return asked.returncode == 0
 
-        wait_until(is_ready, "the API server is ready")
+        wait_until("the API server is ready", is_ready)
         start(
             "kube-controller-manager",
             "--kubeconfig=config",

@@ -9,7 +9,7 @@ import uuid
 from pathlib import Path
 
 import control_plane
-from control_plane import wait_until
+from harness.waiting import wait_until
 
 ROOT = Path(__file__).parents[3]
 ROLLOUT = ROOT / "cluster-config/kubernetes-rollout.sh"
@@ -32,7 +32,7 @@ class Rollouts(unittest.TestCase):
         self.form(RELEASED)
         self.lose("quorate-0")
         self.apply(RELEASED, NEW)
-        wait_until(lambda: self.stopping() == ["quorate-2"], "the controller stops a second pod")
+        wait_until("the controller stops a second pod", lambda: self.stopping() == ["quorate-2"])
 
     def test_no_pod_stops_while_an_updated_one_is_down(self):
         self.form(MANIFEST)
@@ -57,7 +57,7 @@ class Rollouts(unittest.TestCase):
         self.form(MANIFEST)
         lost = {pod["metadata"]["uid"] for pod in self.pods()}
         self.kubectl("delete", "pods", "--all", "--force", "--wait=false")
-        wait_until(lambda: len({pod["metadata"]["uid"] for pod in self.pods()} - lost) == 3, "three new pods")
+        wait_until("three new pods", lambda: len({pod["metadata"]["uid"] for pod in self.pods()} - lost) == 3)
 
     def test_the_manifest_applies_over_the_released_one_and_stops_no_pod(self):
         self.form(RELEASED)
@@ -102,11 +102,11 @@ class Rollouts(unittest.TestCase):
             found = self.get("statefulset/quorate")
             return found["status"].get("observedGeneration") == found["metadata"]["generation"]
 
-        wait_until(is_observed, "the controller has acted on the manifest")
+        wait_until("the controller has acted on the manifest", is_observed)
 
     def form(self, manifest):
         self.apply(manifest, OLD)
-        wait_until(lambda: len(self.pods()) == 3, "all pods exist before one is ready")
+        wait_until("all pods exist before one is ready", lambda: len(self.pods()) == 3)
         for pod in PODS:
             self.set_ready(pod, True)
         self.wait_for_budget(healthy=3)
@@ -120,11 +120,11 @@ class Rollouts(unittest.TestCase):
         self.wait_for_budget(healthy=2)
 
     def wait_for_budget(self, healthy):
-        wait_until(lambda: self.get("pdb/quorate")["status"]["currentHealthy"] == healthy, f"{healthy} ready pods")
+        wait_until(f"{healthy} ready pods", lambda: self.get("pdb/quorate")["status"]["currentHealthy"] == healthy)
 
     def finish_stopping(self, pod):
         self.kubectl("delete", "pod", pod, "--force", "--wait=false")
-        wait_until(lambda: len(self.pods()) == 3, f"there is a new {pod}")
+        wait_until(f"there is a new {pod}", lambda: len(self.pods()) == 3)
 
     def rollout(self, timeout=120):
         command = [ROLLOUT, "--namespace", self.namespace]
@@ -138,7 +138,7 @@ class Rollouts(unittest.TestCase):
 
     def replace_in_order(self, rollout, *pods):
         for pod in pods:
-            wait_until(lambda: self.stopping() or rollout.poll() is not None, f"{pod} stops")
+            wait_until(f"{pod} stops", lambda: self.stopping() or rollout.poll() is not None)
             self.assertEqual(self.stopping(), [pod], rollout.poll() is not None and rollout.stdout.read())
             self.finish_stopping(pod)
             self.assertEqual(self.stopping(), [], f"{pod} is not ready yet")

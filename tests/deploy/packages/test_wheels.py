@@ -5,10 +5,8 @@ import email
 import json
 import os
 import platform
-import random
 import re
 import shutil
-import socket
 import subprocess
 import sys
 import time
@@ -17,6 +15,8 @@ import zipfile
 from pathlib import Path
 
 import pytest
+from harness.ports import free_ports
+from harness.processes import started
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[2]
@@ -36,29 +36,14 @@ class User:
 
     @contextlib.contextmanager
     def running(self, *command):
-        process = subprocess.Popen(command, cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL)
-        try:
+        with started(command, self.environment, cwd=self.folder) as process:
             yield process
-        finally:
-            process.terminate()
-            status = process.wait(timeout=120)
-        assert status == 0, command
+        assert process.returncode == 0, command
 
 
 def wheel(name):
     (path,) = Path(os.environ["PACKAGES"]).glob(f"{name}-*.whl")
     return path
-
-
-def free_ports(count):
-    """The first of several free ports in a row, for TCP and UDP."""
-    for first in random.sample(range(26_500, 26_990, count), 50):
-        with contextlib.suppress(OSError), contextlib.ExitStack() as sockets:
-            for port in range(first, first + count):
-                for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-                    sockets.enter_context(socket.socket(socket.AF_INET, kind)).bind(("127.0.0.1", port))
-            return first
-    raise RuntimeError("no free ports")
 
 
 def get(url):

@@ -1,16 +1,16 @@
-"""Starts nodes and examples on loopback."""
+"""Starts a node with one order on loopback."""
 
 import contextlib
 import os
-import random
-import socket
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import httpx
+from harness.ports import free_ports
+from harness.processes import started
+from harness.waiting import wait_until
 
 # Nodes need not wait for a load balancer, and no setting of the caller reaches them.
 ENVIRONMENT = {
@@ -29,7 +29,7 @@ def running(binary: Path, folder: Path) -> Iterator[httpx.Client]:
         started([binary, "node", *options], ENVIRONMENT) as process,
         httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=30, trust_env=False) as node,
     ):
-        wait_until(lambda: answers(process, node, "/readyz"), "the node is ready")
+        wait_until("the node is ready", lambda: answers(process, node, "/readyz"))
         first_order(node)
         yield node
 
@@ -42,35 +42,8 @@ def first_order(node: httpx.Client) -> Any:
     return placed.raise_for_status().json()
 
 
-@contextlib.contextmanager
-def started(command: list[str | Path], environment: dict[str, str]) -> Iterator[subprocess.Popen[bytes]]:
-    with subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL) as process:
-        try:
-            yield process
-        finally:
-            process.terminate()
-
-
 def answers(process: subprocess.Popen[bytes], client: httpx.Client, path: str) -> bool:
     assert process.poll() is None, f"{process.args!r} has ended"
     with contextlib.suppress(httpx.TransportError):
         return client.get(path).is_success
     return False
-
-
-def wait_until(condition: Callable[[], bool], why: str) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, f"not within 60 s: {why}"
-        time.sleep(0.1)
-
-
-def free_ports(count: int) -> int:
-    """The first of several free ports in a row, for TCP and UDP."""
-    for first in random.sample(range(26_000, 26_490, count), 50):
-        with contextlib.suppress(OSError), contextlib.ExitStack() as sockets:
-            for port in range(first, first + count):
-                for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-                    sockets.enter_context(socket.socket(socket.AF_INET, kind)).bind(("127.0.0.1", port))
-            return first
-    raise RuntimeError("no free ports")

@@ -7,10 +7,13 @@ import sys
 
 import httpx
 import pytest
+from harness.ports import free_ports
+from harness.processes import started
+from harness.waiting import wait_until
 
 from conftest import ROOT, TARGET
 from examples import HERE
-from processes import ENVIRONMENT, answers, first_order, free_ports, started, wait_until
+from processes import ENVIRONMENT, answers, first_order
 
 each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06", "1fec3ed8", "8cdfad10"])
 since_5c24d06 = pytest.mark.parametrize("release", ["5c24d06", "1fec3ed8", "8cdfad10"])
@@ -59,7 +62,7 @@ def test_an_embedded_node_serves_its_own_routes_and_the_shop(program, release, t
         started([program, tmp_path, address], {**ENVIRONMENT, "EXAMPLE": f"{release}/embed_axum"}) as process,
         httpx.Client(base_url=f"http://{address}", timeout=30, trust_env=False) as app,
     ):
-        wait_until(lambda: answers(process, app, "/readyz"), "the app is ready")
+        wait_until("the app is ready", lambda: answers(process, app, "/readyz"))
         assert app.post("/guests/hall", content="Ada").json() == 1
         assert app.get("/guests/hall").json() == ["Ada"]
         assert first_order(app)["status"] == "confirmed"
@@ -113,6 +116,6 @@ def test_the_python_shop_takes_an_order(binary, release, tmp_path):
         started([HERE / release / "examples/python-shop/run"], environment) as process,
         httpx.Client(base_url=f"http://127.0.0.1:{first + 6}", timeout=60, trust_env=False) as shop,
     ):
-        wait_until(lambda: answers(process, shop, "/openapi.json"), "the shop has started")
+        wait_until("the shop has started", lambda: answers(process, shop, "/openapi.json"))
         order = shop.post("/orders", json={"sku": "mug", "quantity": 2}).json()
-        wait_until(lambda: shop.get(f"/orders/{order['id']}").json()["status"] == "paid", "the order is paid")
+        wait_until("the order is paid", lambda: shop.get(f"/orders/{order['id']}").json()["status"] == "paid")

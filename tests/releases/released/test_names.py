@@ -8,6 +8,7 @@ from pathlib import Path
 
 import griffe
 import pytest
+from harness.waiting import wait_until
 
 import names
 import node_names
@@ -59,7 +60,7 @@ def test_exposed_metrics_and_their_labels_are_kept(released, node):
 
     # Some gauges are first set after a few seconds. The second assertion names what has not come.
     with contextlib.suppress(AssertionError):
-        processes.wait_until(lambda: not names.missing(names.read(released), exposed()), "all metrics are exposed")
+        wait_until("all metrics are exposed", lambda: not names.missing(names.read(released), exposed()))
     assert_kept(released, exposed())
 
 

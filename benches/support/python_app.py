@@ -1,0 +1,31 @@
+"""Runs a benchmark's Python app with the client of this checkout."""
+
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+from harness.nodes import Nodes
+
+from support import ROOT
+from support.venvs import environment
+
+CLIENT = ROOT / "clients/python"
+
+
+class PythonApp:
+    def __init__(self, program: Path) -> None:
+        """Installs the client. `program` defines `app`."""
+        self.program = program
+        version = (CLIENT / "pyproject.toml").read_text()
+        self.python: Path = environment(ROOT / "target/bench-client", CLIENT, version=version)
+
+    def variables(self, nodes: Nodes) -> dict[str, str]:
+        # The client of this checkout takes precedence over the installed copy, which may be older.
+        return {"QUORATE_URL": ",".join(map(nodes.url, range(nodes.count))), "PYTHONPATH": str(CLIENT / "src")}
+
+    def start_worker(self, nodes: Nodes, concurrency: int, wrapper: Sequence[str] = ()) -> subprocess.Popen[bytes]:
+        """The worker ends with the nodes. `wrapper` is a command that starts it, such as strace."""
+        command = self.python.parent / "quorate-worker", f"{self.program.stem}:app", f"--concurrency={concurrency}"
+        worker: subprocess.Popen[bytes]
+        worker = nodes.start("worker", *wrapper, *command, env=self.variables(nodes), cwd=self.program.parent)
+        return worker
