@@ -1,13 +1,13 @@
 //! The shell sessions cover every released route. `tests/tools/sessions.rs` runs them, and a curl for each newer route.
 
 use super::{
-    documented::{SHOP, Step},
+    documented::{SHOP, Step, steps_of},
     routes_table::routes,
 };
 
 #[test]
 fn every_released_route_has_a_curl_that_is_run() {
-    let names = include_str!("../../released/5c24d06/names/routes.txt");
+    let names = include_str!("../../releases/released/5c24d06/names/routes.txt");
     let names: Vec<&str> = names.lines().filter_map(|line| line.split(": ").next()).collect();
     let released: Vec<String> = routes().into_iter().filter(|route| names.contains(&route.as_str())).collect();
     assert!(released.len() >= 70, "{released:?}");
@@ -59,4 +59,15 @@ fn a_curl_is_read_as_the_shell_reads_it() {
     assert_eq!(curls(script), [owned("POST", "/v1/orders/$ORDER/cancel"), owned("GET", "/livez")]);
     assert!(is_of("/v1/orders/{id}/cancel", "/v1/orders/$ORDER/cancel"));
     assert!(!is_of("/v1/orders/{id}", "/v1/orders/$ORDER/cancel") && !is_of("/v1/orders/{id}", "/v1/orders/"));
+}
+
+#[test]
+fn json_block_may_leave_out_only_fields_and_the_end_of_a_text() {
+    let steps = steps_of("```sh\ncurl\n```\n```json\n{\"id\": \"tsk_…\", \"tags\": [1]}\n```");
+    let shown = &steps[0].1;
+    assert!(shown.matches(r#"{"id":"tsk_7","tags":[1],"more":true}"#));
+    for wrong in [r#"{"id":"ord_7","tags":[1]}"#, r#"{"id":"tsk_7","tags":[1,2]}"#, r#"{"id":"tsk_7"}"#, "", "502 Bad"]
+    {
+        assert!(!shown.matches(wrong), "{wrong}");
+    }
 }
