@@ -54,7 +54,7 @@ impl Entity for Hall {
             Command::Admit { .. } if state.guests >= SEATS => Decision::reject("the hall is full"),
             // `decide` is pure, so it sends no message itself. The job runs once the event is committed.
             Command::Admit { guest } => {
-                Decision::accept(vec![Event::Admitted], ()).with(Effect::task("print", "badge", guest))
+                Decision::accept(vec![Event::Admitted], ()).with(Effect::job("print", "badge", guest))
             }
             Command::NoteBadge(badge) => Decision::accept(vec![Event::BadgeNoted(badge)], ()),
         }

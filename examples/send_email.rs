@@ -63,11 +63,7 @@ impl Entity for Guest {
             Command::SignUp { .. } if state.address.is_some() => Decision::reject("signed up already"),
             Command::SignUp { address } => {
                 let mail = Mail { to: address.clone(), text: "Welcome!".into() };
-                Decision::accept(vec![Event::SignedUp { address }], ()).with(Effect::task(
-                    "send-email",
-                    "welcome",
-                    mail,
-                ))
+                Decision::accept(vec![Event::SignedUp { address }], ()).with(Effect::job("send-email", "welcome", mail))
             }
             Command::Mailed(Ok(receipt)) => Decision::accept(vec![Event::Welcomed { receipt }], ()),
             Command::Mailed(Err(reason)) => Decision::accept(vec![Event::NotWelcomed { reason }], ()),

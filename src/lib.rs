@@ -78,11 +78,10 @@
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod cluster;
+mod compat;
 pub mod config;
-mod deprecated;
 #[cfg(feature = "http")]
 mod erasure;
-mod format_1;
 pub mod prelude;
 #[cfg(feature = "shop")]
 pub mod shop;
@@ -109,18 +108,18 @@ pub use quorate_testing as testing;
 #[cfg(feature = "cli")]
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use deprecated::root::chaos;
+pub use compat::root::chaos;
 #[cfg(feature = "http")]
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use deprecated::root::ingress;
+pub use compat::root::ingress;
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use deprecated::root::{catalog, impairment, membership, replication, shard, storage, telemetry, transport};
+pub use compat::root::{catalog, impairment, membership, replication, shard, storage, telemetry, transport};
 #[cfg(feature = "shop")]
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use deprecated::root::{commerce, gateway, webhooks};
+pub use compat::root::{commerce, gateway, webhooks};
 
 /// Runs the Rust block of the README.
 #[cfg(doctest)]

@@ -50,7 +50,8 @@ pub(super) enum Command {
     /// Show one entity (its owner, version and state), stop it, or resume it
     Entity(Entity),
     /// List the entities' jobs that have not ended (not the tasks of queues)
-    Tasks(List),
+    #[command(visible_alias = "tasks")]
+    Jobs(List),
     /// List the queues with their tasks and workers, purge one, or retry its failed tasks
     Queues(Queues),
     /// List the orders, payments and reservations in progress, and what each waits for

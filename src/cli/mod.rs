@@ -5,7 +5,7 @@
 //! main ─▶ args (clap) ─┬─ node ──▶ config ─▶ cluster + HTTP interface, until a signal
 //!                      ├─ dev ───▶ N × `quorate node`, watched
 //!                      ├─ demo ──▶ 3 × `quorate node`, with orders and a kill ─▶ verdicts
-//!                      ├─ status, ready, members, leave, remove, hold, erase, shards, entity, tasks, queues, sagas, …
+//!                      ├─ status, ready, members, leave, remove, hold, erase, shards, entity, jobs, queues, sagas, …
 //!                      │     └─▶ http ─▶ a running node
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
 //!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
@@ -36,7 +36,9 @@ mod documents;
 mod erase;
 mod failure;
 mod grow;
+mod help;
 mod hold;
+mod jobs;
 mod leave;
 #[cfg(feature = "mirror")]
 mod mirror;
@@ -52,23 +54,23 @@ mod replicas;
 mod serve;
 mod signals;
 mod table;
-mod tasks;
 mod verify;
 
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use crate::deprecated::nested::http;
+pub use crate::compat::nested::http;
 pub use failure::Failure;
 
 use args::{Args, Command};
-use clap::Parser;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use futures::FutureExt as _;
 use std::process::ExitCode;
 
 /// Parses the arguments of this process and runs the command.
 pub fn main() -> ExitCode {
     output::install_panic_hook();
-    let args = match Args::try_parse() {
+    let matches = help::with_groups(Args::command()).try_get_matches();
+    let args = match matches.and_then(|matches| Args::from_arg_matches(&matches)) {
         Ok(args) => args,
         Err(error) => {
             // Help and version are answers (stdout, 0); everything else is bad usage (stderr, 2). Clap makes this
@@ -98,10 +100,10 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Remove(args) => block_on(&single_threaded()?, leave::remove(&args)),
         Command::Shards(args) => block_on(&single_threaded()?, operator::shards(&args)),
         Command::Entity(args) => block_on(&single_threaded()?, operator::entity(&args)),
-        Command::Tasks(args) => block_on(&single_threaded()?, tasks::tasks(&args)),
+        Command::Jobs(args) => block_on(&single_threaded()?, jobs::jobs(&args)),
         Command::Queues(args) => block_on(&single_threaded()?, queues::run(&args)),
-        Command::Sagas(args) => block_on(&single_threaded()?, tasks::sagas(&args)),
-        Command::DeadLetters(args) => block_on(&single_threaded()?, tasks::dead_letters(&args.command)),
+        Command::Sagas(args) => block_on(&single_threaded()?, jobs::sagas(&args)),
+        Command::DeadLetters(args) => block_on(&single_threaded()?, jobs::dead_letters(&args.command)),
         Command::Replicas(args) => block_on(&single_threaded()?, replicas::show(&args)),
         Command::Refill(args) => block_on(&single_threaded()?, replicas::refill(&args)),
         Command::Grow(args) => block_on(&single_threaded()?, grow::run(&args)),

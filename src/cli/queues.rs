@@ -3,10 +3,10 @@
 use super::{
     Failure,
     args::{QueueAction, Queues},
+    jobs::{show_page, with_more},
     operator::{client, list, post, text},
     output,
     table::Table,
-    tasks::{show_page, with_more},
 };
 use quorate_client::node as http;
 use serde_json::Value;

@@ -38,7 +38,7 @@ type AtStart = Box<dyn FnOnce(AppBuilder, &Config) -> Result<AppBuilder, StartEr
 
 impl Builder {
     pub(super) fn new(runtime: AppBuilder, config: Config, is_whole: bool) -> Self {
-        let runtime = runtime.convert_format_1(crate::format_1::convert);
+        let runtime = runtime.convert_format_1(crate::compat::format_1::convert);
         Self { runtime, parts: Box::new(Parts { config, is_whole, ..Parts::default() }) }
     }
 

@@ -9,7 +9,7 @@ mod routes;
 pub(crate) mod serve;
 
 #[allow(deprecated)]
-pub use crate::deprecated::nested::Surroundings;
+pub use crate::compat::nested::Surroundings;
 pub use app::{App, app};
 pub use builder::Builder;
 pub use handle::Cluster;

@@ -87,7 +87,7 @@ pub(crate) async fn until_stopped(
 ) -> Result<(), ServeError> {
     let (node, options) = (cluster.name(), cluster.mounted().config.http.clone());
     let (drain_delay, (stop, stopped)) = (options.drain_delay, oneshot::channel::<()>());
-    let mut server = AbortOnDropHandle::new(quorate_net::supervision::spawn(async move {
+    let mut server = AbortOnDropHandle::new(quorate_net::__private::supervision::spawn(async move {
         quorate_http::serve(listener, router, &options, async { _ = stopped.await }).await
     }));
     tokio::select! {

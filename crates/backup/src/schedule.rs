@@ -1,7 +1,10 @@
 //! Takes backups regularly, on one node at a time.
 
 use crate::{Entry, Error, Store};
-use quorate_runtime::cluster::{Cluster, SharedSettings, backup::Lineage};
+use quorate_runtime::{
+    __private::SharedSettings,
+    cluster::{Cluster, backup::Lineage},
+};
 use quorate_telemetry::names;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -3,12 +3,13 @@
 //! Each entity type chooses its [`Codec`]. [`encode`] and [`decode`] use the default one, MessagePack.
 
 mod checked;
-#[doc(hidden)]
-pub mod format_1;
 mod message_pack;
 mod tail;
 
 pub use tail::Tail;
+
+#[doc(hidden)]
+pub use crate::compat::format_1;
 
 use super::{
     Entity,

@@ -114,20 +114,20 @@ impl Effect {
         Self::DeadLetter { task, attempts, error: error.into() }
     }
 
-    /// Runs the task handler `handler` with `payload`: any value that can be encoded, or bytes. To set an earliest
+    /// Starts a job: runs `handler` with `payload`: any value that can be encoded, or bytes. To set an earliest
     /// start or a deadline, use [`TimedTask`].
     ///
     /// # Panics
     /// As [`Effect::tell`].
-    pub fn task<P: Serialize + 'static>(handler: impl Into<String>, tag: impl Into<String>, payload: P) -> Self {
+    pub fn job<P: Serialize + 'static>(handler: impl Into<String>, tag: impl Into<String>, payload: P) -> Self {
         Self::Task(Task::new(handler, tag, payload))
     }
 
-    /// As [`Effect::task`], with a retry policy of its own.
+    /// As [`Effect::job`], with a retry policy of its own.
     ///
     /// # Panics
     /// As [`Effect::tell`].
-    pub fn task_with_retry<P: Serialize + 'static>(
+    pub fn job_with_retry<P: Serialize + 'static>(
         handler: impl Into<String>,
         tag: impl Into<String>,
         payload: P,
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_task_is_written_as_it_always_was() {
         let retry = Retry { attempts_max: 8, backoff_min_ms: 100, backoff_max_ms: 10_000, attempt_timeout_ms: 300 };
-        let effect = Effect::task_with_retry("h", "t", vec![1_u8], retry);
+        let effect = Effect::job_with_retry("h", "t", vec![1_u8], retry);
         // Fixed bytes: existing logs and outboxes contain them.
         let bytes = [3, 1, b'h', 1, b't', 1, 1, 8, 100, 251, 16, 39, 251, 44, 1];
         assert_eq!(wire::encode("effect", &effect).expect("encodes"), bytes);

@@ -1,6 +1,6 @@
 //! The key of an entity.
 
-use crate::shared::{self, Text};
+use crate::__private::shared::{self, Text};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::{cell::RefCell, fmt, sync::Arc};
 

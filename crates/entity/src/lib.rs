@@ -14,9 +14,12 @@
 
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod __private;
 pub mod codec;
 #[doc(hidden)]
 pub mod compare;
+mod compat;
 mod condition;
 mod decision;
 mod draft;
@@ -25,9 +28,6 @@ mod ids;
 mod key;
 mod list;
 mod published;
-#[doc(hidden)]
-pub mod shared;
-#[doc(hidden)]
 mod task;
 #[doc(hidden)]
 pub mod wire;
@@ -39,12 +39,11 @@ pub use draft::Draft;
 pub use effect::Effect;
 pub use ids::{ClusterId, GroupId, InstanceId, NodeId, ShardId, bits128};
 pub use key::{EntityKey, InvalidId};
-#[doc(hidden)]
-pub use list::RowBuffer;
 pub use list::{Place, Row, newest_first};
 pub use published::Published;
 pub use task::{Retry, Task, TaskOutcome, TimedTask, decode_payload, encode_payload};
 
+use list::RowBuffer;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{borrow::Cow, fmt};
 

@@ -17,12 +17,14 @@ pub struct Task {
     /// The handler's input.
     #[serde(with = "serde_bytes")]
     pub payload: Vec<u8>,
+    /// The attempts, and the pauses between them.
     pub retry: Retry,
 }
 
 /// A [`Task`] with an earliest start, a deadline, or both.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimedTask {
+    /// The job to run.
     pub task: Task,
     /// No attempt starts before this time. Milliseconds since the epoch; 0 means at once.
     pub run_at_ms: u64,
@@ -34,9 +36,11 @@ pub struct TimedTask {
 /// default leaves everything to the queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
+    /// Maximum number of attempts, including the first one.
     pub attempts_max: u32,
     /// Pause before the second attempt. It doubles with each further one, with ±50 % jitter.
     pub backoff_min_ms: u64,
+    /// Maximum pause between two attempts.
     pub backoff_max_ms: u64,
     /// Timeout of one attempt.
     pub attempt_timeout_ms: u64,
@@ -45,8 +49,11 @@ pub struct Retry {
 /// The outcome of a task, passed to [`super::Entity::task_finished`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskOutcome {
+    /// The name of the handler that has run the job.
     pub handler: String,
+    /// The tag that the entity has given to the job.
     pub tag: String,
+    /// Number of attempts that were made.
     pub attempts: u32,
     /// The handler's output, or the last error if the task was given up.
     pub result: Result<Vec<u8>, String>,
@@ -88,6 +95,7 @@ impl TimedTask {
         self
     }
 
+    /// Gives the job a retry policy of its own.
     #[must_use]
     pub fn retry(mut self, retry: Retry) -> Self {
         self.task.retry = retry;

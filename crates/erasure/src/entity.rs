@@ -236,7 +236,7 @@ fn go_on(before: &State, mut next: State, pauses: u64, context: &Context<'_>) ->
 }
 
 fn job(state: &State, pauses: u64) -> Effect {
-    Effect::task(HANDLER, pauses.to_string(), state.next_step())
+    Effect::job(HANDLER, pauses.to_string(), state.next_step())
 }
 
 fn pause(pauses: u64, context: &Context<'_>) -> Effect {

@@ -21,11 +21,12 @@ use quorate_http::{
     identity,
     lists::{Asked, Part, no_place, place_by, time},
     openapi::{ConsistencyParam, KeyHeader, PageParams, ProblemResponse},
-    problem::{Code, Problem},
+    problem::Problem,
     reply::{self, List},
     routes,
 };
 use quorate_runtime::{
+    __private::Feature,
     Cluster,
     cluster::{AskOptions, Consistency, Listing},
 };
@@ -36,11 +37,6 @@ use std::collections::BTreeMap;
 const DELAY_SETTINGS: [&str; 4] = ["shard.idempotency_retention", "storage.purge_after", "backup.every", "backup.keep"];
 
 const ROUTE: &str = "/admin/v1/erasures";
-/// Nodes with this protocol version read erasures and redacted entities.
-const PROTOCOL: u16 = 3;
-/// Nodes with this protocol version search by e-mail address.
-const EMAIL_PROTOCOL: u16 = 4;
-const RETRY_SECONDS: u32 = 5;
 
 /// The fields of a request depend on the kinds.
 type Body = Map<String, Value>;
@@ -68,12 +64,12 @@ pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) ->
     let options = AskOptions { if_version: None, ..change.ask_options() };
     let (cluster, request) = (&change.api.cluster, Request::read(change.value, &kinds)?);
     if request.email.is_some() {
-        require_protocol(cluster, "erasures by `email`", EMAIL_PROTOCOL)?;
+        cluster.require(Feature::ErasureByEmail)?;
     }
     if request.is_dry_run {
         return Ok(Json(Box::pin(dry_run(cluster, &kinds, request)).await?).into_response());
     }
-    require_upgrade(cluster)?;
+    cluster.require(Feature::Erasures)?;
     // The key determines the id, so a retry reaches the same erasure through any node, and at any later time.
     let (id, checksum) = match &options.idempotency {
         Some(given) => {
@@ -107,7 +103,7 @@ pub async fn read(
 ) -> Result<Json<ErasureView>, Problem> {
     Params::none(&uri)?;
     let id = entity_id("erasure", id)?;
-    require_upgrade(&api.cluster)?;
+    api.cluster.require(Feature::Erasures)?;
     api.cluster.check_settings(&DELAY_SETTINGS)?;
     let found = api.cluster.entity::<Erasure>(id.as_str()).state(Consistency::Linearizable).await?;
     ErasureView::of(&id, &found.state, delays).map(Json).ok_or_else(|| Problem::not_found("erasure", &id))
@@ -131,7 +127,7 @@ pub async fn list(
     let Asked { limit, starting_after, consistency } = Asked::of(&mut params)?;
     let since_ms = time(&mut params, "since")?.unwrap_or(0);
     params.finish()?;
-    require_upgrade(&api.cluster)?;
+    api.cluster.require(Feature::Erasures)?;
     api.cluster.check_settings(&DELAY_SETTINGS)?;
     let after = match starting_after {
         Some(id) => {
@@ -159,19 +155,4 @@ async fn dry_run(cluster: &Cluster, kinds: &Kinds, request: Request) -> Result<L
     let outcomes: BTreeMap<_, _> = groups.into_iter().flatten().collect();
     let view = |(key, outcome)| AffectedEntity::of(&key, outcome, customers.remove(&key).flatten());
     Ok(List { data: outcomes.into_iter().filter_map(view).collect(), has_more: search.is_some() })
-}
-
-/// RELEASED-IS-FOREVER: an older member could not read a redacted order.
-fn require_upgrade(cluster: &Cluster) -> Result<(), Problem> {
-    require_protocol(cluster, "erasures", PROTOCOL)
-}
-
-fn require_protocol(cluster: &Cluster, what: &str, needed: u16) -> Result<(), Problem> {
-    if cluster.common_protocol() >= needed {
-        return Ok(());
-    }
-    let behind = cluster.members().into_iter().filter(|member| member.protocol.is_none_or(|own| own < needed));
-    let names: Vec<_> = behind.map(|member| member.name).collect();
-    let detail = format!("{what} need the new version on all nodes; not known to run it: {}", names.join(", "));
-    Err(Problem::new(Code::Upgrading, detail).retry_after(RETRY_SECONDS))
 }

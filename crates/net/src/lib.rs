@@ -5,12 +5,12 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
+#[doc(hidden)]
+pub mod __private;
 pub mod files;
 pub mod impairment;
 mod invalid;
 pub mod membership;
-#[doc(hidden)]
-pub mod supervision;
 pub mod transport;
 pub mod yielding;
 

@@ -6,7 +6,7 @@
 //!
 //! | module | is |
 //! |---|---|
-//! | `request`, `clock`, `probe` | messages, time, and named points for the simulation |
+//! | `request`, `clock`, `features`, `probe` | messages, time, the features that wait for an upgrade, and named points for the simulation |
 //! | `catalog` | the roster of nodes and the shard map |
 //! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
 //! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
@@ -15,6 +15,7 @@
 //! | `routing` | finds the owner of an entity, and sends requests there |
 //! | `node` | the daemon: start and stop, roster, replicas, leadership, clocks, disk, health, audit |
 //! | [`cluster`] | what an app calls: builder, handle, entity references, lists, backup |
+//! | `compat` | released names that the runtime no longer uses |
 //!
 //! Imports go up this list, never down.
 
@@ -24,7 +25,9 @@
 mod catalog;
 mod clock;
 pub mod cluster;
+mod compat;
 pub mod config;
+mod features;
 mod node;
 mod owner;
 #[cfg(not(simulation))]
@@ -35,9 +38,18 @@ pub mod replica;
 pub mod replication;
 mod request;
 mod routing;
-mod spare;
 
 pub use cluster::{Builder, Cluster, EntityRef};
 pub use config::Config;
+
+/// For Quorate's own crates. It is no API, and may change in any release.
 #[doc(hidden)]
-pub use quorate_net::supervision;
+pub mod __private {
+    pub use crate::{
+        catalog::SharedSettings,
+        features::{Feature, NotUpgraded},
+        owner::services::IndexReader,
+        replica::{lists::IndexRow, registry::reading::StateReading},
+    };
+    pub use quorate_net::__private::supervision;
+}

@@ -30,6 +30,7 @@
 #![warn(missing_docs)]
 
 pub mod app;
+mod compat;
 mod console;
 mod currencies;
 mod dry_run;
@@ -37,7 +38,6 @@ mod dry_run;
 pub mod erasure;
 mod exports;
 mod fields;
-mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 pub mod gateway;

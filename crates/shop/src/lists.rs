@@ -1,7 +1,7 @@
 //! Lists of orders, payments, reservations and stock. An entry has the same form as a `GET` of that resource.
 
 use crate::{
-    Order, OrderView, Payment, PaymentView, Reservation, ReservationView, Stock, StockView, format,
+    Order, OrderView, Payment, PaymentView, Reservation, ReservationView, Stock, StockView,
     openapi::{
         ConsistencyParam, OrderFilters, PageParams, PaymentFilters, ProblemResponse, ReservationFilters, StockFilters,
     },
@@ -21,7 +21,10 @@ use quorate_http::{
     resource::Shown,
     routes,
 };
-use quorate_runtime::cluster::{Consistency, Listing, Place};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Consistency, Listing, Place},
+};
 use std::ops::RangeInclusive;
 
 /// SKUs that a filter reads at a time.
@@ -72,7 +75,7 @@ impl OrderSearch {
         let sku = text(params, "sku", sku::CHARS_MAX)?.map(|sku| checked(sku::normal(&sku))).transpose()?;
         let email = text(params, "email", EMAIL_CHARS_MAX)?.map(|email| email.trim().to_lowercase());
         if email.is_some() {
-            format::require(&api.cluster, "a search by `email`")?;
+            api.cluster.require(Feature::SearchByEmail)?;
         }
         let metadata = params.take("metadata")?;
         if metadata.as_ref().is_some_and(|pair| !pair.contains('=')) {

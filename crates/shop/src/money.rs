@@ -140,7 +140,7 @@ impl Serialize for Currency {
 
 impl<'de> Deserialize<'de> for Currency {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        quorate_entity::shared::parsed(from)
+        quorate_entity::__private::shared::parsed(from)
     }
 }
 

@@ -39,6 +39,8 @@
 
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod __private;
 mod access;
 mod admission;
 mod any_state;
@@ -52,8 +54,6 @@ mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod journal;
-#[doc(hidden)]
-pub mod lz4;
 mod memory;
 mod options;
 mod pipeline;

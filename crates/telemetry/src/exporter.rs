@@ -1,6 +1,6 @@
 //! The metrics recorder of this process and its Prometheus text.
 
-use super::{names, process, series};
+use super::{names, process};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 use std::{sync::OnceLock, thread, time::Duration};
 
@@ -74,7 +74,6 @@ fn recorder() -> PrometheusRecorder {
 /// Runs on a thread, not a task, because the recorder outlives every runtime of the process.
 fn keep_up(handle: PrometheusHandle) {
     let upkeep = move || {
-        series::note_own_recorder();
         loop {
             thread::sleep(UPKEEP_PERIOD);
             handle.run_upkeep();

@@ -12,6 +12,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
+mod compat;
 #[cfg(feature = "prometheus")]
 mod exporter;
 pub mod limited;
@@ -22,8 +23,6 @@ pub mod names;
 mod otlp;
 #[cfg(feature = "prometheus")]
 mod process;
-#[doc(hidden)]
-pub mod series;
 pub mod trace;
 
 #[cfg(feature = "prometheus")]
@@ -32,6 +31,12 @@ pub use limited::Limited;
 #[cfg(feature = "log")]
 pub use log::{Error, Exporter, Format, Options, init};
 pub use trace::{TraceId, Traceparent};
+
+/// For Quorate's own crates and macros. It is no API, and may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub use metrics;
+}
 
 /// The message of a caught panic, for a log line or an error.
 pub fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {

@@ -1,8 +1,6 @@
 //! [`JsonText`]: JSON of clients, passed on exactly as it was sent.
 
-// The command line shares it.
-#[doc(hidden)]
-pub mod raw;
+pub(crate) mod raw;
 
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,

@@ -20,6 +20,7 @@
 
 mod api;
 pub mod app;
+mod compat;
 mod console;
 mod dispatcher;
 pub mod documents;
@@ -48,3 +49,11 @@ pub mod schedules {
 pub use api::openapi;
 pub use app::{app, register};
 pub use dispatcher::{settle_runs, settle_tasks};
+
+/// For Quorate's own crates. It is no API, and may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub mod raw {
+        pub use crate::json::raw::{Field, fields, is_named, value_of};
+    }
+}

@@ -102,7 +102,7 @@ impl Entity for Seat {
                 .with(Effect::tell::<Wallet>(holder, &wallet::Command::Charge { seat, amount: PRICE })),
             (_, Command::Buy(_)) => Decision::reject(Refusal::NotHeld),
             (State::Held(_), Command::Expire) | (State::Paying(_), Command::NotPaid) => becomes(State::Free),
-            (State::Paying(guest), Command::Paid) => becomes(State::Sold(guest.clone())).with(Effect::task(
+            (State::Paying(guest), Command::Paid) => becomes(State::Sold(guest.clone())).with(Effect::job(
                 SEND_TICKET,
                 "ticket",
                 Ticket { guest: guest.clone(), seat },

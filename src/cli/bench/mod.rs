@@ -75,7 +75,7 @@ async fn load(
             Worker { node, workload: args.workload, requests, window, live: live.clone(), receipts: receipts.cloned() };
         workers.spawn(worker.run());
     }
-    let progress = quorate_net::supervision::spawn(show_progress(live, window));
+    let progress = quorate_net::__private::supervision::spawn(show_progress(live, window));
     let mut total = Stats::new();
     let give_up = window.end + LAST_ANSWERS_MAX;
     while let Ok(Some(done)) = tokio::time::timeout_at(give_up, workers.join_next()).await {

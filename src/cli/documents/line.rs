@@ -7,11 +7,9 @@ use super::extended::{compact, plain, quoted};
 use quorate_entity::EntityKey;
 use quorate_http::time::parse_rfc3339;
 use quorate_work::{
+    __private::raw::{self, Field},
     documents::DOCUMENT_BYTES_MAX,
-    json::{
-        JsonText,
-        raw::{self, Field},
-    },
+    json::JsonText,
 };
 use serde::Deserialize;
 

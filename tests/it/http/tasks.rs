@@ -127,7 +127,7 @@ async fn requests_for_dead_letters_that_cannot_be_meant_are_refused_by_name() {
     for (query, field) in
         [("limit=0", "limit"), ("limit=101", "limit"), ("starting_after=x", "starting_after"), ("x=1", "x")]
     {
-        for list in [LETTERS, "/admin/v1/tasks"] {
+        for list in [LETTERS, "/admin/v1/jobs", "/admin/v1/tasks"] {
             let problem = shop.get(&format!("{list}?{query}")).problem().await;
             assert_eq!((problem.0, problem.1.as_str(), problem.2.as_str()), (400, "invalid-parameter", field));
         }
@@ -146,7 +146,7 @@ async fn tasks_that_wait_are_listed_page_by_page() {
     for i in 0..5 {
         ask(&shop, &format!("a{i}"), true).await;
     }
-    let (mut seen, mut path) = (Vec::new(), "/admin/v1/tasks?limit=2".to_owned());
+    let (mut seen, mut path) = (Vec::new(), "/admin/v1/jobs?limit=2".to_owned());
     loop {
         let page = shop.send_to(seen.len() % 3, "GET", &path).await_answer().await.is(200);
         for task in page.body["data"].as_array().expect("a list") {
@@ -203,7 +203,7 @@ async fn the_command_line_lists_shows_retries_and_discards() {
         tokio::spawn(async move { quorate::http::serve(listener, router, &options, std::future::pending()).await });
 
     ask(&shop, "late", true).await;
-    let (code, shown, error) = quorate(&url, &["tasks"]).await;
+    let (code, shown, error) = quorate(&url, &["jobs"]).await;
     assert_eq!(code, Some(0), "{error}");
     for word in ["task_", "fails", "asker/late", "scheduled", "0/10"] {
         assert!(shown.contains(word), "{word}: {shown}");

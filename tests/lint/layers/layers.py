@@ -3,7 +3,8 @@
     layers.py REPOSITORY
 
 layers.toml orders the folders and files directly in each crate's `src/`. One may import only those of lower layers.
-`lib.rs` is above all, so a name that it exports again must be imported from where it is defined. Tests are not checked.
+`lib.rs` is above all, so a name that it exports again must be imported from where it is defined. Tests are not checked,
+and neither is `compat/`, which has old code of all layers.
 """
 
 import sys
@@ -16,6 +17,7 @@ from tree_sitter import Language, Node, Parser
 
 PARSER = Parser(Language(tree_sitter_rust.language()))
 ROOT = "lib"
+COMPAT = "compat"
 Layers = list[list[str]]
 
 
@@ -31,7 +33,7 @@ def check(crate: Path, layers: Layers) -> Iterator[str]:
     source = crate / "src"
     height = {name: -depth for depth, layer in enumerate([[ROOT], *layers]) for name in layer}
     files = [file for file in sorted(source.rglob("*.rs")) if not is_test(file.relative_to(source))]
-    present = {module_of(file.relative_to(source))[0] for file in files}
+    present = {module_of(file.relative_to(source))[0] for file in files} - {COMPAT}
     yield from (f"{source}: layers.toml does not list `{name}`" for name in sorted(present - height.keys()))
     yield from (f"{source}: layers.toml lists `{name}`, which is absent" for name in sorted(height.keys() - present))
     for file in files:
@@ -40,6 +42,8 @@ def check(crate: Path, layers: Layers) -> Iterator[str]:
         if own == ROOT or own not in height:
             continue
         for line, name in imports(list(tokens(PARSER.parse(file.read_bytes()).root_node, len(module)))):
+            if name == COMPAT:
+                continue
             if name not in height:
                 yield f"{file}:{line}: `{own}` imports `{name}` through lib.rs"
             elif name != own and height[name] >= height[own]:

@@ -20,8 +20,9 @@ def flags(binary: Path, *command: str) -> Names:
     """Each command with the flags, their listed values and the environment variables in its help."""
     text = subprocess.check_output([binary, *command, "--help"], text=True, env=ENVIRONMENT)
     found = {" ".join(["quorate", *command]): flags_in(text)}
-    commands = re.search(r"^Commands:\n((?: .*\n)+)", text, re.MULTILINE)
-    for name in re.findall(r"^  (\S+)", commands[1] if commands else "", re.MULTILINE):
+    commands = "".join(re.findall(r"^Commands.*:\n((?: .*\n)+)", text, re.MULTILINE))
+    aliases = re.findall(r"\[alias: (\S+)\]", commands)
+    for name in re.findall(r"^  (\S+)", commands, re.MULTILINE) + aliases:
         if name != "help":
             found |= flags(binary, *command, name)
     return found

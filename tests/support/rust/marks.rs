@@ -1,6 +1,6 @@
 //! Searches the files of nodes for a text.
 
-use quorate_storage::lz4;
+use quorate_storage::__private::lz4;
 use std::{
     fs,
     path::{Path, PathBuf},

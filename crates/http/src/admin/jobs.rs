@@ -31,7 +31,7 @@ const LETTER: &str = "dl_";
 const LIMIT_DEFAULT: u64 = 20;
 
 pub fn routes() -> Routes {
-    routes![tasks, dead_letters, dead_letter, retry, discard]
+    routes![jobs, tasks, dead_letters, dead_letter, retry, discard]
 }
 
 /// A job that has not ended.
@@ -143,15 +143,29 @@ impl From<DeadLetterStatus> for DeadLetterView {
 ///
 /// Sorted by id, from the owners of all shards.
 #[utoipa::path(
+    get, operation_id = "list_jobs", path = "/admin/v1/jobs", tag = "administration", params(PageParams),
+    responses(
+        (status = 200, description = "A page of jobs", body = List<TaskView>),
+        (status = 429, response = ProblemResponse),
+    )
+)]
+pub async fn jobs(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView>>, Problem> {
+    let (after, limit) = page_params(&uri, TASK)?;
+    Ok(page(api.cluster.tasks(after, limit).await?))
+}
+
+/// Another path for `/admin/v1/jobs`.
+///
+/// It does not list the tasks of queues.
+#[utoipa::path(
     get, operation_id = "list_tasks", path = "/admin/v1/tasks", tag = "administration", params(PageParams),
     responses(
         (status = 200, description = "A page of jobs", body = List<TaskView>),
         (status = 429, response = ProblemResponse),
     )
 )]
-pub async fn tasks(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView>>, Problem> {
-    let (after, limit) = page_params(&uri, TASK)?;
-    Ok(page(api.cluster.tasks(after, limit).await?))
+pub async fn tasks(api: State<Api>, uri: Uri) -> Result<Json<List<TaskView>>, Problem> {
+    jobs(api, uri).await
 }
 
 /// List the dead letters: jobs and messages to entities that were given up.

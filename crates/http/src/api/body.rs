@@ -241,7 +241,7 @@ fn full() -> Problem {
 
 /// Reads and discards the rest of a body for a short time, so that the client gets the response.
 pub fn discard(mut body: impl HttpBody<Data: Send, Error: Send> + Send + Unpin + 'static) {
-    quorate_net::supervision::spawn(async move {
+    quorate_net::__private::supervision::spawn(async move {
         let rest = async { while let Some(Ok(_)) = body.frame().await {} };
         // A client that still sends after this time has had time to read the response.
         _ = tokio::time::timeout(DISCARD_MAX, rest).await;

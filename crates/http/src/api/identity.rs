@@ -3,8 +3,6 @@
 //! An id derived from an idempotency key names the same entity on every node. So the entity's own record
 //! of keys decides whether a request is a replay, and no lookup table is needed.
 
-mod streamed;
-
 use serde_json::Value;
 
 /// Never change it: ids in stored data are derived with it.
@@ -37,11 +35,6 @@ pub fn fingerprint(method: &str, path: &str, body: &Value) -> [u8; 16] {
 /// The [`fingerprint`] of a body as it was sent. An empty body counts as `null`. Other bodies that a [`Value`] cannot
 /// hold, such as `1e999`, are the same only if their bytes are.
 pub(crate) fn fingerprint_of_bytes(method: &str, path: &str, body: &[u8]) -> [u8; 16] {
-    if let Some(found) =
-        streamed::with_canonical(body, |form| hash_request(method, path, |hasher| _ = hasher.update(form)))
-    {
-        return found;
-    }
     match serde_json::from_slice(body) {
         Ok(value) => fingerprint(method, path, &value),
         Err(_) if body.is_empty() => fingerprint(method, path, &Value::Null),

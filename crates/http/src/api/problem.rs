@@ -15,7 +15,10 @@ use axum::{
     http::{HeaderValue, header},
     response::{IntoResponse, Response},
 };
-use quorate_runtime::cluster::{AskError, Unavailable};
+use quorate_runtime::{
+    __private::NotUpgraded,
+    cluster::{AskError, Unavailable},
+};
 use serde::Serialize;
 use serde_json::{Value, json, value::RawValue};
 use utoipa::ToSchema;
@@ -208,6 +211,13 @@ impl Problem {
             body[*member] = value.clone();
         }
         body
+    }
+}
+
+#[doc(hidden)]
+impl From<NotUpgraded> for Problem {
+    fn from(refusal: NotUpgraded) -> Self {
+        Self::new(Code::Upgrading, refusal.to_string()).retry_after(5)
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
     access::{self, Access},
 };
 use axum::{extract::Request, http::Method};
-use quorate_runtime::cluster::SharedSettings;
+use quorate_runtime::__private::SharedSettings;
 
 pub const TOKENS: &str = "http.tokens";
 const ORIGINS: &str = "http.trusted_origins";

@@ -33,8 +33,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use quorate_net::files::Reloaded;
-use quorate_net::supervision::spawn_restarting;
+use quorate_net::{__private::supervision::spawn_restarting, files::Reloaded};
 use quorate_telemetry::names;
 use serde_json::json;
 use std::{path::PathBuf, sync::Arc};

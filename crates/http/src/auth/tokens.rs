@@ -12,7 +12,7 @@ use crate::options::{
     Role,
     tokens::{Digest, LEN_MAX, TokenOptions, problems, same, sha256},
 };
-use quorate_runtime::{cluster::SharedSettings, config::Invalid};
+use quorate_runtime::{__private::SharedSettings, config::Invalid};
 use ring::hmac;
 use std::sync::Arc;
 

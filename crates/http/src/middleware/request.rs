@@ -33,8 +33,12 @@ use futures::{
     FutureExt,
     future::{Either, ready},
 };
-use quorate_runtime::cluster::{Phase, SharedSettings, Unavailable};
-use quorate_telemetry::{Traceparent, counter, histogram, names};
+use metrics::{counter, histogram};
+use quorate_runtime::{
+    __private::SharedSettings,
+    cluster::{Phase, Unavailable},
+};
+use quorate_telemetry::{Traceparent, names};
 use std::{
     convert::Infallible,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -154,7 +158,11 @@ fn wrap(
     Traceparent::run(Some(context), span.clone(), answered).map(move |outcome| {
         let _in_request = span.enter();
         let mut response = outcome.unwrap_or_else(|panic| {
-            quorate_net::supervision::report("route", route.as_ref().map_or("", MatchedPath::as_str), &*panic);
+            quorate_net::__private::supervision::report(
+                "route",
+                route.as_ref().map_or("", MatchedPath::as_str),
+                &*panic,
+            );
             Problem::new(Code::Internal, "the request handler failed").into_response()
         });
         if let Some(cors) = cors {
@@ -219,8 +227,8 @@ fn render_problem(response: &mut Response, trace: &Trace, has_key: bool) {
 /// Counts by the route's template and not by its path, so that no client can create new time series.
 fn count(route: Option<&MatchedPath>, status: StatusCode, started: Instant) {
     let route = route.map_or("(none)", MatchedPath::as_str);
-    counter!(names::HTTP_REQUESTS, "route" => route, "status" => status.as_str()).increment(1);
-    histogram!(names::HTTP_REQUEST_SECONDS, "route" => route).record(started.elapsed().as_secs_f64());
+    counter!(names::HTTP_REQUESTS, "route" => route.to_owned(), "status" => status.as_str().to_owned()).increment(1);
+    histogram!(names::HTTP_REQUEST_SECONDS, "route" => route.to_owned()).record(started.elapsed().as_secs_f64());
 }
 
 #[cfg(test)]

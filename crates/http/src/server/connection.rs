@@ -6,7 +6,6 @@
 
 use super::{
     connection_limit::{InProgress, Slot},
-    disconnect::Watched,
     listener::{CompressedBody, Routes},
     refuse::Refusal,
     tls::Tls,
@@ -71,8 +70,6 @@ impl Rules {
         let (header_read_timeout, send_timeout) = (options.header_read_timeout, options.send_timeout);
         let mut http1 = http1::Builder::new();
         http1.timer(TokioTimer::new()).header_read_timeout(header_read_timeout).max_buf_size(HEAD_BYTES_MAX as usize);
-        // `Watched` notices the end of the client's stream instead.
-        http1.half_close(true);
         let mut http2 = http2::Builder::new(TokioExecutor::new());
         http2
             .timer(TokioTimer::new())
@@ -159,20 +156,17 @@ impl Rules {
     where
         S: Service<Request<Incoming>, Response = Response<TrackedBody>, Error = Infallible>,
     {
-        let stream = Watched::new(stream);
-        let mut connection = pin!(self.http1.serve_connection(TokioIo::new(&stream), service));
-        let mut is_closing = false;
-        loop {
-            tokio::select! {
-                biased;
-                ended = connection.as_mut() => return ended,
-                () = stream.disconnected(slot) => return Ok(()),
-                () = slot.closing(), if !is_closing => is_closing = true,
+        let mut connection = pin!(self.http1.serve_connection(TokioIo::new(stream), service));
+        tokio::select! {
+            biased;
+            ended = connection.as_mut() => ended,
+            () = slot.closing() => {
+                if slot.is_unused() {
+                    return Ok(());
+                }
+                connection.as_mut().graceful_shutdown();
+                connection.await
             }
-            if slot.is_unused() {
-                return Ok(());
-            }
-            connection.as_mut().graceful_shutdown();
         }
     }
 

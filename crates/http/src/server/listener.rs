@@ -12,7 +12,7 @@ use super::{connection::Rules, connection_limit::ConnectionLimit, refuse::REFUSA
 use crate::{api::Draining, options::Options};
 use axum::{Router, body::Body, extract::ConnectInfo};
 use hyper_util::service::TowerToHyperService;
-use quorate_net::supervision;
+use quorate_net::__private::supervision;
 use quorate_telemetry::Limited;
 use std::{future::Future, io, pin::pin, sync::Arc, time::Duration};
 use tokio::{

@@ -2,7 +2,6 @@
 
 mod connection;
 mod connection_limit;
-mod disconnect;
 mod files;
 mod listener;
 mod refuse;

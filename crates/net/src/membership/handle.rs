@@ -95,7 +95,7 @@ fn run(
     let (sender, view) = watch::channel(View::new());
     let driver = Driver::new(engine, seal, datagrams, shared.clone(), sender, impairments);
     // The view closes when the driver ends, also after a panic.
-    crate::supervision::spawn(driver.run());
+    crate::__private::supervision::spawn(driver.run());
     Ok(Membership { shared, view })
 }
 

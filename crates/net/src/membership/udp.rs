@@ -150,7 +150,7 @@ impl Inner {
             return;
         }
         let (inner, name) = (self.clone(), name.to_owned());
-        crate::supervision::spawn(async move {
+        crate::__private::supervision::spawn(async move {
             let found = inner.resolve(&name).await;
             inner.lookups.fetch_sub(1, Ordering::Relaxed);
             let wanted = if to_all { ADDRESSES_MAX } else { 1 };

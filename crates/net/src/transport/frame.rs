@@ -5,7 +5,7 @@
 
 use super::{Class, wire::Process};
 use bytes::{Buf, Bytes};
-use quorate_entity::NodeId;
+use quorate_entity::{__private::invariant, NodeId};
 
 /// Version of this layout; a batch of another version is malformed.
 pub(super) const VERSION: u8 = 1;
@@ -222,7 +222,7 @@ pub(super) fn put_reply(batch: &mut Vec<u8>, correlation: u64, outcome: &Outcome
 }
 
 fn put_start(batch: &mut Vec<u8>, kind: u8, correlation: u64, body_len: usize) {
-    debug_assert!(body_len <= super::FRAME_BYTES_MAX);
+    invariant!(body_len <= super::FRAME_BYTES_MAX);
     batch.push(kind);
     batch.extend_from_slice(&correlation.to_be_bytes());
     batch.extend_from_slice(&(body_len as u32).to_be_bytes());

@@ -37,7 +37,8 @@ impl<T: Send + 'static> Gate<T> {
     pub fn new(path: Path, hand_on: impl FnMut(T) -> bool + Send + 'static) -> Self {
         let (queue, items) = mpsc::unbounded_channel();
         let waiting = Arc::new(AtomicUsize::new(0));
-        let pump = crate::supervision::spawn(pump(path.clone(), items, waiting.clone(), hand_on)).abort_handle();
+        let pump =
+            crate::__private::supervision::spawn(pump(path.clone(), items, waiting.clone(), hand_on)).abort_handle();
         Self { path, queue, waiting, pump }
     }
 

@@ -12,7 +12,7 @@ use super::{
     slot::Slot,
     wire::{Line, LinkId, Process},
 };
-use crate::supervision;
+use crate::__private::supervision;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use parking_lot::Mutex;

@@ -22,8 +22,8 @@ use super::{
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
 use crate::{
+    __private::supervision::spawn_restarting,
     impairment::{Direction, Impairments},
-    supervision::spawn_restarting,
 };
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};

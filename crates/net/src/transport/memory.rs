@@ -382,7 +382,7 @@ impl Dial {
         let (boot_id, id, to_links) = (there.boot_id, self.hello.link, Arc::downgrade(&there));
         // Closed when either node crashes, or at once if one is already gone.
         let closed = self.gone.child_token();
-        crate::supervision::spawn(close_with(there_gone.clone(), closed.clone()));
+        crate::__private::supervision::spawn(close_with(there_gone.clone(), closed.clone()));
         self.network.opened(&self.from, &self.to, closed.clone());
         let outward = Path {
             network: self.network.clone(),
@@ -409,8 +409,8 @@ impl Dial {
             return Err(failed("refuses the link"));
         }
         let up = dialer.upgrade().is_some_and(|links| links.link_up(id, self.hello.to, process(boot_id), out_line));
-        crate::supervision::spawn(out_pump);
-        crate::supervision::spawn(in_pump);
+        crate::__private::supervision::spawn(out_pump);
+        crate::__private::supervision::spawn(in_pump);
         if !up {
             closed.cancel();
             return Err(failed("the link is no longer needed"));

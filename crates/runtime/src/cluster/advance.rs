@@ -96,15 +96,15 @@ async fn backlogs(nodes: &[Cluster]) -> Option<BTreeMap<u16, Backlog>> {
     for host in hosts {
         let (group, machine) = (host.group().id(), host.machine());
         if group != GroupId::CATALOG && host.leading().await.is_ok() {
-            found.insert(group.0, machine.peek(|state| backlog(state, machine.registry())));
+            found.insert(group.0, machine.look(|state| backlog(state, machine.registry())));
         }
     }
     (found.len() == nodes.first()?.shards().len()).then_some(found)
 }
 
 fn backlog(state: &AppliedState, registry: &Registry) -> Backlog {
-    let timer = state.next_timer_at_ms().map(|at_ms| (at_ms, "a timer".to_owned()));
-    let effects = state.effects.values().filter_map(|outgoing| Some((due_ms(outgoing, registry)?, outgoing)));
+    let timer = state.timers.next_at_ms().map(|at_ms| (at_ms, "a timer".to_owned()));
+    let effects = state.outbox.values().filter_map(|outgoing| Some((due_ms(outgoing, registry)?, outgoing)));
     let effect = effects.min_by_key(|(at_ms, _)| *at_ms).map(|(at_ms, outgoing)| match &outgoing.delivery {
         Delivery::Tell { to, .. } => (at_ms, format!("a tell from {} to {to}", outgoing.from)),
         Delivery::Task(queued) => (at_ms, format!("the task `{}` of {}", queued.task.handler, outgoing.from)),

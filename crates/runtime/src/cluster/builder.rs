@@ -203,7 +203,7 @@ impl Builder {
 
     /// Lets [`Cluster::restore`] take backups of format 1.
     #[doc(hidden)]
-    pub fn convert_format_1(mut self, convert: crate::replica::backup::Convert) -> Self {
+    pub fn convert_format_1(mut self, convert: crate::replica::transfer::backup::Convert) -> Self {
         self.registry.convert = Some(convert);
         self
     }

@@ -20,9 +20,10 @@ use crate::{
     routing::Router,
 };
 use futures::future::BoxFuture;
+use metrics::{counter, histogram};
 use quorate_entity::{Condition, Entity, EntityKey, ShardId, Versioned, codec, decode_event, encode_command};
-use quorate_net::supervision::guard;
-use quorate_telemetry::{Traceparent, counter, histogram};
+use quorate_net::__private::supervision::guard;
+use quorate_telemetry::Traceparent;
 use serde::de::DeserializeOwned;
 use std::{marker::PhantomData, time::Duration};
 

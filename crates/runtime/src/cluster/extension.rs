@@ -16,7 +16,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use quorate_entity::{Entity, Published, TimedTask};
-use quorate_net::supervision;
+use quorate_net::__private::supervision;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::type_name,

@@ -4,6 +4,7 @@ use super::handle::Cluster;
 use crate::{
     catalog::{Command, Layout, MOVES_MAX, Move, MoveStep as CatalogStep, View},
     config::{Config, memory_needed},
+    features::Feature,
     node::growth::{look, spare_bytes},
     owner::moving::{Progress, Resources},
     request::{CommandReply, Unavailable},
@@ -15,8 +16,6 @@ use quorate_entity::{GroupId, ShardId};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The first protocol version whose nodes know moves.
-const GROWTH_PROTOCOL: u16 = 4;
 /// A copy is not merged as far as its original, so it gets this many times the space.
 const DISK_FACTOR: f64 = 1.5;
 /// The journal compresses less than the state does, so the copy may take this many times its space there.
@@ -152,10 +151,7 @@ impl Cluster {
             let (router, view) = self.catalog().await?;
             let mut plan = GrowthPlan { from: view.shards, to: shards, members: Vec::new() };
             let Some(to) = next_layout(&view, shards)? else { return Ok(plan) };
-            if self.common_protocol() < GROWTH_PROTOCOL {
-                let old = self.members().into_iter().filter(|member| member.protocol < Some(GROWTH_PROTOCOL));
-                return Err(GrowError::OldMembers(old.map(|member| member.name).collect()));
-            }
+            self.require(Feature::Moves).map_err(|refusal| GrowError::OldMembers(refusal.members))?;
             if router.serving_hosts().iter().any(|host| host.machine().is_restoring()) {
                 return Err(Unavailable::Restoring { shard: ShardId(0) }.into());
             }

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     config::Config,
+    features::{Feature, NotUpgraded},
     node::{
         Node,
         audit::{Finding, ShardHash},
@@ -177,6 +178,21 @@ impl Cluster {
     /// The newest protocol version that every member speaks. During a rolling upgrade, it is that of the older build.
     pub fn common_protocol(&self) -> u16 {
         self.node().common_protocol()
+    }
+
+    /// True if every member has the feature.
+    #[doc(hidden)]
+    pub fn supports(&self, feature: Feature) -> bool {
+        self.common_protocol() >= feature.since()
+    }
+
+    /// Fails unless every member has the feature.
+    #[doc(hidden)]
+    pub fn require(&self, feature: Feature) -> Result<(), NotUpgraded> {
+        if self.supports(feature) {
+            return Ok(());
+        }
+        Err(NotUpgraded::among(feature, self.members().into_iter().map(|member| (member.name, member.protocol))))
     }
 
     /// The app version of each member, by name: see [`Builder::app_version`]. `None` if the member gives none, or if

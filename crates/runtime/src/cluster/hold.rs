@@ -9,12 +9,13 @@
 use super::handle::Cluster;
 use crate::{
     clock::millis,
+    features::Feature,
     owner::{
         Answer, Ask,
         hold::{HoldAnswer, HoldAsk},
         inspection::{PAGE_MAX, TaskStatus},
     },
-    replica::hold::Stage,
+    replica::applied::hold::Stage,
     request::Unavailable,
     routing::Router,
 };
@@ -22,8 +23,6 @@ use futures::future::join_all;
 use quorate_entity::{GroupId, ShardId};
 use std::time::Duration;
 
-/// The first protocol version whose nodes know holds.
-const HOLD_PROTOCOL: u16 = 3;
 /// Time limit for one step in one shard, without the wait for jobs.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for a request about the status of a hold.
@@ -81,10 +80,7 @@ impl Cluster {
     /// [`HoldError`].
     pub async fn hold(&self, wait: Duration) -> Result<Held, HoldError> {
         let router = self.founded_way().await?;
-        if self.common_protocol() < HOLD_PROTOCOL {
-            let old = self.members().into_iter().filter(|member| member.protocol < Some(HOLD_PROTOCOL));
-            return Err(HoldError::OldMembers(old.map(|member| member.name).collect()));
-        }
+        self.require(Feature::Holds).map_err(|refusal| HoldError::OldMembers(refusal.members))?;
         ask_all(&router, HoldAsk::Look, self.config().shard.command_timeout).await?;
         ask_all(&router, HoldAsk::Begin, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
         let wait = wait.min(HOLD_WAIT_MAX);
@@ -108,7 +104,7 @@ impl Cluster {
     /// A shard did not answer. The others take writes again.
     pub async fn end_hold(&self) -> Result<(), HoldError> {
         let router = self.founded_way().await?;
-        if self.common_protocol() >= HOLD_PROTOCOL || self.local_hold().is_some() {
+        if self.supports(Feature::Holds) || self.local_hold().is_some() {
             ask_all(&router, HoldAsk::End, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
             tracing::info!("an operator has ended the hold");
         }
@@ -118,7 +114,7 @@ impl Cluster {
     /// The hold, as this node's replicas know it. They may lag. `None` if none of them is held.
     pub fn local_hold(&self) -> Option<HoldStatus> {
         let hosts = self.node().hosts().into_iter().filter(|host| host.group().id() != GroupId::CATALOG);
-        let holds = hosts.map(|host| host.machine().peek(|state| (state.hold.stage, state.hold.since_ms)));
+        let holds = hosts.map(|host| host.machine().look(|state| (state.hold.stage(), state.hold.since_ms())));
         status_of(&holds.collect::<Vec<_>>())
     }
 
@@ -128,7 +124,7 @@ impl Cluster {
         let is_owner =
             self.node().hosts().iter().any(|host| host.group().id() != GroupId::CATALOG && host.is_serving());
         // An owner learns of a hold at once, so the usual case needs no request.
-        if local.is_none() && is_owner || self.shards().is_empty() || self.common_protocol() < HOLD_PROTOCOL {
+        if local.is_none() && is_owner || self.shards().is_empty() || !self.supports(Feature::Holds) {
             return local;
         }
         let Ok(router) = self.node().router(LOOK_TIMEOUT).await else { return local };

@@ -9,7 +9,7 @@ use crate::{
     catalog::{CATALOG_ID, Catalog, Command, Rejection, Reply},
     request::{Idempotency, Unavailable},
 };
-use quorate_entity::{GroupId, ShardId};
+use quorate_entity::{__private::invariant, GroupId, ShardId};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -52,7 +52,7 @@ impl Cluster {
         let options = AskOptions { idempotency, ..AskOptions::default() };
         match catalog.ask_with(Command::Leave { name: name.to_owned() }, options).await {
             Ok(answer) => {
-                debug_assert!(matches!(answer.reply, Reply::Member(_)), "{:?}", answer.reply);
+                invariant!(matches!(answer.reply, Reply::Member(_)), "{:?}", answer.reply);
                 Ok(Removal { replayed: answer.replayed })
             }
             Err(AskError::Rejected(rejection) | AskError::RejectedBefore(rejection)) => Err(match rejection {

@@ -21,7 +21,7 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use quorate_entity::{Entity, Place, ShardId};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use std::{collections::VecDeque, ops::RangeInclusive};
 use tokio::time::Instant;
 

@@ -47,21 +47,20 @@ pub use crate::{
         services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
     },
     replica::{
+        applied::dead_letters::{EffectId, InvalidEffectId},
         applied_entries::LogPlace,
         changed_entities::Changed,
-        dead_letters::{EffectId, InvalidEffectId},
+        integrity::{
+            running_hash::{Mark, StateHash},
+            standing::{Bar, Refill},
+        },
         lists::{IndexSet, IndexWalk},
         registry::{TaskContext, TaskError},
-        running_hash::{Mark, StateHash},
-        standing::{Bar, Refill},
         tap::{Tap, Tapped},
         task_queue::TaskQueue,
     },
     replication::RowSum,
 };
-// The included apps use these.
-#[doc(hidden)]
-pub use crate::{catalog::SharedSettings, owner::services::IndexReader, replica::lists::IndexRow};
 pub use builder::{Builder, Environment, StartError};
 pub use entity_ref::{EntityRef, Settling};
 pub use extension::{Extension, NodeHandle};

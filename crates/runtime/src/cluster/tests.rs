@@ -98,7 +98,7 @@ fn kept(cluster: &Cluster, nodes: usize) -> Vec<usize> {
     let rows = |node: usize| {
         let rows = |first: &[u8], end: &[u8]| {
             let hosts = cluster.on_node(node).node().hosts();
-            let count = hosts.iter().map(|host| host.machine().peek(|s| s.overlay.scan(first, end, 1000)));
+            let count = hosts.iter().map(|host| host.machine().look(|s| s.overlay.scan(first, end, 1000)));
             count.map(|rows| rows.expect("readable").len()).sum::<usize>()
         };
         rows(b"i", b"j") + rows(b"x", b"y")

@@ -5,7 +5,7 @@ use super::{
     every_second::{every_second, next_check},
     parts::InCluster,
 };
-use crate::replication::Service;
+use crate::{features::Feature, replication::Service};
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -13,8 +13,6 @@ use quorate_entity::NodeId;
 use quorate_net::transport::Class;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-/// The first protocol version with [`Service::AppVersion`].
-const PROTOCOL: u16 = 3;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The answers of the peers.
@@ -75,7 +73,7 @@ pub(super) async fn learn(member: InCluster, versions: AppVersions) {
 async fn ask(member: &InCluster, peer: NodeId, protocol: u16, boot_id: u64) -> Option<(NodeId, PeerVersion)> {
     let answer = match protocol {
         0 => return None,
-        PROTOCOL.. => {
+        version if version >= Feature::AppVersions.since() => {
             member.peers.request(peer, Class::Command, Service::AppVersion, ANSWER_TIMEOUT, |_| {}).await.ok()?
         }
         _ => Bytes::new(),

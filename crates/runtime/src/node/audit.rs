@@ -11,7 +11,7 @@
 use super::{Node, events::Feed, parts::InCluster};
 use crate::{
     owner::ShardHost,
-    replica::{StateHash, audit::Broken},
+    replica::{StateHash, integrity::audit::Broken},
     replication::Machine as _,
 };
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId};

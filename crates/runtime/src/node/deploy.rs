@@ -14,9 +14,11 @@ use crate::{
     catalog::View,
     replica::{
         Registry,
-        digest::EXECUTABLE,
+        integrity::{
+            digest::EXECUTABLE,
+            samples::{Part, Sampler},
+        },
         registry::{EntityType, app_code::hand_off},
-        samples::{Part, Sampler},
     },
 };
 use quorate_entity::{GroupId, NodeId, wire};

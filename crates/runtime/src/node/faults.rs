@@ -7,8 +7,10 @@
 use super::{Node, events};
 use crate::{clock::ClockHand, request::Idempotency};
 use parking_lot::Mutex;
-use quorate_net::impairment::{Condition, Direction, Impairment, Impairments};
-use quorate_net::supervision;
+use quorate_net::{
+    __private::supervision,
+    impairment::{Condition, Direction, Impairment, Impairments},
+};
 use quorate_storage as storage;
 use serde::Serialize;
 use std::{

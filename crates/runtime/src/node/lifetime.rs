@@ -2,7 +2,7 @@
 
 use super::Node;
 use crate::owner::Spawner;
-use quorate_net::{membership::View, supervision};
+use quorate_net::{__private::supervision, membership::View};
 use std::sync::Arc;
 use tokio::sync::watch;
 

@@ -58,7 +58,7 @@ use crate::{
     },
     clock::{Clock, ClusterClock},
     config::Config,
-    owner::{Services, ShardHost, task_queues::Queues},
+    owner::{Services, ShardHost, jobs::queues::Queues},
     replica::Registry,
     replication::{Group, Machine as _, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,

@@ -10,9 +10,13 @@
 use super::parts::InCluster;
 use crate::{
     clock::{ClusterClock, millis},
+    features::Feature,
     owner::ShardHost,
     probe::{self, Point},
-    replica::{generations, keys, overlay::read_generation},
+    replica::{
+        generations,
+        rows::{keys, overlay::read_generation},
+    },
     replication::emptied,
 };
 use futures::future::join_all;
@@ -40,8 +44,6 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Owners delete an answer within this time after its expiry.
 const ANSWER_DELAY_MS: u64 = 120_000;
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Older builds would let an emptied replica vote for any log.
-const EMPTYING_FORMAT: u16 = 3;
 
 /// The way in which rows were deleted.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -169,7 +171,7 @@ impl Purger {
 
     /// A closed replica gets no more deletions, so all of it must go.
     async fn empty_closed_replicas(&self) -> io::Result<()> {
-        if self.storage.format() < Some(EMPTYING_FORMAT) {
+        if self.storage.format() < Some(Feature::EmptiedReplicas.since()) {
             return Ok(());
         }
         let _fitting = self.fitting.lock().await;
@@ -295,7 +297,7 @@ impl Purger {
     fn has_retired_rows(&self) -> bool {
         let view = self.member.view.get();
         let mut closed = view.later.layouts.retired_groups().filter(|group| self.member.router.host(*group).is_none());
-        self.storage.format() >= Some(EMPTYING_FORMAT)
+        self.storage.format() >= Some(Feature::EmptiedReplicas.since())
             && closed.any(|group| generations::has_rows(&*self.storage, group).unwrap_or_default())
     }
 

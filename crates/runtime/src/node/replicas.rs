@@ -119,7 +119,7 @@ impl Node {
             tick.tick().await;
             let limit = self.config().replica_options(shards()).0.entities_cached;
             for host in router.hosts() {
-                host.machine().peek_mut(|state| state.shrink_cache(limit));
+                host.machine().look_mut(|state| state.shrink_cache(limit));
             }
         }
     }

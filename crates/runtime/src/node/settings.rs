@@ -8,7 +8,8 @@ use super::{
 use crate::{
     catalog::{Command, SharedSettings},
     config::Config,
-    owner::{FORMAT_5_PROTOCOL, actor::RETENTION_KEY},
+    features::Feature,
+    owner::actor::RETENTION_KEY,
     request::Consistency,
 };
 use quorate_entity::NodeId;
@@ -68,7 +69,7 @@ impl Node {
         let has_values = declaration.keys().all(|key| agreements.value(key).is_some());
         let is_complete = has_values && agreements.has(me, &declaration);
         // A new node does not know the version of a member that is down, but values show that all are upgraded.
-        !is_complete && (has_values || self.common_protocol() >= FORMAT_5_PROTOCOL)
+        !is_complete && (has_values || self.common_protocol() >= Feature::SharedSettings.since())
     }
 
     /// The name of a member and the key of a setting, for each difference from the cluster.

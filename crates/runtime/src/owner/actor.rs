@@ -28,7 +28,7 @@ use crate::{
 };
 use next_state::StateSize;
 use quorate_entity::{Condition, Context, Effect, EntityKey, codec};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::sync::{
     Arc,
@@ -172,7 +172,7 @@ impl EntityActor {
             session: session.clone(),
             state,
             version,
-            version_floor: session.machine.peek(|state| state.restores.version_floor()),
+            version_floor: session.machine.look(|state| state.restores.version_floor()),
             at_ms,
             size: StateSize::of_version(version),
             broken,
@@ -276,7 +276,7 @@ impl EntityActor {
         if self.session.in_flight.has(request) {
             return Ok(Some(CommandReply::TryAgain));
         }
-        if request.cause != Cause::Client && self.session.machine.peek(|state| state.is_settled(&request.cause))? {
+        if request.cause != Cause::Client && self.session.machine.look(|state| state.is_settled(&request.cause))? {
             return Ok(Some(CommandReply::Duplicate));
         }
         let Some(idempotency) = &request.idempotency else { return Ok(None) };
@@ -316,8 +316,7 @@ impl EntityActor {
         let answer = request.idempotency.map(|given| self.keyed(given, reply.to_vec(), version, at_ms));
         let (cause, chain) = (request.cause, request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
-        let item =
-            self.check_size(entry::encode_change(&change).map(|item| self.session.submitter.copy(item.as_ref())))?;
+        let item = self.check_size(entry::encode_change(&change).map(|item| item.as_ref().to_vec()))?;
         self.evolve(&change, &read_back, item.len())?;
         let encoded = Encoded {
             effect_numbers: change.effect_numbers(),

@@ -4,8 +4,10 @@ use super::{Answer, ShardHost};
 use crate::{
     replica::{
         StateHash,
-        digest::{Digest, DigestScan},
-        standing::{Bar, Refill},
+        integrity::{
+            digest::{Digest, DigestScan},
+            standing::{Bar, Refill},
+        },
     },
     replication::{Machine as _, RowSum},
 };
@@ -15,8 +17,6 @@ use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
-/// The first protocol version with [`CompareAsk`].
-pub const COMPARE_PROTOCOL: u16 = 4;
 /// Longest wait of a replica for the entry at which it is to pin its rows.
 pub const PIN_WAIT: Duration = Duration::from_secs(2);
 /// A pin is dropped if its scan is not started within this time.
@@ -61,7 +61,7 @@ pub struct Evidence {
     pub digest: Option<Digest>,
     pub is_scanning: bool,
     pub is_barred: bool,
-    /// See [`crate::replica::standing::Stored::origin`].
+    /// See [`crate::replica::integrity::standing::Stored::origin`].
     pub origin: Option<NodeId>,
 }
 
@@ -143,7 +143,7 @@ impl ShardHost {
     pub fn evidence(&self) -> Evidence {
         let is_scanning = self.scans().is_running();
         // The lock of the state keeps the hash and the standing of one generation together.
-        self.machine().peek(|state| {
+        self.machine().look(|state| {
             self.machine().standing(|standing| Evidence {
                 generation: standing.stored.generation,
                 hash: state.overlay.running_hash.with_recent(),
@@ -237,8 +237,8 @@ impl ShardHost {
 
     /// The number of old shards, if a move has copied this one.
     fn parents_of_waiting_move(&self) -> Option<u16> {
-        self.machine().peek(|state| {
-            let outflow = state.moving.outflow.as_ref()?;
+        self.machine().look(|state| {
+            let outflow = state.moving.outflow()?;
             outflow.position.is_catching_up().then_some(outflow.of.from.shards)
         })
     }

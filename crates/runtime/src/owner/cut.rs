@@ -12,7 +12,7 @@
 
 use crate::{
     owner::{Answer, ShardHost},
-    replica::backup::{BackupId, Part, Pinned, ShardHead},
+    replica::transfer::backup::{BackupId, Part, Pinned, ShardHead},
     replication::{Machine as _, Position},
     request::Unavailable,
 };

@@ -44,7 +44,7 @@ pub(super) async fn measure(session: Arc<Session>) {
         tick.tick().await;
         let (waiting, dead, last, first_tell) = session
             .machine
-            .peek(|state| (state.effects.len(), state.letters.len(), state.meta.next_effect, ages.first_tell(state)));
+            .look(|state| (state.outbox.len(), state.letters.len(), state.meta.next_effect, ages.first_tell(state)));
         pending.set(waiting as f64);
         letters.set(dead as f64);
         oldest.set(ages.oldest(first_tell, last, Instant::now()).as_secs_f64());
@@ -63,7 +63,7 @@ struct TellAges {
 impl TellAges {
     fn first_tell(&self, state: &AppliedState) -> Option<u64> {
         let is_tell = |delivery: &Delivery| matches!(delivery, Delivery::Tell { .. });
-        state.effects.range(self.from..).find(|(_, outgoing)| is_tell(&outgoing.delivery)).map(|(number, _)| *number)
+        state.outbox.range(self.from..).find(|(_, outgoing)| is_tell(&outgoing.delivery)).map(|(number, _)| *number)
     }
 
     /// The age of `first_tell`. `last` is the last effect number that was given.

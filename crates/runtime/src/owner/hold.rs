@@ -15,8 +15,8 @@ use super::{
 use crate::{
     probe::{self, Point},
     replica::{
+        applied::hold::{HoldStep, Stage},
         entry::Item,
-        hold::{HoldStep, Stage},
     },
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
@@ -76,16 +76,16 @@ impl ShardHost {
         {
             return Answer::Unknown;
         }
-        let hold = session.machine.peek(|state| state.hold.clone());
-        if session.is_held != (hold.stage == Stage::Complete) {
+        let hold = session.machine.look(|state| state.hold.clone());
+        if session.is_held != (hold.stage() == Stage::Complete) {
             // The next session answers. So the caller knows that this one has ended.
             return Answer::NotOwner { hint: Some(self.group().me()) };
         }
-        let interrupted = hold.interrupted.iter().filter_map(|number| job_status(&session, *number));
+        let interrupted = hold.interrupted().iter().filter_map(|number| job_status(&session, *number));
         Answer::Hold(HoldAnswer {
-            stage: hold.stage,
-            since_ms: hold.since_ms,
-            interrupted_count: hold.interrupted.len(),
+            stage: hold.stage(),
+            since_ms: hold.since_ms(),
+            interrupted_count: hold.interrupted().len(),
             interrupted: interrupted.take(PAGE_MAX).collect(),
         })
     }
@@ -124,7 +124,7 @@ impl Session {
         let began = Instant::now();
         loop {
             let mut jobs = self.tasks.unrecorded();
-            self.machine.peek(|state| jobs.retain(|number| state.effects.contains_key(number)));
+            self.machine.look(|state| jobs.retain(|number| state.outbox.contains_key(number)));
             let is_over = self.stop.is_cancelled() || self.machine.hold().stage() != Stage::Begun;
             if jobs.is_empty() || is_over || began.elapsed() >= wait {
                 return jobs;

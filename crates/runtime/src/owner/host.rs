@@ -5,9 +5,9 @@ use super::{
     OtherShards, Spawner,
     comparison::Scans,
     cut::Cuts,
+    jobs::queues::Queues,
     services::Services,
     session::{Opening, Session},
-    task_queues::Queues,
 };
 use crate::{
     clock::ClusterClock,
@@ -15,7 +15,7 @@ use crate::{
     replica::{
         Options, ShardMachine,
         entry::{self, Pack, Proposal},
-        moving::Access,
+        transfer::moving::Access,
     },
     replication::{Capacity, Group, Lag, Leadership, Machine as _},
     request::{
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 use parking_lot::Mutex;
-use quorate_entity::{EntityKey, NodeId, ShardId};
+use quorate_entity::{__private::invariant, EntityKey, NodeId, ShardId};
 use std::{
     sync::{
         Arc,
@@ -293,6 +293,7 @@ impl ShardHost {
         {
             return;
         }
+        invariant!(self.machine.progress().borrow().0 >= term, "OWN-TERM-FIRST: no entry of term {term} is applied");
         let opening = Opening {
             shard: self.shard(),
             group: self.group.clone(),
@@ -343,7 +344,7 @@ impl ShardHost {
     /// Commits an empty entry that begins a session. After it, replicas ignore the proposals of all earlier sessions, so
     /// no actor starts with a state that is about to change.
     async fn begin_session(&self) -> Option<u64> {
-        let session = self.machine.peek(|state| state.meta.proposal.session) + 1;
+        let session = self.machine.look(|state| state.meta.proposal.session) + 1;
         let first = Pack::new(Proposal { session, number: 0 });
         let (_, outcomes) = self.group.propose(first.finish()).await.ok()?.done().await.ok()?;
         let is_refused = !entry::decode_outcomes(&outcomes).is_empty();
@@ -399,7 +400,7 @@ impl ShardHost {
 
     /// True if a checkpoint lets the journal delete old segments, and fits into the space that a full disk has left.
     fn can_free_journal(&self) -> bool {
-        let space = self.machine.peek(|state| state.overlay.storage().space().clone());
+        let space = self.machine.look(|state| state.overlay.storage().space().clone());
         self.machine.outdated_log().is_some() && space.has_room_to_free(self.machine.dirty_bytes() as u64)
     }
 

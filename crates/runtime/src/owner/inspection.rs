@@ -7,24 +7,26 @@ use super::{
     feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
+    jobs,
     moving::{MoveAnswer, MoveAsk, Resources},
     session::Session,
-    tasks,
 };
 use crate::{
     replica::{
         EffectId, StateHash,
-        applied::{Delivery, Outgoing, QueuedTask},
-        backup::{BackupId, Restore, RestoreAnswer},
-        dead_letters::{DeadLetter, shorten},
+        applied::{
+            Delivery, Outgoing, QueuedTask,
+            dead_letters::{DeadLetter, shorten},
+        },
         entry::{Item, KeyedAnswer},
+        transfer::backup::{BackupId, Restore, RestoreAnswer},
     },
     replication::Machine as _,
     request::{Idempotency, Unavailable},
 };
 use bytes::Bytes;
 use quorate_entity::{EntityKey, GroupId, NodeId, ShardId, Versioned};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -233,12 +235,12 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
     match ask {
         Ask::Tasks { after, limit } => Ok(Answer::Tasks(waiting_tasks(session, after, page(limit)))),
         Ask::DeadLetters { after, limit } => {
-            let letters = machine.peek(|state| state.letters_after(after, page(limit)))?;
+            let letters = machine.look(|state| state.letters_after(after, page(limit)))?;
             let letters = letters.into_iter().map(|(number, letter)| letter_status(session.shard, number, letter).0);
             Ok(Answer::DeadLetters(letters.collect()))
         }
         Ask::DeadLetter { number } => {
-            let letter = machine.peek(|state| state.letter(number))?;
+            let letter = machine.look(|state| state.letter(number))?;
             Ok(Answer::DeadLetter(letter.map(|letter| letter_status(session.shard, number, letter))))
         }
         Ask::Resolve { number, resolution, idempotency } => resolve(session, number, resolution, idempotency).await,
@@ -246,7 +248,7 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
             change(session, &key.clone(), idempotency, |answer| Ok(Some(Item::SetStopped { key, stopped, answer })))
                 .await
         }
-        Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.peek(|state| state.first_waiting_tell()))),
+        Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.look(|state| state.first_waiting_tell()))),
         // The host handles these.
         Ask::StateHash
         | Ask::Cut { .. }
@@ -270,8 +272,8 @@ fn waiting_tasks(session: &Session, after: u64, limit: usize) -> Vec<TaskStatus>
         Delivery::Tell { .. } => None,
     };
     let after = after.saturating_add(1);
-    session.machine.peek(|state| {
-        state.effects.range(after..).filter_map(|(number, outgoing)| status(number, outgoing)).take(limit).collect()
+    session.machine.look(|state| {
+        state.outbox.range(after..).filter_map(|(number, outgoing)| status(number, outgoing)).take(limit).collect()
     })
 }
 
@@ -300,9 +302,9 @@ fn task_status(session: &Session, number: u64, from: &EntityKey, queued: &Queued
         entity: from.clone(),
         state,
         attempts: queued.attempts,
-        attempts_max: tasks::policy(queued, &queue.retry).attempts_max,
+        attempts_max: jobs::policy(queued, &queue.retry).attempts_max,
         next_attempt_at_ms: later.then_some(queued.next_at_ms),
-        deadline_at_ms: tasks::deadline_ms(queued, queue.deadline),
+        deadline_at_ms: jobs::deadline_ms(queued, queue.deadline),
         queued_at_ms: queued.queued_at_ms,
         last_error: queued.last_error.clone(),
     }
@@ -333,7 +335,7 @@ async fn resolve(
 ) -> Result<Answer, Error> {
     let id = EffectId { shard: session.shard, number };
     let item = |answer| {
-        if !session.machine.peek(|state| state.letters.contains(&number)) {
+        if !session.machine.look(|state| state.letters.contains(&number)) {
             return Ok(None);
         }
         Ok(Some(match resolution {
@@ -393,7 +395,7 @@ pub(super) async fn discard_letters(session: &Session, numbers: &[u64]) -> Resul
 
 /// The command that tells an entity that its task was discarded, if it wants one.
 fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, Error> {
-    let Some(letter) = session.machine.peek(|state| state.letter(number))? else { return Ok(None) };
+    let Some(letter) = session.machine.look(|state| state.letter(number))? else { return Ok(None) };
     let (from, delivery) = (letter.outgoing.from, letter.outgoing.delivery);
     let Delivery::Task(QueuedTask { task, .. }) = delivery else { return Ok(None) };
     let Some(entity_type) = session.machine.registry().entity_type(&from.entity_type) else { return Ok(None) };

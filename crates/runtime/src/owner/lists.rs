@@ -42,7 +42,7 @@ impl ShardHost {
 
     /// Walks the list after the rebuilds that its rows wait for, and once more if its entries have waited for some.
     async fn walk_rebuilt(&self, asked: &ListQuery) -> Result<ListPart, Unavailable> {
-        let outdated = self.machine().peek(|state| state.rebuilds_before_lists(&asked.entity_type));
+        let outdated = self.machine().look(|state| state.rebuilds_before_lists(&asked.entity_type));
         self.rebuilt(&outdated).await?;
         let part = self.walk(asked).await?;
         let without_state: Vec<EntityKey> = part
@@ -68,7 +68,7 @@ impl ShardHost {
         let (mut whole, mut bytes) = (ListPart::default(), 0);
         for _ in 0..ROWS_MAX / ROWS_PER_LOOK {
             let room = Room { rows: ROWS_PER_LOOK, bytes: BYTES_MAX.saturating_sub(bytes), is_empty: bytes == 0 };
-            let part = self.machine().peek_mut(|state| {
+            let part = self.machine().look_mut(|state| {
                 let part = state.list(&asked, room).map_err(unreadable)?;
                 state.unlisted.check(&asked.entity_type).map(|()| part)
             })?;

@@ -21,7 +21,7 @@ use super::{
     session::Session,
 };
 use crate::request::{CausalChain, CommandReply, Tell};
-use quorate_entity::{Effect, EntityKey, shared};
+use quorate_entity::{Effect, EntityKey};
 use quorate_telemetry::Traceparent;
 use std::sync::{Arc, Weak};
 
@@ -84,7 +84,7 @@ pub fn deliver(
     for (number, effect) in (last_effect + 1..).zip(effects) {
         let Effect::Tell { entity_type, id, command } = effect else { continue };
         // `Registry::check_effect` has checked the id.
-        let to = EntityKey::unchecked(&entity_type, shared::id(&id));
+        let to = EntityKey::unchecked(&entity_type, id);
         if session.others.group_of(&to) != Some(session.group_id) {
             continue;
         }

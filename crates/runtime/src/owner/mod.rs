@@ -4,7 +4,7 @@
 //! ```text
 //! ShardHost ─▶ Session ─▶ EntityActor: decide ─▶ Proposer ─▶ replication
 //!                 ▲                                              │ committed and applied
-//!                 └──── outbox · timers · tasks ◀── replica ◀────┘
+//!                 └──── outbox · timers · jobs ◀─── replica ◀────┘
 //! ```
 //!
 //! OWN-TERM-FIRST: a session starts only after the replica has applied an entry of the owner's term. It ends with the
@@ -19,6 +19,7 @@ pub mod gauges;
 pub mod hold;
 pub mod host;
 pub mod inspection;
+pub mod jobs;
 mod large_commands;
 mod lists;
 mod local_tells;
@@ -33,8 +34,6 @@ mod scheduler;
 pub mod services;
 pub mod session;
 mod spawner;
-pub mod task_queues;
-mod tasks;
 mod timers;
 mod turns;
 
@@ -44,6 +43,3 @@ pub use inspection::{Answer, Ask, ShardRequest};
 pub use other_shards::OtherShards;
 pub use services::Services;
 pub use spawner::Spawner;
-
-/// Nodes with this protocol version read format 5.
-pub const FORMAT_5_PROTOCOL: u16 = 5;

@@ -25,8 +25,8 @@ pub use pipeline::Pipeline;
 pub use room::{Claim, has_room};
 
 use super::{
+    jobs,
     session::Session,
-    tasks,
     turns::{Turn, Turns},
 };
 use crate::replica::{applied::Delivery, entry::Item};
@@ -144,7 +144,7 @@ pub fn run(session: Arc<Session>, delivered: mpsc::Receiver<u64>) -> impl Future
                     };
                     deliveries.add(&session, pair, Permit { window, turn });
                 } else if let Some(task) = session.machine.outgoing(number) {
-                    tasks::start(&session, number, task, outbox.done.clone());
+                    jobs::start(&session, number, task, outbox.done.clone());
                 }
             }
             deliveries.send(&session);
@@ -174,9 +174,9 @@ async fn next(session: &Session, seen: &mut u64) -> (u64, Turn) {
 /// Adds the effects after `seen` to the lanes and the turns. Returns `true` if there may be more.
 fn read_new(session: &Session, seen: &mut u64) -> bool {
     let Outbox { turns, lanes, .. } = &session.outbox;
-    session.machine.peek(|state| {
+    session.machine.look(|state| {
         let mut count = 0;
-        for (&number, outgoing) in state.effects.range(*seen + 1..).take(STEP) {
+        for (&number, outgoing) in state.outbox.range(*seen + 1..).take(STEP) {
             let chain = outgoing.chain;
             match &outgoing.delivery {
                 Delivery::Tell { to, .. } => {
@@ -205,8 +205,8 @@ async fn note_deliveries(session: Arc<Session>, mut delivered: mpsc::Receiver<u6
             numbers.extend(std::iter::from_fn(|| delivered.try_recv().ok()).take(room));
         }
         // The item of a consequence in this shard has removed its effect.
-        let left = session.machine.peek(|state| {
-            numbers.iter().copied().filter(|number| state.effects.contains_key(number)).collect::<Vec<_>>()
+        let left = session.machine.look(|state| {
+            numbers.iter().copied().filter(|number| state.outbox.contains_key(number)).collect::<Vec<_>>()
         });
         if !left.is_empty() {
             session.submitter.upkeep(&Item::EffectsDone(left)).await;

@@ -20,12 +20,11 @@ use crate::{
     },
     replication::{Group, Position, ProposeError, Proposed},
     request::{CommandReply, Receipt},
-    spare::Spare,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_entity::ShardId;
-use quorate_net::supervision::{self, TASK};
+use quorate_entity::{__private::invariant, ShardId};
+use quorate_net::__private::supervision::{self, TASK};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::task::TaskTracker;
@@ -40,17 +39,6 @@ const QUEUE_MAX: usize = 4096;
 
 /// Maximum time for which an idle proposer waits for decisions in progress. A further entry would take about as long.
 const DECISIONS_WAIT_MAX: Duration = Duration::from_millis(1);
-
-const SPARE_ITEMS_MAX: usize = 512;
-/// The buffer of a larger item is freed.
-const SPARE_ITEM_BYTES_MAX: usize = 1 << 10;
-
-/// The memory of committed work, for the next.
-#[derive(Clone, Default)]
-pub struct Buffers {
-    items: Spare<Vec<u8>, SPARE_ITEMS_MAX>,
-    works: Spare<Vec<Work>, 1>,
-}
 
 /// The sender of a command, who waits for the answer.
 pub struct Answer {
@@ -122,7 +110,6 @@ pub struct Submitter {
     queue: mpsc::Sender<Work>,
     /// The last effect number that the items in the queue use up.
     last_effect: Arc<Mutex<u64>>,
-    buffers: Buffers,
 }
 
 /// An encoded item, with its [`Item::effect_numbers`] and [`Item::is_empty`].
@@ -135,19 +122,6 @@ pub struct Encoded {
 }
 
 impl Submitter {
-    /// Copies an encoded item for [`Submitter::propose`].
-    pub fn copy(&self, item: &[u8]) -> Vec<u8> {
-        let mut copy = self.buffers.items.take().unwrap_or_default();
-        copy.extend_from_slice(item);
-        copy
-    }
-
-    /// Frees the memory that is kept for further work.
-    pub fn free_spare(&self) {
-        self.buffers.items.clear();
-        self.buffers.works.clear();
-    }
-
     /// Returns the last effect number before the item; `None` if the session is over.
     pub async fn propose(
         &self,
@@ -207,7 +181,6 @@ pub struct Proposer {
     pub tasks: TaskTracker,
     pub session: SessionStart,
     pub workers: Arc<Activity>,
-    pub buffers: Buffers,
 }
 
 /// The beginning of a session in the log.
@@ -228,14 +201,14 @@ impl Proposer {
     pub fn start(self, stop: tokio_util::sync::CancellationToken) -> Submitter {
         let (queue, rx) = mpsc::channel(QUEUE_MAX);
         let last_effect = Arc::new(Mutex::new(self.session.last_effect));
-        let (lost, buffers) = (self.lost.clone(), self.buffers.clone());
+        let lost = self.lost.clone();
         supervision::spawn(self.tasks.clone().track_future(async move {
             tokio::select! {
                 () = stop.cancelled() => {}
                 _ = supervision::watch(TASK, "proposer", self.run(rx)) => lost.tell(),
             }
         }));
-        Submitter { queue, last_effect, buffers }
+        Submitter { queue, last_effect }
     }
 
     async fn run(self, mut queue: mpsc::Receiver<Work>) {
@@ -310,8 +283,7 @@ impl Proposer {
     fn gather(&self, first: Work, queue: &mut mpsc::Receiver<Work>, held_over: &mut Option<Work>) -> (Pack, Vec<Work>) {
         let (mut pack, mut count) = (Pack::new(Proposal::default()), 0);
         let mut bytes = 0;
-        let mut works = self.buffers.works.take().unwrap_or_default();
-        works.reserve(self.options.pack_count.min(1 + queue.len()));
+        let mut works = Vec::with_capacity(self.options.pack_count.min(1 + queue.len()));
         let mut next = Some(first);
         while let Some(work) = next.take() {
             let added = work.item().map(Pack::size_of);
@@ -377,19 +349,17 @@ impl Proposer {
         }
     }
 
-    fn answer_all(&self, mut works: Vec<Work>, position: Position, entry_hash: u32, outcomes: &Bytes) -> bool {
+    fn answer_all(&self, works: Vec<Work>, position: Position, entry_hash: u32, outcomes: &Bytes) -> bool {
+        invariant!(
+            self.machine.progress().borrow().1 >= position.index,
+            "ACK-IS-QUORUM-DURABLE: {position:?} is not known to be committed"
+        );
         // Each layout has its own logs, so a receipt names the group.
         let shard = ShardId(self.group.id().0);
         let receipt = Receipt { shard, term: position.term, index: position.index, entry_hash };
         let mut outcomes = entry::decode_outcomes(outcomes).into_iter();
         let mut fine = true;
-        for mut work in works.drain(..) {
-            if let Work::Change { item, .. } = &mut work
-                && item.capacity() <= SPARE_ITEM_BYTES_MAX
-            {
-                item.clear();
-                self.buffers.items.keep(std::mem::take(item));
-            }
+        for work in works {
             match work {
                 // Neither is part of an entry.
                 Work::Barrier { .. } | Work::Pause(_) => {}
@@ -421,7 +391,6 @@ impl Proposer {
                 },
             }
         }
-        self.buffers.works.keep(works);
         fine
     }
 }

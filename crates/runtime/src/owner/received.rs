@@ -3,8 +3,8 @@
 //! Each tell brings its shard's watermark, which deletes the records below it. The last tells of a burst have no later
 //! one, so the receiver asks for the watermark.
 
-use super::{Answer, Ask, FORMAT_5_PROTOCOL, session::Session};
-use crate::replica::entry::Item;
+use super::{Answer, Ask, session::Session};
+use crate::{features::Feature, replica::entry::Item};
 use futures::future::join_all;
 use quorate_entity::{GroupId, ShardId};
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
@@ -24,11 +24,11 @@ pub(super) async fn forget_settled(session: Arc<Session>) {
     while !matches!(timeout(TICK, layouts.changed()).await, Ok(Err(_))) {
         // A move copies each record once for each pair of new shards.
         let is_moving = layouts.borrow().next.is_some();
-        let mut senders = session.machine.peek(|state| state.senders_with_records());
+        let mut senders = session.machine.look(|state| state.received.senders_with_records());
         senders.retain(|sender| watermarks.insert(sender.shard, sender.below) == Some(sender.below) || is_moving);
         let records: usize = senders.iter().map(|sender| sender.records).sum();
         let is_due = is_moving || records > FEW_RECORDS || asked_at.elapsed() >= FEW_KEPT_FOR;
-        if is_due && (session.common_protocol)() >= FORMAT_5_PROTOCOL {
+        if is_due && (session.common_protocol)() >= Feature::IdleWatermarks.since() {
             asked_at = Instant::now();
             senders.sort_unstable_by_key(|sender| (Reverse(sender.records), sender.shard));
             senders.truncate(SENDERS_MAX);
@@ -80,7 +80,7 @@ mod tests {
         cluster.stop_entity(Fan::TYPE, "0", None).await.unwrap();
         cluster.entity::<Fan>("source").ask(800_u32).await.unwrap();
         let hosts = cluster.node().hosts();
-        let records = || hosts.iter().map(|host| host.machine().peek(|state| state.received_count())).sum::<usize>();
+        let records = || hosts.iter().map(|host| host.machine().look(|state| state.received.count())).sum::<usize>();
         until("the tells leave records", || records() > super::FEW_RECORDS).await;
         cluster.resume_entity(Fan::TYPE, "0", None).await.unwrap();
         until("the records go away", || records() == 0).await;

@@ -2,18 +2,17 @@
 //! there are no other proposals.
 
 use crate::{
+    features::Feature,
     owner::{Answer, ShardHost},
     replica::{
-        backup::{BackupId, Declined, Restore, RestoreAnswer},
         entry::{self, Item, Outcome, Pack, Proposal},
+        transfer::backup::{BackupId, Declined, Restore, RestoreAnswer},
     },
     replication::{Capacity, ProposeError},
 };
 use bytes::Bytes;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
 
-/// Nodes with this protocol version read [`Restore::OpenAbove`].
-const VERSION_FLOOR_PROTOCOL: u16 = 3;
 /// Number of rows that one entry deletes when a restore is cancelled.
 const CLEAR_STEP: u32 = 1024;
 /// Maximum size of unwritten changes during a restore, as a multiple of `checkpoint_bytes`.
@@ -30,7 +29,7 @@ impl ShardHost {
             Restore::Clear { .. } => self.take_back(backup).await,
             Restore::Chunk { number, chunk } => self.add_chunks(backup, vec![(number, chunk)]).await,
             Restore::Probe => {
-                let probed = self.machine().peek_mut(|state| state.probe(backup));
+                let probed = self.machine().look_mut(|state| state.probe(backup));
                 probed.map_err(|error| ProposeError::Stopped(error.to_string()))
             }
             Restore::End { .. } => self.step(backup, step).await,
@@ -60,7 +59,7 @@ impl ShardHost {
     }
 
     async fn add_chunks(&self, backup: BackupId, chunks: Vec<(u64, Bytes)>) -> Result<Outcome, ProposeError> {
-        let refusal = chunks.iter().find_map(|(_, chunk)| self.machine().peek(|state| state.refusal(backup, chunk)));
+        let refusal = chunks.iter().find_map(|(_, chunk)| self.machine().look(|state| state.refusal(backup, chunk)));
         if let Some(refused) = refusal {
             return Ok(refused);
         }
@@ -70,7 +69,7 @@ impl ShardHost {
 
     /// RELEASED-IS-FOREVER: a shard gets a version floor only if every member reads it.
     fn last_step(&self) -> Restore {
-        if self.common_protocol() < VERSION_FLOOR_PROTOCOL {
+        if self.common_protocol() < Feature::VersionFloor.since() {
             tracing::warn!(
                 shard = %self.shard(),
                 "a member is not known to run this version, so the `ETag`s of undone writes can match new content"
@@ -88,7 +87,7 @@ impl ShardHost {
     async fn begin_restore(&self, backup: BackupId, step: Restore) -> Result<Outcome, ProposeError> {
         match self.step(backup, step.clone()).await? {
             Outcome::Declined(Declined::OtherBackup) => {
-                if let Some(other) = self.machine().peek(|state| state.restores.backup()) {
+                if let Some(other) = self.machine().look(|state| state.restores.backup()) {
                     self.take_back(other).await?;
                 }
                 self.step(backup, step).await

@@ -24,7 +24,7 @@ use super::{
 use crate::request::{Cause, CommandReply, CommandRequest, Unavailable};
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
-use quorate_net::supervision;
+use quorate_net::__private::supervision;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::{
     collections::{HashMap, VecDeque},

@@ -21,12 +21,14 @@ use super::{
 };
 use crate::{
     replica::{
-        applied::AppliedState,
+        applied::{
+            AppliedState,
+            dead_letters::{EffectId, LETTERS_MAX},
+            hold::Stage,
+        },
         changed_entities::{Changed, ChangedEntities},
-        dead_letters::{EffectId, LETTERS_MAX},
         entry::KeyRef,
-        hold::Stage,
-        keys,
+        rows::keys,
     },
     request::{Idempotency, Unavailable},
 };
@@ -67,14 +69,14 @@ impl OwnedShard {
 
     /// True if the shard was restored from a backup. A session begins after each restore.
     pub fn is_restored(&self) -> bool {
-        self.0.machine.peek(|state| state.restores.has_past())
+        self.0.machine.look(|state| state.restores.has_past())
     }
 
     /// The time at which the shard last went on after a hold or a restore, in milliseconds since the epoch; 0 if there
     /// was none. Clients could not write before it.
     pub fn resumed_at_ms(&self) -> u64 {
-        self.0.machine.peek(|state| {
-            let hold_ended_ms = if state.hold.stage == Stage::Off { state.hold.since_ms } else { 0 };
+        self.0.machine.look(|state| {
+            let hold_ended_ms = if state.hold.stage() == Stage::Off { state.hold.since_ms() } else { 0 };
             hold_ended_ms.max(state.restores.version_floor() / 1000)
         })
     }
@@ -92,7 +94,7 @@ impl OwnedShard {
 
     /// True if the shard has at least half of the dead letters that it can keep.
     pub fn has_many_dead_letters(&self) -> bool {
-        self.0.machine.peek(|state| state.letters.len() >= LETTERS_MAX / 2)
+        self.0.machine.look(|state| state.letters.len() >= LETTERS_MAX / 2)
     }
 
     /// The cluster's time, as entities get it.
@@ -139,7 +141,7 @@ impl OwnedShard {
         look: impl FnOnce(&E::State) -> R,
     ) -> Result<Option<(u64, R)>, Unavailable> {
         EntityKey::check_id(id).map_err(invalid)?;
-        let found = self.0.machine.peek(|state| {
+        let found = self.0.machine.look(|state| {
             let key = state.shared_key(KeyRef { entity_type: E::TYPE, id });
             state.with_entity(&key, |entity| {
                 Ok(match &entity.state {
@@ -210,7 +212,7 @@ impl OwnedShard {
         entity_type: &str,
         read: impl FnOnce(&mut AppliedState) -> Result<T, quorate_storage::Error>,
     ) -> Result<T, Unavailable> {
-        self.0.machine.peek_mut(|state| {
+        self.0.machine.look_mut(|state| {
             let found = read(state).map_err(unreadable)?;
             state.unlisted.check(entity_type).map(|()| found)
         })
@@ -226,7 +228,7 @@ impl OwnedShard {
         limit: usize,
     ) -> Result<Vec<(EffectId, EntityKey, u64)>, Unavailable> {
         let after = after.map_or(0, |after| after.number);
-        let letters = self.0.machine.peek(|state| state.letters_after(after, limit)).map_err(unreadable)?;
+        let letters = self.0.machine.look(|state| state.letters_after(after, limit)).map_err(unreadable)?;
         let id = |number| EffectId { shard: self.id(), number };
         Ok(letters.into_iter().map(|(number, letter)| (id(number), letter.outgoing.from, letter.at_ms)).collect())
     }

@@ -7,6 +7,7 @@ use super::{
     feed::{self, OwnedFeed},
     gauges,
     host::{CommonProtocol, OwnerLost},
+    jobs::{self, queues::Queues},
     large_commands::LargeCommands,
     local_tells::LocalTell,
     moving::Sending,
@@ -15,20 +16,19 @@ use super::{
     received, retry_limit,
     scheduler::Scheduler,
     services::{OpenServices, Services},
-    task_queues::Queues,
-    tasks, timers,
+    timers,
 };
 use crate::{
     clock::ClusterClock,
     probe::{self, Point},
-    replica::{Options, ShardMachine, hold::Stage, moving::Access},
+    replica::{Options, ShardMachine, applied::hold::Stage, transfer::moving::Access},
     replication::Group,
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
 use futures::future::{BoxFuture, Either};
 use parking_lot::Mutex;
 use quorate_entity::{GroupId, NodeId, ShardId};
-use quorate_net::supervision;
+use quorate_net::__private::supervision;
 use std::{any::type_name, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, oneshot};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -50,7 +50,7 @@ pub struct Session {
     pub common_protocol: CommonProtocol,
     pub queues: Queues,
     pub outbox: Outbox,
-    pub tasks: tasks::RunningTasks,
+    pub tasks: jobs::RunningTasks,
     /// Held during an operator's change, so that there is only one at a time.
     pub by_operator: tokio::sync::Mutex<()>,
     pub stop: CancellationToken,
@@ -120,7 +120,7 @@ impl Session {
             pack_bytes: usize::try_from(options.pack_bytes.as_u64()).unwrap_or(usize::MAX),
             entries_in_flight: options.entries_in_flight,
         };
-        let start = SessionStart { session: number, last_effect: machine.peek(|state| state.meta.next_effect) };
+        let start = SessionStart { session: number, last_effect: machine.look(|state| state.meta.next_effect) };
         let proposer = Proposer {
             shard,
             group: group.clone(),
@@ -130,7 +130,6 @@ impl Session {
             tasks: running.clone(),
             session: start,
             workers: scheduler.activity.clone(),
-            buffers: proposer::Buffers::default(),
         };
         let submitter = proposer.start(stop.clone());
         let (outbox, delivered) = Outbox::new(options.tells_in_flight);
@@ -150,7 +149,7 @@ impl Session {
             common_protocol,
             queues,
             outbox,
-            tasks: tasks::RunningTasks::default(),
+            tasks: jobs::RunningTasks::default(),
             by_operator: tokio::sync::Mutex::default(),
             stop,
             is_held,
@@ -319,7 +318,6 @@ impl Session {
         loop {
             tick.tick().await;
             self.scheduler.passivate(self.options.idle_timeout);
-            self.submitter.free_spare();
         }
     }
 }

@@ -1,7 +1,7 @@
 //! [`Spawner`]: runs the tasks that a node cannot do without.
 
 use futures::future::BoxFuture;
-use quorate_net::supervision::{self, Panicked};
+use quorate_net::__private::supervision::{self, Panicked};
 use std::{any::type_name, sync::Arc};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 

@@ -6,12 +6,9 @@
 
 use foldhash::HashMap;
 use parking_lot::Mutex;
+use quorate_entity::__private::invariant;
 use std::{collections::VecDeque, sync::Arc};
 use tokio::sync::Notify;
-
-const SPARE_ROOTS_MAX: usize = 64;
-/// A root with room for more effects is not kept.
-const SPARE_ROOM_MAX: usize = 8;
 
 /// The numbers of waiting effects. Cheap to clone.
 #[derive(Clone)]
@@ -29,8 +26,6 @@ struct State {
     roots: HashMap<u32, Root>,
     /// The roots that have waiting effects and may send one, in order.
     ready: VecDeque<u32>,
-    /// Roots without effects, which are kept with their memory.
-    spare: Vec<Root>,
 }
 
 #[derive(Default)]
@@ -53,7 +48,7 @@ impl Turns {
 
     pub fn add(&self, number: u64, root: u32) {
         let state = &mut *self.0.state.lock();
-        let entry = state.roots.entry(root).or_insert_with(|| state.spare.pop().unwrap_or_default());
+        let entry = state.roots.entry(root).or_default();
         entry.waiting.push_back(number);
         if entry.waiting.len() == 1 && entry.under_way < self.0.per_root {
             state.ready.push_back(root);
@@ -67,6 +62,7 @@ impl Turns {
         let entry = state.roots.get_mut(&root)?;
         let number = entry.waiting.pop_front()?;
         entry.under_way += 1;
+        invariant!(entry.under_way <= self.0.per_root, "BOUNDED-CAUSES: root {root} exceeds its limit");
         if !entry.waiting.is_empty() && entry.under_way < self.0.per_root {
             state.ready.push_back(root);
         }
@@ -76,7 +72,7 @@ impl Turns {
     /// A turn for an effect that is not in the queue. `None` if others of its root wait, or if the root is at its limit.
     pub fn at_once(&self, root: u32) -> Option<Turn> {
         let state = &mut *self.0.state.lock();
-        let entry = state.roots.entry(root).or_insert_with(|| state.spare.pop().unwrap_or_default());
+        let entry = state.roots.entry(root).or_default();
         if !entry.waiting.is_empty() || entry.under_way >= self.0.per_root {
             return None;
         }
@@ -93,18 +89,11 @@ impl Turns {
         let Some(entry) = state.roots.get_mut(&root) else { return };
         let was_full = entry.under_way == self.0.per_root;
         entry.under_way -= 1;
-        match entry.waiting.is_empty() {
-            true if entry.under_way == 0 => {
-                let ended = state.roots.remove(&root).filter(|ended| ended.waiting.capacity() <= SPARE_ROOM_MAX);
-                if state.spare.len() < SPARE_ROOTS_MAX {
-                    state.spare.extend(ended);
-                }
-            }
-            false if was_full => {
-                state.ready.push_back(root);
-                self.0.freed.notify_one();
-            }
-            _ => {}
+        if entry.waiting.is_empty() && entry.under_way == 0 {
+            state.roots.remove(&root);
+        } else if !entry.waiting.is_empty() && was_full {
+            state.ready.push_back(root);
+            self.0.freed.notify_one();
         }
     }
 }

@@ -6,11 +6,8 @@
 //!
 //! An entry takes about seven bytes on disk. Recording one is a push onto a vector.
 
-use super::{
-    applied::{decode, encode},
-    keys,
-    overlay::Overlay,
-};
+use super::rows::{encode, keys, overlay::Overlay};
+use crate::replica::rows::RowKind;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -61,7 +58,10 @@ pub struct AppliedEntryIndex {
 impl AppliedEntryIndex {
     /// Opens the index of the last checkpoint, whose last entry is `applied_index`.
     pub fn open(overlay: &Overlay, applied_index: Option<u64>) -> Result<Self, Error> {
-        let oldest = overlay.scan(b"g", b"h", 1)?.first().and_then(|(key, _)| keys::parse_number(key));
+        let oldest = overlay
+            .scan(RowKind::AppliedEntries.prefix(), RowKind::AppliedEntries.end(), 1)?
+            .first()
+            .and_then(|(key, _)| keys::parse_number(key));
         let mut pages = BTreeMap::new();
         if let Some(number) = applied_index.map(page_of)
             && let Some(page) = read(overlay, number)?
@@ -118,7 +118,7 @@ fn page_of(index: u64) -> u64 {
 }
 
 fn read(overlay: &Overlay, number: u64) -> Result<Option<Page>, Error> {
-    overlay.get(&keys::applied_entries(number))?.map(|bytes| decode(&bytes)).transpose()
+    overlay.value(&keys::applied_entries(number))
 }
 
 #[cfg(test)]

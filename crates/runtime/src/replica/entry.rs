@@ -8,15 +8,16 @@
 mod borrowed;
 mod events;
 
-pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, TaskRef, VersionedRef};
+pub use borrowed::{AnswerRef, ChangeRef, EffectRef, KeyRef, VersionedRef};
 pub use events::EncodedEvents;
 
 use super::{
-    applied::feed::FeedStep,
-    backup::{BackupId, Declined, Restore},
-    hold::HoldStep,
+    applied::{feed::FeedStep, hold::HoldStep},
     lists::IndexStep,
-    moving,
+    transfer::{
+        backup::{BackupId, Declined, Restore},
+        moving,
+    },
 };
 use crate::{
     replication::COMMAND_TAG,

@@ -2,12 +2,7 @@
 //!
 //! A number is never used twice. So the deletion of one generation cannot touch the rows of another transfer.
 
-use super::{
-    applied::{decode, encode},
-    keys,
-    overlay::read_generation,
-    scan::Scan,
-};
+use super::rows::{decode, encode, keys, overlay::read_generation, scan::Scan};
 use quorate_entity::GroupId;
 use quorate_storage::{Error, StateChange, Storage, Write};
 use serde::{Deserialize, Serialize};

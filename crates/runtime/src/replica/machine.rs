@@ -7,30 +7,30 @@ mod snapshots;
 mod state_lock;
 
 use super::{
-    applied::{AppliedState, Outgoing, Timer, is_wrong_row, unreadable_entry},
+    applied::{Answers, AppliedState, Outgoing, Timer, hold::HoldWatch, unreadable_entry},
     applied_entries::LogPlace,
-    audit::Auditor,
-    backup::Pinned,
     changed_entities::{ChangedEntities, Followers},
     entry::{self, Kept, KeyedAnswer, Outcome, Proposal},
     generations,
-    hold::HoldWatch,
-    moving::Access,
+    integrity::{
+        audit::Auditor,
+        running_hash::StateHash,
+        standing::{Standing, Stored},
+    },
     options::{LARGE_BYTES, Options},
     registry::{Registry, State, app_code::AppCode},
-    running_hash::StateHash,
-    standing::{Standing, Stored},
+    rows::is_wrong_row,
+    transfer::{backup::Pinned, moving::Access},
 };
 use crate::{
     replication::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink, SnapshotSource},
     request::{Receipt, StoredEvent, StoredState},
-    spare::Spare,
 };
 use bytes::Bytes;
 use decoded::DecodedEvents;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quorate_entity::{EntityKey, GroupId, ShardId};
+use quorate_entity::{__private::invariant, EntityKey, GroupId, ShardId};
 use quorate_storage::{Error, StateRead, Storage};
 use smallvec::SmallVec;
 use state_lock::StateLock;
@@ -86,8 +86,6 @@ struct Inner {
     /// The spans of commits whose entries were proposed here and are not applied yet.
     commits: Mutex<HashMap<Proposal, Vec<Span>>>,
     decoded: DecodedEvents,
-    /// For the entities that a batch of entries changes.
-    spare_keys: Spare<Vec<EntityKey>, 1>,
 }
 
 /// The result of looking up a log entry in a replica.
@@ -118,7 +116,7 @@ impl ShardMachine {
         let applied = state.meta.progress.clone();
         let at = applied.position.map_or((0, 0), |p| (p.term, p.index));
         let restoring = state.restores.under_way();
-        let hold = HoldWatch::new(state.hold.stage);
+        let hold = HoldWatch::new(state.hold.stage());
         let access = watch::Sender::new(state.moving.access());
         let stopped_count = AtomicUsize::new(state.stopped.len());
         let checkpoint = applied.position.is_some().then_some(applied);
@@ -149,7 +147,6 @@ impl ShardMachine {
             flushed: Notify::new(),
             commits: Mutex::default(),
             decoded: DecodedEvents::default(),
-            spare_keys: Spare::default(),
         }))
     }
 
@@ -243,7 +240,7 @@ impl ShardMachine {
 
     /// The receipt of the change that this answer belongs to; `None` if it was restored from a backup.
     pub fn receipt_of(&self, key: &EntityKey, answer: &KeyedAnswer) -> Result<Option<Receipt>, Error> {
-        let place = self.0.state.lock().place_of(key, answer)?;
+        let place = Answers::place_of(&self.0.state.lock().overlay, key, answer)?;
         Ok(place.map(|place| Receipt {
             shard: ShardId(self.0.group.0),
             term: place.term,
@@ -271,14 +268,7 @@ impl ShardMachine {
 
     /// Number of effects that wait for delivery.
     pub fn outbox_len(&self) -> usize {
-        self.0.state.lock().effects.len()
-    }
-
-    /// The lowest number of a waiting effect, or the next number if none waits.
-    #[deprecated(note = "use `outbox_len` and `outgoing`")]
-    pub fn outbox_first(&self) -> u64 {
-        let state = self.0.state.lock();
-        state.effects.keys().next().copied().unwrap_or(state.meta.next_effect + 1)
+        self.0.state.lock().outbox.len()
     }
 
     /// True if an operator has stopped the entity.
@@ -298,35 +288,24 @@ impl ShardMachine {
         &self.0.decoded
     }
 
-    /// Passes the applied state to `with`. Keep it short: nothing is applied meanwhile. It copies the outbox.
+    /// Passes the applied state to `with`. Keep it short: nothing is applied meanwhile.
     pub fn look<R>(&self, with: impl FnOnce(&AppliedState) -> R) -> R {
-        self.look_mut(|state| with(state))
+        with(&self.0.state.lock())
     }
 
     /// Like [`ShardMachine::look`], for calls that also change caches in memory.
     pub fn look_mut<R>(&self, with: impl FnOnce(&mut AppliedState) -> R) -> R {
-        self.0.state.lock().with_released_outbox(with)
-    }
-
-    /// Like [`ShardMachine::look`], without the copy.
-    pub(crate) fn peek<R>(&self, with: impl FnOnce(&AppliedState) -> R) -> R {
-        with(&self.0.state.lock())
-    }
-
-    /// Like [`ShardMachine::look_mut`], without the copy.
-    pub(crate) fn peek_mut<R>(&self, with: impl FnOnce(&mut AppliedState) -> R) -> R {
         with(&mut self.0.state.lock())
     }
 
     /// Frees the memory that is kept for further changes.
     pub(crate) fn free_spare(&self) {
-        self.0.spare_keys.clear();
-        self.0.state.lock().free_spare();
+        self.0.state.lock().overlay.free_spare();
     }
 
     /// A copy of the effect with this number; `None` if it is not in the outbox.
     pub fn outgoing(&self, number: u64) -> Option<Outgoing> {
-        self.0.state.lock().effects.get(&number).map(|outgoing| Outgoing::clone(outgoing))
+        self.0.state.lock().outbox.get(&number).cloned()
     }
 
     /// Notifies one waiter when applied entries add effects to the outbox.
@@ -336,14 +315,14 @@ impl ShardMachine {
 
     /// The due time of the earliest timer; `None` if there is none. It may be too early after a timer was cancelled.
     pub fn next_timer_at_ms(&self) -> Option<u64> {
-        self.0.state.lock().next_timer_at_ms()
+        self.0.state.lock().timers.next_at_ms()
     }
 
     /// Due timers, earliest first. Also corrects [`ShardMachine::next_timer_at_ms`].
     pub fn due_timers(&self, now_ms: u64, limit: usize) -> Result<Vec<(u64, u64, Timer)>, Error> {
-        let mut state = self.0.state.lock();
-        state.refresh_next_timer()?;
-        state.due_timers(now_ms, limit)
+        let state = &mut *self.0.state.lock();
+        state.timers.find_next(&state.overlay)?;
+        state.timers.due(&state.overlay, now_ms, limit)
     }
 
     /// Notifies a waiter that it must read the next due time again.
@@ -353,7 +332,7 @@ impl ShardMachine {
 
     /// True if a kept answer has expired at `now_ms`.
     pub fn has_expired_answers(&self, now_ms: u64) -> Result<bool, Error> {
-        self.0.state.lock().has_expired_answers(now_ms)
+        self.look(|state| state.answers.has_expired(&state.overlay, now_ms))
     }
 
     /// Index of the last log entry that the journal need not keep any longer.
@@ -460,6 +439,7 @@ impl ShardMachine {
             barring::skip_entry(state, committed);
             return Ok(None);
         }
+        invariant!(!state.is_torn(), "DETERMINISTIC-APPLY: an entry follows one that has failed halfway");
         match apply_entry(state, committed, changed, &self.0) {
             Err(error) if is_wrong_row(&error) => {
                 self.bar_until_restart(state, self.generation(), error.to_string());
@@ -505,11 +485,11 @@ impl Machine for ShardMachine {
 
     fn apply(&self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Error> {
         let mut replies = Vec::with_capacity(entries.len());
-        let mut changed = self.0.spare_keys.take().unwrap_or_default();
+        let mut changed = Vec::new();
         let at = entries.last().map(|e| e.position);
         let (grew, timers, restoring) = {
             let mut state = self.0.state.lock();
-            let (effects, next_timer) = (state.meta.next_effect, state.next_timer_at_ms());
+            let (effects, next_timer) = (state.meta.next_effect, state.timers.next_at_ms());
             let mut scans = self.0.wanted_scans.lock();
             for committed in entries {
                 replies.extend(self.apply_next(&mut state, committed, &mut changed)?);
@@ -520,10 +500,10 @@ impl Machine for ShardMachine {
             }
             let restoring = state.restores.under_way();
             self.0.stopped_count.store(state.stopped.len(), Ordering::Release);
-            self.0.hold.set(state.hold.stage);
+            self.0.hold.set(state.hold.stage());
             self.note_access(state.moving.access());
-            let grew = state.effects.last_key_value().is_some_and(|(last, _)| *last > effects);
-            (grew, state.next_timer_at_ms() != next_timer, restoring)
+            let grew = state.outbox.last_key_value().is_some_and(|(last, _)| *last > effects);
+            (grew, state.timers.next_at_ms() != next_timer, restoring)
         };
         self.note_restoring(restoring);
         if let Some(at) = at {
@@ -531,8 +511,7 @@ impl Machine for ShardMachine {
         }
         self.notify_watchers(&changed);
         self.0.followers.tell(&changed);
-        self.0.auditor.note_each(changed.drain(..).filter(|key| !self.0.registry.is_plain_value(key)));
-        self.0.spare_keys.keep(changed);
+        self.0.auditor.note_each(changed.into_iter().filter(|key| !self.0.registry.is_plain_value(key)));
         if grew {
             self.0.outbox_grew.notify_one();
         }
@@ -546,7 +525,7 @@ impl Machine for ShardMachine {
         let machine = self.clone();
         // A checkpoint that is dropped halfway would lose the changes that it has taken.
         Box::pin(async move {
-            let written = quorate_net::supervision::spawn(machine.write_checkpoint()).await.ok().flatten();
+            let written = quorate_net::__private::supervision::spawn(machine.write_checkpoint()).await.ok().flatten();
             written.unwrap_or_else(|| Err(Error::Poisoned { detail: "a checkpoint has ended early".into() }))
         })
     }

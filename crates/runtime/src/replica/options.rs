@@ -36,7 +36,7 @@ pub struct Options {
     pub chain_max: u32,
     /// The maximum number of tells that one shard delivers at a time.
     pub tells_in_flight: usize,
-    /// The maximum number of jobs (`Effect::task`) that this node runs at a time for each handler. A handler can set a
+    /// The maximum number of jobs (`Effect::job`) that this node runs at a time for each handler. A handler can set a
     /// limit of its own. This key does not affect the tasks of queues.
     pub tasks_in_flight: usize,
     /// An effect that its receiver refuses becomes a dead letter after this many attempts, but not before

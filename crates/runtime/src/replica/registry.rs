@@ -8,18 +8,19 @@ pub mod publisher;
 pub mod reading;
 
 use super::{
-    backup::{Convert, TypeVersions},
     entry::EncodedEvents,
     tap::{Tap, Tapped},
     task_queue::TaskQueue,
+    transfer::backup::{Convert, TypeVersions},
 };
-use crate::request::Unavailable;
+use crate::request::{Unavailable, is_unknown_command};
 use futures::future::BoxFuture;
 use quorate_entity::{
-    Context, Decision, Effect, Entity, EntityKey, Row, RowBuffer, ShardId, TaskOutcome, TimedTask, Versioned, codec,
-    compare, decode_command, decode_event, decode_payload, encode_command, encode_payload, wire::Buffer,
+    __private::RowBuffer, Context, Decision, Effect, Entity, EntityKey, Row, ShardId, TaskOutcome, TimedTask,
+    Versioned, codec, compare, decode_command, decode_event, decode_payload, encode_command, encode_payload,
+    wire::Buffer,
 };
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{Any, TypeId, type_name},
@@ -512,7 +513,9 @@ impl Registry {
         let Some(known) = self.entity_type(&key.entity_type) else { return refusal };
         let detail = match &refusal {
             Unavailable::UnknownType { .. } => refusal.to_string(),
-            Unavailable::Invalid { detail } if is_too_new(command, detail) && known.check_command(command).is_ok() => {
+            Unavailable::Invalid { detail }
+                if is_unknown_command(detail, command.version) && known.check_command(command).is_ok() =>
+            {
                 detail.clone()
             }
             _ => return refusal,
@@ -597,14 +600,6 @@ impl Registry {
     pub fn queues(&self) -> impl Iterator<Item = (&str, &TaskQueue)> {
         self.queues.iter().map(|(name, queue)| (name.as_str(), queue))
     }
-}
-
-/// True if an owner's error says that it does not know the command's shape, or only earlier versions. Owners of every
-/// release send these errors only as the text of a [`codec::Error`].
-fn is_too_new(command: &Versioned, error: &str) -> bool {
-    let unknown_version = format!("command is written in version {}; this build reads up to version ", command.version);
-    let known = error.strip_prefix(&unknown_version).and_then(|known| known.parse::<u16>().ok());
-    error.starts_with("malformed command: ") || known.is_some_and(|known| known < command.version)
 }
 
 /// A backup has only lower versions.

@@ -33,7 +33,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use quorate_entity::{GroupId, NodeId};
-use quorate_net::supervision;
+use quorate_net::__private::supervision;
 use quorate_storage::Storage;
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};

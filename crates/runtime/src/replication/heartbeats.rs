@@ -12,6 +12,7 @@ use super::{
     Group, Options, PeerClient, Position, Service,
     types::{decode, encode},
 };
+use crate::features::Feature;
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_entity::{GroupId, NodeId};
@@ -19,9 +20,6 @@ use quorate_net::transport::{Class, Error};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, MissedTickBehavior};
-
-/// The first protocol version with shared heartbeats.
-const SHARED_PROTOCOL: u16 = 3;
 
 /// The resting groups that the sender leads, each with the end of its log.
 pub(super) type Heartbeat = Vec<(GroupId, Position)>;
@@ -50,7 +48,7 @@ pub async fn send(peers: PeerClient, options: Options, groups: impl Fn() -> Vec<
             _ = tick.tick() => {}
         }
         // A peer of version 0 was never linked, so no heartbeat reaches it.
-        let can_share = |peer| !(1..SHARED_PROTOCOL).contains(&peers.version(peer));
+        let can_share = |peer| !(1..Feature::SharedHeartbeats.since()).contains(&peers.version(peer));
         let mut shared: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
         for group in groups() {
             group.pacing.set_origin(origin);

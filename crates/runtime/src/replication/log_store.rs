@@ -15,9 +15,9 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage},
 };
 use parking_lot::Mutex;
-use quorate_entity::GroupId;
+use quorate_entity::{__private::invariant, GroupId};
 use quorate_storage as storage;
-use quorate_storage::{Storage, Write, lz4};
+use quorate_storage::{__private::lz4, Storage, Write};
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -256,6 +256,10 @@ impl RaftLogStorage<Types> for LogStore {
         if self.0.storage.format().is_none_or(|format| format >= lz4::FORMAT) {
             records.iter_mut().for_each(compress);
         }
+        invariant!(
+            records.is_sorted_by(|one, next| one.index + 1 == next.index && one.term <= next.term),
+            "APPLY-IS-CONSECUTIVE: the log gets entries out of order"
+        );
         let last = records.last().map_or(0, |r| r.index);
         let shared = self.0.clone();
         let done = move |result: Result<(), storage::Error>| {

@@ -11,7 +11,6 @@ use super::{
     transfer::Outgoing,
     types::{SnapshotData, Types, decode, encode_into},
 };
-use crate::spare::short_lived;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
@@ -99,11 +98,10 @@ impl PeerClient {
         timeout: Duration,
         write_body: impl FnOnce(&mut BytesMut) + Send,
     ) -> Result<Bytes, Error> {
-        let request = short_lived(|request| {
-            self.begin(service, request);
-            write_body(request);
-        });
-        self.transport.request(to, class, request, timeout).await
+        let mut request = BytesMut::new();
+        self.begin(service, &mut request);
+        write_body(&mut request);
+        self.transport.request(to, class, request.freeze(), timeout).await
     }
 
     /// Replaces the content of `request` with the header of a new one.

@@ -21,7 +21,7 @@ use super::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{RaftState, ReadPolicy, ServerState, errors::RaftError};
 use quorate_entity::NodeId;
-use quorate_net::{supervision, transport::Class};
+use quorate_net::{__private::supervision, transport::Class};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::{mpsc, oneshot};
 

@@ -4,7 +4,6 @@ use super::{
     COMMAND_TAG,
     machine::{Applied, CommittedEntry, EntryKind, Machine, Position, SnapshotSink},
 };
-use crate::spare;
 use bincode::enc::write::SizeWriter;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use openraft::{
@@ -12,7 +11,7 @@ use openraft::{
     alias::{DefaultEntryOf, LogIdOf, StoredMembershipOf},
     entry::RaftEntry,
 };
-use quorate_storage::{EntryRecord, lz4};
+use quorate_storage::{__private::lz4, EntryRecord};
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, sync::Arc};
 
@@ -135,13 +134,7 @@ pub(crate) fn to_record(entry: &Entry) -> io::Result<EntryRecord> {
 
 /// Compresses a record if that saves space. Needs format 4.
 pub(super) fn compress(record: &mut EntryRecord) {
-    let tagged = |frame: &[u8]| {
-        spare::short_lived(|payload| {
-            payload.reserve(1 + frame.len());
-            payload.put_u8(COMPRESSED_TAG);
-            payload.put_slice(frame);
-        })
-    };
+    let tagged = |frame: &[u8]| Bytes::from([&[COMPRESSED_TAG], frame].concat());
     if let Some(payload) = lz4::compress(&record.payload, tagged) {
         record.payload = payload;
     }

@@ -120,14 +120,6 @@ pub enum Unavailable {
     },
 }
 
-impl Unavailable {
-    /// The error for an owner's reply that does not fit the request.
-    #[deprecated(note = "use `Unavailable::unexpected_reply`")]
-    pub fn mixed_up() -> Self {
-        Self::unexpected_reply()
-    }
-}
-
 /// Proof of an acknowledged write. Written `3-2-1047-9c0b7e11`, see [`InvalidReceipt`](crate::cluster::InvalidReceipt).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {

@@ -14,4 +14,5 @@ pub use command::{
     Cause, CommandReply, CommandRequest, HISTORY_BYTES_MAX, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX, Query,
     QueryReply, QueryRequest, StoredEvent, StoredState,
 };
+pub use refusals::is_unknown_command;
 pub use tell_batch::{BatchLane, Tell, TellBatch, Tells};

@@ -6,12 +6,34 @@
 use super::Unavailable;
 use std::fmt::Display;
 
-// Nodes send these texts to each other: never change them.
-const OWNER_TOO_OLD: &str = "the owner runs a build that is too old";
-const CALLER_TOO_OLD: &str = "the node that was asked runs a build that is too old";
-const HELD: &str = "an operator has held the cluster";
-const REPLICAS_DIFFER: &str = "replicas differ, and no majority agrees";
-const SETTING_DIFFERS: &str = "a node differs from its cluster in the setting";
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reason {
+    OwnerTooOld,
+    CallerTooOld,
+    Held,
+    ReplicasDiffer,
+    SettingDiffers,
+}
+
+/// The beginning of each reason's text. Nodes send these texts to each other: never change them.
+const TEXTS: [(Reason, &str); 5] = [
+    (Reason::OwnerTooOld, "the owner runs a build that is too old"),
+    (Reason::CallerTooOld, "the node that was asked runs a build that is too old"),
+    (Reason::Held, "an operator has held the cluster"),
+    (Reason::ReplicasDiffer, "replicas differ, and no majority agrees"),
+    (Reason::SettingDiffers, "a node differs from its cluster in the setting"),
+];
+
+impl Reason {
+    fn of(limit: &str) -> Option<Self> {
+        TEXTS.iter().find(|(_, text)| limit.starts_with(text)).map(|(reason, _)| *reason)
+    }
+
+    fn with(self, rest: &str) -> Unavailable {
+        let (_, text) = TEXTS[self as usize];
+        Unavailable::Overloaded { limit: format!("{text}{rest}") }
+    }
+}
 
 impl Unavailable {
     /// The error for an owner's reply that does not fit the request.
@@ -21,12 +43,12 @@ impl Unavailable {
 
     /// The error of an owner that is too old for the entity `key`. `detail` names the thing that it does not know.
     pub fn owner_too_old(key: impl Display, detail: impl Display) -> Self {
-        Self::Overloaded { limit: format!("{OWNER_TOO_OLD} for entity {key}: {detail}") }
+        Reason::OwnerTooOld.with(&format!(" for entity {key}: {detail}"))
     }
 
     /// The error of a node that cannot read what an owner has sent about the entity `key`.
     pub(crate) fn caller_too_old(key: impl Display, detail: impl Display) -> Self {
-        Self::Overloaded { limit: format!("{CALLER_TOO_OLD} for entity {key}: {detail}") }
+        Reason::CallerTooOld.with(&format!(" for entity {key}: {detail}"))
     }
 
     /// The error for an entity that has no state on a replica: one of its events is unknown, or its code has panicked.
@@ -41,56 +63,82 @@ impl Unavailable {
     /// one of the entity's events, or the version of a list. Nothing happened. Try again: it succeeds when that node is
     /// upgraded.
     pub fn is_owner_too_old(&self) -> bool {
-        matches!(self, Self::Overloaded { limit } if limit.starts_with(OWNER_TOO_OLD) || limit.starts_with(CALLER_TOO_OLD))
+        matches!(self.reason(), Some(Reason::OwnerTooOld | Reason::CallerTooOld))
     }
 
     /// The error for a write to a cluster that an operator has held.
     pub fn held() -> Self {
-        Self::Overloaded { limit: HELD.into() }
+        Reason::Held.with("")
     }
 
     /// True if an operator has held the cluster. Nothing happened. Try again: it succeeds when the hold has ended.
     pub fn is_held(&self) -> bool {
-        matches!(self, Self::Overloaded { limit } if limit == HELD)
+        self.reason() == Some(Reason::Held)
     }
 
     /// The error for a backup of a shard whose replicas differ, while nobody knows which of them is right.
     pub fn replicas_differ(shard: impl Display) -> Self {
-        Self::Overloaded { limit: format!("{REPLICAS_DIFFER} in shard {shard}; `quorate status` names them") }
+        Reason::ReplicasDiffer.with(&format!(" in shard {shard}; `quorate status` names them"))
     }
 
     /// True if a shard's replicas differ, and no majority agrees. Nothing happened. An operator must choose between them.
     pub fn is_replicas_differ(&self) -> bool {
-        matches!(self, Self::Overloaded { limit } if limit.starts_with(REPLICAS_DIFFER))
+        self.reason() == Some(Reason::ReplicasDiffer)
     }
 
     /// The error of a node that differs from its cluster in a setting on which the request depends.
     #[doc(hidden)]
     pub fn setting_differs(key: &str) -> Self {
-        Self::Overloaded { limit: format!("{SETTING_DIFFERS} `{key}`; `quorate status` names the node") }
+        Reason::SettingDiffers.with(&format!(" `{key}`; `quorate status` names the node"))
     }
 
     /// True if a node has refused the request, because one of its settings differs from the cluster's. Nothing happened.
     pub fn is_setting_differs(&self) -> bool {
-        matches!(self, Self::Overloaded { limit } if limit.starts_with(SETTING_DIFFERS))
+        self.reason() == Some(Reason::SettingDiffers)
     }
+
+    fn reason(&self) -> Option<Reason> {
+        let Self::Overloaded { limit } = self else { return None };
+        Reason::of(limit)
+    }
+}
+
+/// True if an owner's error says that it does not know the shape of a command, or only versions before this one. Owners
+/// of every release send these errors only as the text of a [`quorate_entity::codec::Error`].
+pub fn is_unknown_command(error: &str, version: u16) -> bool {
+    let unknown_version = format!("command is written in version {version}; this build reads up to version ");
+    let known = error.strip_prefix(&unknown_version).and_then(|known| known.parse::<u16>().ok());
+    error.starts_with("malformed command: ") || known.is_some_and(|known| known < version)
 }
 
 /// The text of [`Unavailable::Overloaded`].
 pub(super) fn describe_overload(limit: &str) -> String {
-    match limit == HELD
-        || [OWNER_TOO_OLD, CALLER_TOO_OLD, REPLICAS_DIFFER, SETTING_DIFFERS]
-            .iter()
-            .any(|reason| limit.starts_with(reason))
-    {
-        true => limit.to_owned(),
-        false => format!("overloaded: {limit} is at its limit"),
+    match Reason::of(limit) {
+        Some(_) => limit.to_owned(),
+        None => format!("overloaded: {limit} is at its limit"),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_entity::codec;
+
+    #[test]
+    fn each_reason_is_read_back_from_its_text() {
+        for (reason, _) in TEXTS {
+            assert_eq!(reason.with(" and more").reason(), Some(reason));
+        }
+    }
+
+    #[test]
+    fn unknown_command_is_recognised_in_the_texts_of_the_codec() {
+        let is_unknown = |error: codec::Error| is_unknown_command(&error.to_string(), 3);
+        assert!(is_unknown(codec::Error::Malformed { what: "command", detail: "no such variant".into() }));
+        assert!(is_unknown(codec::Error::UnknownVersion { what: "command", found: 3, known: 2 }));
+        assert!(!is_unknown(codec::Error::UnknownVersion { what: "command", found: 3, known: 4 }));
+        assert!(!is_unknown(codec::Error::Malformed { what: "event", detail: "no such variant".into() }));
+    }
 
     #[test]
     fn reasons_to_wait_are_told_apart_and_have_their_own_texts() {

@@ -3,7 +3,7 @@
 use super::Router;
 use crate::{
     owner::{Answer, Ask, CutAnswer, CutAsk, ShardRequest},
-    replica::backup::BackupId,
+    replica::transfer::backup::BackupId,
 };
 use futures::future::BoxFuture;
 use quorate_entity::{GroupId, NodeId};

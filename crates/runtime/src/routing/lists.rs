@@ -2,6 +2,7 @@
 
 use super::router::{Router, SendFailure, Target, pause};
 use crate::{
+    features::Feature,
     replica::lists::{ListPart, ListReply, ListRequest},
     replication::Service,
     request::Unavailable,
@@ -9,9 +10,6 @@ use crate::{
 use bytes::Bytes;
 use quorate_entity::{NodeId, wire};
 use tokio::time::Instant;
-
-/// The first protocol version in which the caller's `LISTS_VERSION` follows the request.
-const LISTS_VERSION_SINCE: u16 = 4;
 
 impl Router {
     /// Reads a part of a list from one shard, until `deadline`. `version` is the caller's `LISTS_VERSION`.
@@ -57,7 +55,7 @@ impl Router {
         version: u16,
         deadline: Instant,
     ) -> Result<ListReply, SendFailure> {
-        match self.peers().version(node) >= LISTS_VERSION_SINCE {
+        match self.peers().version(node) >= Feature::ListVersions.since() {
             true => self.send(node, Service::List, &(request, version), deadline).await,
             false => self.send(node, Service::List, request, deadline).await,
         }

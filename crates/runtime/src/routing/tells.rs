@@ -4,6 +4,7 @@
 use super::router::{Router, Target};
 use crate::{
     clock::deadline_after,
+    features::Feature,
     replication::Service,
     request::{
         CommandReply, TellBatch,
@@ -16,9 +17,6 @@ use quorate_entity::{NodeId, codec, wire};
 use quorate_telemetry::Traceparent;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
-
-/// The first protocol version with [`Service::Tells`].
-const TELLS_SINCE: u16 = 3;
 
 // The first byte of a request.
 const BATCH: u8 = 0;
@@ -130,6 +128,6 @@ impl Router {
     }
 
     fn knows_tells(&self, node: NodeId) -> bool {
-        self.peers().version(node) >= TELLS_SINCE
+        self.peers().version(node) >= Feature::TellBatches.since()
     }
 }

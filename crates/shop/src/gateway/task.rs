@@ -8,9 +8,10 @@ use super::{
     messages::{GatewayRequest, GatewayResponse, HANDLER, JobResult, Operation},
     shop_id, stripe,
 };
-use crate::{Order, format, order, payment::History};
+use crate::{Order, order, payment::History};
 use futures::future::BoxFuture;
 use quorate_runtime::{
+    __private::Feature,
     Builder,
     cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError, Unavailable},
 };
@@ -69,8 +70,8 @@ async fn attempt(
         let progress = progress.map_err(|error| TaskError::Retry(format!("the payment cannot be read: {error}")))?;
         // A payment that has used the shop's id must learn that, even if a member has just lost its link.
         let has_format_4 =
-            format::is_4_reached(&cluster) || progress.as_ref().is_some_and(|known| known.shop.is_some());
-        (progress, format::is_reached(&cluster), has_format_4)
+            cluster.supports(Feature::ShopIds) || progress.as_ref().is_some_and(|known| known.shop.is_some());
+        (progress, cluster.supports(Feature::GatewayResults), has_format_4)
     };
     // The payment ignores any answer about an operation that has ended.
     let Some(progress) = progress else { return GatewayResponse::NotFound.encode().map_err(fatal) };
@@ -91,7 +92,7 @@ async fn progress(
         let is_current = |progress: &Progress| progress.authorization.is_some() || request.authorization.is_none();
         let Some(mut progress) = history.progress(&request.key, cluster.now_ms()).filter(is_current) else { continue };
         progress.attempt = context.attempt;
-        if progress.authorization.is_none() && format::is_4_reached(cluster) {
+        if progress.authorization.is_none() && cluster.supports(Feature::ShopIds) {
             progress.shop = Some(shop_id::for_a_job(cluster).await?);
         }
         if let (Operation::Authorize, Some(order_id)) = (request.operation, &history.state().order_id) {

@@ -3,7 +3,7 @@
 
 use super::{State, Status};
 use crate::in_progress::{UNDER_WAY, UNDER_WAY_AS};
-use quorate_entity::{Row, RowBuffer, newest_first};
+use quorate_entity::{__private::RowBuffer, Row, newest_first};
 
 pub const ALL: &str = "all";
 pub const CUSTOMER: &str = "customer";

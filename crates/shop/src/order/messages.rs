@@ -240,7 +240,7 @@ pub struct Event {
 #[serde(rename_all = "snake_case")]
 pub enum Fact {
     /// The order was created with these details.
-    Placed(#[serde(deserialize_with = "quorate_entity::shared::value")] Arc<Details>),
+    Placed(#[serde(deserialize_with = "quorate_entity::__private::shared::value")] Arc<Details>),
     /// The stock of every SKU is held.
     StockReserved,
     /// A stock refused its reservation.

@@ -36,7 +36,6 @@ mod messages;
 mod outside;
 mod parcel_requests;
 pub(crate) mod parcel_routes;
-mod plain;
 mod redaction;
 mod request;
 mod returns;
@@ -50,6 +49,7 @@ mod status;
 mod stream;
 mod view;
 
+pub use crate::compat::orders::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder};
 pub use amounts::{Adjustment, AdjustmentForm, AdjustmentKind, On};
 pub use contact::{Address, Contact};
 pub(crate) use events::fact_json;
@@ -60,7 +60,6 @@ pub use messages::{
 };
 pub use outside::RefundChange;
 pub use parcel_requests::{CancelForm, FulfillOrder, ParcelLine, ReturnForm};
-pub use plain::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder};
 pub use request::{
     CUSTOMER_ID_CHARS_MAX, Item, ItemForm, LINES_MAX, NewOrder, OrderForm, QUANTITY_MAX, RESERVATION_TTL_MS,
     RefundOrder, UpdateOrder,
@@ -70,7 +69,7 @@ pub use state::{Details, Later, PaymentTrack, Reservation, ReservationStatus, St
 pub use status::{Action, Status};
 pub use view::{FulfillmentStatus, FulfillmentView, OrderView, ParcelItem, RefundView, ReservationView, ReturnView};
 
-use quorate_entity::{Codec, Context, Decision, Entity, Row, RowBuffer};
+use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Entity, Row};
 
 /// Maximum length of an order id, in bytes. It bounds what a stock stores per reservation.
 pub const ID_BYTES_MAX: usize = 64;

@@ -178,7 +178,7 @@ impl OrderForm {
         })
     }
 
-    pub(super) fn check(mut self, mut checks: Checks) -> Result<(NewOrder, Extras), Vec<FieldError>> {
+    pub(crate) fn check(mut self, mut checks: Checks) -> Result<(NewOrder, Extras), Vec<FieldError>> {
         checks.text("customer_id", &self.customer_id, CUSTOMER_ID_CHARS_MAX);
         self.currency.make_ascii_uppercase();
         let currency = self.currency.trim().parse::<Currency>();

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     FieldError, Money, Order, OrderView, RefundOrder, UpdateOrder,
     dry_run::{self, DryRun},
-    erasure, format, history,
+    erasure, history,
     openapi::{
         ConsistencyParam, CreateHeaders, PageParams, ProblemResponse, SettleHeaders, StreamHeaders, StreamedEvent,
         WriteHeaders,
@@ -42,7 +42,7 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes, sse,
 };
-use quorate_runtime::Cluster;
+use quorate_runtime::{__private::Feature, Cluster};
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
@@ -233,16 +233,14 @@ pub(super) async fn change_or_preview<T>(
 fn check_format(cluster: &Cluster, command: &Command) -> Result<(), Problem> {
     if matches!(command, Command::Place(new) | Command::PlaceWith(new, _) if is_confirmation_token(&new.payment_method))
     {
-        format::require_4(cluster, "`confirmation_token`")?;
+        cluster.require(Feature::ConfirmationToken)?;
     }
     match command {
         Command::Place(order) => allow_skus(cluster, order.items.iter().map(|item| item.sku.as_str()))?,
-        Command::PlaceWith(..) => {
-            format::require(cluster, "an order with `name`, `sku`, `on`, `gateway_customer` or `return_url`")?
-        }
-        Command::ReturnWith { .. } => format::require(cluster, "a return with `restock` or `refund_shipping`")?,
-        Command::CancelItems { .. } => format::require(cluster, "a cancel with `items`")?,
-        Command::CorrectTracking { .. } => format::require_4(cluster, "a change of a tracking number")?,
+        Command::PlaceWith(..) => cluster.require(Feature::OrderExtras)?,
+        Command::ReturnWith { .. } => cluster.require(Feature::ReturnOptions)?,
+        Command::CancelItems { .. } => cluster.require(Feature::CancelItems)?,
+        Command::CorrectTracking { .. } => cluster.require(Feature::TrackingCorrection)?,
         _ => {}
     }
     Ok(())

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// Absent while the order is not placed. Shared, because it seldom changes after that.
-    #[serde(default, deserialize_with = "quorate_entity::shared::optional")]
+    #[serde(default, deserialize_with = "quorate_entity::__private::shared::optional")]
     pub details: Option<Arc<Details>>,
     /// The order's position in its state machine.
     pub status: Status,

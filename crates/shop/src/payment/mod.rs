@@ -43,7 +43,6 @@ mod notice;
 mod outside;
 mod parts;
 mod payer;
-mod payload;
 mod redaction;
 mod refund;
 mod report;
@@ -72,12 +71,12 @@ pub use view::{PaymentView, RefundView};
 use super::{
     gateway::{
         messages as gateway,
-        messages::{GatewayResponse, JobResult, Operation},
+        messages::{GatewayRequest, GatewayResponse, JobResult, Operation},
     },
     order::{self, Order, Reversal},
 };
-use payload::RequestRef;
-use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Retry, Row, RowBuffer, TaskOutcome};
+use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Draft, Effect, Entity, Retry, Row, TaskOutcome};
+use std::collections::BTreeMap;
 
 /// Number of successive unanswered queries after which the order is notified, each time.
 pub const QUERIES_BEFORE_NOTICE: u32 = 3;
@@ -394,14 +393,14 @@ impl Step<'_> {
     fn run_as(&mut self, operation: Operation, in_flight: InFlight, tag: String) {
         let state = &self.draft.state;
         let Some(amount) = state.amount_of(in_flight) else { return };
-        let request = RequestRef {
+        let request = GatewayRequest {
             operation,
             key: gateway::key(self.context.id, in_flight.operation, in_flight.number),
-            payment_method: &state.payment_method,
+            payment_method: state.payment_method.clone(),
             amount,
             capture: in_flight.operation == Operation::Authorize && state.capture_at_once,
-            authorization: state.authorization.as_deref(),
-            metadata: (operation == Operation::Authorize).then_some(state),
+            authorization: state.authorization.clone(),
+            metadata: if operation == Operation::Authorize { gateway_metadata(state) } else { BTreeMap::new() },
         };
         self.draft.effect(task(&request, tag));
     }
@@ -421,6 +420,15 @@ impl Step<'_> {
     }
 }
 
+/// The gateway stores it with the charge, for people who reconcile the accounts.
+fn gateway_metadata(state: &State) -> BTreeMap<String, String> {
+    let mut metadata = state.metadata.clone();
+    if let Some(order_id) = &state.order_id {
+        metadata.insert("order_id".to_owned(), order_id.clone());
+    }
+    metadata
+}
+
 /// Truncates to [`REASON_BYTES_MAX`] bytes, or a little less to end at a character boundary.
 fn clipped(mut reason: String) -> String {
     let end = (0..=REASON_BYTES_MAX).rev().find(|at| reason.is_char_boundary(*at));
@@ -434,7 +442,7 @@ fn query_wait_ms(round: u32) -> u64 {
 }
 
 #[expect(clippy::expect_used, reason = "a request that cannot be encoded is a defect of its type, as in Effect::tell")]
-fn task(request: &RequestRef<'_>, tag: String) -> Effect {
+fn task(request: &GatewayRequest, tag: String) -> Effect {
     let payload = request.encode().expect("a gateway request must be encodable");
-    Effect::task_with_retry(gateway::HANDLER, tag, payload, RETRY)
+    Effect::job_with_retry(gateway::HANDLER, tag, payload, RETRY)
 }

@@ -4,7 +4,7 @@
 //! read: everything else is done by the order.
 
 use crate::{
-    FieldError, Payment, PaymentView, format,
+    FieldError, Payment, PaymentView,
     gateway::settings,
     openapi::{ConsistencyParam, CreateHeaders, ProblemResponse, SettleHeaders},
     payment::{
@@ -28,6 +28,7 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes,
 };
+use quorate_runtime::__private::Feature;
 use serde_json::json;
 use std::time::Duration;
 
@@ -70,11 +71,11 @@ pub(crate) async fn create(
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
     let payment = payment.check(|payment| payment.validate(valid_ms))?;
     if matches!(payment.value, Ask::CreateFor(..)) {
-        format::require(&payment.api.cluster, "`gateway_customer` or `return_url`")?;
+        payment.api.cluster.require(Feature::PaymentExtras)?;
     }
     if matches!(&payment.value, Ask::Create(new) | Ask::CreateFor(new, _) if is_confirmation_token(&new.payment_method))
     {
-        format::require_4(&payment.api.cluster, "`confirmation_token`")?;
+        payment.api.cluster.require(Feature::ConfirmationToken)?;
     }
     let mut response = write(&id, payment.map(Command::Ask), StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
@@ -161,7 +162,7 @@ pub async fn refund(
     )
 )]
 pub(crate) async fn settle(Path(id): Path<String>, settlement: Change<SettlePayment>) -> Result<Response, Problem> {
-    format::require(&settlement.api.cluster, "settling a payment")?;
+    settlement.api.cluster.require(Feature::Settlement)?;
     change(id, settlement, SettlePayment::validate).await
 }
 

@@ -8,7 +8,7 @@ use crate::{
     order::lists::{ALL, STATUS},
     tail::Tail,
 };
-use quorate_entity::{Row, RowBuffer, newest_first, wire};
+use quorate_entity::{__private::RowBuffer, Row, newest_first, wire};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, mem::take};
 

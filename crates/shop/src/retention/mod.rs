@@ -11,12 +11,10 @@ mod walk;
 
 pub use options::{Options, Retention};
 
-use crate::{
-    format,
-    stock::{archive::ArchivedChange, snapshots},
-};
+use crate::stock::{archive::ArchivedChange, snapshots};
 use pass::{Pass, Walks};
 use quorate_runtime::{
+    __private::Feature,
     Builder,
     cluster::{Cluster, NodeHandle, OwnedShard, Phase},
 };
@@ -71,7 +69,7 @@ async fn run(shard: OwnedShard, node: NodeHandle, redact_ms: Option<u64>, delete
 /// SETTINGS-AGREE. A node that has just started may not know the cluster's values before it is ready.
 fn may_delete(cluster: &Cluster) -> bool {
     let is_ready = *cluster.phase().borrow() == Phase::Ready;
-    is_ready && format::is_reached(cluster) && cluster.check_settings(&[REDACT_AFTER, DELETE_AFTER]).is_ok()
+    is_ready && cluster.supports(Feature::Retention) && cluster.check_settings(&[REDACT_AFTER, DELETE_AFTER]).is_ok()
 }
 
 fn millis(age: Duration) -> u64 {

@@ -1,10 +1,11 @@
 //! The changes by people that a snapshot removes from the history of a stock. The audit trail goes on with them.
 
 use super::Event;
-use crate::{format, order::lists::ALL, webhooks::delivery::Never};
+use crate::{order::lists::ALL, webhooks::delivery::Never};
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row, newest_first};
 use quorate_http::identity::derived_id;
 use quorate_runtime::{
+    __private::Feature,
     Cluster,
     cluster::{AskError, Consistency, Recorded, Unavailable},
 };
@@ -70,7 +71,7 @@ pub async fn read(
     sequence: u64,
     consistency: Consistency,
 ) -> Result<Option<Recorded<Event>>, Unavailable> {
-    if !format::is_reached(cluster) {
+    if !cluster.supports(Feature::StockSnapshots) {
         return Ok(None);
     }
     match cluster.entity::<ArchivedChange>(id(stock_id, sequence)).state(consistency).await {

@@ -6,10 +6,12 @@ pub use super::{
 };
 
 use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
-use crate::format;
 use quorate_entity::Condition;
 use quorate_http::problem::Problem;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable},
+};
 
 /// A stock after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +29,7 @@ pub struct Changed {
 /// Refuses a setting that a member of the cluster could not read.
 pub fn allow(cluster: &Cluster, sku: &str, setting: &Setting) -> Result<(), Problem> {
     match setting.units {
-        Some(Units::Counted(_)) => format::require(cluster, "`counted`"),
+        Some(Units::Counted(_)) => Ok(cluster.require(Feature::StockCounts)?),
         _ => allow_skus(cluster, [sku]),
     }
 }
@@ -36,7 +38,7 @@ pub fn allow(cluster: &Cluster, sku: &str, setting: &Setting) -> Result<(), Prob
 pub fn allow_skus<'a>(cluster: &Cluster, skus: impl IntoIterator<Item = &'a str>) -> Result<(), Problem> {
     match skus.into_iter().all(sku::is_plain) {
         true => Ok(()),
-        false => format::require(cluster, "a SKU with spaces, slashes or letters outside ASCII"),
+        false => Ok(cluster.require(Feature::WideSkus)?),
     }
 }
 
@@ -53,7 +55,7 @@ pub async fn set(
         Some(Units::Counted(_)) => {
             (Command::Supply(Supply::Set(setting)), prepare_count(cluster, sku, condition).await?)
         }
-        _ if format::is_reached(cluster) => (Command::Supply(Supply::Set(setting)), condition),
+        _ if cluster.supports(Feature::StockCounts) => (Command::Supply(Supply::Set(setting)), condition),
         _ => {
             let on_hand = units.map(|(Units::OnHand(units) | Units::Counted(units))| units);
             (Command::Update { on_hand, backorder_limit, create }, condition)
@@ -70,7 +72,7 @@ pub async fn adjust(
     options: AskOptions,
     condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
-    let command = match format::is_reached(cluster) {
+    let command = match cluster.supports(Feature::StockCounts) {
         true => Command::Supply(Supply::Adjust { delta, reason }),
         false => Command::Adjust { delta, reason },
     };

@@ -72,7 +72,7 @@ pub use shelf::{Shelf, Survey};
 pub use state::{Levels, State};
 
 use crate::tail::Tail;
-use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row, RowBuffer};
+use quorate_entity::{__private::RowBuffer, Codec, Context, Decision, Effect, Entity, Row};
 use std::borrow::Cow;
 
 /// The list of all SKUs that were ever put.

@@ -16,9 +16,9 @@ use std::sync::Arc;
 #[serde(rename_all = "snake_case")]
 pub enum Owner {
     /// An order, by its id.
-    Order(#[serde(deserialize_with = "quorate_entity::shared::text")] Arc<str>),
+    Order(#[serde(deserialize_with = "quorate_entity::__private::shared::text")] Arc<str>),
     /// A standalone reservation, by its id.
-    Reservation(#[serde(deserialize_with = "quorate_entity::shared::text")] Arc<str>),
+    Reservation(#[serde(deserialize_with = "quorate_entity::__private::shared::text")] Arc<str>),
 }
 
 /// A stock's answer to an owner. `done` is the number of legs in the chain before the one that the answer is about.
@@ -57,7 +57,7 @@ pub enum Answer {
 impl Owner {
     /// The order with this id, as an owner.
     pub fn order(id: &str) -> Self {
-        Self::Order(quorate_entity::shared::id(id))
+        Self::Order(id.into())
     }
 
     /// The standalone reservation with this id, as an owner.

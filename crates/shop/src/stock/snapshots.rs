@@ -4,10 +4,10 @@
 //! changes by people to the [`archive`].
 
 use super::{Command, Event, Reply, State, Stock, archive};
-use crate::format;
 use quorate_entity::{Context, Decision, Effect};
 use quorate_http::problem::Problem;
 use quorate_runtime::{
+    __private::Feature,
     Cluster, EntityRef,
     cluster::{Changed, Consistency, NodeHandle, OwnedShard, Recorded, Unavailable},
 };
@@ -34,7 +34,8 @@ pub async fn run(shard: OwnedShard, node: NodeHandle, every: u64) {
     loop {
         // After too many, the busy stocks are among the next ones.
         if let Changed::Entities(ids) = changes.next().await
-            && let Some(cluster) = node.cluster().filter(format::is_reached)
+            && let Some(cluster) = node.cluster()
+            && cluster.supports(Feature::StockSnapshots)
             && cluster.check_settings(&[SETTING]).is_ok()
         {
             for id in ids {

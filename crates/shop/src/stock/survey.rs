@@ -2,11 +2,14 @@
 
 use super::{Command, Owner, Stock, StockView, Survey, sku};
 use crate::{
-    Order, format,
+    Order,
     order::{Status, lists},
 };
 use futures::{StreamExt, stream};
-use quorate_runtime::cluster::{AskError, Cluster, Consistency, Listing, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, Cluster, Consistency, Listing, Unavailable},
+};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Mutex;
 
@@ -36,10 +39,10 @@ pub async fn complete(cluster: &Cluster, views: &mut [StockView]) {
 async fn complete_one(cluster: &Cluster, view: &mut StockView) {
     match of(cluster, &view.sku, 1).await {
         Ok(Some(survey)) => view.unshipped = Some(survey.unshipped),
-        Ok(None) if format::is_reached(cluster) => {
+        Ok(None) if cluster.supports(Feature::StockCounts) => {
             let Ok(permit) = cluster.local::<LongSurvey>().0.clone().try_lock_owned() else { return };
             let (cluster, sku) = (cluster.clone(), view.sku.clone());
-            quorate_runtime::supervision::spawn(async move {
+            quorate_runtime::__private::supervision::spawn(async move {
                 if let Err(error) = start_tracking(&cluster, &sku).await {
                     tracing::warn!(%sku, %error, "the unshipped units cannot be added up");
                 }

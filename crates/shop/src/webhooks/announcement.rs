@@ -41,7 +41,7 @@ impl Entity for Announcement {
     type Rejection = delivery::Never;
 
     fn decide((): &(), notice: Notice, _: &Context<'_>) -> Decision<Self> {
-        Decision::reply(()).with(Effect::task(HANDLER, "announce", notice))
+        Decision::reply(()).with(Effect::job(HANDLER, "announce", notice))
     }
 
     fn evolve((): &mut (), (): &()) {}

@@ -390,7 +390,7 @@ impl Step {
         let mut parts = id.splitn(3, ':').map(str::to_owned);
         let (endpoint, subject_type, subject_id) = (parts.next()?, parts.next()?, parts.next()?);
         let round = Round { endpoint, subject_type, subject_id, after, from, skip };
-        Some(Effect::task(handler(self.state.slot), number.to_string(), round))
+        Some(Effect::job(handler(self.state.slot), number.to_string(), round))
     }
 }
 

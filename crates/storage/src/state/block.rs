@@ -13,12 +13,12 @@
 //! CRC32C u32 | pairs + 2^31 u32 | bytes of the pairs u32 | the pairs, as a frame of zstd
 //! ```
 //!
-//! From format 4 on, the frame can also be one of [`crate::lz4`].
+//! From format 4 on, the frame can also be one of [`crate::__private::lz4`].
 
 use crate::{
+    __private::lz4,
     STATE_KEY_BYTES_MAX, STATE_VALUE_BYTES_MAX,
     journal::record::{u16_at, u32_at},
-    lz4,
 };
 use bytes::Bytes;
 use std::{cell::RefCell, io, ops::Range};

@@ -23,6 +23,7 @@ use crate::{
     space::DiskSpace,
 };
 use crossbeam_channel::{Receiver, RecvTimeoutError};
+use quorate_entity::__private::invariant;
 use std::{
     fs::File,
     io::{self, ErrorKind},
@@ -197,7 +198,7 @@ impl Work {
         self.store.replace(0, || {
             let now = self.store.list(partition);
             // Only this thread removes runs from a list, so others can only have added runs after the inputs.
-            debug_assert!(now[range.clone()].iter().zip(inputs).all(|(run, input)| run.entry.id == input.entry.id));
+            invariant!(now[range.clone()].iter().zip(inputs).all(|(run, input)| run.entry.id == input.entry.id));
             let (older, newer) = (&now[..range.start], &now[range.end..]);
             vec![(partition, Arc::new(older.iter().chain(&output).chain(newer).cloned().collect()))]
         })?;

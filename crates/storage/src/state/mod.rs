@@ -43,7 +43,8 @@ mod writer;
 pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
 
-use super::{Error, journal::engine::failed, lz4, pipeline::Poison, recover::unusable};
+use super::{Error, journal::engine::failed, pipeline::Poison, recover::unusable};
+use crate::__private::lz4;
 use block::Codec;
 use bytes::Bytes;
 use manifest::{Partition, Root, decode_list, encode_list, list_key, partition};

@@ -101,8 +101,8 @@ impl Entity for Faulty {
         match defect {
             Defect::ImpureEvent => emit(Event::Added(next_outside())),
             Defect::ImpureReply => Decision::reply(Ok(next_outside())),
-            Defect::ImpureEffect => with(Effect::task("mail", "", next_outside())),
-            Defect::ShuffledPayload => with(Effect::task("list", "", shuffled())),
+            Defect::ImpureEffect => with(Effect::job("mail", "", next_outside())),
+            Defect::ShuffledPayload => with(Effect::job("list", "", shuffled())),
             Defect::ShuffledTell => with(Effect::tell::<Self>("b", &Defect::List(shuffled()))),
             Defect::ShuffledTimer => with(Effect::schedule::<Self>("t", 0, &Defect::List(shuffled()))),
             Defect::ShuffledReceiver => {
@@ -237,7 +237,7 @@ impl Entity for Hashed {
 
     fn decide(state: &Self::State, numbers: HashSet<u8>, context: &Context<'_>) -> Decision<Self> {
         let onward = (context.id == "a").then(|| Effect::tell::<Self>("b", &numbers));
-        let tasks = ["known", "unknown"].map(|handler| Effect::task(handler, "", numbers.clone()));
+        let tasks = ["known", "unknown"].map(|handler| Effect::job(handler, "", numbers.clone()));
         Decision::accept(vec![numbers], state.keys().copied().collect()).with_all(onward).with_all(tasks)
     }
 

@@ -4,7 +4,6 @@ use super::{
     keys,
     openapi::KeyHeader,
     tasks::{new_id, rejected, with_view},
-    upgrade,
 };
 use crate::{
     dispatcher::{self, Complete, DoneTask, Enqueue},
@@ -29,7 +28,7 @@ use quorate_http::{
     problem::{FieldError, Problem},
     reply, routes,
 };
-use quorate_runtime::cluster::Idempotency;
+use quorate_runtime::{__private::Feature, cluster::Idempotency};
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 use utoipa::ToSchema;
@@ -74,7 +73,9 @@ pub async fn enqueue(
     check_count(value.tasks.len())?;
     let (mut errors, mut tasks, now_ms) = (Vec::new(), Vec::new(), api.cluster.now_ms());
     for (number, task) in value.tasks.into_iter().enumerate() {
-        upgrade::require_for_key(&api, task.key.as_deref())?;
+        if task.key.is_some() {
+            api.cluster.require(Feature::TaskKeys)?;
+        }
         let queue = task.queue.clone();
         tasks.push((queue, task.into_new(&format!("tasks[{number}]."), now_ms, &mut errors)?));
     }

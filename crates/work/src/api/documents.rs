@@ -7,7 +7,6 @@ mod parameters;
 mod patch;
 
 use super::openapi::{ConsistencyParam, PageParams, ProblemResponse, TtlParam, WriteHeaders};
-use super::upgrade;
 use crate::{
     documents::{COLLECTION, Command, DOCUMENT_BYTES_MAX, Document, Rejection, Reply, State as Stored, collections},
     duration::HumanDuration,
@@ -32,7 +31,10 @@ use quorate_http::{
     routes,
     time::rfc3339,
 };
-use quorate_runtime::cluster::{Answer, Listing};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Answer, Listing},
+};
 use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
 
@@ -40,8 +42,6 @@ pub fn routes() -> Routes {
     routes![put, read, delete, list, list_collections].and(patch::routes()).and(batch::routes()).and(indexes::routes())
 }
 
-/// Members with this protocol version take JSON Patches, batches, counts, and queries with several ranges.
-const DOCUMENTS_PROTOCOL: u16 = 4;
 /// The longest `ttl`.
 const TTL_MAX: HumanDuration = HumanDuration::of_s(10 * 366 * 24 * 3600);
 
@@ -307,7 +307,7 @@ pub async fn list_collections(State(api): State<Api>, uri: Uri) -> Result<JsonBo
     if let Some(name) = starting_after.as_ref().filter(|name| !is_queue(name)) {
         return Err(no_place(name, "collection"));
     }
-    upgrade::require(&api, "the list of collections")?;
+    api.cluster.require(Feature::CollectionList)?;
     let found = collections::list(&api.cluster, starting_after, limit + 1, api.options.write_timeout).await?;
     let has_more = found.len() > limit;
     let data = found.into_iter().take(limit).map(|(name, documents)| CollectionView { name, documents }).collect();

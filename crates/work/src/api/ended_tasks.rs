@@ -4,7 +4,6 @@ use super::{
     expiry,
     openapi::{ProblemResponse, WriteHeaders},
     tasks::rejected,
-    upgrade,
 };
 use crate::{
     dispatcher::{self, RetryFailed},
@@ -22,7 +21,10 @@ use quorate_http::{
     resource::no_answer,
     routes,
 };
-use quorate_runtime::cluster::{Consistency, Idempotency};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Consistency, Idempotency},
+};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -57,7 +59,7 @@ pub async fn retry(
 ) -> Result<Response, Problem> {
     let (api, id) = (&change.api, entity_id("task", id)?);
     let queue = queue_of(&id).ok_or_else(|| Problem::not_found("task", &id))?;
-    upgrade::require(api, "the retry of a task")?;
+    api.cluster.require(Feature::TaskRetry)?;
     expiry::wake_for_condition::<Task>(api, &change.headers, &id, Command::Wake).await?;
     let if_version = required_version(api, &id, &change.conditions.condition()).await?;
     // The cluster may repeat the request, so it needs a key even if the client has none.
@@ -101,7 +103,7 @@ pub async fn delete(
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
     let (api, id) = (&change.api, entity_id("task", id)?);
-    upgrade::require(api, "the deletion of a task")?;
+    api.cluster.require(Feature::TaskDeletion)?;
     expiry::wake_for_condition::<Task>(api, &change.headers, &id, Command::Wake).await?;
     let (options, condition) = (change.ask_options(), change.conditions.condition());
     let asked = api.cluster.entity::<Task>(id.as_str()).ask_if(Command::Delete, options, &condition).await;

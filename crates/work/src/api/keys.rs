@@ -7,7 +7,6 @@
 //! queue, which keeps the key in the entry that creates it. Clients learn a prefix only from a cluster in which all nodes
 //! treat it so. Therefore no [`RequestKey`] has such a key.
 
-use super::upgrade;
 use crate::{
     queues::Never,
     tasks::{self, Task, id},
@@ -19,7 +18,10 @@ use quorate_http::{
     identity::derived_id,
     problem::{Code, FieldError, Problem},
 };
-use quorate_runtime::cluster::{AskError, AskOptions, Idempotency};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, AskOptions, Idempotency},
+};
 
 const PREFIX: &str = "quorate-queue/";
 
@@ -74,7 +76,7 @@ pub fn prefix(queue: &str) -> String {
 fn keeper(api: &Api, key: &str) -> Result<Option<String>, Problem> {
     match key.strip_prefix(PREFIX).and_then(|rest| rest.split_once('/')) {
         Some((queue, _)) if id::is_queue(queue) => {
-            upgrade::require(api, "an Idempotency-Key with the prefix of a queue")?;
+            api.cluster.require(Feature::QueuePrefixKeys)?;
             Ok(Some(id::derived(queue, "keys", key, 0)))
         }
         _ => Ok(None),

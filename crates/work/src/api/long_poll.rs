@@ -1,9 +1,6 @@
 //! A worker's request for tasks or runs, which waits until there is one.
 
-use crate::{
-    dispatcher::{FORMAT_5_PROTOCOL, LeaseRequest},
-    tasks::request::LeaseTasks,
-};
+use crate::{dispatcher::LeaseRequest, tasks::request::LeaseTasks};
 use axum::Extension;
 use futures::{FutureExt as _, future::BoxFuture};
 use quorate_http::{
@@ -11,7 +8,10 @@ use quorate_http::{
     problem::{Code, Problem},
     sse::stopping,
 };
-use quorate_runtime::{cluster::Idempotency, supervision};
+use quorate_runtime::{
+    __private::{Feature, supervision},
+    cluster::Idempotency,
+};
 use std::time::Duration;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -84,7 +84,7 @@ pub async fn lease<L: Leases>(
 /// Ends the wait of a request at the owner. Otherwise the owner could lease a task for it just as this node is gone.
 async fn last_leases<L: Leases>(api: &Api, queue: &str, leased: oneshot::Receiver<Result<L, Problem>>) -> Option<L> {
     let end_waits = async {
-        while api.cluster.common_protocol() >= FORMAT_5_PROTOCOL {
+        while api.cluster.supports(Feature::EndOfWaits) {
             L::end_waits(api, queue).await;
             tokio::time::sleep(END_PAUSE).await;
         }

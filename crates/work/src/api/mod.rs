@@ -15,7 +15,6 @@ mod schedules;
 mod sweeps;
 mod task_lists;
 mod tasks;
-mod upgrade;
 mod workers;
 
 use quorate_http::Routes;

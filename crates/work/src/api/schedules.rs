@@ -3,7 +3,6 @@
 use super::{
     expiry,
     openapi::{ConsistencyParam, PageParams, ProblemResponse, WriteHeaders},
-    upgrade,
 };
 use crate::{
     schedules::{self, ALL, Command, Rejection, Reply, Schedule, request::PutSchedule, view::ScheduleView},
@@ -26,7 +25,10 @@ use quorate_http::{
     resource::{self, Get},
     routes,
 };
-use quorate_runtime::cluster::{Consistency, Listing};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Consistency, Listing},
+};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -64,8 +66,13 @@ fn checked(name: String) -> Result<String, Problem> {
     )
 )]
 pub async fn put(Path(name): Path<String>, change: Change<PutSchedule>) -> Result<Response, Problem> {
-    upgrade::require_for_key(&change.api, change.value.task.key.as_deref())?;
-    upgrade::require_for_cron(&change.api, &change.value)?;
+    if change.value.task.key.is_some() {
+        change.api.cluster.require(Feature::TaskKeys)?;
+    }
+    // An older owner would end such a schedule.
+    if change.value.has_wrapping_range() {
+        change.api.cluster.require(Feature::WrappingCron)?;
+    }
     let now_ms = change.api.cluster.now_ms();
     let put = |schedule: PutSchedule| schedule.into_plan(now_ms).map(|plan| Command::Put(Box::new(plan)));
     write(&checked(name)?, change.try_map(put)?).await

@@ -5,7 +5,6 @@ use super::{
     long_poll::{self, Leases},
     openapi::{KeyHeader, ProblemResponse, WriteHeaders},
     tasks::change,
-    upgrade,
 };
 use crate::{
     dispatcher::{self, LeaseRequest, Leased, LeasedTask, stopping},
@@ -36,6 +35,7 @@ use quorate_http::{
     reply, routes,
     time::rfc3339,
 };
+use quorate_runtime::__private::Feature;
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -234,7 +234,7 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
 )]
 pub async fn release(Path(id): Path<String>, task: Change<ReleaseTask>) -> Result<Response, Problem> {
     if task.value.reason.is_some() {
-        upgrade::require(&task.api, "the `reason` of a release")?;
+        task.api.cluster.require(Feature::ReleaseReason)?;
     }
     let release = |ReleaseTask { lease_token, reason }| match (parse_token(&lease_token), reason) {
         (token, Some(reason)) => Command::HandBack { token, reason: shorten(&reason) },

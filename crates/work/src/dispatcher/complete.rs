@@ -1,12 +1,15 @@
 //! Completes several tasks of a queue.
 
-use super::{Dispatcher, Refused, Reply, Request, is_upgraded, outlives_keys, stopping::Notice};
+use super::{Dispatcher, Refused, Reply, Request, outlives_keys, stopping::Notice};
 use crate::{
     json::JsonText,
     tasks::{self, Rejection, Task},
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -33,7 +36,7 @@ pub async fn complete(
     timeout: Duration,
 ) -> Result<Vec<Result<(), Rejection>>, Refused> {
     let queue = request.queue.clone();
-    let request = match name.filter(|_| is_upgraded(cluster)) {
+    let request = match name.filter(|_| cluster.supports(Feature::TaskRequests)) {
         Some(name) => Request::CompleteOnce(request, name),
         None => Request::Complete(request),
     };

@@ -1,13 +1,16 @@
 //! Creates tasks: for clients, for schedules, and for the effects of entities.
 
-use super::{ASK_PAUSE, Dispatcher, Refused, Reply, Request, is_upgraded, outlives_keys};
+use super::{ASK_PAUSE, Dispatcher, Refused, Reply, Request, outlives_keys};
 use crate::{
     queues::Queue,
     tasks::{self, Extras, Holder, NewTask, Policy, Spec, Task},
 };
 use futures::future::join_all;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
-use quorate_runtime::cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -144,7 +147,7 @@ impl Creation {
     }
 
     fn refer(&self, holder: Holder) -> tasks::Command {
-        match self.idempotency.is_some() && is_upgraded(&self.cluster) {
+        match self.idempotency.is_some() && self.cluster.supports(Feature::TaskRequests) {
             true => tasks::Command::ReferWith(Box::new(holder)),
             false => tasks::Command::Refer { to: holder.id },
         }

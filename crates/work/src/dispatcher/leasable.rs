@@ -12,7 +12,10 @@ use crate::{
     tasks::{self, Lease, State, Task, id, request::JSON_BYTES_MAX, token},
 };
 use quorate_entity::Entity;
-use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Cluster, OwnedShard, Unavailable},
+};
 use std::sync::Arc;
 
 /// An entity that is in the lists `ready`, `running` and `due`, and shares a shard with its queue.
@@ -70,7 +73,7 @@ impl Leasable for Task {
     fn lease_command(cluster: &Cluster, request: &LeaseRequest, settings: &Settings) -> tasks::Command {
         let (worker, lease_ms) = (request.worker.clone(), request.lease_ms.unwrap_or(settings.lease_ms()));
         match request.idempotency.as_ref().map(token::request) {
-            request if super::is_upgraded(cluster) => tasks::Command::Start { worker, lease_ms, request },
+            request if cluster.supports(Feature::TaskRequests) => tasks::Command::Start { worker, lease_ms, request },
             Some(request) => tasks::Command::LeaseFor { worker, lease_ms, request },
             None => tasks::Command::Lease { worker, lease_ms },
         }

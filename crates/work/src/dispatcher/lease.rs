@@ -1,7 +1,7 @@
 //! Leases tasks to workers.
 
 use super::{
-    Dispatcher, Refused, Reply, Request, is_upgraded, keyed_lease::Once, leasable::Leasable, notes, open_queue::Taken,
+    Dispatcher, Refused, Reply, Request, keyed_lease::Once, leasable::Leasable, notes, open_queue::Taken,
     wake::WAKE_STEP,
 };
 use crate::{
@@ -10,7 +10,10 @@ use crate::{
     tasks::{self, Spec, Task},
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{
@@ -61,7 +64,8 @@ pub struct LeasedTask {
 /// Leases tasks at the owner of their queue.
 pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) -> Result<Leased, Refused> {
     let queue = request.queue.clone();
-    let request = if is_upgraded(cluster) { Request::LeaseWith(request) } else { Request::Lease(request) };
+    let request =
+        if cluster.supports(Feature::TaskRequests) { Request::LeaseWith(request) } else { Request::Lease(request) };
     match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
         Reply::Leased(leased) => leased,
         Reply::LeasedWith(answer) => {

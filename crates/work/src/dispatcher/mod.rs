@@ -79,10 +79,6 @@ const COMMANDS_MAX: usize = 1024;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a task is asked again after a command with an unknown outcome.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
-/// The protocol version of the requests after [`Request::Complete`], and of all that format 2 cannot store.
-pub const UPGRADED_PROTOCOL: u16 = 3;
-/// The protocol version of [`notes`], and of [`Request::EndWaits`].
-pub const FORMAT_5_PROTOCOL: u16 = 5;
 
 pub struct Dispatcher<E = Task> {
     shard: OwnedShard,
@@ -335,11 +331,6 @@ impl<E: Leasable> Dispatcher<E> {
             Err(error) => tracing::error!(%id, %error, "the dispatcher cannot read an entity"),
         }
     }
-}
-
-/// RELEASED-IS-FOREVER: true if every member can read what protocol 3 sends and stores.
-pub fn is_upgraded(cluster: &Cluster) -> bool {
-    cluster.common_protocol() >= UPGRADED_PROTOCOL
 }
 
 /// True if a task with this policy exists for as long as an idempotency key is kept.

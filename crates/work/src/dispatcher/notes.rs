@@ -2,14 +2,17 @@
 //!
 //! Most queues have no notes. They are about [attempts that stop](super::stopping), and about slow rates.
 
-use super::{ASK_PAUSE, Dispatcher, FORMAT_5_PROTOCOL, leasable::Leasable, stopping::Attempt};
+use super::{ASK_PAUSE, Dispatcher, leasable::Leasable, stopping::Attempt};
 use crate::{
     queues::{Never, Settings},
     tasks::id,
 };
 use futures::future::join_all;
 use quorate_entity::{Context, Decision, Effect, Entity, Row};
-use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Cluster, OwnedShard, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -155,7 +158,7 @@ impl<E: Leasable> Dispatcher<E> {
 
 /// Returns `true` if the notes need not be sent again.
 async fn store(cluster: &Cluster, notes: &[(Arc<str>, Note)]) -> bool {
-    if cluster.common_protocol() < FORMAT_5_PROTOCOL {
+    if !cluster.supports(Feature::DispatcherNotes) {
         return true;
     }
     let mut asks = Vec::with_capacity(notes.len());

@@ -11,7 +11,10 @@ use super::{
     running::{SeenLease, Tally},
 };
 use crate::tasks::{End, Phase, State, id, token};
-use quorate_runtime::cluster::{Cluster, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Cluster, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeSet, HashMap},
@@ -19,8 +22,6 @@ use std::{
     time::Duration,
 };
 
-/// The protocol version of [`Request::Stopping`].
-const PROTOCOL: u16 = 4;
 /// It is long enough for a change of the owner.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -65,7 +66,7 @@ pub struct Attempt {
 /// Passes a notice to the owner of its queue. If that fails, the attempt keeps its place until its time is over.
 pub async fn send(cluster: &Cluster, notice: Notice) {
     let Some(queue) = id::queue_of(&notice.id).map(str::to_owned) else { return };
-    if cluster.common_protocol() >= PROTOCOL
+    if cluster.supports(Feature::StoppingAttempts)
         && let Err(error) = cluster.ask_owner::<Dispatcher>(&queue, &Request::Stopping(notice), NOTICE_TIMEOUT).await
     {
         tracing::debug!(queue, %error, "the owner cannot be told about an attempt that stops");

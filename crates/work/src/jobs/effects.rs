@@ -1,4 +1,4 @@
-//! Tasks of entities ([`Effect::task`](quorate_entity::Effect::task)) without a handler in this program: a queue of that
+//! Tasks of entities ([`Effect::job`](quorate_entity::Effect::job)) without a handler in this program: a queue of that
 //! name, which workers outside serve.
 //!
 //! ```text

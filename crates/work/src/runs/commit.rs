@@ -12,6 +12,7 @@ use super::{
 };
 use crate::tasks::Policy;
 use quorate_entity::{Context, Retry};
+use quorate_runtime::__private::Feature;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -154,10 +155,10 @@ impl Commit {
     }
 
     /// The feature of this commit that format 3 cannot store.
-    pub fn new_feature(&self) -> Option<&'static str> {
+    pub fn new_feature(&self) -> Option<Feature> {
         self.ops.iter().find_map(|op| match op {
-            Op::Emit { .. } => Some("the op `emit`"),
-            Op::Reply { .. } => Some("the op `reply`"),
+            Op::Emit { .. } => Some(Feature::EmitOp),
+            Op::Reply { .. } => Some(Feature::ReplyOp),
             _ => None,
         })
     }

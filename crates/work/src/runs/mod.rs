@@ -45,9 +45,6 @@ use std::{borrow::Cow, sync::Arc};
 /// The handler of the dead letter of a refused tell. It sends the command again.
 pub(crate) const RETELL_HANDLER: &str = "quorate:tell-run";
 
-/// The protocol version of the commands and ops whose events format 3 cannot store.
-pub(crate) const FORMAT_4_PROTOCOL: u16 = 4;
-
 /// Well-formed JSON. MessagePack cannot hold a [`JsonText`].
 type Json = Arc<str>;
 

@@ -43,6 +43,6 @@ impl Occurrence {
 
     /// The effect that starts the job.
     pub fn effect(self) -> Effect {
-        Effect::task_with_retry(HANDLER, self.key.clone(), self, RETRY)
+        Effect::job_with_retry(HANDLER, self.key.clone(), self, RETRY)
     }
 }

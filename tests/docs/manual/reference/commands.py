@@ -10,7 +10,7 @@ from .source import Binary, SourceError
 
 HELP = re.compile(
     r"(?P<about>(?s:.*?))Usage: (?P<usage>(?:.+\n)+)"
-    r"(?:\nCommands:\n(?P<commands>(?: .*\n)+))?"
+    r"(?P<commands>(?:\nCommands.*:\n(?: .*\n)+)*)"
     r"(?P<lists>(?:\n(?:Arguments|Options):\n(?:\n? .*\n)+?(?=\n\S|\n  [a-zA-Z]|\Z))*)"
     r"(?P<notes>(?s:.*))"
 )
@@ -60,7 +60,7 @@ def walk(binary: Binary, *path: str) -> Iterator[Command]:
         if not option.meaning:
             raise SourceError(f"`{name} --help` does not explain {option.form}")
     yield Command(name, sentence(parts["about"]), usage, options, parts["notes"].strip("\n"))
-    for inner in re.findall(r"^  (\S+)", parts["commands"] or "", re.MULTILINE):
+    for inner in re.findall(r"^  (\S+)", parts["commands"], re.MULTILINE):
         if inner != "help":
             yield from walk(binary, *path, inner)
 

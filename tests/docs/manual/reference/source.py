@@ -28,7 +28,7 @@ def rust_files(root: Path) -> Iterator[tuple[str, str]]:
     for file in sorted([*root.glob("src/**/*.rs"), *root.glob("crates/*/src/**/*.rs")]):
         path = file.relative_to(root).as_posix()
         if not TEST_FILE.search(path):
-            yield path, file.read_text().partition("#[cfg(test)]\nmod tests {")[0]
+            yield path, file.read_text().partition("\nmod tests {")[0]
 
 
 def comment_text(source: str) -> str:

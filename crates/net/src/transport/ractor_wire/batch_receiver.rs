@@ -1,6 +1,4 @@
 //! The only actor of a node that remote nodes can reach. Peers cast batches to it.
-//!
-//! [`super::reader`] takes these casts out of the stream. They arrive here only if `ractor_cluster` changes their encoding.
 
 use super::sessions::Sessions;
 use crate::transport::links::Links;

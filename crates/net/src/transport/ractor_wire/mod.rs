@@ -17,7 +17,6 @@ mod dial;
 pub(super) mod fuzzing;
 mod handshake;
 mod pending_handshakes;
-mod reader;
 mod sessions;
 mod stream;
 
@@ -28,8 +27,8 @@ use super::{
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
 use crate::{
+    __private::supervision::{self, spawn_restarting},
     impairment::Impairments,
-    supervision::{self, spawn_restarting},
     transport::ractor_wire::{
         batch_receiver::BatchReceiver,
         handshake::{Answer, Keys, Purpose},
@@ -65,8 +64,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The largest message of a session: the largest batch and its envelope.
 const SESSION_FRAME_BYTES_MAX: u64 = (FRAME_BYTES_MAX + BATCH_BYTES_MAX) as u64;
-/// The reader of a link waits if its session has this many unread bytes.
-const SESSION_BUFFER_BYTES: usize = 4 << 10;
 
 /// An error while starting the node links.
 #[derive(Debug, thiserror::Error)]
@@ -259,7 +256,8 @@ impl RactorWire {
         if !self.sessions.register(&connection) {
             return Err("the link id is taken".to_owned());
         }
-        let stream = Box::new(self.start_reader(channel, &connection));
+        let stream =
+            Box::new(LinkStream { channel, label: connection.label(), last_part: connection.last_part.clone() });
         let mut stage = connection.stage.subscribe();
         let handed = self.server.cast(NodeServerMessage::ConnectionOpenedExternal { stream, is_server });
         let result = match handed {
@@ -275,28 +273,6 @@ impl RactorWire {
             self.sessions.end(&connection, "could not be opened");
         }
         result
-    }
-
-    /// Starts the task that reads a connection. Returns the stream for its session, which ends with that task.
-    fn start_reader(&self, channel: Channel, connection: &Connection) -> LinkStream {
-        let (read, write) = channel.split(connection.last_part.clone());
-        let (to_session, from_reader) = tokio::io::duplex(SESSION_BUFFER_BYTES);
-        let (links, peer) = (self.links.clone(), connection.peer);
-        let received = move |batch| {
-            if let Some(links) = links.upgrade() {
-                links.received(batch);
-            }
-        };
-        let reading =
-            reader::run(read, to_session, self.receiver.get_id().pid(), connection.stage.subscribe(), received);
-        supervision::spawn(async move {
-            if let Err(error) = reading.await
-                && !matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe)
-            {
-                tracing::warn!(node = %peer, %error, "cannot read from the link");
-            }
-        });
-        LinkStream { read: Box::new(from_reader), write, label: connection.label() }
     }
 
     async fn ask(&self, address: &str, request: &[u8]) -> Introduced {

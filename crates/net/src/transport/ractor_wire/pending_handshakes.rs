@@ -38,7 +38,7 @@ impl PendingHandshakes {
         let number = waiting.next;
         waiting.next += 1;
         let pending = PendingHandshake { all: self.clone(), number };
-        let handle = crate::supervision::spawn(task(pending)).abort_handle();
+        let handle = crate::__private::supervision::spawn(task(pending)).abort_handle();
         waiting.tasks.push_back((number, handle));
         if waiting.tasks.len() <= self.max {
             return false;

@@ -42,21 +42,6 @@ impl Channel {
         };
         socket2::SockRef::from(tcp).try_clone().map(Socket)
     }
-
-    /// The reading half is buffered, and keeps `last_part` up to date.
-    pub fn split(self, last_part: LastPart) -> (impl AsyncRead + Unpin, BoxWrite) {
-        let (read, write): (BoxRead, BoxWrite) = match self {
-            Self::Plain(tcp) => {
-                let (read, write) = tcp.into_split();
-                (Box::new(read), Box::new(write))
-            }
-            Self::Tls(tls) => {
-                let (read, write) = tokio::io::split(tls);
-                (Box::new(read), Box::new(write))
-            }
-        };
-        (BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, last_part)), write)
-    }
 }
 
 impl AsyncRead for Channel {
@@ -104,9 +89,9 @@ impl Socket {
 
 /// The stream of a link, with the label that identifies its session.
 pub(super) struct LinkStream {
-    pub read: BoxRead,
-    pub write: BoxWrite,
+    pub channel: Channel,
     pub label: String,
+    pub last_part: LastPart,
 }
 
 /// The time at which a part of a large batch last arrived.
@@ -128,7 +113,16 @@ impl<R: AsyncRead + Unpin> AsyncRead for Timed<R> {
 
 impl ClusterBidiStream for LinkStream {
     fn split(self: Box<Self>) -> (BoxRead, BoxWrite) {
-        (self.read, self.write)
+        match self.channel {
+            Channel::Plain(tcp) => {
+                let (read, write) = tcp.into_split();
+                (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, self.last_part))), Box::new(write))
+            }
+            Channel::Tls(tls) => {
+                let (read, write) = tokio::io::split(tls);
+                (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, self.last_part))), Box::new(write))
+            }
+        }
     }
 
     fn peer_label(&self) -> Option<String> {

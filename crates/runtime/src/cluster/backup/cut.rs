@@ -9,13 +9,12 @@ use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
 use crate::{
     catalog::Layout,
     clock::now_ms,
-    cluster::feed::StoredSettings,
-    cluster::handle::Cluster,
+    cluster::{feed::StoredSettings, handle::Cluster},
     owner::{
         Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
     },
-    replica::backup::Part,
+    replica::transfer::backup::Part,
     request::Unavailable,
     routing::Router,
 };
@@ -271,7 +270,7 @@ impl Drop for Pins {
             join_all(all).await;
         };
         if tokio::runtime::Handle::try_current().is_ok() {
-            quorate_net::supervision::spawn(end);
+            quorate_net::__private::supervision::spawn(end);
         }
     }
 }

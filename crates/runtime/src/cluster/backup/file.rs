@@ -21,7 +21,7 @@
 //! keeps these once.
 
 use super::format::{self, Refusal};
-use crate::replica::backup::{BackupId, Pairs, ShardHead, Sum, TypeVersions, decode_chunk};
+use crate::replica::transfer::backup::{BackupId, Pairs, ShardHead, Sum, TypeVersions, decode_chunk};
 use bytes::{Buf as _, Bytes, BytesMut};
 use quorate_entity::{ClusterId, ShardId};
 use serde::{Deserialize, Serialize};
@@ -480,7 +480,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::backup::STATE_FORMAT,
-        replica::backup::{Origin, encode_chunk},
+        replica::transfer::backup::{Origin, encode_chunk},
     };
     use proptest::{collection::vec, prelude::*};
 

@@ -90,7 +90,7 @@ impl Cluster {
     pub async fn lineage(&self) -> Result<Lineage, Unavailable> {
         let router = self.founded_way().await?;
         let heads: Vec<_> =
-            router.serving_hosts().iter().map(|host| host.machine().peek(|state| state.head())).collect();
+            router.serving_hosts().iter().map(|host| host.machine().look(|state| state.head())).collect();
         Ok(Lineage::of(router.cluster(), &heads))
     }
 }

@@ -14,7 +14,7 @@ use super::Cluster;
 use crate::{request::Unavailable, routing::Router};
 use quorate_entity::ShardId;
 
-pub use crate::replica::backup::{BackupId, Origin, ShardHead, Sum, TypeVersions};
+pub use crate::replica::transfer::backup::{BackupId, Origin, ShardHead, Sum, TypeVersions};
 pub use cut::{Backup, BrokenOff};
 pub use file::{
     BackupHeader, BackupReader, BackupWriter, DamagedBackup, RawSection, SECTION_BYTES_MAX, Section, Sections, magic,

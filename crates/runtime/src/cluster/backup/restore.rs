@@ -16,11 +16,12 @@ mod batches;
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
 use crate::{
     cluster::handle::Cluster,
+    features::Feature,
     node::common_protocol::format_of,
     owner::{Answer, Ask},
     replica::{
         Registry,
-        backup::{CHUNK_PAIRS, Declined, NewChunk, Pairs, Reshard, Restore, RestoreAnswer, Unpacked},
+        transfer::backup::{CHUNK_PAIRS, Declined, NewChunk, Pairs, Reshard, Restore, RestoreAnswer, Unpacked},
     },
     request::Unavailable,
     routing::Router,
@@ -39,9 +40,6 @@ const PROBE_WAIT: Duration = Duration::from_secs(30);
 /// Timeout for one step. The step may wait for a checkpoint, which may wait for a snapshot that is being sent to
 /// another replica.
 const STEP_WAIT: Duration = Duration::from_secs(150);
-
-/// The first protocol version whose nodes take several chunks in one request.
-const BATCHES_PROTOCOL: u16 = 3;
 
 /// Maximum size of a backup of format 1, which is converted in memory.
 const FORMAT_1_BYTES_MAX: usize = u32::MAX as usize;
@@ -120,7 +118,7 @@ impl Cluster {
             format_1: None,
             reshard: None,
             batches: Batches::default(),
-            sends_batches: self.common_protocol() >= BATCHES_PROTOCOL,
+            sends_batches: self.supports(Feature::RestoreBatches),
             pairs: 0,
             was_before: false,
         };

@@ -17,20 +17,22 @@ use crate::{
     cluster::Builder,
     replica::{
         Registry,
-        applied::{Outgoing, encode},
-        backup::{
-            Pinned,
-            salvage::{Replayed, Survey, delivered_tells},
+        applied::{Outgoing, dead_letters::DeadLetter},
+        rows::{encode, keys},
+        transfer::{
+            backup::{
+                Pinned,
+                salvage::{Replayed, Survey, delivered_tells},
+            },
+            moving::Access,
         },
-        dead_letters::DeadLetter,
-        keys,
-        moving::Access,
     },
 };
 use bytes::Bytes;
 use bytesize::ByteSize;
 use quorate_entity::{EntityKey, GroupId, ShardId};
-use quorate_storage::{self as storage, SledStorage, Storage};
+use quorate_storage as storage;
+use quorate_storage::{SledStorage, Storage};
 use std::{collections::BTreeMap, io, path::Path, sync::Arc};
 use tempfile::TempDir;
 
@@ -129,7 +131,7 @@ impl Salvage {
             if replayed.machine.is_restoring() {
                 return Err(SalvageError::Restoring { shard: group.shard() });
             }
-            let survey = replayed.machine.peek_mut(|state| Survey::of(state, &mut entity_types))?;
+            let survey = replayed.machine.look_mut(|state| Survey::of(state, &mut entity_types))?;
             replicas.push(Replica { coverage: coverage(&replayed, &identity)?, replayed, survey });
         }
         if replicas.iter().all(|replica| replica.coverage == Coverage::Missing) {
@@ -141,7 +143,7 @@ impl Salvage {
         for replica in &replicas {
             let unconfirmed = replica.unconfirmed_tells(&**storage, &replicas, registry)?;
             shards.push(replica.reconcile(&replicas, unconfirmed, taken_at_ms)?);
-            pinned.push(replica.replayed.machine.peek_mut(Pinned::of)?);
+            pinned.push(replica.replayed.machine.look_mut(Pinned::of)?);
         }
         let header = BackupHeader {
             backup: BackupId::random(),
@@ -232,7 +234,7 @@ impl Replica {
             .copied()
             .max()
             .unwrap_or(0);
-        self.replayed.machine.peek_mut(|state| {
+        self.replayed.machine.look_mut(|state| {
             let shard = SalvagedShard {
                 shard: group.shard(),
                 coverage: self.coverage,
@@ -259,7 +261,7 @@ fn serving_replicas(storage: &Arc<dyn Storage>, view: &View) -> Result<Vec<Repla
         replicas = open(view.layout())?;
     }
     for replica in &replicas {
-        replica.machine.peek_mut(|state| state.open_child(0))?;
+        replica.machine.look_mut(|state| state.open_child(0))?;
     }
     Ok(replicas)
 }
@@ -270,7 +272,7 @@ fn coverage(replica: &Replayed, identity: &Identity) -> Result<Coverage, storage
     } else if identity.view.may_hold(identity.node, replica.machine.group())
         && replica.is_voter(identity.node)?
         && !replica.was_barred()?
-        && replica.machine.peek(|state| state.moving.access()) != Access::Filling
+        && replica.machine.look(|state| state.moving.access()) != Access::Filling
     {
         Coverage::Replica
     } else {

@@ -7,7 +7,7 @@ use crate::{
         Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
     },
-    replica::backup::{Restore, RestoreAnswer, decode_chunk},
+    replica::transfer::backup::{Restore, RestoreAnswer, decode_chunk},
     request::Idempotency,
     routing::Router,
 };

@@ -5,7 +5,7 @@ use crate::{
     routing::Router,
 };
 use quorate_entity::{EntityKey, Versioned, codec};
-use quorate_net::supervision;
+use quorate_net::__private::supervision;
 use std::time::Duration;
 
 /// Number of events that are requested at once.

@@ -7,7 +7,7 @@ use crate::{
     request::settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
 };
 use quorate_entity::{Entity, decode_event_bytes};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use quorate_telemetry::Traceparent;
 use std::time::Duration;
 use tokio::time::Instant;

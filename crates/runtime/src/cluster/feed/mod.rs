@@ -14,8 +14,9 @@ pub(super) use settings::{StoredSettings, register};
 use super::handle::Cluster;
 use crate::{
     clock::millis,
+    features::Feature,
     owner::{
-        Answer, Ask, FORMAT_5_PROTOCOL,
+        Answer, Ask,
         feed::{
             changes::FeedChange,
             messages::{FeedAnswer, FeedAsk, FeedError, Page, Read, Start, Succession},
@@ -25,7 +26,6 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use quorate_entity::ShardId;
-use settings::FEED_PROTOCOL;
 use std::{pin::pin, time::Duration};
 use tokio::time::Instant;
 
@@ -140,7 +140,7 @@ impl ShardFeed {
         let Start::At(position) = &cursor.start else { return Ok(Vec::new()) };
         let is_of_shard = cursor.shard == Some(self.shard) && Some(self.shard.0) < self.cluster.node().shard_count();
         let oldest = self.cluster.members().iter().filter_map(|member| member.protocol).min();
-        if !is_of_shard || oldest < Some(FORMAT_5_PROTOCOL) {
+        if !is_of_shard || oldest < Some(Feature::FeedAcrossMoves.since()) {
             return Ok(Vec::new());
         }
         match self.ask(FeedAsk::Succession(position.clone()), Duration::ZERO).await? {
@@ -175,7 +175,7 @@ impl ShardFeed {
                 (None, false) => return Err(FeedError::UnknownPart { parts }),
                 (_, true) => {}
             }
-            if self.cluster.common_protocol() >= FEED_PROTOCOL {
+            if self.cluster.supports(Feature::Feed) {
                 match self.page(cursor.start.clone(), options).await {
                     Err(FeedError::Off) => {}
                     page => return page,

@@ -11,6 +11,7 @@ use super::{FeedCursor, ShardFeed};
 use crate::{
     clock::millis,
     cluster::{AskError, Cluster, Extension, NodeHandle},
+    features::Feature,
     owner::{
         feed::messages::{FeedAnswer, FeedAsk, FeedError},
         services::OwnedShard,
@@ -24,8 +25,6 @@ use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::Instant;
 
-/// The first protocol version whose nodes know the feed.
-pub(super) const FEED_PROTOCOL: u16 = 3;
 const DAY_SECONDS: u64 = 86_400;
 const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * DAY_SECONDS);
 const RETENTIONS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(366 * DAY_SECONDS);
@@ -167,9 +166,9 @@ impl Cluster {
 
     async fn check_feed_protocol(&self) -> Result<(), FeedError> {
         let deadline = Instant::now() + VERSIONS_WAIT;
-        while self.common_protocol() < FEED_PROTOCOL {
+        while !self.supports(Feature::Feed) {
             let mut old = self.members();
-            old.retain(|member| member.protocol < Some(FEED_PROTOCOL));
+            old.retain(|member| member.protocol < Some(Feature::Feed.since()));
             if old.iter().any(|member| member.protocol.is_some()) || Instant::now() >= deadline {
                 return Err(FeedError::OldMembers(old.into_iter().map(|member| member.name).collect()));
             }

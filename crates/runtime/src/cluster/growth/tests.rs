@@ -8,6 +8,7 @@ use crate::{
         tests::{Tally, start_node},
     },
     config::Config,
+    features::Feature,
     replica::Registry,
     request::{Consistency, Query, QueryReply, QueryRequest},
 };
@@ -77,7 +78,7 @@ async fn until_layouts(node: &Cluster, hold: impl FnMut(&Layouts) -> bool) {
 
 async fn begin(node: &Cluster, shards: u16) {
     let began = Instant::now();
-    while node.common_protocol() < super::GROWTH_PROTOCOL {
+    while !node.supports(Feature::Moves) {
         assert!(began.elapsed() < PATIENCE, "the members know their versions");
         sleep(Duration::from_millis(10)).await;
     }

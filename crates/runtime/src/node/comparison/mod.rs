@@ -15,12 +15,13 @@ mod verdict;
 use super::{growth, parts::InCluster};
 use crate::{
     clock::now_ms,
+    features::Feature,
     owner::{
         Answer, Ask, ShardHost, ShardRequest,
-        comparison::{COMPARE_PROTOCOL, CompareAnswer, CompareAsk, Evidence},
+        comparison::{CompareAnswer, CompareAsk, Evidence},
     },
     probe::{self, Point},
-    replica::standing::{Aspect, Difference, Standing},
+    replica::integrity::standing::{Aspect, Difference, Standing},
     replication::Machine as _,
 };
 use futures::future::join_all;
@@ -71,7 +72,7 @@ impl Comparison {
     /// True if the peer's rows can be compared, and were not since they were opened or installed.
     pub fn awaits_scan(&self, member: &InCluster, peer: NodeId) -> bool {
         let has_digest = self.evidence.get(&peer).is_some_and(|theirs| theirs.digest.is_some());
-        !has_digest && member.peers.version(peer) >= COMPARE_PROTOCOL
+        !has_digest && member.peers.version(peer) >= Feature::RowComparisons.since()
     }
 
     pub fn has_answered(&self, peer: NodeId) -> bool {
@@ -166,7 +167,7 @@ fn reason(aspect: Aspect, index: u64) -> String {
 /// The evidence of the other nodes among `voters`, as far as they answer.
 async fn gather(member: &InCluster, host: &ShardHost, voters: &[NodeId]) -> BTreeMap<NodeId, Evidence> {
     let evidence_of = async |peer: NodeId| {
-        if member.peers.version(peer) < COMPARE_PROTOCOL {
+        if member.peers.version(peer) < Feature::RowComparisons.since() {
             let hash = member.router.state_hash_at(peer, host.group().id(), ASK_TIMEOUT).await?;
             let (digest, origin) = (None, None);
             return Some((

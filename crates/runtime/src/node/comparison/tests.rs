@@ -3,7 +3,7 @@
 use crate::{
     cluster::{Cluster, Consistency, RefillError, ReplicaStatus},
     owner::ShardHost,
-    replica::keys,
+    replica::rows::keys,
     replication::Machine as _,
 };
 use bytes::Bytes;
@@ -89,11 +89,11 @@ async fn host(cluster: &Cluster, node: usize, group: GroupId) -> Arc<ShardHost> 
 async fn damage(host: &ShardHost, kind: u8, count: usize, change: fn(&[u8]) -> Option<Bytes>) {
     let (storage, prefix) = host
         .machine()
-        .peek(|state| (state.overlay.storage().clone(), keys::prefix(host.group().id(), state.overlay.generation())));
+        .look(|state| (state.overlay.storage().clone(), keys::prefix(host.group().id(), state.overlay.generation())));
     let rows = storage.scan(&[&prefix[..], &[kind]].concat(), &[&prefix[..], &[kind + 1]].concat(), count).unwrap();
     assert!(!rows.is_empty(), "there are rows of the kind {}", char::from(kind));
     storage.write(Write::State(rows.into_iter().map(|(key, row)| (key, change(&row))).collect())).await.unwrap();
-    host.machine().peek_mut(|state| state.entities.clear());
+    host.machine().look_mut(|state| state.entities.clear());
 }
 
 fn add_one_to_the_last_byte(row: &[u8]) -> Option<Bytes> {
@@ -175,7 +175,7 @@ async fn wrong_replica_of_the_catalog_is_refilled() {
     let (cluster, catalog) = (start().await, ShardId(GroupId::CATALOG.0));
     // A new cluster serves its shards before the catalog has its first event.
     let wrong = host(&cluster, 2, GroupId::CATALOG).await;
-    let events = || wrong.machine().peek(|state| state.overlay.scan(b"h", b"i", 1)).expect("it is read");
+    let events = || wrong.machine().look(|state| state.overlay.scan(b"h", b"i", 1)).expect("it is read");
     until("the catalog has an event", async || !events().is_empty()).await;
     until_compared(&cluster).await;
     damage(&wrong, b'h', 1, |_| None).await;

@@ -1,6 +1,6 @@
 //! Decides from the evidence of a shard's replicas which of them are wrong.
 
-use crate::{owner::comparison::Evidence, replica::standing::Aspect};
+use crate::{owner::comparison::Evidence, replica::integrity::standing::Aspect};
 use quorate_entity::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,11 +99,11 @@ fn values(evidence: &Evidence, aspect: Aspect) -> BTreeMap<Point, u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replication::RowSum;
     use crate::replica::{
         Mark, StateHash,
-        digest::{Derived, Digest},
+        integrity::digest::{Derived, Digest},
     };
+    use crate::replication::RowSum;
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 

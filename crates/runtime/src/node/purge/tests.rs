@@ -4,7 +4,7 @@ use super::*;
 use crate::{Config, clock::Clock, cluster::Cluster, request::Consistency};
 use bytesize::ByteSize;
 use quorate_entity::{Context, Decision, Effect, Entity};
-use quorate_storage::{StateEngine, lz4};
+use quorate_storage::{__private::lz4, StateEngine};
 use std::{
     fs,
     path::{Path, PathBuf},

@@ -42,13 +42,13 @@ async fn reads_of_few_large_entities_do_not_stay_in_memory() {
     }
     let host = cluster.node().router(PATIENCE).await.unwrap().host(SHARD).unwrap();
     host.machine().checkpoint().await.unwrap();
-    host.machine().peek_mut(|state| {
+    host.machine().look_mut(|state| {
         ids.iter().for_each(|id| drop(state.encoded_state(&EntityKey::new("text", id.as_str()).unwrap()).unwrap()));
         assert_eq!(state.entities.len(), ids.len());
     });
     let began = std::time::Instant::now();
     // The share is 2,000 entities of 4 KiB.
-    while host.machine().peek(|state| state.entities.len()) > 16 {
+    while host.machine().look(|state| state.entities.len()) > 16 {
         assert!(began.elapsed() < PATIENCE, "the cache shrinks without a checkpoint");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

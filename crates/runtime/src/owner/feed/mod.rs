@@ -68,7 +68,7 @@ async fn answer(session: &Session, ask: FeedAsk) -> Answer {
             Answer::Feed(FeedAnswer::Waited { has_grown: waited.is_ok() })
         }
         FeedAsk::Succession(position) => {
-            Answer::Feed(FeedAnswer::Succession(session.machine.peek(|state| position.succession(state))))
+            Answer::Feed(FeedAnswer::Succession(session.machine.look(|state| position.succession(state))))
         }
         FeedAsk::Set(settings) => set(session, settings).await,
     }
@@ -76,11 +76,11 @@ async fn answer(session: &Session, ask: FeedAsk) -> Answer {
 
 async fn until_grown(session: &Session, index: u64) {
     let mut progress = session.machine.progress();
-    while session.machine.peek(|state| state.feed.end) <= index && progress.changed().await.is_ok() {}
+    while session.machine.look(|state| state.feed.end()) <= index && progress.changed().await.is_ok() {}
 }
 
 async fn set(session: &Session, settings: Settings) -> Answer {
-    if session.machine.peek(|state| state.feed.record.revision) < settings.revision {
+    if session.machine.look(|state| state.feed.record().revision) < settings.revision {
         if session.machine.hold().is_set() {
             return Answer::Unavailable(Unavailable::held());
         }
@@ -90,7 +90,7 @@ async fn set(session: &Session, settings: Settings) -> Answer {
     }
     // Also if nothing has changed: an earlier request may have been dropped after its proposal.
     session.feed.settings_changed.notify_one();
-    let bounds = session.machine.peek(|state| Position::oldest(state).zip(Position::newest(state)));
+    let bounds = session.machine.look(|state| Position::oldest(state).zip(Position::newest(state)));
     Answer::Feed(FeedAnswer::Bounds(bounds))
 }
 
@@ -127,8 +127,8 @@ enum NextTrim {
 }
 
 fn next_trim(session: &Session, now_ms: u64) -> Result<NextTrim, Error> {
-    session.machine.peek(|state| {
-        let record = &state.feed.record;
+    session.machine.look(|state| {
+        let record = state.feed.record();
         let kept_ms = record.retention_ms + (record.retention_ms / 10).clamp(1, TRIM_SLACK_MAX_MS);
         Ok(match state.oldest_feed_rows(1)?.first() {
             None if record.is_on() => NextTrim::At(now_ms.saturating_add(kept_ms)),

@@ -29,7 +29,7 @@ pub struct InSnapshot {
 impl Position {
     /// `None` if the feed is off.
     pub fn oldest(state: &AppliedState) -> Option<Self> {
-        Self::at(state, state.feed.record.first)
+        Self::at(state, state.feed.record().first)
     }
 
     /// `None` if the feed is off.
@@ -50,7 +50,7 @@ impl Position {
 
     /// FEED-NEVER-SKIPS: checks that the rows have every change of these types after the position. No types means all.
     pub fn check(&self, state: &AppliedState, types: &[String]) -> Result<(), FeedError> {
-        let record = &state.feed.record;
+        let record = state.feed.record();
         if !record.is_on() {
             return Err(FeedError::Off);
         }
@@ -73,14 +73,14 @@ impl Position {
 
     /// The same place in this shard and its relatives, if the position is from a shard whose feed they continue.
     pub fn succession(self, state: &AppliedState) -> Option<Succession> {
-        let ancestry = &state.feed.ancestry;
+        let ancestry = state.feed.ancestry();
         let (_, shards_then) = *ancestry.earlier.iter().find(|(epoch, _)| *epoch == self.epoch)?;
-        let position = Self { epoch: state.feed.record.epoch, ..self };
+        let position = Self { epoch: state.feed.record().epoch, ..self };
         Some(Succession { position, shards_then, shards_now: ancestry.shards })
     }
 
     fn at(state: &AppliedState, index: u64) -> Option<Self> {
-        let record = &state.feed.record;
+        let record = state.feed.record();
         let (epoch, types_changed) = (record.epoch, record.types_changed);
         record.is_on().then_some(Self { epoch, types_changed, index, offset: 0, snapshot: None })
     }
@@ -90,6 +90,10 @@ impl Position {
 mod tests {
     use super::*;
     use crate::replica::Registry;
+    use crate::replica::{
+        applied::feed::{FeedStep, Settings},
+        entry::Item,
+    };
     use quorate_entity::GroupId;
     use quorate_storage::MemoryStorage;
     use std::sync::Arc;
@@ -98,7 +102,8 @@ mod tests {
     fn position_beyond_the_end_of_the_log_is_reset() {
         let opened = AppliedState::open(Arc::new(MemoryStorage::new()), GroupId(3), Arc::new(Registry::default()));
         let mut state = opened.expect("it opens");
-        state.feed.record.types.insert("order".to_owned(), 0);
+        let settings = Settings { revision: 1, types: vec!["order".to_owned()], retention_ms: 0 };
+        state.apply(Item::Feed(FeedStep::Set { settings, epoch: 0 })).unwrap();
         let newest = Position::newest(&state).expect("the feed is on");
         assert_eq!(newest.check(&state, &[]), Ok(()));
         let beyond = Position { index: newest.index + 1, ..newest };

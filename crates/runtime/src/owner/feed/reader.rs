@@ -84,10 +84,10 @@ impl<'a> Reader<'a> {
     fn new(session: &'a Session, read: Read) -> Result<Self, FeedError> {
         let Read { start, types: asked, limit, has_events, has_state } = read;
         let (machine, now_ms) = (&session.machine, session.clock.now_ms());
-        let (position, types) = machine.peek(|state| -> Result<(Position, Vec<String>), FeedError> {
+        let (position, types) = machine.look(|state| -> Result<(Position, Vec<String>), FeedError> {
             let position = Position::of(start, state, now_ms)?;
             position.check(state, &asked)?;
-            let types = state.feed.record.types.keys().filter(|name| asked.is_empty() || asked.contains(name));
+            let types = state.feed.record().types.keys().filter(|name| asked.is_empty() || asked.contains(name));
             Ok((position, types.cloned().collect()))
         })?;
         Ok(Self {
@@ -105,7 +105,7 @@ impl<'a> Reader<'a> {
     }
 
     fn is_at_end(&self) -> bool {
-        self.position.snapshot.is_none() && self.session.machine.peek(|state| state.feed.end) <= self.position.index
+        self.position.snapshot.is_none() && self.session.machine.look(|state| state.feed.end()) <= self.position.index
     }
 
     /// Returns `Ok` at the end of the feed.
@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
     fn settle(&self) -> Result<(), Error> {
         let settled_below = &self.session.feed.settled_below;
         if settled_below.load(Ordering::Acquire) < self.position.index {
-            let index = self.session.machine.peek_mut(|state| state.settle().map(|()| state.next_feed_index()))?;
+            let index = self.session.machine.look_mut(|state| state.settle().map(|()| state.next_feed_index()))?;
             settled_below.fetch_max(index, Ordering::AcqRel);
         }
         Ok(())
@@ -214,7 +214,7 @@ impl<'a> Reader<'a> {
 
     /// Checks the position under the lock of each read, because rows can be deleted between two reads.
     fn look<R>(&self, read: impl FnOnce(&AppliedState) -> Result<R, Error>) -> Result<R, Stop> {
-        self.session.machine.peek(|state| -> Result<R, Stop> {
+        self.session.machine.look(|state| -> Result<R, Stop> {
             self.position.check(state, &self.asked)?;
             Ok(read(state)?)
         })

@@ -2,7 +2,7 @@
 
 use crate::{
     owner::session::Session,
-    replica::moving::{Position, Reader},
+    replica::transfer::moving::{Position, Reader},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -18,7 +18,7 @@ pub(super) async fn count_rows(session: &Session, from: Position) -> Option<u64>
     let mut worked = Duration::ZERO;
     while !reader.position().is_catching_up() {
         let began = Instant::now();
-        session.machine.peek_mut(|state| reader.skip(state)).ok()?;
+        session.machine.look_mut(|state| reader.skip(state)).ok()?;
         worked += began.elapsed();
         if worked >= WORK {
             sleep(std::mem::take(&mut worked) * REST_FACTOR).await;

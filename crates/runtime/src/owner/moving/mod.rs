@@ -20,8 +20,8 @@ use crate::{
     probe::{self, Point},
     replica::{
         entry::Item,
-        moving::{Access, Chunk, Step},
-        standing::Standing,
+        integrity::standing::Standing,
+        transfer::moving::{Access, Chunk, Step},
     },
     replication::{Capacity, Machine as _},
 };
@@ -123,7 +123,7 @@ impl Session {
                     return;
                 }
             }
-            let outflow = self.machine.peek(|state| state.moving.outflow.clone());
+            let outflow = self.machine.look(|state| state.moving.outflow().cloned());
             let send = async {
                 if let Some(outflow) = outflow.filter(|outflow| !known.is_retired(outflow.of.from.number)) {
                     Box::pin(sender::run(&self, outflow)).await;
@@ -143,7 +143,7 @@ impl Session {
         if self.group_id.layout() != Some(known.serving) {
             return None;
         }
-        let (access, outflow) = self.machine.peek(|state| (state.moving.access(), state.moving.outflow.clone()));
+        let (access, outflow) = self.machine.look(|state| (state.moving.access(), state.moving.outflow().cloned()));
         let at_ms = self.clock.now_ms();
         let Some(outflow) = outflow else {
             return match access {
@@ -167,7 +167,7 @@ impl Session {
     /// WRONG-REPLICA-NEVER-SERVES: true from the end of the scan until a later comparison has shown that a majority of the
     /// replicas has the same rows as this one.
     fn awaits_comparison(&self) -> bool {
-        let Some(outflow) = self.machine.peek(|state| state.moving.outflow.clone()) else { return false };
+        let Some(outflow) = self.machine.look(|state| state.moving.outflow().cloned()) else { return false };
         let is_compared = !self.options.audit_interval.is_zero() && self.group.voters().len() > 1;
         if !is_compared || outflow.is_cancelled || !outflow.position.is_catching_up() {
             return false;
@@ -183,7 +183,7 @@ impl Session {
 
     fn progress(&self) -> Progress {
         let (outflow, backlog, received) =
-            self.machine.peek(|state| (state.moving.outflow.clone(), state.move_backlog(), state.received_count()));
+            self.machine.look(|state| (state.moving.outflow().cloned(), state.move_backlog(), state.received.count()));
         // Read first: the comparison that ends the wait may find a difference.
         let is_copied = self.sending.has_caught_up() && !self.awaits_comparison();
         // A wrong replica may have been the owner before. It cancels the move.
@@ -220,8 +220,8 @@ impl Session {
     async fn finish(&self, layout: u16, attempt: u32) -> Option<MoveAnswer> {
         // Only the last session can tell. A later one may have taken writes between two seals.
         let is_sealed = || {
-            self.machine.peek(|state| {
-                let outflow = state.moving.outflow.as_ref().filter(|outflow| outflow.of.to.number == layout);
+            self.machine.look(|state| {
+                let outflow = state.moving.outflow().filter(|outflow| outflow.of.to.number == layout);
                 let is_sealed = outflow.is_some_and(|outflow| outflow.is_sealed && outflow.attempt == attempt);
                 (state.meta.proposal.session == self.number).then_some(is_sealed)
             })
@@ -247,7 +247,7 @@ impl Session {
 
     /// `None` if the sender must ask again.
     async fn take(&self, chunk: Chunk, dirty_bytes_max: usize) -> Option<MoveAnswer> {
-        let (id, last) = (chunk.id, || self.machine.peek(|state| state.last_chunk()));
+        let (id, last) = (chunk.id, || self.machine.look(|state| state.last_chunk()));
         (self.group.capacity() == Capacity::Enough).then_some(())?;
         self.machine.room(dirty_bytes_max).await;
         probe::pause(Point::TakesChunk, self.group.me()).await;
@@ -256,7 +256,7 @@ impl Session {
         }
         let is_taken = last() == Some(id);
         // An index that is ready in the parent must be ready in the child.
-        while let Some(step) = self.machine.peek(|state| state.indexes().next_steps().pop()).filter(|_| is_taken) {
+        while let Some(step) = self.machine.look(|state| state.indexes.next_steps().pop()).filter(|_| is_taken) {
             self.machine.room(dirty_bytes_max).await;
             self.submitter.upkeep(&Item::Index(step)).await.then_some(())?;
         }

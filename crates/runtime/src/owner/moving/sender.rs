@@ -13,9 +13,10 @@ use super::{
 };
 use crate::{
     catalog::Move,
-    owner::{Answer, Ask, FORMAT_5_PROTOCOL, session::Session},
+    features::Feature,
+    owner::{Answer, Ask, session::Session},
     probe::{self, Point},
-    replica::moving::{Access, Chunk, ChunkId, Outflow, Reader, Receiver, Row, Step, size},
+    replica::transfer::moving::{Access, Chunk, ChunkId, Outflow, Reader, Receiver, Row, Step, size},
     replication::Machine as _,
 };
 use futures::future::{join_all, try_join_all};
@@ -153,7 +154,7 @@ impl Sender<'_> {
         let is_last = is_complete && is_sealed;
         if is_last {
             probe::pause(Point::SendsInheritance, session.group.me()).await;
-            let inheritance = session.machine.peek(|state| state.inheritance(self.of, session.others.cluster()));
+            let inheritance = session.machine.look(|state| state.inheritance(self.of, session.others.cluster()));
             rows.push(inheritance.map_err(|error| error.to_string())?);
         } else if !rows.is_empty() {
             let point = if from.is_catching_up() { Point::SendsChanges } else { Point::CopiesRows };
@@ -185,7 +186,7 @@ impl Sender<'_> {
         loop {
             let before = rows.len();
             let (stepped, waits) =
-                self.session.machine.peek_mut(|state| (self.reader.step(state, &mut rows), self.reader.waits(state)));
+                self.session.machine.look_mut(|state| (self.reader.step(state, &mut rows), self.reader.waits(state)));
             let is_complete = stepped.map_err(|error| error.to_string())?;
             bytes += rows[before..].iter().map(size).sum::<usize>();
             if is_complete || bytes >= bytes_max || waits {
@@ -198,9 +199,9 @@ impl Sender<'_> {
     /// `None` if the children get no rows of the feed: it is off, or a member could not read them.
     async fn first_unsent_feed_index(&self) -> Result<Option<u64>, String> {
         let session = self.session;
-        let stored = || session.machine.peek(|state| state.feed_sent_below()).map_err(|error| error.to_string());
-        let is_on = session.machine.peek(|state| state.feed.record.is_on());
-        if is_on && stored()?.is_none() && (session.common_protocol)() >= FORMAT_5_PROTOCOL {
+        let stored = || session.machine.look(|state| state.feed_sent_below()).map_err(|error| error.to_string());
+        let is_on = session.machine.look(|state| state.feed.record().is_on());
+        if is_on && stored()?.is_none() && (session.common_protocol)() >= Feature::FeedAcrossMoves.since() {
             session.propose_step(Step::FeedSent { layout: self.of.to.number, below: 0 }).await;
         }
         stored()
@@ -211,7 +212,7 @@ impl Sender<'_> {
         let unreadable = |error: quorate_storage::Error| error.to_string();
         let mut bytes = 0;
         while bytes < bytes_max {
-            let rows = self.session.machine.peek(|state| state.feed_rows(*next, FEED_STEP)).map_err(unreadable)?;
+            let rows = self.session.machine.look(|state| state.feed_rows(*next, FEED_STEP)).map_err(unreadable)?;
             for row in &rows {
                 let mut parts = BTreeMap::<ShardId, Vec<_>>::new();
                 for (offset, pointer) in row.changes().map_err(unreadable)? {

@@ -9,13 +9,12 @@ use super::{
     lanes::{Numbers, Pair},
 };
 use crate::{
-    owner::{local_tells::LocalTell, retry_limit::refusal, session::Session, tasks},
+    owner::{jobs, local_tells::LocalTell, retry_limit::refusal, session::Session},
     replica::{
         applied::{Delivery, Outgoing},
         entry::Item,
     },
     request::{BatchLane, CommandReply, Tell, TellBatch, Tells, Unavailable},
-    spare::Spare,
 };
 use quorate_entity::GroupId;
 use quorate_telemetry::Traceparent;
@@ -25,24 +24,16 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// Maximum number of delivered batches whose memory is kept for the next ones.
-const SPARE_BATCHES_MAX: usize = 16;
-/// The memory of a batch with more lanes is freed.
-const SPARE_FRONTS_MAX: usize = 16;
 
 /// Collects the lanes that are ready into one batch for each other shard.
 #[derive(Default)]
 pub struct Deliveries {
     batches: BTreeMap<GroupId, Batch>,
-    spare: SpareFronts,
 }
 
-type SpareFronts = Spare<Vec<Front>, SPARE_BATCHES_MAX>;
-
+#[derive(Default)]
 struct Batch {
     fronts: Vec<Front>,
-    /// Takes `fronts` after the delivery.
-    spare: SpareFronts,
     tells: usize,
     command_bytes: usize,
 }
@@ -71,10 +62,10 @@ impl Deliveries {
             return session.spawn(front.deliver(session.clone()));
         }
         let bytes: usize = front.tells.iter().map(|tell| tell.command.bytes.len()).sum();
-        let batch = self.batches.entry(target).or_insert_with(|| Batch::new(&self.spare));
+        let batch = self.batches.entry(target).or_default();
         let is_full = batch.tells + front.tells.len() > TELLS_MAX || batch.command_bytes + bytes > COMMAND_BYTES_MAX;
         if is_full && batch.tells > 0 {
-            session.spawn(std::mem::replace(batch, Batch::new(&self.spare)).deliver(session.clone(), target));
+            session.spawn(std::mem::take(batch).deliver(session.clone(), target));
         }
         batch.tells += front.tells.len();
         batch.command_bytes += bytes;
@@ -90,16 +81,12 @@ impl Deliveries {
 }
 
 impl Batch {
-    fn new(spare: &SpareFronts) -> Self {
-        Self { fronts: spare.take().unwrap_or_default(), spare: spare.clone(), tells: 0, command_bytes: 0 }
-    }
-
     async fn deliver(mut self, session: Arc<Session>, target: GroupId) {
         let lane = |front: &mut Front| BatchLane { to: front.pair.to.clone(), tells: std::mem::take(&mut front.tells) };
         let lanes = self.fronts.iter_mut().map(lane).collect();
         let batch = TellBatch { target, source: session.group_id, done_below: done_below(&session), lanes };
         let mut settled = session.others.tells(batch, ATTEMPT_TIMEOUT).await.into_iter();
-        for mut front in self.fronts.drain(..) {
+        for mut front in self.fronts {
             match settled.next().unwrap_or(0).min(front.permits.len()) {
                 0 => {
                     (front.tells, front.permits) =
@@ -108,9 +95,6 @@ impl Batch {
                 }
                 count => front.end(&session, count).await,
             }
-        }
-        if self.fronts.capacity() <= SPARE_FRONTS_MAX {
-            self.spare.keep(self.fronts);
         }
     }
 }
@@ -146,10 +130,9 @@ impl Front {
 /// Reads as many of these tells as may go together. Returns none if the first one has left the outbox.
 fn read(session: &Session, numbers: &[u64], mut first_permit: Option<Permit>) -> (Tells, Permits) {
     let (mut tells, mut bytes, mut permits) = (Tells::with_capacity(numbers.len()), 0, Permits::new());
-    session.machine.peek(|state| {
+    session.machine.look(|state| {
         for &number in numbers {
-            let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) =
-                state.effects.get(&number).map(Box::as_ref)
+            let Some(Outgoing { delivery: Delivery::Tell { command, .. }, chain, .. }) = state.outbox.get(&number)
             else {
                 break;
             };
@@ -251,15 +234,15 @@ fn refuses_all(reply: &CommandReply) -> bool {
 
 /// Makes a tell a dead letter. Returns `false` if that was not committed.
 async fn give_up(session: &Session, number: u64, why: String) -> bool {
-    tasks::give_up(session, number, why).await;
-    tasks::count_given_up("tell", "");
+    jobs::give_up(session, number, why).await;
+    jobs::count_given_up("tell", "");
     !is_in_outbox(session, number)
 }
 
 fn is_in_outbox(session: &Session, number: u64) -> bool {
-    session.machine.peek(|state| state.effects.contains_key(&number))
+    session.machine.look(|state| state.outbox.contains_key(&number))
 }
 
 fn done_below(session: &Session) -> u64 {
-    session.machine.peek(|state| state.first_waiting_tell())
+    session.machine.look(|state| state.first_waiting_tell())
 }

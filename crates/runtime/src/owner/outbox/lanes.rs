@@ -14,7 +14,7 @@ use crate::{
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
-use quorate_entity::EntityKey;
+use quorate_entity::{__private::invariant, EntityKey};
 use smallvec::SmallVec;
 use std::{
     collections::{BTreeMap, hash_map::Entry},
@@ -24,9 +24,6 @@ use tokio::{
     sync::{Notify, oneshot},
     time::Instant,
 };
-
-/// Maximum number of empty lanes that are kept with their memory. Most lanes live for one tell.
-const SPARE_LANES_MAX: usize = 64;
 
 /// A sender and a receiver of tells.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -45,7 +42,6 @@ pub struct Lanes {
 #[derive(Default)]
 struct State {
     lanes: HashMap<Pair, Lane>,
-    spare: Vec<Lane>,
     /// The lanes that wait for their turn, by the number under which they wait.
     waiting_for_turn: HashMap<u64, Pair>,
     /// The number of the last tell that is known to be committed.
@@ -99,8 +95,9 @@ impl Lanes {
     /// Adds a tell of the outbox, unless its lane has it. Call it in the order of the numbers.
     pub fn add_committed(&self, pair: &Pair, number: u64, chain: CausalChain) {
         let state = &mut *self.state.lock();
+        invariant!(number > state.committed, "TELLS-IN-ORDER: tell {number} follows {}", state.committed);
         state.committed = number;
-        let lane = state.lanes.entry(pair.clone()).or_insert_with(|| state.spare.pop().unwrap_or_default());
+        let lane = state.lanes.entry(pair.clone()).or_default();
         lane.add(number, chain, &mut state.blocked);
         self.advance(state, pair);
     }
@@ -109,7 +106,7 @@ impl Lanes {
     /// requires a permit, and that all tells before it are in the pipeline.
     pub fn add_proposed(&self, pair: &Pair, number: u64, chain: CausalChain, has_permit: bool) -> Option<Pipeline> {
         let state = &mut *self.state.lock();
-        let lane = state.lanes.entry(pair.clone()).or_insert_with(|| state.spare.pop().unwrap_or_default());
+        let lane = state.lanes.entry(pair.clone()).or_default();
         let is_next = !lane.is_scheduled && lane.pipelined == lane.tells.len();
         if lane.add(number, chain, &mut state.blocked) && is_next && has_permit {
             lane.pipelined += 1;
@@ -230,9 +227,7 @@ impl Lanes {
         }
         match lane.tells.first_key_value().map(|(number, tell)| (*number, tell.chain.root)) {
             None => {
-                let is_like_new = |lane: &Lane| !lane.pipeline.has_failed() && lane.held_back.is_none();
-                let has_room = state.spare.len() < SPARE_LANES_MAX;
-                state.spare.extend(state.lanes.remove(pair).filter(|lane| has_room && is_like_new(lane)));
+                state.lanes.remove(pair);
             }
             Some((number, root)) if number <= state.committed => {
                 lane.is_scheduled = true;

@@ -12,7 +12,7 @@ use crate::{
 };
 use futures::FutureExt as _;
 use quorate_entity::{EntityKey, codec::VALUE_BYTES_MAX};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use smallvec::SmallVec;
 use std::{
     pin::{Pin, pin},
@@ -34,7 +34,7 @@ impl ShardHost {
     ) -> impl Future<Output = SettleReply> {
         let (key, deadline) = (command.key.clone(), Instant::now() + Duration::from_millis(wait_ms));
         // A new entity has no earlier tells.
-        let since = self.machine().peek_mut(|state| {
+        let since = self.machine().look_mut(|state| {
             let is_new = state.entity_without_rebuild(&key).is_ok_and(|entity| entity.version == 0);
             if is_new { state.meta.next_effect + 1 } else { 0 }
         });
@@ -81,7 +81,7 @@ async fn within<T>(session: &Session, deadline: Instant, wait: Pin<&mut impl Fut
 async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room: usize) -> Option<Vec<LaterEvent>> {
     let entity_type = session.machine.registry().entity_type(&key.entity_type)?;
     let version = loop {
-        let (version, watch) = session.machine.peek_mut(|state| {
+        let (version, watch) = session.machine.look_mut(|state| {
             let entity = state.entity_without_rebuild(key).ok()?;
             let state = entity.state.as_ref()?;
             let is_in_progress =
@@ -94,7 +94,7 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
     };
     let count = version.checked_sub(after).filter(|count| *count <= EVENTS_MAX)? as usize;
     let mut events = Vec::with_capacity(count);
-    session.machine.peek(|state| {
+    session.machine.look(|state| {
         for sequence in after + 1..=version {
             let event = state.later_event(key, sequence).ok()??;
             room = room.checked_sub(StoredEvent::HEAD_BYTES_MAX + event.bytes.len())?;
@@ -108,7 +108,7 @@ async fn until_settled(session: &Session, key: &EntityKey, after: u64, mut room:
 /// below `since`.
 async fn until_told(session: &Session, from: &EntityKey, receivers: &str, since: u64) -> Option<()> {
     let unsettled = |state: &AppliedState| -> SmallVec<[oneshot::Receiver<()>; 2]> {
-        let effects = state.effects.range(since.max(state.first_waiting_tell())..);
+        let effects = state.outbox.range(since.max(state.first_waiting_tell())..);
         let watches = effects.filter_map(|(number, outgoing)| match &outgoing.delivery {
             Delivery::Tell { to, .. } if outgoing.from.id == from.id && outgoing.from == *from => {
                 let pair = (*to.entity_type == *receivers).then(|| Pair { from: from.clone(), to: to.clone() })?;
@@ -118,7 +118,7 @@ async fn until_told(session: &Session, from: &EntityKey, receivers: &str, since:
         });
         watches.collect()
     };
-    let watches = session.machine.peek(unsettled);
+    let watches = session.machine.look(unsettled);
     for settled in watches {
         settled.await.ok()?;
     }

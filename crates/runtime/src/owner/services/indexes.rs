@@ -59,7 +59,7 @@ impl OwnedShard {
     /// The shard is held or being restored, or the owner was lost.
     pub async fn set_indexes<E: Entity>(&self, set: IndexSet) -> Result<(), Unavailable> {
         let (scope, version) = (set.scope.clone(), set.version);
-        let is_set = || self.0.machine.peek(|state| state.index_version(E::TYPE, &scope)).map(|now| now >= version);
+        let is_set = || self.0.machine.look(|state| state.index_version(E::TYPE, &scope)).map(|now| now >= version);
         if is_set().map_err(unreadable)? {
             return Ok(());
         }
@@ -72,7 +72,7 @@ impl OwnedShard {
     /// # Errors
     /// The shard is held or being restored, or the owner was lost.
     pub async fn continue_indexes(&self) -> Result<bool, Unavailable> {
-        let steps = self.0.machine.peek(|state| state.indexes().next_steps());
+        let steps = self.0.machine.look(|state| state.indexes.next_steps());
         let has_steps = !steps.is_empty();
         let dirty_bytes_max = self.0.options.checkpoint_bytes.as_u64().saturating_mul(CHECKPOINTS_WAITING);
         for step in steps {
@@ -84,12 +84,12 @@ impl OwnedShard {
 
     /// The definitions of a scope's indexes that are ready in this shard.
     pub fn ready_indexes<E: Entity>(&self, scope: &str) -> Vec<String> {
-        self.0.machine.peek(|state| state.indexes().ready(E::TYPE, scope))
+        self.0.machine.look(|state| state.indexes.ready(E::TYPE, scope))
     }
 
     /// Number of scopes that have indexes in this shard.
     pub fn indexed_scopes(&self) -> usize {
-        self.0.machine.peek(|state| state.indexes().scopes())
+        self.0.machine.look(|state| state.indexes.scopes())
     }
 
     /// Waits until the indexes show every change that was acknowledged before the call.
@@ -118,7 +118,7 @@ impl OwnedShard {
         positions: Range<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Vec<u8>>, Unavailable> {
-        let rows = self.0.machine.peek(|state| state.scan_index((E::TYPE, scope, definition), positions, limit));
+        let rows = self.0.machine.look(|state| state.scan_index((E::TYPE, scope, definition), positions, limit));
         Ok(rows.map_err(unreadable)?.into_iter().flatten().map(|(position, _)| position).collect())
     }
 
@@ -134,7 +134,7 @@ impl OwnedShard {
         limit: usize,
         mut visit: impl FnMut(&[u8], &str, u64, &E::State) -> ControlFlow<()>,
     ) -> Result<IndexWalk, Unavailable> {
-        let walked = self.0.machine.peek(|state| {
+        let walked = self.0.machine.look(|state| {
             state.walk_index((E::TYPE, scope, definition), positions, limit, |position, id, version, state| {
                 let state = state.downcast_ref::<E::State>();
                 state.map_or(ControlFlow::Continue(()), |state| visit(position, id, version, state))
@@ -150,7 +150,7 @@ impl OwnedShard {
         read: impl FnOnce(&IndexReader<'_, E>) -> R,
     ) -> R {
         let index = (E::TYPE, scope, definition);
-        self.0.machine.peek(|state| read(&IndexReader { state, index, entity: PhantomData }))
+        self.0.machine.look(|state| read(&IndexReader { state, index, entity: PhantomData }))
     }
 
     /// The ids of the entities of type `E` with a timer that is due, but has not fired yet. `None` if the shard has more

@@ -11,7 +11,7 @@ use crate::owner::session::Session;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_entity::{codec, wire};
-use quorate_net::supervision::{self, Backoff};
+use quorate_net::__private::supervision::{self, Backoff};
 use std::{any::type_name, collections::BTreeMap, sync::Arc};
 use tokio_util::sync::CancellationToken;
 

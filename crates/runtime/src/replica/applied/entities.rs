@@ -4,19 +4,19 @@ mod rebuild;
 
 pub use rebuild::{PendingRebuilds, Rebuild};
 
-use super::{AppliedState, decode, encode, encode_in_buffer};
+use super::AppliedState;
 use crate::replica::{
     entry::{self, ChangeRef, KeyRef, VersionedRef},
-    keys,
     options::ENTITY_BYTES,
     registry::{
         EntityType, State,
         app_code::{Code, under_lock},
     },
+    rows::{decode, encode, encode_in_buffer, keys},
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, Row, Versioned, codec, shared, wire::Buffer};
-use quorate_net::supervision::guard;
+use quorate_entity::{__private::invariant, EntityKey, Row, Versioned, codec, wire::Buffer};
+use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use rebuild::Pending;
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ impl AppliedState {
     pub(crate) fn shared_key(&self, key: KeyRef<'_>) -> EntityKey {
         match self.entities.get_key_value(key.lookup()) {
             Some((cached, _)) => cached.clone(),
-            None => EntityKey::unchecked(key.entity_type, shared::id(key.id)),
+            None => EntityKey::unchecked(key.entity_type, key.id),
         }
     }
 
@@ -167,7 +167,7 @@ impl AppliedState {
     }
 
     fn load_entity(&self, key: &EntityKey) -> Result<Entity, Error> {
-        let record: Option<EntityRecord> = self.overlay.read(&keys::entity(key), decode)?.transpose()?;
+        let record: Option<EntityRecord> = self.overlay.value(&keys::entity(key))?;
         let (version, forgotten, at_ms, stored) =
             record.map_or((0, 0, 0, None), |r| (r.version, r.forgotten, r.at_ms, r.state));
         let Some(entity_type) = self.registry.entity_type(&key.entity_type) else {
@@ -233,6 +233,11 @@ impl AppliedState {
     /// Appends the events to the history and folds them into the state.
     pub(super) fn fold(&mut self, change: &mut ChangeRef<'_>) -> Result<u64, Error> {
         let entity_type = self.registry.entity_type(&change.key.entity_type).cloned();
+        invariant!(
+            self.takes_changes(),
+            "HELD-MEANS-STILL, ONE-LAYOUT-SERVES: {} changes in a closed shard",
+            change.key
+        );
         let floor = self.restores.version_floor();
         let start = entry::start_version(change.base_version, floor, change.events.len(), change.wanted_start());
         let mut version = start;
@@ -242,11 +247,12 @@ impl AppliedState {
             self.overlay.replicated().put_new(keys::history(&change.key, version), encode_in_buffer(&record)?);
         }
         let Some(entity) = self.entities.get_mut(&change.key) else { return Ok(version) };
+        invariant!(entity.version == change.base_version, "GAPLESS: {} has another version", change.key);
         if let (Some(entity_type), Some(state), None) = (&entity_type, &entity.state, &entity.outdated_rows)
             && !change.events.is_empty()
         {
             entity.outdated_rows = Some(self.unlisted.rows_before(entity_type, &change.key, entity.version, state));
-            self.with_outdated_rows.push(change.key.clone());
+            self.unwritten_rows.add(&change.key);
         }
         if let (Some(entity_type), Some(state), false) = (&entity_type, &mut entity.state, change.events.is_empty()) {
             let buffer = &mut self.event;
@@ -285,7 +291,7 @@ impl AppliedState {
     /// checkpoint, that would take longer, because the processor's cache would no longer have the entity.
     pub(super) fn write_through(&mut self, key: &EntityKey) -> Result<(), Error> {
         let has_changed = self.entities.get(key).is_some_and(|entity| entity.dirty && entity.state.is_some());
-        if !has_changed || self.with_outdated_rows.pop_if(|last| last == key).is_none() {
+        if !has_changed || !self.unwritten_rows.take_last(key) {
             return Ok(());
         }
         self.update_rows_of(key);

@@ -17,13 +17,13 @@ mod tests;
 pub use lookup::Current;
 pub use moves::Ancestry;
 
-use super::{AppliedState, decode, encode};
+use super::AppliedState;
 use crate::replica::{
     entry::{ChangeRef, EffectRef},
-    keys,
+    rows::{decode, encode, keys, wrong_row},
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, codec::Tail};
+use quorate_entity::{__private::invariant, EntityKey, codec::Tail};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -67,10 +67,10 @@ pub struct FeedRecord {
 /// The feed in a replica's applied state.
 #[derive(Default)]
 pub struct AppliedFeed {
-    pub record: FeedRecord,
-    pub ancestry: Ancestry,
+    record: FeedRecord,
+    ancestry: Ancestry,
     /// No row and no change of the settings has this index or a higher one.
-    pub end: u64,
+    end: u64,
     /// The changes of the entry that is being applied.
     pending: Vec<Pointer>,
 }
@@ -121,6 +121,20 @@ impl FeedRow {
     }
 }
 
+impl AppliedFeed {
+    pub fn record(&self) -> &FeedRecord {
+        &self.record
+    }
+
+    pub fn ancestry(&self) -> &Ancestry {
+        &self.ancestry
+    }
+
+    pub fn end(&self) -> u64 {
+        self.end
+    }
+}
+
 impl FeedRecord {
     pub fn is_on(&self) -> bool {
         !self.types.is_empty()
@@ -154,7 +168,7 @@ impl AppliedState {
             return Ok(Vec::new());
         }
         let rows = self.overlay.scan(&keys::feed_row(index), &keys::feed_row(self.feed.end), limit)?;
-        let damaged = || Error::Corrupt { place: "applied state".into(), detail: "a row of the feed is cut".into() };
+        let damaged = || wrong_row("a row of the feed is cut");
         rows.iter().map(|(key, value)| FeedRow::parse(key, value).ok_or_else(damaged)).collect()
     }
 
@@ -165,7 +179,7 @@ impl AppliedState {
 
     pub(super) fn load_feed(&mut self) -> Result<(), Error> {
         if let Some(record) = self.overlay.get(keys::FEED)? {
-            let ancestry = self.overlay.get(keys::FEED_ANCESTRY)?.map(|row| decode(&row)).transpose()?;
+            let ancestry = self.overlay.value(keys::FEED_ANCESTRY)?;
             self.feed.record = decode(&record)?;
             self.feed.ancestry = ancestry.unwrap_or_default();
             self.feed.end = self.next_feed_index();
@@ -193,6 +207,7 @@ impl AppliedState {
     pub(super) fn write_feed_row(&mut self) -> Result<(), Error> {
         let Some(at_ms) = self.feed.pending.iter().map(|pointer| pointer.at_ms).max() else { return Ok(()) };
         let index = self.feed_index();
+        invariant!(index + 1 >= self.feed.end, "FEED-NEVER-SKIPS: consumers may have passed the new row {index}");
         let row = [&at_ms.to_be_bytes()[..], &encode(&self.feed.pending)?].concat();
         self.overlay.replicated().put_new(keys::feed_row(index), row);
         self.feed.pending.clear();

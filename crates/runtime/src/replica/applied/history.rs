@@ -1,11 +1,14 @@
 //! Reads and deletes the events of an entity. Their numbers can have a gap where the shard was restored.
 
-use super::{AppliedState, EventRecord, corrupt, decode};
+use super::{AppliedState, EventRecord};
 use crate::{
-    replica::{entry::VersionedRef, keys, overlay::first_event},
+    replica::{
+        entry::VersionedRef,
+        rows::{decode, decode_borrowed, keys, overlay::first_event},
+    },
     request::{HISTORY_BYTES_MAX, StoredEvent, settle::LaterEvent},
 };
-use quorate_entity::{EntityKey, wire};
+use quorate_entity::EntityKey;
 use quorate_storage::Error;
 
 /// Up to this number of an entity's latest events are read by their keys. A scan would search every run of the store.
@@ -38,8 +41,7 @@ impl AppliedState {
     /// One event, for the reply to a command that has waited for it. `None` if the history lacks it.
     pub(crate) fn later_event(&self, key: &EntityKey, sequence: u64) -> Result<Option<LaterEvent>, Error> {
         let read = |record: &[u8]| {
-            let EventRecord { at_ms, event: VersionedRef { version, bytes } } =
-                wire::decode_borrowed("applied state", record).map_err(corrupt)?;
+            let EventRecord { at_ms, event: VersionedRef { version, bytes } } = decode_borrowed(record)?;
             Ok(LaterEvent { sequence, at_ms, version, bytes: bytes.into() })
         };
         self.overlay.read(&keys::history(key, sequence), read)?.transpose()

@@ -1,8 +1,12 @@
 //! The effects that wait for delivery.
 
-use super::{AppliedState, decode, encode_in_buffer};
-use crate::{replica::keys, request::CausalChain};
-use quorate_entity::{EntityKey, Task, Versioned};
+use super::AppliedState;
+use crate::{
+    replica::rows::{RowKind, decode, encode_in_buffer, keys},
+    request::CausalChain,
+};
+use foldhash::HashMap;
+use quorate_entity::{__private::invariant, EntityKey, Task, Versioned};
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +55,18 @@ pub struct QueuedTask {
     pub last_error: Option<String>,
 }
 
+/// Facts about [`AppliedState::outbox`]. Only this module changes the two, so they agree.
+#[derive(Default)]
+pub(super) struct OutboxIndex {
+    /// The rows of effects up to this number are written. The others follow at the end of the log entry, so that an effect
+    /// that is delivered in the entry of its cause needs no row.
+    written: u64,
+    /// Number of effects, by the root of their causal chain.
+    by_root: HashMap<u32, usize>,
+    /// The lowest number of a tell.
+    first_tell: Option<u64>,
+}
+
 impl QueuedTask {
     pub(super) fn new(task: Task, queued_at_ms: u64) -> Self {
         let (attempts, next_at_ms) = (0, 0);
@@ -60,23 +76,17 @@ impl QueuedTask {
 
 impl AppliedState {
     pub(super) fn load_outbox(&mut self) -> Result<(), Error> {
-        for (key, value) in self.overlay.scan(b"o", b"p", usize::MAX / 2)? {
+        self.outbox.clear();
+        self.outbox_index = OutboxIndex::default();
+        for (key, value) in self.overlay.scan_all(RowKind::Outbox)? {
             if let Some(number) = keys::parse_number(&key) {
                 self.insert_outgoing(number, decode(&value)?);
             }
         }
+        // While a backup is being restored, there are rows with higher numbers.
+        let last = self.outbox.last_key_value().map_or(0, |(last, _)| *last);
+        self.outbox_index.written = last.max(self.meta.next_effect);
         Ok(())
-    }
-
-    /// Calls `with` while the field `outbox` has all effects, and takes over its changes of that field.
-    pub(in crate::replica) fn with_released_outbox<R>(&mut self, with: impl FnOnce(&mut Self) -> R) -> R {
-        self.outbox = self.effects.iter().map(|(number, outgoing)| (*number, Outgoing::clone(outgoing))).collect();
-        self.is_outbox_shown = true;
-        let result = with(self);
-        self.is_outbox_shown = false;
-        let shown = std::mem::take(&mut self.outbox);
-        self.effects = shown.into_iter().map(|(number, outgoing)| (number, Box::new(outgoing))).collect();
-        result
     }
 
     /// The causal chain for the effects of a command whose own chain is `chain`.
@@ -92,43 +102,37 @@ impl AppliedState {
 
     /// Writes the outbox rows of new effects.
     pub(super) fn write_effects(&mut self) -> Result<(), Error> {
-        for (number, outgoing) in self.effects.range(self.written_effects + 1..) {
+        for (number, outgoing) in self.outbox.range(self.outbox_index.written + 1..) {
             self.overlay.replicated().put_new(keys::outbox(*number), encode_in_buffer(outgoing)?);
         }
-        self.written_effects = self.written_effects.max(self.meta.next_effect);
+        self.outbox_index.written = self.outbox_index.written.max(self.meta.next_effect);
         Ok(())
     }
 
     fn insert_outgoing(&mut self, number: u64, outgoing: Outgoing) {
-        *self.by_root.entry(outgoing.chain.root).or_default() += 1;
+        *self.outbox_index.by_root.entry(outgoing.chain.root).or_default() += 1;
         if matches!(outgoing.delivery, Delivery::Tell { .. }) {
-            self.first_tell = Some(self.first_tell.map_or(number, |first| first.min(number)));
+            self.outbox_index.first_tell = Some(self.outbox_index.first_tell.map_or(number, |first| first.min(number)));
         }
-        if self.is_outbox_shown {
-            self.outbox.insert(number, outgoing.clone());
-        }
-        self.effects.insert(number, self.spare_effects.boxed(outgoing));
+        let replaced = self.outbox.insert(number, outgoing);
+        invariant!(replaced.is_none(), "NUMBERS-GO-ON: two effects have the number {number}");
     }
 
     pub fn drop_outgoing(&mut self, number: u64) {
-        if self.is_outbox_shown {
-            self.outbox.remove(&number);
-        }
-        let Some(outgoing) = self.effects.remove(&number) else { return };
-        if self.first_tell == Some(number) {
+        let Some(outgoing) = self.outbox.remove(&number) else { return };
+        if self.outbox_index.first_tell == Some(number) {
             // Numbers only rise, so this search passes each job at most once.
-            let next = self.effects.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
-            self.first_tell = next.map(|(number, _)| *number);
+            let next = self.outbox.range(number..).find(|(_, later)| matches!(later.delivery, Delivery::Tell { .. }));
+            self.outbox_index.first_tell = next.map(|(number, _)| *number);
         }
-        if number <= self.written_effects {
+        if number <= self.outbox_index.written {
             self.overlay.replicated().delete(keys::outbox(number));
         }
         let root = outgoing.chain.root;
-        self.spare_effects.keep(outgoing);
-        if let Some(waiting) = self.by_root.get_mut(&root) {
+        if let Some(waiting) = self.outbox_index.by_root.get_mut(&root) {
             *waiting -= 1;
             if *waiting == 0 {
-                self.by_root.remove(&root);
+                self.outbox_index.by_root.remove(&root);
             }
         }
     }
@@ -136,20 +140,20 @@ impl AppliedState {
     /// The lowest number of a tell in the outbox, or the next number if there is none. Receivers ignore lower numbers, so
     /// a late copy of a dead letter has no effect. Tasks do not count, because they can wait for months.
     pub fn first_waiting_tell(&self) -> u64 {
-        self.first_tell.unwrap_or(self.meta.next_effect + 1)
+        self.outbox_index.first_tell.unwrap_or(self.meta.next_effect + 1)
     }
 
     /// Number of effects in the outbox with this root.
     pub fn waiting_of(&self, root: u32) -> usize {
-        self.by_root.get(&root).copied().unwrap_or_default()
+        self.outbox_index.by_root.get(&root).copied().unwrap_or_default()
     }
 
     pub(super) fn note_failure(&mut self, number: u64, failures: u32, at_ms: u64, error: String) -> Result<(), Error> {
-        if let Some(outgoing) = self.effects.get_mut(&number) {
+        if let Some(outgoing) = self.outbox.get_mut(&number) {
             if let Delivery::Task(task) = &mut outgoing.delivery {
                 (task.attempts, task.next_at_ms, task.last_error) = (failures, at_ms, Some(error));
             }
-            if number <= self.written_effects {
+            if number <= self.outbox_index.written {
                 self.overlay.replicated().put(keys::outbox(number), encode_in_buffer(outgoing)?);
             }
         }

@@ -4,9 +4,9 @@ use super::{AppliedState, tests::checkpoint};
 use crate::{
     replica::{
         Registry,
-        digest::{Derived, DigestScan},
         entry::{Change, Item},
-        keys,
+        integrity::digest::{Derived, DigestScan},
+        rows::keys,
     },
     request::{CausalChain, Cause},
 };

@@ -4,15 +4,18 @@
 //! watermark soon passes most of them, so only those that are left at a checkpoint become rows. The running hash covers
 //! each number as if it had its row at once, because replicas take their checkpoints at different times.
 
-use super::{AppliedState, decode, encode_in_buffer};
-use crate::replica::keys;
-use quorate_entity::{GroupId, ShardId};
+use crate::replica::rows::{RowKind, decode, encode_in_buffer, keys, overlay::Overlay};
+use foldhash::HashMap;
+use quorate_entity::{__private::invariant, GroupId, ShardId};
 use quorate_storage::Error;
 use std::collections::BTreeMap;
 
+#[derive(Default)]
+pub struct ReceivedTells(HashMap<GroupId, ReceivedEffects>);
+
 /// Effects received from one source shard.
 #[derive(Default)]
-pub(super) struct ReceivedEffects {
+struct ReceivedEffects {
     /// All effects with lower numbers have been received.
     below: u64,
     /// The higher numbers that were received, each with `true` if it has a row.
@@ -27,33 +30,29 @@ pub struct Sender {
     pub records: usize,
 }
 
-impl AppliedState {
-    pub(super) fn load_received(&mut self) -> Result<(), Error> {
-        for (key, value) in self.overlay.scan(b"r", b"s", usize::MAX / 2)? {
+impl ReceivedTells {
+    pub(super) fn load(rows: &Overlay) -> Result<Self, Error> {
+        let mut loaded = Self::default();
+        for (key, value) in rows.scan_all(RowKind::Received)? {
             match keys::parse_received(&key) {
-                Some((source, 0)) => self.received.entry(source).or_default().below = decode(&value)?,
+                Some((source, 0)) => loaded.0.entry(source).or_default().below = decode(&value)?,
                 Some((source, number)) => {
-                    self.received.entry(source).or_default().numbers.insert(number, true);
+                    loaded.0.entry(source).or_default().numbers.insert(number, true);
                 }
                 None => {}
             }
         }
-        Ok(())
+        Ok(loaded)
     }
 
-    /// True if an effect has taken effect here or was given up. An effect of this shard itself waits in the outbox until
-    /// then.
-    pub fn has_received(&self, source: GroupId, number: u64) -> bool {
-        if source == self.overlay.group() {
-            return number <= self.meta.next_effect && !self.effects.contains_key(&number);
-        }
-        let received = self.received.get(&GroupId(source.shard().0));
+    pub(super) fn has(&self, source: GroupId, number: u64) -> bool {
+        let received = self.0.get(&GroupId(source.shard().0));
         received.is_some_and(|r| number < r.below || r.numbers.contains_key(&number))
     }
 
     /// For each other shard: the number below which all its tells were received, and the higher numbers that were.
-    pub(in crate::replica) fn received_tells(&self) -> Vec<(ShardId, u64, Vec<u64>)> {
-        let others = self.received.iter().filter(|(source, _)| source.shard() != self.overlay.group().shard());
+    pub fn of_others(&self, own: ShardId) -> Vec<(ShardId, u64, Vec<u64>)> {
+        let others = self.0.iter().filter(|(source, _)| source.shard() != own);
         let mut all: Vec<_> =
             others.map(|(source, of)| (source.shard(), of.below, of.numbers.keys().copied().collect())).collect();
         all.sort_unstable();
@@ -61,27 +60,39 @@ impl AppliedState {
     }
 
     /// Number of the records of single received tells.
-    pub fn received_count(&self) -> usize {
-        self.received.values().map(|received| received.numbers.len()).sum()
+    pub fn count(&self) -> usize {
+        self.0.values().map(|received| received.numbers.len()).sum()
     }
 
-    pub(crate) fn senders_with_records(&self) -> Vec<Sender> {
-        let senders = self.received.iter().filter(|(_, of)| !of.numbers.is_empty());
+    pub fn senders_with_records(&self) -> Vec<Sender> {
+        let senders = self.0.iter().filter(|(_, of)| !of.numbers.is_empty());
         senders
             .map(|(source, of)| Sender { shard: source.shard(), below: of.below, records: of.numbers.len() })
             .collect()
     }
 
-    pub(super) fn receive(&mut self, source: GroupId, number: u64, done_below: u64) -> Result<(), Error> {
+    pub(super) fn add(
+        &mut self,
+        rows: &mut Overlay,
+        source: GroupId,
+        number: u64,
+        done_below: u64,
+    ) -> Result<(), Error> {
+        invariant!(!self.has(source, number), "EFFECTS-WITH-EVENTS: tell {number} of {source:?} takes effect again");
         let source = GroupId(source.shard().0);
-        let received = self.received.entry(source).or_default();
+        let received = self.0.entry(source).or_default();
         received.numbers.entry(number).or_insert(false);
-        self.overlay.running_hash.put(&keys::received(source, number), &[]);
-        self.raise_watermark(source, done_below)
+        rows.running_hash.put(&keys::received(source, number), &[]);
+        self.raise_watermark(rows, source, done_below)
     }
 
-    pub(super) fn raise_watermark(&mut self, source: GroupId, done_below: u64) -> Result<(), Error> {
-        let received = self.received.entry(source).or_default();
+    pub(super) fn raise_watermark(
+        &mut self,
+        rows: &mut Overlay,
+        source: GroupId,
+        done_below: u64,
+    ) -> Result<(), Error> {
+        let received = self.0.entry(source).or_default();
         if done_below <= received.below {
             return Ok(());
         }
@@ -89,20 +100,20 @@ impl AppliedState {
         while let Some(passed) = received.numbers.first_entry().filter(|first| *first.key() < done_below) {
             let (number, has_row) = passed.remove_entry();
             let key = keys::received(source, number);
-            self.overlay.running_hash.delete(&key);
+            rows.running_hash.delete(&key);
             if has_row {
-                self.overlay.local().delete(key);
+                rows.local().delete(key);
             }
         }
-        self.overlay.replicated().put(keys::received(source, 0), encode_in_buffer(&done_below)?);
+        rows.replicated().put(keys::received(source, 0), encode_in_buffer(&done_below)?);
         Ok(())
     }
 
     /// Gives each number above a watermark its row. Call this before anything reads those rows.
-    pub(in crate::replica) fn write_received(&mut self) {
-        for (source, received) in &mut self.received {
+    pub fn write(&mut self, rows: &mut Overlay) {
+        for (source, received) in &mut self.0 {
             for (number, has_row) in received.numbers.iter_mut().filter(|(_, has_row)| !**has_row) {
-                self.overlay.local().put_new(keys::received(*source, *number), b"");
+                rows.local().put_new(keys::received(*source, *number), b"");
                 *has_row = true;
             }
         }
@@ -112,7 +123,7 @@ impl AppliedState {
 #[cfg(test)]
 mod tests {
     use super::{super::tests::checkpoint, *};
-    use crate::replica::{applied_entries::LogPlace, overlay::Overlay};
+    use crate::replica::{applied::AppliedState, applied_entries::LogPlace};
     use proptest::{collection::vec, prelude::*};
     use quorate_storage::MemoryStorage;
     use std::sync::Arc;
@@ -146,7 +157,7 @@ mod tests {
                 let place = LogPlace { term: 1, index, entry_hash: 0 };
                 state.begin(place);
                 if !is_known {
-                    state.receive(SOURCE, number, done_below).unwrap();
+                    state.received.add(&mut state.overlay, SOURCE, number, done_below).unwrap();
                     receive_with_rows(&mut model, number, done_below);
                     assert_eq!(state.overlay.get(&keys::received(SOURCE, number)).unwrap(), None);
                 }

@@ -1,5 +1,8 @@
 use super::*;
-use crate::replica::entry::Change;
+use crate::{
+    replica::entry::{self, Change, EffectRef, Item, KeyedAnswer, Outcome},
+    request::{CausalChain, Cause},
+};
 use proptest::{collection::vec, prelude::*};
 use quorate_entity::Effect;
 use quorate_storage::{MemoryStorage, Write};
@@ -151,7 +154,7 @@ fn an_effect_of_the_shard_itself_takes_effect_once_and_leaves_no_rows() {
         change(own_effect(2), vec![]),
     ];
     assert_eq!(entry(&mut state, 1, items), [done, done, Outcome::Duplicate]);
-    assert_eq!(state.effects.keys().copied().collect::<Vec<_>>(), [1, 3, 4]);
+    assert_eq!(state.outbox.keys().copied().collect::<Vec<_>>(), [1, 3, 4]);
     let rows = |state: &AppliedState, kind: &[u8]| {
         let rows = state.overlay.scan(kind, &[kind[0] + 1], 100).expect("readable");
         rows.iter().filter_map(|(key, _)| keys::parse_number(key)).collect::<Vec<_>>()
@@ -159,7 +162,7 @@ fn an_effect_of_the_shard_itself_takes_effect_once_and_leaves_no_rows() {
     assert_eq!(rows(&state, b"o"), [1, 3, 4], "what was delivered in the same entry was never written");
     let outcomes = entry(&mut state, 2, [1, 4, 4, 3].map(|number| change(own_effect(number), vec![])).into());
     assert_eq!(outcomes, [done, done, Outcome::Duplicate, done]);
-    assert_eq!((rows(&state, b"o"), rows(&state, b"r"), state.received_count()), (vec![], vec![], 0));
+    assert_eq!((rows(&state, b"o"), rows(&state, b"r"), state.received.count()), (vec![], vec![], 0));
 }
 
 #[test]
@@ -174,7 +177,7 @@ fn a_dead_letter_can_no_longer_take_effect() {
 #[test]
 fn late_copy_of_a_dead_letter_has_no_effect_after_the_next_tell_although_a_task_waits() {
     let mut sender = state();
-    entry(&mut sender, 1, vec![change(Cause::Client, vec![Effect::task("mail", "tag", ()), tell(), tell()])]);
+    entry(&mut sender, 1, vec![change(Cause::Client, vec![Effect::job("mail", "tag", ()), tell(), tell()])]);
     assert_eq!(sender.first_waiting_tell(), 2);
     entry(&mut sender, 2, vec![Item::GiveUp { number: 2, at_ms: 1, error: "no".into() }]);
     let received = |number, done_below| change(Cause::Effect { source: GroupId(0), number, done_below }, vec![]);
@@ -211,7 +214,7 @@ fn an_item_uses_up_its_effect_numbers_whatever_its_outcome() {
     let numbers: u64 = items.iter().map(Item::effect_numbers).sum();
     entry(&mut state, 1, items);
     assert_eq!((state.meta.next_effect, numbers), (8, 8));
-    assert_eq!(state.effects.keys().copied().collect::<Vec<_>>(), [4, 8]);
+    assert_eq!(state.outbox.keys().copied().collect::<Vec<_>>(), [4, 8]);
 }
 
 /// An entity whose state has the size that its last event names. A state of size 0 cannot be encoded.
@@ -326,8 +329,8 @@ fn timers_follow(steps: Vec<TimerStep>) {
             TimerStep::Refresh => {
                 state.refresh_next_timer().expect("readable");
                 let first = model.keys().next().copied();
-                assert_eq!(state.next_timer_at_ms(), first.map(|(at_ms, _)| at_ms));
-                assert_eq!(state.next_timer, first, "what has fired is not looked through again");
+                assert_eq!(state.timers.next_at_ms(), first.map(|(at_ms, _)| at_ms));
+                assert_eq!(state.timers.next(), first, "what has fired is not looked through again");
             }
             TimerStep::Checkpoint => checkpoint(&mut state),
             TimerStep::Open => {
@@ -337,9 +340,12 @@ fn timers_follow(steps: Vec<TimerStep>) {
             }
         }
         let first = model.keys().next().map(|(at_ms, _)| *at_ms);
-        assert!(first.is_none_or(|first| state.next_timer_at_ms().is_some_and(|next| next <= first)), "never too late");
+        assert!(
+            first.is_none_or(|first| state.timers.next_at_ms().is_some_and(|next| next <= first)),
+            "never too late"
+        );
         for (now_ms, limit) in [(0, 1), (15, 3), (100, 100)] {
-            let due = state.due_timers(now_ms, limit).expect("readable");
+            let due = state.timers.due(&state.overlay, now_ms, limit).expect("readable");
             let due: Vec<_> = due.into_iter().map(|(at_ms, number, timer)| ((at_ms, number), timer.name)).collect();
             let expected = model.range(..=(now_ms, u64::MAX)).take(limit).map(|(place, name)| (*place, name.clone()));
             assert_eq!(due, expected.collect::<Vec<_>>());
@@ -353,23 +359,4 @@ proptest! {
     fn the_timers_that_are_due_do_not_depend_on_which_have_fired_before(steps in timer_steps()) {
         timers_follow(steps);
     }
-}
-
-#[test]
-fn released_field_shows_the_outbox() {
-    let storage = Arc::new(quorate_storage::MemoryStorage::new());
-    let machine = crate::replica::ShardMachine::open(GroupId(0), storage, Arc::default(), 10).unwrap();
-    let tell = Delivery::Tell { to: entity(), command: Versioned { version: 1, bytes: vec![7] } };
-    machine.look_mut(|state| state.add_outgoing(&entity(), tell.clone(), CausalChain::default())).unwrap();
-    assert_eq!(machine.look(|state| state.outbox[&1].delivery.clone()), tell);
-    let shown = machine.look_mut(|state| {
-        state.add_outgoing(&entity(), tell.clone(), CausalChain::default()).unwrap();
-        state.drop_outgoing(1);
-        state.outbox.keys().copied().collect::<Vec<_>>()
-    });
-    assert_eq!(shown, [2]);
-    machine.look_mut(|state| state.outbox.get_mut(&2).unwrap().chain.length = 7);
-    assert_eq!(machine.outgoing(2).unwrap().chain.length, 7);
-    machine.look_mut(|state| state.outbox.clear());
-    assert_eq!(machine.outbox_len(), 0);
 }

@@ -8,7 +8,7 @@ use crate::{
     replica::registry::Events,
     request::{CausalChain, Cause, short_list},
 };
-use quorate_entity::{EntityKey, Retry, Task, TimedTask, Versioned, codec, wire};
+use quorate_entity::{EntityKey, Task, TimedTask, Versioned, codec, wire};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::{
@@ -97,15 +97,6 @@ pub struct VersionedRef<'a> {
     pub bytes: &'a [u8],
 }
 
-/// A [`Task`].
-#[derive(Debug, Deserialize)]
-pub struct TaskRef<'a> {
-    pub handler: &'a str,
-    pub tag: &'a str,
-    pub payload: &'a [u8],
-    pub retry: Retry,
-}
-
 /// A [`KeyedAnswer`].
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct AnswerRef<'a> {
@@ -130,7 +121,7 @@ pub enum EffectRef<'a> {
     Tell { entity_type: &'a str, id: &'a str, command: VersionedRef<'a> },
     Schedule { name: String, at_ms: u64, command: Versioned },
     CancelSchedule { name: &'a str },
-    Task(TaskRef<'a>),
+    Task(Task),
     TimedTask(TimedTask),
     Erase,
     ForgetHistory,

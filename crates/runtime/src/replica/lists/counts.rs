@@ -3,7 +3,7 @@
 //! A count is stored among the rows of its entity type. So it is written, sent, dropped and rebuilt together with them.
 
 use crate::{
-    replica::{applied::AppliedState, keys},
+    replica::{applied::AppliedState, rows::keys},
     request::Unavailable,
 };
 use quorate_entity::Row;
@@ -43,11 +43,11 @@ impl AppliedState {
             return;
         }
         let key = keys::count(entity_type, row.list, &row.of);
-        match &mut self.unwritten_count {
+        match &mut self.unwritten_rows.count {
             Some(count) if count.key == key => count.change += change,
             _ => {
                 self.write_count();
-                self.unwritten_count =
+                self.unwritten_rows.count =
                     Some(CountChange { entity_type: entity_type.clone(), list: row.list, key, change });
             }
         }
@@ -55,7 +55,7 @@ impl AppliedState {
 
     /// Call this before the overlay is read or written as a whole.
     pub(super) fn write_count(&mut self) {
-        let Some(CountChange { entity_type, list, key, change }) = self.unwritten_count.take() else { return };
+        let Some(CountChange { entity_type, list, key, change }) = self.unwritten_rows.count.take() else { return };
         match self.overlay.read(&key, parse).map(|count| count.unwrap_or(0).saturating_add_signed(change)) {
             Ok(0) => self.overlay.local().delete(key),
             Ok(count) => self.overlay.local().put(key, count.to_be_bytes()),

@@ -15,17 +15,17 @@ mod tests;
 pub use steps::{IndexSet, IndexStep};
 
 use crate::replica::{
-    applied::{AppliedState, decode},
+    applied::AppliedState,
     entry::{ChangeRef, Outcome},
-    keys,
     registry::{
         State,
         app_code::{Code, under_lock},
     },
+    rows::{RowKind, decode, keys},
 };
 use bytes::Bytes;
 use quorate_entity::EntityKey;
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -35,8 +35,8 @@ use std::{
 };
 
 /// The first bytes of the keys of scopes, and of the keys of their rows.
-const SCOPES: &[u8] = b"q\x00";
-const ROWS: &[u8] = b"q\x01";
+const SCOPES: &[u8] = RowKind::IndexScope.prefix();
+const ROWS: &[u8] = RowKind::IndexRow.prefix();
 /// Number of scopes that are read at once when a replica opens.
 const LOAD_STEP: usize = 256;
 
@@ -124,10 +124,6 @@ impl Scope {
 }
 
 impl AppliedState {
-    pub(crate) fn indexes(&self) -> &Indexes {
-        &self.indexes
-    }
-
     pub(in crate::replica) fn load_indexes(&mut self) -> Result<(), Error> {
         let mut start = SCOPES.to_vec();
         loop {

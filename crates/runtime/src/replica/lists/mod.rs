@@ -18,9 +18,8 @@ use crate::request::{Consistency, StoredState, Unavailable};
 use quorate_entity::{GroupId, NodeId, Place};
 use serde::{Deserialize, Serialize};
 
-pub use counts::CountChange;
 pub use indexes::{IndexRow, IndexSet, IndexStep, IndexWalk, Indexes};
-pub use rows::{Versions, of};
+pub use rows::{UnwrittenRows, Versions, of};
 pub use unlisted::Unlisted;
 
 /// Maximum number of entries in one answer.

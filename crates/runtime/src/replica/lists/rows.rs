@@ -1,21 +1,21 @@
 //! The rows of a shard's lists. They are updated before a list is read and before a checkpoint, and rebuilt if another
 //! version wrote them.
 
-use super::{ListEntry, ListPart, ListQuery, Room};
+use super::{ListEntry, ListPart, ListQuery, Room, counts::CountChange};
 use crate::{
     replica::{
-        applied::{AppliedState, decode, encode},
-        keys,
+        applied::AppliedState,
         registry::{
             EntityType, State,
             app_code::{Code, hand_off, under_lock},
         },
+        rows::{encode, keys},
     },
     request::{StoredState, Unavailable},
 };
 use bytes::Bytes;
-use quorate_entity::{EntityKey, Place, Row, RowBuffer, Versioned};
-use quorate_net::supervision::guard;
+use quorate_entity::{__private::RowBuffer, EntityKey, Place, Row, Versioned};
+use quorate_net::__private::supervision::guard;
 use quorate_storage::{Error, Write};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -25,6 +25,26 @@ const STEP: usize = 256;
 /// The version of the stored list rows, by entity type. If a type is missing, its rows are incomplete or there are
 /// none.
 pub type Versions = BTreeMap<String, u16>;
+
+/// The changes of lists that wait for [`AppliedState::update_rows`].
+#[derive(Default)]
+pub struct UnwrittenRows {
+    entities: Vec<EntityKey>,
+    pub(super) count: Option<CountChange>,
+    /// Empty between the updates of two entities.
+    buffer: RowBuffer,
+}
+
+impl UnwrittenRows {
+    pub fn add(&mut self, key: &EntityKey) {
+        self.entities.push(key.clone());
+    }
+
+    /// Removes the entity if it was added last. The caller must then update its rows.
+    pub fn take_last(&mut self, key: &EntityKey) -> bool {
+        self.entities.pop_if(|last| last == key).is_some()
+    }
+}
 
 /// The list rows of an entity in this state; `None` if they cannot be computed.
 pub fn of(entity_type: &Arc<dyn EntityType>, key: &EntityKey, version: u64, state: &State) -> Option<Vec<Row>> {
@@ -55,11 +75,9 @@ impl AppliedState {
     /// Writes the rows of the entities that have changed. Orders and tasks change several times within milliseconds, and
     /// usually nobody reads the rows of the states in between.
     pub fn update_rows(&mut self) {
-        let mut outdated = std::mem::take(&mut self.with_outdated_rows);
-        for key in outdated.drain(..) {
+        for key in std::mem::take(&mut self.unwritten_rows.entities) {
             self.update_rows_of(&key);
         }
-        self.with_outdated_rows = outdated;
         self.write_count();
     }
 
@@ -69,11 +87,11 @@ impl AppliedState {
             && let (Some(before), Some(state)) = (entity.outdated_rows.take(), &entity.state)
             && let Some(entity_type) = self.registry.entity_type(&key.entity_type)
         {
-            let mut buffer = std::mem::take(&mut self.row_buffer);
+            let mut buffer = std::mem::take(&mut self.unwritten_rows.buffer);
             let is_written = write(entity_type, key, entity.version, state, &mut buffer);
             self.set_rows(key, &before, is_written.then_some(&buffer.rows));
             buffer.clear();
-            self.row_buffer = buffer;
+            self.unwritten_rows.buffer = buffer;
         }
     }
 
@@ -182,10 +200,7 @@ impl AppliedState {
     /// Checks the versions of all rows, and rebuilds those of another version. A rebuild reads all entities of the
     /// type.
     pub fn open_lists(&mut self) -> Result<(), Error> {
-        let stored: Versions = match self.overlay.get(keys::LISTS)? {
-            Some(bytes) => decode(&bytes)?,
-            None => Versions::new(),
-        };
+        let stored: Versions = self.overlay.value(keys::LISTS)?.unwrap_or_default();
         self.lists.clone_from(&stored);
         let registry = self.registry.clone();
         for entity_type in registry.entity_types().filter(|entity_type| entity_type.lists_version() > 0) {

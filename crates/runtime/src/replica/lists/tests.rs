@@ -4,8 +4,8 @@ use crate::{
         Registry,
         applied::{AppliedState, tests::checkpoint},
         entry::{Change, Item, Outcome},
-        keys,
         lists::*,
+        rows::keys,
     },
     request::{CausalChain, Cause},
 };

@@ -8,13 +8,18 @@ use crate::{
     clock::now_ms,
     probe::{self, Point},
     replica::{
-        applied::{AppliedState, Meta, decode, is_wrong_row},
-        digest::DigestScan,
-        generations, keys,
-        overlay::{Overlay, read_generation},
+        applied::{AppliedState, Meta},
+        generations,
+        integrity::{
+            digest::DigestScan,
+            running_hash::Mark,
+            standing::{Bar, Standing, Stored},
+        },
         registry::Registry,
-        running_hash::Mark,
-        standing::{Bar, Standing, Stored},
+        rows::{
+            decode, is_wrong_row, keys,
+            overlay::{Overlay, read_generation},
+        },
     },
     replication::{Applied, CommittedEntry, EntryKind, Machine as _, log_store::purged_position},
 };

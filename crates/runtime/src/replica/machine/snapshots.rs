@@ -5,9 +5,9 @@ use crate::{
     replica::{
         applied::AppliedState,
         generations::{self, Staged},
-        overlay::Overlay,
-        snapshot::{Sink, Source, Verified, stored_sum},
-        standing::{Refill, Standing, Stored},
+        integrity::standing::{Refill, Standing, Stored},
+        rows::overlay::Overlay,
+        transfer::snapshot::{Sink, Source, Verified, stored_sum},
     },
     replication::{Applied, Machine as _, SnapshotSink, SnapshotSource},
 };
@@ -125,7 +125,7 @@ impl ShardMachine {
         let (fresh, stored) = self.switch_to(received, &applied, &mut staging).await?;
         let restoring = fresh.restores.under_way();
         self.0.stopped_count.store(fresh.stopped.len(), Ordering::Release);
-        self.0.hold.set(fresh.hold.stage);
+        self.0.hold.set(fresh.hold.stage());
         self.note_access(fresh.moving.access());
         {
             let mut state = self.0.state.lock();

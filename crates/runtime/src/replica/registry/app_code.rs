@@ -19,7 +19,7 @@ pub mod under_lock;
 
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
-use quorate_net::supervision::wake_worker;
+use quorate_net::__private::supervision::wake_worker;
 use quorate_telemetry::names;
 use std::{
     pin::pin,

@@ -2,7 +2,7 @@
 
 use super::State;
 use quorate_entity::{EntityKey, Published, Versioned, codec, decode_event};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use serde_json::value::RawValue;
 
 /// The type and the data of an event; `None` for an internal one.

@@ -3,7 +3,7 @@
 
 use super::{EntityType, Registry};
 use quorate_entity::{Codec, Versioned, compare};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 
 /// The way in which this build reads a stored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

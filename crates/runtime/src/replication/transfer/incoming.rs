@@ -124,7 +124,7 @@ impl Incoming {
     {
         let mut receiver = timeout(BUSY_AFTER, self.receiver.clone().lock_owned()).await.ok()?;
         let (done, result) = oneshot::channel();
-        quorate_net::supervision::spawn(self.tasks.track_future(async move {
+        quorate_net::__private::supervision::spawn(self.tasks.track_future(async move {
             if !receiver.stop.is_cancelled() && !matches!(receiver.stage, Stage::Refilled) {
                 // The caller may no longer wait.
                 let _ = done.send(work(&mut receiver).await);

@@ -26,8 +26,6 @@ use quorate_entity::GroupId;
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read as _};
 
-/// The first protocol version with [`Request`]. Older nodes use [`SnapshotChunk`] and [`SnapshotEnd`] alone.
-const PROTOCOL: u16 = 4;
 /// The kind of a Raft request that is a [`Request`]. It follows the kinds of [`super::RpcKind`].
 pub(super) const KIND: u8 = 9;
 /// Largest chunk, before and after decompression, in bytes. A chunk may consist of one large row.

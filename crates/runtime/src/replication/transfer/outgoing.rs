@@ -2,8 +2,9 @@
 //!
 //! MINORITY-NEVER-STALLS: a transfer reads a pinned view, so checkpoints and writes go on however slow it is.
 
-use super::{KIND, PROTOCOL, Place, Reply, Request, SnapshotChunk, SnapshotEnd, TransferId, compress};
+use super::{KIND, Place, Reply, Request, SnapshotChunk, SnapshotEnd, TransferId, compress};
 use crate::{
+    features::Feature,
     probe::{self, Point},
     replication::{
         RpcKind,
@@ -87,7 +88,7 @@ impl Outgoing {
         let mut sender = Sender { outgoing: self, network, machine, id, piece_bytes, has_ended: false };
         let theirs = match network.version() {
             0 => Err(io::Error::other("there is no link to the replica")),
-            PROTOCOL.. => sender.send(vote).await,
+            version if version >= Feature::ResumableTransfers.since() => sender.send(vote).await,
             _ => sender.send_to_older(vote).await,
         }?;
         sender.has_ended = true;

@@ -2,7 +2,11 @@
 
 use super::*;
 use crate::{
-    replica::{Registry, ShardMachine, generations::has_rows_from, keys, overlay::read_generation},
+    replica::{
+        Registry, ShardMachine,
+        generations::has_rows_from,
+        rows::{keys, overlay::read_generation},
+    },
     replication::{
         Applied, CommittedEntry, EntryKind, Group, Machine, Position, RpcKind,
         messages::{AppendResponse, Appended},

@@ -6,7 +6,7 @@ use super::{
     signature,
 };
 use crate::{
-    Payment, format,
+    Payment,
     gateway::{Error, Options, settings},
     payment::{BY_AUTHORIZATION, Command, DisputeStatus, History, ID_BYTES_MAX, Notice, Report},
 };
@@ -25,6 +25,7 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
+    __private::Feature,
     cluster::{AskOptions, Cluster, Consistency, Listing, Receipt, Unavailable},
     config::Secret,
 };
@@ -151,12 +152,12 @@ fn command(cluster: &Cluster, intent: &str, report: Report) -> Result<Command, P
     let is_loss =
         |notice: &Notice| matches!(notice, Notice::Disputed(dispute) if dispute.status == DisputeStatus::Lost);
     match report {
-        Report::Notice(notice) if !format::is_4_reached(cluster) && !is_loss(&notice) => {
-            format::require(cluster, "Stripe's webhooks")?;
+        Report::Notice(notice) if !cluster.supports(Feature::StripeNotices) && !is_loss(&notice) => {
+            cluster.require(Feature::StripeWebhooks)?;
             Ok(Command::GatewayNotified { authorization, notice })
         }
         report => {
-            format::require_4(cluster, "this event of Stripe")?;
+            cluster.require(Feature::StripeNotices)?;
             Ok(Command::GatewayReported { authorization, report, deferrals: 0 })
         }
     }

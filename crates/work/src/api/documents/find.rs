@@ -1,18 +1,15 @@
 //! The queries of `GET /v1/documents/{collection}`.
 
-use super::{DOCUMENTS_PROTOCOL, DocumentView};
-use crate::{
-    api::upgrade,
-    documents::{
-        Document,
-        collections::{
-            builder,
-            counter::{self, Count},
-            declaration::{Declaration, Declared},
-            finder::{self, Found, OVERSIZED_BYTES_MAX, OVERSIZED_MAX, Refused, Search},
-            index::{ENTRIES_MAX, FIELDS_MAX},
-            query::{CURSOR_MARK, Plan, Query},
-        },
+use super::DocumentView;
+use crate::documents::{
+    Document,
+    collections::{
+        builder,
+        counter::{self, Count},
+        declaration::{Declaration, Declared},
+        finder::{self, Found, OVERSIZED_BYTES_MAX, OVERSIZED_MAX, Refused, Search},
+        index::{ENTRIES_MAX, FIELDS_MAX},
+        query::{CURSOR_MARK, Plan, Query},
     },
 };
 use quorate_entity::EntityKey;
@@ -24,18 +21,21 @@ use quorate_http::{
     reply::List,
     resource::Shown,
 };
-use quorate_runtime::cluster::{Consistency, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Consistency, Unavailable},
+};
 use serde_json::json;
 
 /// A page of the result, from the first fitting index that is ready.
 pub async fn page(api: &Api, collection: &str, query: &Query, asked: &Asked) -> Result<List<DocumentView>, Problem> {
-    upgrade::require(api, "a query on documents")?;
+    api.cluster.require(Feature::DocumentQueries)?;
     with_plans(api, collection, query, |plans| search(api, collection, plans, asked)).await
 }
 
 /// The number of documents in the result; without a query, in the collection.
 pub async fn count(api: &Api, collection: &str, query: Option<&Query>) -> Result<u64, Problem> {
-    upgrade::require_protocol(api, "a count of documents", DOCUMENTS_PROTOCOL)?;
+    api.cluster.require(Feature::DocumentCounts)?;
     match query {
         Some(query) => with_plans(api, collection, query, |plans| count_first_ready(api, collection, plans)).await,
         None => count_by(api, collection, None).await,
@@ -52,7 +52,7 @@ async fn with_plans<T, Run: Future<Output = Result<T, Problem>>>(
     let declared = api.cluster.entity::<Declaration>(collection).state(Consistency::Linearizable).await?;
     let plans = plans(collection, query, &declared.state)?;
     if !plans.iter().all(Plan::is_simple) {
-        upgrade::require_protocol(api, "a query with `in`, `prefix` or a range of texts", DOCUMENTS_PROTOCOL)?;
+        api.cluster.require(Feature::RangeQueries)?;
     }
     let first = run(plans.clone()).await;
     // A shard may not know the index yet, for example just after a restore. A small one is ready when it is announced.

@@ -1,8 +1,8 @@
 //! `PATCH /v1/documents/{collection}/{id}`. The content type chooses between a merge patch and a JSON Patch.
 
-use super::{DOCUMENTS_PROTOCOL, Name, check_size, respond, write};
+use super::{Name, check_size, respond, write};
 use crate::{
-    api::{openapi::WriteHeaders, upgrade},
+    api::openapi::WriteHeaders,
     documents::{
         Command, Reply,
         operations::{self, Outcome, Refusal},
@@ -22,6 +22,7 @@ use quorate_http::{
     problem::{Code, Problem},
     routes,
 };
+use quorate_runtime::__private::Feature;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -108,7 +109,7 @@ pub async fn patch(
     check_size(&value)?;
     let command = if is_json_patch {
         operations::parse(value.as_str()).map_err(problem)?;
-        upgrade::require_protocol(&api, "a JSON Patch", DOCUMENTS_PROTOCOL)?;
+        api.cluster.require(Feature::JsonPatch)?;
         Command::JsonPatch { operations: value }
     } else {
         Command::Patch { patch: value }

@@ -1,9 +1,12 @@
 //! `POST /v1/runs/commit`.
 
-use super::{not_found, refuse_conditions, rejected, require_format_4, require_runs, unexpected_reply};
+use super::{not_found, refuse_conditions, rejected, require_runs, unexpected_reply};
 use crate::{
     api::forwarded,
-    dispatcher::runs::{self as owner, Committed, Refusal, Request},
+    dispatcher::{
+        runs as owner,
+        runs::{Committed, Refusal, Request},
+    },
     json::JsonText,
     queues::{Queue, Settings},
     runs::{
@@ -130,7 +133,9 @@ async fn prepare(
 ) -> Result<(String, Commit, usize), Problem> {
     let kind = id::parse(&commit.id).ok_or_else(|| not_found(&commit.id))?.1.to_owned();
     let (mut commit, bytes) = commit.checked(api.cluster.now_ms())?;
-    commit.new_feature().map_or(Ok(()), |what| require_format_4(api, what))?;
+    if let Some(feature) = commit.new_feature() {
+        api.cluster.require(feature)?;
+    }
     let tasks: Vec<_> = commit.child_tasks().collect();
     for task in tasks {
         if !queues.contains_key(&task.queue) {

@@ -9,11 +9,14 @@ mod questions;
 mod replies;
 mod workflows;
 
-use super::{long_poll::WAIT_STEP, upgrade};
+use super::long_poll::WAIT_STEP;
 use crate::{
-    dispatcher::runs::{self as owner, Request, ask_once},
+    dispatcher::{
+        runs as owner,
+        runs::{Request, ask_once},
+    },
     runs::{
-        FORMAT_4_PROTOCOL, Run,
+        Run,
         id::{self, RunType},
         messages::{Command, Rejection, Reply},
     },
@@ -26,7 +29,10 @@ use quorate_http::{
     reply,
     resource::OWNER_PAUSE,
 };
-use quorate_runtime::cluster::{Answer, AskError, AskOptions, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Answer, AskError, AskOptions, Unavailable},
+};
 use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
@@ -83,12 +89,7 @@ fn require_runs(api: &Api) -> Result<(), Problem> {
         let detail = "this program has no workflows and actors; they need the entity type `run`, and it has its own";
         return Err(Problem::new(Code::RouteNotFound, detail));
     }
-    upgrade::require(api, "a workflow or an actor")
-}
-
-/// RELEASED-IS-FOREVER: an older member cannot read the events of this feature.
-fn require_format_4(api: &Api, what: &str) -> Result<(), Problem> {
-    upgrade::require_protocol(api, what, FORMAT_4_PROTOCOL)
+    Ok(api.cluster.require(Feature::Runs)?)
 }
 
 /// The id in a path.

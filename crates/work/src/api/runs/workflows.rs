@@ -2,11 +2,14 @@
 
 use super::{
     DeletedRun, KindAndKey, KindKeyAndName, PreferHeader, RunPath, ask, checked_id, delete_run, not_found,
-    refuse_conditions, require_format_4, unexpected_reply, wait_at_owner, with_outcome, write_options,
+    refuse_conditions, unexpected_reply, wait_at_owner, with_outcome, write_options,
 };
 use crate::{
     api::openapi::{ConsistencyParam, KeyHeader, ProblemResponse},
-    dispatcher::runs::{self as owner, Ending, JournalPage, Request},
+    dispatcher::{
+        runs as owner,
+        runs::{Ending, JournalPage, Request},
+    },
     json::JsonText,
     queues::Queue,
     runs::{
@@ -39,7 +42,10 @@ use quorate_http::{
     resource::{Get, add_location, add_waited},
     routes,
 };
-use quorate_runtime::cluster::{Answer, Consistency};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Answer, Consistency},
+};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -119,7 +125,7 @@ async fn start_as(
     let id = checked_id(api, RunType::Workflow, kind, key)?;
     refuse_conditions(&change.conditions)?;
     let command = match change.value.reuse {
-        true => require_format_4(api, "`reuse`").map(|()| Command::StartOrReuse(Box::new(start)))?,
+        true => api.cluster.require(Feature::RunReuse).map(|()| Command::StartOrReuse(Box::new(start)))?,
         false => Command::Start(Box::new(start)),
     };
     let answer = ask(api, &id, command, change.ask_options()).await?;

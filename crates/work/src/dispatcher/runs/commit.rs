@@ -4,7 +4,7 @@ use super::{Runs, history::fitting, render};
 use crate::{
     json::JsonText,
     runs::{
-        FORMAT_4_PROTOCOL, Run,
+        Run,
         commit::{Commit, Op, Then},
         journal::{Cancellation, Entry},
         limits::ANSWER_BYTES_MAX,
@@ -13,7 +13,10 @@ use crate::{
     },
 };
 use futures::future::join_all;
-use quorate_runtime::cluster::{AskError, AskOptions, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{AskError, AskOptions, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 
 /// The answer to a recorded commit.
@@ -45,7 +48,7 @@ impl Runs {
         let cluster = self.dispatcher.cluster()?;
         let (mut runs, mut commands) = (Vec::with_capacity(commits.len()), Vec::with_capacity(commits.len()));
         for (id, mut commit) in commits {
-            if self.carries(&id, &commit)? && cluster.common_protocol() >= FORMAT_4_PROTOCOL {
+            if self.carries(&id, &commit)? && cluster.supports(Feature::CarriedSignals) {
                 let carry = Box::pin(self.unread_signals(&id, commit.seen)).await?;
                 commit.ops.push(carry);
             }

@@ -6,13 +6,16 @@
 use super::{
     index::{self, Section},
     query::Plan,
-    simple::{SimpleFinder, SimplePositions, SimpleSearch},
 };
 use crate::{
+    compat::queries::{SimpleFinder, SimplePositions, SimpleSearch},
     documents::{Document, State},
     json::JsonText,
 };
-use quorate_runtime::cluster::{Cluster, Consistency, IndexReader, IndexRow, OwnedShard, OwnerService, Unavailable};
+use quorate_runtime::{
+    __private::{IndexReader, IndexRow},
+    cluster::{Cluster, Consistency, OwnedShard, OwnerService, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -165,7 +168,7 @@ impl OwnerService for Positions {
 }
 
 impl Positions {
-    pub(super) fn read(&self, search: &Search) -> Result<Vec<Vec<u8>>, Unavailable> {
+    pub fn read(&self, search: &Search) -> Result<Vec<Vec<u8>>, Unavailable> {
         let rows = search.read(&self.0, |index| search.rows(index, &search.from, search.limit + 1))?;
         Ok(rows.into_iter().flatten().map(|row| row.position).collect())
     }
@@ -182,7 +185,7 @@ impl OwnerService for Finder {
 }
 
 impl Finder {
-    pub(super) async fn part(&self, search: &Search) -> Result<Part, Refused> {
+    pub async fn part(&self, search: &Search) -> Result<Part, Refused> {
         if search.consistency == Consistency::Linearizable {
             self.0.until_indexes_are_current().await?;
         }

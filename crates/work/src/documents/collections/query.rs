@@ -60,12 +60,12 @@ pub struct Bounds {
 pub struct Plan {
     pub fields: Vec<String>,
     /// The values of each leading field.
-    pub(super) equal: Vec<Vec<Value>>,
-    pub(super) descending: bool,
+    pub equal: Vec<Vec<Value>>,
+    pub descending: bool,
     /// The ranges of suffixes, sorted.
-    pub(super) ranges: Vec<Range<Vec<u8>>>,
+    pub ranges: Vec<Range<Vec<u8>>>,
     /// If it is set, the ranges have other values, too.
-    pub(super) texts: Option<TextRange>,
+    pub texts: Option<TextRange>,
 }
 
 impl Query {

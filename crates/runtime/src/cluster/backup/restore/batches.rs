@@ -1,6 +1,6 @@
 //! Collects the chunks of a restore by shard. A log entry costs more than a chunk, so several chunks share one.
 
-use crate::replica::backup::NewChunk;
+use crate::replica::transfer::backup::NewChunk;
 use bytes::Bytes;
 use quorate_entity::ShardId;
 use std::collections::BTreeMap;

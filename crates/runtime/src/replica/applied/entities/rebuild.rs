@@ -10,13 +10,14 @@
 use super::{AppliedState, Entity, EntityRecord, encode};
 use crate::{
     replica::{
-        keys, lists,
+        lists,
         registry::{EntityType, State, app_code::hand_off},
+        rows::keys,
     },
     request::StoredEvent,
 };
 use quorate_entity::{EntityKey, Row};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::watch;
@@ -240,7 +241,7 @@ impl AppliedState {
         if entity.state.is_some() {
             let rows = self.unlisted.or_none(key, rebuild.rows.take());
             (entity.outdated_rows, entity.dirty) = (Some(rows), true);
-            self.with_outdated_rows.push(key.clone());
+            self.unwritten_rows.add(key);
         } else {
             self.entity_is_lost(key);
         }

@@ -2,12 +2,12 @@
 
 use super::{Deleted, Pointer};
 use crate::replica::{
-    applied::{AppliedState, Entity, EventRecord, decode},
-    keys,
+    applied::{AppliedState, Entity, EventRecord},
     registry::State,
+    rows::{decode, keys, wrong_row},
 };
 use quorate_entity::{EntityKey, Versioned};
-use quorate_net::supervision::guard;
+use quorate_net::__private::supervision::guard;
 use quorate_storage::Error;
 
 /// A missing state is folded at once from up to this many events. The shard applies nothing meanwhile.
@@ -57,7 +57,7 @@ impl AppliedState {
         let start = after.map_or(first, |after| [keys::entity(after).as_slice(), &[0]].concat());
         let mut found = Vec::new();
         for (key, record) in self.overlay.scan(&start, &end, limit)? {
-            let damaged = || Error::Corrupt { place: "applied state".into(), detail: "a key is cut".into() };
+            let damaged = || wrong_row("a key is cut");
             let key = keys::parse_entity(&key).ok_or_else(damaged)?;
             let current = if self.entities.contains_key(&key) { None } else { self.stored(&key, &record)? };
             found.push((key, current));

@@ -7,9 +7,9 @@ use super::{FeedRecord, FeedRow, FeedStep, Pointer, Settings};
 use crate::{
     catalog::Move,
     replica::{
-        applied::{AppliedState, decode, encode},
-        keys,
-        moving::Row,
+        applied::AppliedState,
+        rows::{encode, keys},
+        transfer::moving::Row,
     },
 };
 use quorate_entity::codec::Tail;
@@ -39,7 +39,7 @@ impl FeedRow {
 impl AppliedState {
     /// The index of the first row that the children may lack; `None` if this parent does not send its rows.
     pub fn feed_sent_below(&self) -> Result<Option<u64>, Error> {
-        let stored: Option<u64> = self.overlay.get(keys::FEED_SENT)?.map(|row| decode(&row)).transpose()?;
+        let stored: Option<u64> = self.overlay.value(keys::FEED_SENT)?;
         Ok(stored.map(|index| index.max(self.feed.record.first)))
     }
 

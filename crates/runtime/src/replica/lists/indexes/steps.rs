@@ -2,9 +2,9 @@
 
 use super::{Index, Indexes, Scope, Stage, row_value, scope_key};
 use crate::replica::{
-    applied::{AppliedState, decode, encode},
+    applied::AppliedState,
     entry::Outcome,
-    keys,
+    rows::{decode, encode, keys},
 };
 use quorate_entity::EntityKey;
 use quorate_storage::Error;

@@ -14,7 +14,7 @@ mod cursor;
 mod difference;
 mod run;
 
-use crate::{format, gateway::settings, openapi::ProblemResponse, payment::routes::AuthorizationValidity};
+use crate::{gateway::settings, openapi::ProblemResponse, payment::routes::AuthorizationValidity};
 use axum::{Extension, Json};
 use cursor::Cursor;
 use difference::Difference;
@@ -25,6 +25,7 @@ use quorate_http::{
     routes,
     time::{parse_rfc3339, rfc3339},
 };
+use quorate_runtime::__private::Feature;
 use run::Run;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -109,7 +110,7 @@ pub(crate) async fn reconcile(
     }
     let cursor = cursor.map_or(Some(Cursor::FIRST), |text| Cursor::parse(&text));
     let cursor = cursor.ok_or_else(|| wrong("cursor", "must be the `next_cursor` of a page"))?;
-    format::require_4(&cluster, "a reconciliation")?;
+    cluster.require(Feature::Reconciliation)?;
     let run = Run {
         cluster: &cluster,
         api: &stripe.api,

@@ -1,0 +1,24 @@
+//! The encodings and names of earlier releases.
+
+#[doc(hidden)]
+pub mod format_1;
+
+use crate::{Effect, Retry};
+use serde::Serialize;
+
+impl Effect {
+    /// Another name for [`Effect::job`].
+    pub fn task<P: Serialize + 'static>(handler: impl Into<String>, tag: impl Into<String>, payload: P) -> Self {
+        Self::job(handler, tag, payload)
+    }
+
+    /// Another name for [`Effect::job_with_retry`].
+    pub fn task_with_retry<P: Serialize + 'static>(
+        handler: impl Into<String>,
+        tag: impl Into<String>,
+        payload: P,
+        retry: Retry,
+    ) -> Self {
+        Self::job_with_retry(handler, tag, payload, retry)
+    }
+}

@@ -1,0 +1,468 @@
+//! Runs the tasks in a shard's outbox while this node owns it.
+//!
+//! ```text
+//! outbox ─▶ its time ─▶ a turn in its queue ─▶ attempt ─┬─ done ────────▶ told to its entity
+//!              ▲                                        ├─ no more ─────▶ told, and a dead letter
+//!              └───────────── backoff ◀─── failed ◀─────┘
+//! ```
+//!
+//! A task leaves the outbox in the same log entry that contains the consequences of its end. So if an owner dies during
+//! an attempt, the next owner starts another one with the same idempotency key. A task that is given up always leaves a
+//! dead letter, even if its entity does not want to be told.
+
+pub mod queues;
+
+use super::{
+    retry_limit::{RetryLimit, refusal},
+    session::Session,
+};
+use crate::{
+    replica::{
+        TaskContext, TaskError,
+        applied::{Delivery, Outgoing, QueuedTask, dead_letters::shorten},
+        entry::Item,
+        registry::{TaskFallback, app_code::Code},
+    },
+    replication::Machine as _,
+    request::{CausalChain, Cause, CommandReply, CommandRequest},
+};
+use metrics::{counter, gauge};
+use parking_lot::Mutex;
+use queues::Queue;
+use quorate_entity::{EntityKey, Retry, TaskOutcome, TimedTask, Versioned, wire};
+use quorate_net::__private::supervision::{self, Panicked};
+use quorate_telemetry::Traceparent;
+use std::{
+    collections::{BTreeSet, VecDeque},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::{OwnedSemaphorePermit, mpsc},
+    time::Instant,
+};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::field;
+
+const RESULT_BACKOFF: Duration = Duration::from_millis(50);
+/// The pause of a job that depends on a setting in which this node differs.
+const SETTING_PAUSE: Duration = Duration::from_millis(500);
+/// The longest pause between two calls of the task fallback.
+const FALLBACK_BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The commit of a younger task shows that this node still leads: no election is that fast.
+const FRESH_MS: u64 = 300;
+/// Maximum time for which an attempt keeps its place in the queue while a quorum confirms the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// More tasks than the outbox keeps between their end and its record.
+const UNREPORTED_MAX: usize = 4096;
+
+/// The tasks of a session that are in progress.
+#[derive(Default)]
+pub struct RunningTasks {
+    running: Mutex<BTreeSet<u64>>,
+    /// Tasks from the beginning of an attempt until its result is recorded.
+    unrecorded: Mutex<BTreeSet<u64>>,
+    /// The latest tasks whose entities want no result. The outbox records their ends later.
+    unreported: Mutex<VecDeque<u64>>,
+}
+
+impl RunningTasks {
+    pub fn is_running(&self, number: u64) -> bool {
+        self.running.lock().contains(&number)
+    }
+
+    /// The tasks with an attempt whose result is not in the log, and some that have left the outbox.
+    pub fn unrecorded(&self) -> Vec<u64> {
+        let mut numbers = self.unrecorded.lock().clone();
+        numbers.extend(self.unreported.lock().iter());
+        numbers.into_iter().collect()
+    }
+
+    fn note_unreported(&self, number: u64) {
+        let mut unreported = self.unreported.lock();
+        if unreported.len() == UNREPORTED_MAX {
+            unreported.pop_front();
+        }
+        unreported.push_back(number);
+    }
+}
+
+/// Runs the attempts of a task in the background until it ends.
+pub fn start(session: &Arc<Session>, number: u64, outgoing: Outgoing, done: mpsc::Sender<u64>) {
+    let Delivery::Task(queued) = outgoing.delivery else { return };
+    let queue = session.queues.of(&queued.task.handler);
+    let policy = policy(&queued, &queue.options.retry);
+    let deadline_ms = deadline_ms(&queued, queue.options.deadline).unwrap_or(u64::MAX);
+    let (from, chain) = (outgoing.from, outgoing.chain.after_task());
+    let cause = session.outbox.traces.get(number);
+    let trace_id = cause.map(|cause| field::display(cause.trace_id));
+    let span = tracing::info_span!("task", handler = queued.task.handler, entity = %from, trace_id);
+    let mut run = Attempts { session: session.clone(), number, from, chain, queued, queue, policy, deadline_ms };
+    session.spawn(Traceparent::run(cause, span, async move { run.until_done(done).await }));
+}
+
+/// The retry policy of a task: its own, or its queue's, or the built-in one.
+pub fn policy(queued: &QueuedTask, queue: &Retry) -> Retry {
+    queued.task.retry.or(*queue).or(Retry::BUILT_IN)
+}
+
+/// The deadline of a task: its own, or its queue's.
+pub fn deadline_ms(queued: &QueuedTask, of_queue: Option<Duration>) -> Option<u64> {
+    let of_queue = of_queue.filter(|_| queued.queued_at_ms > 0);
+    let of_queue =
+        of_queue.map(|d| queued.queued_at_ms.saturating_add(u64::try_from(d.as_millis()).unwrap_or(u64::MAX)));
+    queued.deadline_ms.or(of_queue)
+}
+
+struct Attempts {
+    session: Arc<Session>,
+    number: u64,
+    from: EntityKey,
+    /// The causal chain for the consequences of the task's end.
+    chain: CausalChain,
+    queued: QueuedTask,
+    queue: Arc<Queue>,
+    policy: Retry,
+    deadline_ms: u64,
+}
+
+/// The result of telling an entity about the end of its task.
+enum Report {
+    Taken,
+    /// The entity does not want to be told, or rejects the command.
+    NotWanted,
+    /// The entity refuses the command each time.
+    Refused(String),
+}
+
+impl Attempts {
+    async fn until_done(&mut self, done: mpsc::Sender<u64>) {
+        let result = self.work().await;
+        let error = result.as_ref().err().cloned();
+        match (self.report(result).await, error) {
+            (Report::Taken, None) => {}
+            (Report::Taken, Some(_)) => count_given_up("task", &self.queued.task.handler),
+            // The receiver lives as long as the session.
+            (Report::NotWanted, None) => {
+                _ = done.send(self.number).await;
+                self.session.tasks.note_unreported(self.number);
+            }
+            (Report::NotWanted, Some(error)) => self.give_up(error).await,
+            (Report::Refused(why), None) => {
+                self.give_up(format!("done, but its entity cannot take the result: {why}")).await;
+            }
+            (Report::Refused(why), Some(error)) => {
+                self.give_up(format!("{error}; cannot deliver the failure to its entity: {why}")).await;
+            }
+        }
+        self.note_recorded();
+    }
+
+    /// Runs attempts until there is a result or no attempt is left.
+    async fn work(&mut self) -> Result<Vec<u8>, String> {
+        let registry = self.session.machine.registry();
+        if let (None, Some(fallback)) = (registry.handler(&self.queued.task.handler), registry.fallback().cloned()) {
+            return Box::pin(self.work_elsewhere(fallback)).await;
+        }
+        loop {
+            if self.queued.attempts >= self.policy.attempts_max {
+                return Err(self.queued.last_error.take().unwrap_or_else(|| "no attempts are allowed".into()));
+            }
+            let waiting = Gauged::new("quorate_task_queue_depth", &self.queued.task.handler);
+            let Some(turn) = self.turn().await else {
+                self.session.machine.hold().until_off().await;
+                return Err(self.too_late());
+            };
+            if !self.may_begin().await {
+                drop(turn);
+                self.note_recorded();
+                self.until_may_begin().await;
+                continue;
+            }
+            drop(waiting);
+            let attempt = {
+                let _running = Gauged::new("quorate_tasks_running", &self.queued.task.handler);
+                let _listed = Listed::new(&self.session, self.number);
+                self.attempt(turn).await
+            };
+            match attempt {
+                Ok(output) => return Ok(output),
+                // The attempt does not count: the hold may have refused the handler's own commands.
+                Err(TaskError::Retry(_)) if self.session.machine.hold().is_set() => {}
+                Err(error @ TaskError::Retry(_)) => {
+                    self.note_failure(shorten(error.to_string()), Some(error.pause_min_ms())).await;
+                }
+                Err(TaskError::Fatal(error)) => {
+                    let error = shorten(error);
+                    self.note_failure(error.clone(), None).await;
+                    return Err(error);
+                }
+            }
+            self.note_recorded();
+        }
+    }
+
+    /// HELD-MEANS-STILL: no attempt begins in a held shard, or at a replaced owner, which may not know of the hold.
+    async fn may_begin(&self) -> bool {
+        let Session { clock, group, machine, tasks, .. } = &*self.session;
+        let is_fresh = clock.now_ms().saturating_sub(self.queued.queued_at_ms) < FRESH_MS;
+        if !is_fresh
+            && !matches!(tokio::time::timeout(CONFIRM_TIMEOUT, Box::pin(group.read_barrier())).await, Ok(Ok(_)))
+        {
+            return false;
+        }
+        // Listed before the check: either the hold waits for this attempt, or the attempt sees the hold.
+        tasks.unrecorded.lock().insert(self.number);
+        !machine.hold().is_set() && !self.is_stopped_by_setting()
+    }
+
+    /// SETTINGS-AGREE: the job waits for another owner, or for a change of the cluster's settings.
+    fn is_stopped_by_setting(&self) -> bool {
+        self.session.machine.registry().settings.stops_jobs(&self.queued.task.handler)
+    }
+
+    /// Always pauses: while only one follower knows of a later term, each check depends on who answers first.
+    async fn until_may_begin(&self) {
+        loop {
+            tokio::time::sleep(RESULT_BACKOFF).await;
+            self.session.machine.hold().until_off().await;
+            if self.is_stopped_by_setting() {
+                tokio::time::sleep(SETTING_PAUSE).await;
+            } else if Box::pin(self.session.group.read_barrier()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    fn note_recorded(&self) {
+        self.session.tasks.unrecorded.lock().remove(&self.number);
+    }
+
+    /// Has the task done outside this program, and waits for its end.
+    async fn work_elsewhere(&mut self, fallback: TaskFallback) -> Result<Vec<u8>, String> {
+        let QueuedTask { task, next_at_ms, deadline_ms, .. } = self.queued.clone();
+        let task = TimedTask { task, run_at_ms: next_at_ms, deadline_ms };
+        let ended = async {
+            let _listed = Listed::new(&self.session, self.number);
+            let mut pause = RESULT_BACKOFF;
+            loop {
+                self.session.machine.hold().until_off().await;
+                let run = async { fallback(self.context(), task.clone()).await };
+                match supervision::watch("job", &task.task.handler, run).await {
+                    Ok(Ok(output)) => return Ok(output),
+                    Ok(Err(TaskError::Fatal(error))) => return Err(shorten(error)),
+                    Ok(Err(TaskError::Retry(error))) => {
+                        tracing::debug!(entity = %self.from, error, "a task is asked for again")
+                    }
+                    Err(_) => tracing::error!(entity = %self.from, "the task fallback has panicked"),
+                }
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(FALLBACK_BACKOFF_MAX);
+            }
+        };
+        let ended = tokio::time::timeout(self.time_left(), ended).await;
+        match ended {
+            Ok(Ok(output)) => Ok(output),
+            Ok(Err(error)) => {
+                self.note_failure(error.clone(), None).await;
+                Err(error)
+            }
+            Err(_) => {
+                self.session.machine.hold().until_off().await;
+                Err("not done by its deadline".into())
+            }
+        }
+    }
+
+    /// Waits for the task's start time, then for its queue. `None` if the deadline comes first.
+    async fn turn(&self) -> Option<OwnedSemaphorePermit> {
+        if self.queued.next_at_ms.max(self.session.clock.now_ms()) >= self.deadline_ms {
+            return None;
+        }
+        let waiting = async {
+            self.session.clock.sleep_until(self.queued.next_at_ms).await;
+            self.queue.turn(&*self.session.others).await
+        };
+        tokio::time::timeout(self.time_left(), waiting).await.ok().flatten()
+    }
+
+    fn time_left(&self) -> Duration {
+        Duration::from_millis(self.deadline_ms.saturating_sub(self.session.clock.now_ms()))
+    }
+
+    fn too_late(&mut self) -> String {
+        match self.queued.last_error.take() {
+            Some(error) => format!("not done by its deadline; the last attempt: {error}"),
+            None => "its deadline passed before its first attempt".into(),
+        }
+    }
+
+    async fn attempt(&self, turn: OwnedSemaphorePermit) -> Result<Vec<u8>, TaskError> {
+        let task = &self.queued.task;
+        let Some(handler) = self.session.machine.registry().handler(&task.handler).cloned() else {
+            return Err(TaskError::Retry(format!("no task handler `{}` is registered", task.handler)));
+        };
+        let (context, payload) = (self.context(), task.payload.clone());
+        let limit = Duration::from_millis(self.policy.attempt_timeout_ms).min(self.time_left());
+        // The handler runs in its own tokio task, so that a panic counts as a failed attempt. The attempt keeps its
+        // permit until that task has ended.
+        let span = tracing::debug_span!("attempt", number = context.attempt);
+        let app_code = self.session.machine.app_code().clone();
+        let (code, entity) = (Code::Handler(task.handler.as_str().into()), self.from.clone());
+        #[expect(clippy::disallowed_methods, reason = "the attempt joins it, and reports its panic")]
+        let running = tokio::spawn(Traceparent::run(None, span, async move {
+            let _turn = turn;
+            app_code.drive(&code, &entity, pin!(async move { handler(context, payload).await })).await
+        }));
+        // The attempt ends with its session. The next owner starts another one.
+        let running = AbortOnDropHandle::new(running);
+        let outcome = match tokio::time::timeout(limit, running).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(ended)) => Err(TaskError::Retry(match ended.try_into_panic() {
+                Ok(panic) => panicked("the handler", &supervision::report("job", &task.handler, &*panic)),
+                Err(_) => "the handler was cancelled".into(),
+            })),
+            Err(_) => Err(TaskError::Retry(format!("no result within {limit:?}"))),
+        };
+        let label = if outcome.is_ok() { "succeeded" } else { "failed" };
+        counter!("quorate_tasks_total", "handler" => task.handler.clone(), "outcome" => label).increment(1);
+        outcome
+    }
+
+    fn context(&self) -> TaskContext {
+        let number = self.queued.first_number.unwrap_or(self.number);
+        // A task that was in progress when its shard was backed up keeps its key after the restore.
+        let origin = self.session.machine.look(|state| state.restores.origin_of(number));
+        let (cluster, shard, number) =
+            origin.unwrap_or_else(|| (self.session.others.cluster(), self.session.shard, number));
+        TaskContext {
+            idempotency_key: wire::text(format_args!("{cluster}-{shard}-{number}")),
+            attempt: self.queued.attempts + 1,
+            entity_type: self.from.entity_type.to_string(),
+            entity_id: self.from.id.to_string(),
+        }
+    }
+
+    /// Records the failed attempt and the time of the next one. A fatal error has no pause, and no backoff.
+    async fn note_failure(&mut self, error: String, pause_min_ms: Option<u64>) {
+        self.queued.attempts += 1;
+        let (number, attempts, handler) = (self.number, self.queued.attempts, self.queued.task.handler.clone());
+        tracing::debug!(entity = %self.from, handler, attempts, error, "a task attempt failed");
+        let jitter = 0.5 + rand::random::<f64>();
+        let backoff_ms = (self.policy.backoff(attempts + 1).as_millis() as f64 * jitter) as u64;
+        let pause_ms = pause_min_ms.map_or(0, |min_ms| backoff_ms.max(min_ms));
+        let retry_at_ms = self.session.clock.now_ms().saturating_add(pause_ms);
+        (self.queued.next_at_ms, self.queued.last_error) = (retry_at_ms, Some(error.clone()));
+        if attempts < self.policy.attempts_max {
+            metrics::counter!("quorate_task_retries_total", "handler" => handler).increment(1);
+        }
+        self.session.submitter.upkeep(&Item::TaskFailed { number, attempts, retry_at_ms, error }).await;
+    }
+
+    async fn give_up(&self, error: String) {
+        give_up(&self.session, self.number, error).await;
+        count_given_up("task", &self.queued.task.handler);
+    }
+
+    /// Sends the result to the entity until it has accepted or finally refused it.
+    async fn report(&mut self, result: Result<Vec<u8>, String>) -> Report {
+        let dead = result.as_ref().err().cloned();
+        let command = match self.command(result) {
+            Ok(Some(command)) => Some(command),
+            Ok(None) => return Report::NotWanted,
+            Err(Some(why)) => return Report::Refused(why),
+            Err(None) => None,
+        };
+        let mut retry_limit = RetryLimit::new(&self.session.options);
+        loop {
+            let refused = match &command {
+                Some(_) if self.session.machine.is_barred() => None,
+                Some(command) => match self.tell(command, &dead).await {
+                    CommandReply::Done { .. } | CommandReply::Duplicate => return Report::Taken,
+                    CommandReply::Rejected(_) => return Report::NotWanted,
+                    other => refusal(&other).map(|(_, why)| why),
+                },
+                None => Some(format!("no entity type `{}` is registered", self.from.entity_type)),
+            };
+            let wait = match refused {
+                Some(why) if retry_limit.ends_at(Instant::now()) => return Report::Refused(why),
+                Some(_) => retry_limit.pause(),
+                None => RESULT_BACKOFF,
+            };
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    /// The command that tells the entity about the end. `Ok(None)` if it wants none, `Err(None)` if its type is unknown
+    /// here. It takes the tag out of the task.
+    fn command(&mut self, result: Result<Vec<u8>, String>) -> Result<Option<Versioned>, Option<String>> {
+        let registry = self.session.machine.registry();
+        let entity_type = registry.entity_type(&self.from.entity_type).cloned().ok_or(None)?;
+        let task = &mut self.queued.task;
+        // The successful attempt follows the failed ones.
+        let attempts = self.queued.attempts + u32::from(result.is_ok());
+        let outcome =
+            TaskOutcome { handler: task.handler.clone(), tag: std::mem::take(&mut task.tag), attempts, result };
+        match supervision::guard("task_finished", &self.from.entity_type, || entity_type.task_finished(outcome)) {
+            Ok(command) => command.map_err(|error| Some(error.to_string())),
+            Err(panic) => Err(Some(panicked("`task_finished`", &panic))),
+        }
+    }
+
+    /// The entity of a task is in the same shard.
+    fn tell(&self, command: &Versioned, dead: &Option<String>) -> impl Future<Output = CommandReply> {
+        let cause = Cause::Task { number: self.number, dead: dead.clone() };
+        let request = CommandRequest::new(self.from.clone(), command.clone(), cause, self.chain);
+        self.session.command(CommandRequest { traceparent: Traceparent::current(), ..request })
+    }
+}
+
+/// Moves an effect to the dead letters.
+pub async fn give_up(session: &Session, number: u64, error: String) {
+    let error = shorten(error);
+    tracing::warn!(shard = %session.shard, number, error, "an effect is given up and becomes a dead letter");
+    session.submitter.upkeep(&Item::GiveUp { number, at_ms: session.clock.now_ms(), error }).await;
+}
+
+pub fn count_given_up(kind: &'static str, handler: &str) {
+    let handler = handler.to_owned();
+    metrics::counter!("quorate_dead_letters_total", "kind" => kind, "handler" => handler).increment(1);
+}
+
+fn panicked(who: &str, panic: &Panicked) -> String {
+    format!("{who} panicked: {}", panic.message)
+}
+
+/// Raises a handler's gauge by one as long as it lives.
+struct Gauged(metrics::Gauge);
+
+impl Gauged {
+    fn new(name: &'static str, handler: &str) -> Self {
+        let gauge = gauge!(name, "handler" => handler.to_owned());
+        gauge.increment(1.0);
+        Self(gauge)
+    }
+}
+
+impl Drop for Gauged {
+    fn drop(&mut self) {
+        self.0.decrement(1.0);
+    }
+}
+
+/// Lists a task as running as long as it lives.
+struct Listed<'a>(&'a RunningTasks, u64);
+
+impl<'a> Listed<'a> {
+    fn new(session: &'a Session, number: u64) -> Self {
+        session.tasks.running.lock().insert(number);
+        Self(&session.tasks, number)
+    }
+}
+
+impl Drop for Listed<'_> {
+    fn drop(&mut self) {
+        self.0.running.lock().remove(&self.1);
+    }
+}

@@ -1,0 +1,26 @@
+//! A shard's part in a backup: `pinned` reads it, `restore` writes it into another shard, and `reshard` divides it if the
+//! new cluster has another number of shards. `salvage` reads the replica of a stopped node. See
+//! docs/internals/design.md#backups.
+
+mod convert;
+mod pinned;
+mod reshard;
+mod restore;
+pub(crate) mod salvage;
+#[cfg(test)]
+mod tests;
+mod types;
+mod validation;
+
+pub use crate::compat::RANGES;
+#[doc(hidden)]
+pub use crate::compat::rows;
+#[doc(hidden)]
+pub use convert::{Convert, Unpacked};
+pub use pinned::Pinned;
+pub use reshard::{NewChunk, Reshard};
+pub(crate) use restore::Restored;
+pub use restore::{Declined, Restore, RestoreAnswer, Restores};
+pub use types::{
+    BackupId, CHUNK_BYTES, CHUNK_PAIRS, Origin, Pairs, Part, ShardHead, Sum, TypeVersions, decode_chunk, encode_chunk,
+};

@@ -1,0 +1,5 @@
+//! Copies a shard's rows: into a backup, to the shards of a move, or to another replica.
+
+pub mod backup;
+pub mod moving;
+pub mod snapshot;

@@ -1,0 +1,211 @@
+//! A child takes the rows of its parent, and derives its lists and indexes from them.
+//!
+//! ONE-WRITER: a child ignores a chunk unless it follows the last one. So the late chunk of a former owner cannot replace
+//! the newer rows that the next owner has sent.
+
+use super::Row;
+use crate::replica::{
+    applied::{AppliedState, Entity, without_state},
+    lists,
+    rows::{RowKind, decode, encode, keys, overlay::first_event, wrong_row},
+};
+use bytes::Bytes;
+use quorate_entity::{EntityKey, wire};
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+
+/// Orders the chunks of a parent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ChunkId {
+    /// The session of the parent's owner. It begins at the last stored position, and so repeats what may have been lost.
+    pub session: u64,
+    pub number: u64,
+}
+
+/// Rows for one child, in the order in which it applies them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Chunk {
+    pub id: ChunkId,
+    /// The encoded list. A replica borrows the rows from it.
+    rows: Bytes,
+}
+
+/// A child's progress.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Intake {
+    last: ChunkId,
+    is_open: bool,
+    /// The highest keys of an event and of a record that it has taken. A row with a higher key replaces nothing.
+    last_event: Vec<u8>,
+    last_record: Vec<u8>,
+}
+
+impl Chunk {
+    pub fn new(id: ChunkId, rows: &[Row]) -> Result<Self, Error> {
+        Ok(Self { id, rows: encode(&rows)?.into() })
+    }
+}
+
+impl Intake {
+    /// Notes a row. Returns `true` if it is an event or a record that the child cannot have yet.
+    fn note_new(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
+        let last = match (RowKind::of(key), value) {
+            (Some(RowKind::Event), Some(_)) => &mut self.last_event,
+            (Some(RowKind::Entity), Some(_)) => &mut self.last_record,
+            _ => return false,
+        };
+        let is_new = key > last.as_slice();
+        if is_new {
+            key.clone_into(last);
+        }
+        is_new
+    }
+}
+
+impl AppliedState {
+    /// The last chunk that a child has taken; `None` if it is open.
+    pub fn last_chunk(&self) -> Option<ChunkId> {
+        self.moving.intake.as_ref().map(|intake| intake.last)
+    }
+
+    /// `None` for an open shard.
+    pub(super) fn stored_intake(&self) -> Result<Option<Intake>, Error> {
+        if self.overlay.group().layout().is_none_or(|layout| layout == 0) {
+            return Ok(None);
+        }
+        let intake: Intake = self.overlay.value(keys::INTAKE)?.unwrap_or_default();
+        Ok((!intake.is_open).then_some(intake))
+    }
+
+    /// Returns `false` if the child lacks its inheritance.
+    pub fn open_child(&mut self, at_ms: u64) -> Result<bool, Error> {
+        let Some(intake) = self.moving.intake.clone() else { return Ok(true) };
+        let has_inherited = self.inherit(at_ms)?;
+        if has_inherited {
+            self.store_intake(Intake { last: intake.last, is_open: true, ..Intake::default() })?;
+            self.moving.effects.clear();
+        }
+        Ok(has_inherited)
+    }
+
+    pub(super) fn take_rows(&mut self, Chunk { id, rows }: Chunk) -> Result<(), Error> {
+        if self.last_chunk().is_none_or(|last| id <= last) {
+            return Ok(());
+        }
+        let mut intake = self.moving.intake.clone().unwrap_or_default();
+        let rows: Vec<(&[u8], Option<&[u8]>)> = wire::decode_borrowed("chunk", &rows).map_err(wrong_row)?;
+        let mut last_version = None;
+        for (key, value) in rows {
+            let is_new = intake.note_new(key, value);
+            match RowKind::of(key) {
+                Some(RowKind::Event) if !is_new => self.release_event(key, &mut last_version)?,
+                // A record may change the version.
+                _ => last_version = None,
+            }
+            self.take_row(key, value, is_new)?;
+        }
+        // This stores the states that were folded. Nothing reads the entities before the switch.
+        self.settle()?;
+        self.entities.clear();
+        self.store_intake(Intake { last: id, ..intake })
+    }
+
+    fn store_intake(&mut self, intake: Intake) -> Result<(), Error> {
+        self.overlay.replicated().put(keys::INTAKE, encode(&intake)?);
+        self.moving.intake = (!intake.is_open).then_some(intake);
+        Ok(())
+    }
+
+    fn take_row(&mut self, key: &[u8], value: Option<&[u8]>, is_new: bool) -> Result<(), Error> {
+        if let Some(entity) = keys::parse_entity(key) {
+            return self.keeping_indexes(&entity, |state| state.take_record(&entity, value, is_new));
+        }
+        match (RowKind::of(key), value) {
+            (Some(RowKind::IndexScope), Some(scope)) => self.copy_scope(scope)?,
+            (Some(RowKind::TimerName), value) => self.take_timer(key, value)?,
+            (Some(RowKind::Outbox), Some(_)) => {
+                self.moving.effects.insert(key.to_vec());
+                self.set_row(key, value);
+            }
+            // Every child gets such a deletion.
+            (Some(RowKind::Outbox), None) if !self.moving.effects.remove(key) => {}
+            (Some(RowKind::DeadLetter), None) if self.overlay.get(key)?.is_none() => {}
+            _ => self.set_row(key, value),
+        }
+        Ok(())
+    }
+
+    /// Makes sure that no row refers to an event which is about to change. None refers to an event that the entity's
+    /// record does not count yet. `last_version` keeps the record's version for the next event of the same entity.
+    fn release_event(&mut self, key: &[u8], last_version: &mut Option<(EntityKey, u64)>) -> Result<(), Error> {
+        let Some((entity, sequence)) = keys::parse_history(key) else { return Ok(()) };
+        let version = match last_version.take() {
+            Some((last, version)) if last == entity => version,
+            _ => self.record(&entity)?.0,
+        };
+        if sequence <= version {
+            self.overlay.detach_from(&entity, sequence)?;
+        }
+        *last_version = Some((entity, version));
+        Ok(())
+    }
+
+    /// Replaces both rows of a timer. Only the one with its name tells the key of the other.
+    fn take_timer(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
+        let timer_key = |name: &[u8]| decode(name).map(|(at_ms, number)| keys::timer(at_ms, number));
+        if let Some(name) = self.overlay.get(key)? {
+            self.set_row(&timer_key(&name)?, None);
+            self.set_row(key, None);
+        }
+        if let Some(both) = value {
+            let (name, timer): (Bytes, Option<Bytes>) = decode(both)?;
+            self.set_row(&timer_key(&name)?, timer.as_deref());
+            self.set_row(key, Some(&name));
+        }
+        Ok(())
+    }
+
+    fn take_record(&mut self, key: &EntityKey, record: Option<&[u8]>, is_new: bool) -> Result<(), Error> {
+        let replacing = record.filter(|_| !is_new).map(without_state).transpose()?;
+        // An entity with one event or none is not expected to have answers that refer to it.
+        if record.is_none() || replacing.is_some_and(|(_, events)| events < first_event::EVENTS_MIN) {
+            self.overlay.detach_from(key, 1)?;
+        }
+        let known = self.registry.entity_type(&key.entity_type).filter(|known| known.lists_version() > 0).cloned();
+        let Some(known) = known else {
+            self.entities.remove(key);
+            self.set_row(&keys::entity(key), record);
+            return Ok(());
+        };
+        if !is_new {
+            self.entity(key)?;
+        }
+        let before = match self.entities.remove(key) {
+            _ if is_new => Vec::new(),
+            Some(Entity { version, state: Some(state), .. }) => self.unlisted.rows_before(&known, key, version, &state),
+            closed => {
+                self.rows_are_wrong(key, closed.is_some_and(|entity| entity.has_unknown_event));
+                Vec::new()
+            }
+        };
+        self.set_row(&keys::entity(key), record);
+        let is_folded = self.entity_without_rebuild(key)?.needs_rebuild();
+        let entity = self.entity(key)?;
+        if is_folded {
+            entity.touch();
+        }
+        let has_unknown_event = entity.has_unknown_event;
+        match entity.state.as_ref().map(|state| lists::of(&known, key, entity.version, state)) {
+            Some(after) => self.set_rows(key, &before, after),
+            None => self.rows_are_wrong(key, has_unknown_event),
+        }
+        Ok(())
+    }
+
+    fn set_row(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match value {
+            Some(value) => self.overlay.replicated().put(key, value),
+            None => self.overlay.replicated().delete(key),
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! A replica's part in a move to more shards. An old shard is the *parent* of the new shards that get its entities.
+//!
+//! ```text
+//! parent: tracks its changes ─▶ reads all rows and the changed ones ──▶ is sealed ─▶ reads its inheritance
+//! child:                        takes chunks of rows ────────────────────────────────▶ opens with that
+//! ```
+//!
+//! COPY-IS-WHOLE: a row is either found by the parent's scan, or its key is tracked. A tracked key is sent with the value
+//! that it has then, unless the scan has yet to reach it. So the children have the last value of every row once a sealed
+//! parent has sent its last key.
+
+mod child;
+mod inheritance;
+mod parent;
+mod reader;
+#[cfg(test)]
+mod tests;
+
+pub use child::{Chunk, ChunkId};
+pub use parent::Outflow;
+pub use reader::{Position, Reader, Receiver, size};
+
+use crate::{
+    catalog::Move,
+    replica::{
+        applied::AppliedState,
+        rows::{RowKind, keys, wrong_row},
+    },
+};
+use bytes::Bytes;
+use child::Intake;
+use quorate_storage::Error;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A key, and the row's value or its deletion.
+pub type Row = (Bytes, Option<Bytes>);
+
+/// A step of a move, in a log entry. `layout` is the number of the layout to which the move leads.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// Makes a parent track its changes.
+    Track(Move),
+    /// The children have committed all that comes before the position.
+    Sent { layout: u16, position: Position },
+    /// Makes a parent refuse all changes, unless this attempt has been aborted.
+    Seal { layout: u16, attempt: u32 },
+    /// The catalog has aborted this attempt, and all before it.
+    Unseal { layout: u16, attempt: u32, at_ms: u64 },
+    /// The catalog has cancelled the move. Each such step deletes some of the tracked keys.
+    Forget { layout: u16, at_ms: u64 },
+    /// Rows for a child.
+    Chunk(Chunk),
+    /// The catalog has switched to the child's layout.
+    Open { at_ms: u64 },
+    /// The children have the rows of the feed below this index. The first such step precedes them all. Needs format 5.
+    FeedSent { layout: u16, below: u64 },
+}
+
+/// Says whether a shard serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Open,
+    /// A parent during an attempt to switch, and for ever after the switch.
+    Sealed,
+    /// A child before the switch.
+    Filling,
+}
+
+/// The part of the applied state that belongs to moves.
+#[derive(Default)]
+pub struct Moving {
+    /// Exists in a parent.
+    outflow: Option<Outflow>,
+    /// Exists in a child until it opens.
+    intake: Option<Intake>,
+    /// The keys of the effects that such a child has. Nearly all deletions that it gets are those of other effects.
+    effects: BTreeSet<Vec<u8>>,
+}
+
+impl Moving {
+    pub fn outflow(&self) -> Option<&Outflow> {
+        self.outflow.as_ref()
+    }
+
+    pub fn access(&self) -> Access {
+        match &self.outflow {
+            _ if self.intake.is_some() => Access::Filling,
+            Some(outflow) if outflow.is_sealed => Access::Sealed,
+            _ => Access::Open,
+        }
+    }
+
+    pub fn is_under_way(&self) -> bool {
+        self.outflow.is_some() || self.intake.is_some()
+    }
+}
+
+impl AppliedState {
+    pub(in crate::replica) fn load_moving(&mut self) -> Result<(), Error> {
+        let outflow: Option<Outflow> = self.overlay.value(keys::OUTFLOW)?;
+        self.overlay.set_tracking(outflow.as_ref().and_then(Outflow::tracked_kinds));
+        let intake = self.stored_intake()?;
+        let effects = if intake.is_some() { self.overlay.scan_all(RowKind::Outbox)? } else { Vec::new() };
+        self.moving = Moving { outflow, intake, effects: effects.into_iter().map(|(key, _)| key).collect() };
+        Ok(())
+    }
+
+    pub(in crate::replica) fn step_move(&mut self, step: Step) -> Result<(), Error> {
+        match step {
+            Step::Chunk(chunk) => self.take_rows(chunk),
+            Step::Open { at_ms } => {
+                if !self.open_child(at_ms)? {
+                    return Err(wrong_row("a new shard lacks its inheritance"));
+                }
+                Ok(())
+            }
+            Step::Track(next) => self.begin_tracking(next),
+            Step::Sent { layout, position } => self.note_sent(layout, position),
+            Step::FeedSent { layout, below } => self.note_feed_sent(layout, below),
+            Step::Seal { layout, attempt } => self.seal(layout, attempt),
+            Step::Unseal { layout, attempt, at_ms } => self.unseal(layout, attempt, at_ms),
+            Step::Forget { layout, at_ms } => self.forget_move(layout, at_ms),
+        }
+    }
+}

@@ -1,0 +1,3 @@
+//! Released types that the routes no longer use.
+
+pub mod orders;

@@ -1,0 +1,3 @@
+//! The messages of earlier protocols.
+
+pub mod queries;
