@@ -3,6 +3,7 @@
 Most items of `quorate` are re-exports of other crates, which cargo-semver-checks and cargo-public-api do not follow.
 """
 
+import copy
 import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -55,6 +56,20 @@ class Crates:
         for path, item in sorted(self.paths(), key=lambda pair: pair[0]):
             found.setdefault(path, set()).update(() if item in seen else self.members(item))
             seen.add(item)
+        return found
+
+    def new_names(self, released: Names) -> set[str]:
+        """The offered paths and members that no release has. A member counts once, at the first path of its item."""
+        offered = copy.copy(self)
+        offered.with_hidden = False
+        paths_of: dict[Item, list[str]] = {}
+        for path, item in offered.paths():
+            paths_of.setdefault(item, []).append(path)
+        found = set()
+        for item, paths in paths_of.items():
+            found |= {path for path in paths if path not in released}
+            known = {member for path in paths for member in released.get(path, ())}
+            found |= {f"{min(paths)}: {member}" for member in offered.members(item) - known if member[0] != "+"}
         return found
 
     def paths(self) -> Iterator[tuple[str, Item]]:

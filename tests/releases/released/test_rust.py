@@ -44,3 +44,15 @@ def test_rust_signatures_are_kept(release: str, today: Crates) -> None:
     new, mended = sorted(found - known), sorted(known - found)
     assert not new, "these changes break programs; see tests/releases/released/README.md:\n" + "\n".join(new)
     assert not mended, "these are no breaks any more; remove them from known-breaks.txt:\n" + "\n".join(mended)
+
+
+def test_new_names_are_listed(today: Crates) -> None:
+    released: names.Names = {}
+    for release in releases_with("rust.txt"):
+        for path, members in names.read(HERE / release / "names/rust.txt").items():
+            released.setdefault(path, set()).update(members)
+    found = today.new_names(released)
+    listed = {line for line in (HERE / "exports.txt").read_text().splitlines() if line and not line.startswith("#")}
+    unlisted, outdated = sorted(found - listed), sorted(listed - found)
+    assert not unlisted, "make these private, or add them to exports.txt if users need them:\n" + "\n".join(unlisted)
+    assert not outdated, "these are released or gone; remove them from exports.txt:\n" + "\n".join(outdated)
