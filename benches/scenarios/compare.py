@@ -1,20 +1,42 @@
-"""Confirmed orders per second of two builds, in turns on the same machine.
+"""The processor time of an order in two builds, whose clusters run at the same time.
 
 benches/run compare BEFORE AFTER [--rounds 5] [--seconds 8] [--clients 256]
 """
 
 import argparse
 import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
-from harness.nodes import ready_nodes
+from harness.nodes import Nodes, ready_nodes
+from harness.waiting import retry_until
+from scenarios.scale.usage import Counters
 from support.closed_loop import bench
 
+# The load is longer than the measured time, because one cluster may begin later than the other.
+MARGIN_SECONDS = 4
 
-def orders_per_second(binary: Path, load: Path, clients: int, seconds: int, settings: tuple[str, ...] = ()) -> float:
-    """Starts three new nodes of `binary`, and loads them with the `bench` command of `load`."""
-    with ready_nodes(binary, ["http.drain_delay=0s", *settings]) as nodes:
-        return float(bench(load, nodes.url(0), clients, seconds, warmup=2)["per_second"])
+
+def usage(nodes: Nodes) -> tuple[float, float]:
+    """The processor seconds of all nodes, with the kernel's, and their confirmed orders."""
+    counters = [Counters.read(process.pid, nodes.url(at)) for at, process in enumerate(nodes.processes)]
+    return sum(one.cpu_seconds for one in counters), sum(one.orders for one in counters)
+
+
+def seconds_per_order(builds: list[Path], load: Path, clients: int, seconds: int) -> list[float]:
+    """Starts three new nodes of each build, and loads them with the `bench` command of `load`."""
+    with ExitStack() as stack, ThreadPoolExecutor() as pool:
+        clusters = [stack.enter_context(ready_nodes(build, ["http.drain_delay=0s"])) for build in builds]
+        loads = [pool.submit(bench, load, nodes.url(0), clients, seconds + MARGIN_SECONDS) for nodes in clusters]
+        retry_until("all clusters take orders", lambda: all(usage(nodes)[1] > clients for nodes in clusters))
+        first = [usage(nodes) for nodes in clusters]
+        time.sleep(seconds)
+        last = [usage(nodes) for nodes in clusters]
+        for running in loads:
+            running.result()
+    return [(end[0] - start[0]) / (end[1] - start[1]) for start, end in zip(first, last, strict=True)]
 
 
 def main() -> None:
@@ -28,11 +50,11 @@ def main() -> None:
     builds = [args.before.resolve(), args.after.resolve()]
     ratios = []
     for turn in range(args.rounds):
-        # Each build goes first in every second round.
-        order = [0, 1] if turn % 2 == 0 else [1, 0]
-        rates = {at: orders_per_second(builds[at], builds[0], args.clients, args.seconds) for at in order}
-        ratios.append(rates[1] / rates[0])
-        print(f"before {rates[0]:.0f}/s, after {rates[1]:.0f}/s, ratio {ratios[-1]:.3f}", flush=True)
+        # Each build starts first in every second round.
+        step = 1 if turn % 2 == 0 else -1
+        before, after = seconds_per_order(builds[::step], builds[0], args.clients, args.seconds)[::step]
+        ratios.append(after / before)
+        print(f"before {before * 1000:.3f} ms, after {after * 1000:.3f} ms, ratio {ratios[-1]:.3f}", flush=True)
     print(f"median ratio {statistics.median(ratios):.3f}")
 
 

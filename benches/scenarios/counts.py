@@ -7,7 +7,6 @@ benches/run counts [ROW...] [--binary SIMULATION]
 
 import argparse
 import json
-import math
 import os
 import platform
 import shutil
@@ -24,30 +23,25 @@ PROFILES = ROOT / "target/counts"
 # A count may differ from its budget by this share. A larger gain must lower the budget, or it could be lost unnoticed.
 TOLERANCE = 0.03
 COLUMNS = ["instructions", "allocations", "allocated_bytes", "written_bytes", "log_entries"]
-WITHOUT_BUDGET = ["allocations", "allocated_bytes"]
 
 
-def count(binary: Path, row: str, arguments: str, *, under_callgrind: bool) -> dict[str, float]:
+def count(binary: Path, row: str, arguments: str) -> dict[str, float]:
     """The counts of all nodes for one operation."""
     profile = PROFILES / f"{row}.callgrind"
     # Valgrind's default scheduler writes to a pipe, which would count as written bytes.
     callgrind = ["valgrind", "--quiet", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no"]
     with tempfile.TemporaryDirectory(dir=PROFILES) as folder:
-        command = [str(binary), "count", *arguments.split(), folder]
-        if under_callgrind:
-            command = [*callgrind, f"--callgrind-out-file={profile}", *command]
+        command = [*callgrind, f"--callgrind-out-file={profile}", str(binary), "count", *arguments.split(), folder]
         variables = {"PATH": os.environ["PATH"], "BUG": "none"}
         done = subprocess.run(command, env=variables, check=False, capture_output=True, text=True)
     if done.returncode:
         sys.exit(f"{done.stderr[-4000:]}\nerror: the row {row} failed")
-    instructions = int(profile.read_text().rpartition("totals:")[2]) if under_callgrind else math.nan
+    instructions = int(profile.read_text().rpartition("totals:")[2])
     totals = json.loads(done.stdout) | {"instructions": instructions}
     return {column: totals[column] / totals["operations"] for column in COLUMNS}
 
 
 def shown(number: float) -> str:
-    if math.isnan(number):
-        return "-"
     return f"{number:_.0f}" if number >= 100 else f"{number:.3g}"
 
 
@@ -67,8 +61,7 @@ def main() -> None:
     PROFILES.mkdir(parents=True, exist_ok=True)
 
     def count_row(row: str) -> tuple[str, dict[str, float]]:
-        arguments, under_callgrind = budgets[row].pop("arguments"), budgets[row].pop("callgrind", True)
-        return row, count(binary, row, arguments, under_callgrind=under_callgrind)
+        return row, count(binary, row, budgets[row].pop("arguments"))
 
     errors = []
     print(" " * 16, *(f"{column:>16}" for column in COLUMNS))
@@ -77,7 +70,7 @@ def main() -> None:
             print(f"{row:16}", *(f"{shown(number):>16}" for number in counts.values()), flush=True)
             for column, budget in budgets[row].items():
                 change = counts[column] / budget - 1
-                if column not in WITHOUT_BUDGET and abs(change) > TOLERANCE:
+                if abs(change) > TOLERANCE:
                     errors.append(f"error: {row}.{column} is {shown(counts[column])}, {change:+.1%} from its budget")
     if errors:
         sys.exit("\n".join([*errors, f"Profiles are in {PROFILES}. If the change is meant, edit benches/budgets.toml."]))

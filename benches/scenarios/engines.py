@@ -9,9 +9,15 @@ import argparse
 import statistics
 from pathlib import Path
 
-from scenarios.compare import orders_per_second
+from harness.nodes import ready_nodes
+from support.closed_loop import bench
 
 ENGINES = ["runs", "sled"]
+
+
+def orders_per_second(binary: Path, engine: str, clients: int, seconds: int) -> float:
+    with ready_nodes(binary, ["http.drain_delay=0s", f"storage.state_engine={engine}"]) as nodes:
+        return float(bench(binary, nodes.url(0), clients, seconds, warmup=2)["per_second"])
 
 
 def main() -> None:
@@ -26,10 +32,7 @@ def main() -> None:
     for turn in range(args.rounds):
         # Each engine goes first in every second round.
         order = ENGINES if turn % 2 == 0 else ENGINES[::-1]
-        rates = {
-            engine: orders_per_second(binary, binary, args.clients, args.seconds, (f"storage.state_engine={engine}",))
-            for engine in order
-        }
+        rates = {engine: orders_per_second(binary, engine, args.clients, args.seconds) for engine in order}
         ratios.append(rates["sled"] / rates["runs"])
         print(f"runs {rates['runs']:.0f}/s, sled {rates['sled']:.0f}/s, sled/runs {ratios[-1]:.2f}", flush=True)
     print(f"median sled/runs {statistics.median(ratios):.2f}")
