@@ -176,8 +176,9 @@ impl Store {
         let has = |stored: &[u8]| stored.windows(bytes.len()).any(|part| part == bytes);
         let rows = self.scan(&[], &[u8::MAX; 8], usize::MAX).unwrap_or_default();
         let mut entries = groups().flat_map(|group| self.entries(group, 0..u64::MAX).unwrap_or_default());
-        let is_in_frame =
-            |payload: &[u8]| quorate_storage::__private::lz4::decompress(&payload[1..]).is_some_and(|plain| has(&plain));
+        let is_in_frame = |payload: &[u8]| {
+            quorate_storage::__private::lz4::decompress(&payload[1..]).is_some_and(|plain| has(&plain))
+        };
         rows.iter().any(|(key, value)| has(key) || has(value))
             || entries.any(|entry| has(&entry.payload) || is_in_frame(&entry.payload))
     }
