@@ -8,7 +8,8 @@ use quorate_storage::{Options, SledStorage, Storage, Write};
 use serde_json::Value;
 use std::{fs, path::Path, sync::Arc};
 
-const PLAN: &str = "duration = \"5s\"\nseed = 3\nrecover_within = \"10s\"\n\
+/// An order must reach a checkpoint before the kill. With more shards, the frequent checkpoints would take all cores.
+const PLAN: &str = "shards = 3\nduration = \"5s\"\nseed = 3\nrecover_within = \"10s\"\n\
                     [[fault]]\nat = \"4s\"\nlasts = \"100ms\"\nkind = \"kill\"\nnode = 2\n";
 /// At its second start, a node waits until the test has damaged its directory.
 const WAITS_FOR_DAMAGE: &str = r#"
@@ -64,7 +65,7 @@ async fn delete_an_order(data_dir: &Path) {
         let start = [&shard.to_be_bytes()[..], &[0; 4], b"e\x05order"].concat();
         store.scan(&start, &[&start[..], &[u8::MAX]].concat(), 1).expect("it is read").pop()
     };
-    let (key, _) = (0..16).find_map(first_order).expect("a checkpoint has an order");
+    let (key, _) = (0..3).find_map(first_order).expect("a checkpoint has an order");
     store.write(Write::State(vec![(key, None)])).await.expect("it is written");
 }
 
