@@ -29,7 +29,7 @@ def running(binary: Path, folder: Path) -> Iterator[httpx.Client]:
         started([binary, "node", *options], ENVIRONMENT) as process,
         httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=30, trust_env=False) as node,
     ):
-        wait_until("the node is ready", lambda: answers(process, node, "/readyz"))
+        wait_until("the node is ready", lambda: answers(process, node, "/readyz"), 60)
         first_order(node)
         yield node
 

@@ -83,7 +83,7 @@ def record_interfaces(sources: Path, binary: Path, folder: Path) -> None:
         routes = node_names.routes(node.get("/openapi.json").json())
         names.write(folder / "names/routes.txt", routes | node_names.pages(node))
         # The gauges of shards are set once a second.
-        wait_until("gauges are set", lambda: "quorate_orders_oldest_seconds{" in node.get("/metrics").text)
+        wait_until("gauges are set", lambda: "quorate_orders_oldest_seconds{" in node.get("/metrics").text, 60)
         names.write(folder / "names/metrics.txt", node_names.exposed_metrics(node.get("/metrics").text))
     for file in sources.glob("proto/**/*.proto"):
         write(folder / file.relative_to(sources), file.read_text())

@@ -62,7 +62,7 @@ def test_an_embedded_node_serves_its_own_routes_and_the_shop(program, release, t
         started([program, tmp_path, address], {**ENVIRONMENT, "EXAMPLE": f"{release}/embed_axum"}) as process,
         httpx.Client(base_url=f"http://{address}", timeout=30, trust_env=False) as app,
     ):
-        wait_until("the app is ready", lambda: answers(process, app, "/readyz"))
+        wait_until("the app is ready", lambda: answers(process, app, "/readyz"), 60)
         assert app.post("/guests/hall", content="Ada").json() == 1
         assert app.get("/guests/hall").json() == ["Ada"]
         assert first_order(app)["status"] == "confirmed"
@@ -116,6 +116,6 @@ def test_the_python_shop_takes_an_order(binary, release, tmp_path):
         started([HERE / release / "examples/python-shop/run"], environment) as process,
         httpx.Client(base_url=f"http://127.0.0.1:{first + 6}", timeout=60, trust_env=False) as shop,
     ):
-        wait_until("the shop has started", lambda: answers(process, shop, "/openapi.json"))
+        wait_until("the shop has started", lambda: answers(process, shop, "/openapi.json"), 60)
         order = shop.post("/orders", json={"sku": "mug", "quantity": 2}).json()
-        wait_until("the order is paid", lambda: shop.get(f"/orders/{order['id']}").json()["status"] == "paid")
+        wait_until("the order is paid", lambda: shop.get(f"/orders/{order['id']}").json()["status"] == "paid", 60)

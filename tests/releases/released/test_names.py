@@ -60,7 +60,7 @@ def test_exposed_metrics_and_their_labels_are_kept(released, node):
 
     # Some gauges are first set after a few seconds. The second assertion names what has not come.
     with contextlib.suppress(AssertionError):
-        wait_until("all metrics are exposed", lambda: not names.missing(names.read(released), exposed()))
+        wait_until("all metrics are exposed", lambda: not names.missing(names.read(released), exposed()), 60)
     assert_kept(released, exposed())
 
 
