@@ -303,9 +303,13 @@ impl Run {
         let mut timeline = Timeline::default();
         let mut tick = tokio::time::interval(timeline::EVERY);
         tick.tick().await;
-        let ends = started + self.settings.plan.duration;
         let healed = CancellationToken::new();
         let faults = async {
+            // On a slow machine, the faults could otherwise keep the load from ever setting its stock.
+            if self.settings.workloads.iter().any(|one| matches!(one, Workload::Checkout | Workload::HotSku)) {
+                load.until_first_order().await;
+            }
+            let ends = Instant::now() + self.settings.plan.duration;
             self.clone().timed_faults(started).await;
             self.combined_faults(started).await;
             healed.cancel();
@@ -360,7 +364,7 @@ impl Run {
         }
     }
 
-    /// Runs the faults of the plan, each at its time.
+    /// Runs the faults of the plan, each at its time from now.
     async fn timed_faults(self: Arc<Self>, started: Instant) {
         let mut faults = JoinSet::new();
         for (number, event) in (1..).zip(self.settings.plan.events.clone()) {
@@ -374,7 +378,7 @@ impl Run {
     }
 
     async fn one_fault(self: Arc<Self>, number: u64, event: Event, started: Instant) {
-        tokio::time::sleep_until((started + event.at).into()).await;
+        tokio::time::sleep(event.at).await;
         let ground = self.settings.plan.ground();
         let away = u32::from(event.fault.away(ground).min(ground.minority()));
         let (_alone, _with_others) = match event.fault.runs_alone() {

@@ -107,6 +107,14 @@ impl Load {
         self.clients.orders_acknowledged.load(Ordering::Relaxed)
     }
 
+    /// Waits until the stock is set and the first order is acknowledged. Gives up when a client would.
+    pub(crate) async fn until_first_order(&self) {
+        let began = Instant::now();
+        while self.orders_acknowledged() == 0 && began.elapsed() < RETRY_MAX {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
     /// Multiplies the clients' pauses between operations by `factor`, which is 1 at first.
     ///
     /// # Panics
