@@ -2,15 +2,12 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
 
-mod backup;
 mod certs;
-mod chaos;
 mod cli;
 mod demo;
 mod dev;
 mod documents;
 mod duplicates;
-mod engines;
 mod events;
 mod garbage;
 mod grow;
@@ -18,8 +15,6 @@ mod metrics;
 mod purge;
 mod quorum;
 mod resources;
-mod restart;
-mod salvage;
 #[path = "../support/rust/mod.rs"]
 mod support;
 mod tokens;

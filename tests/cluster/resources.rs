@@ -31,13 +31,12 @@ async fn silent_connections_take_no_files_that_the_journal_needs() {
             silent.push(connect(node).await);
         }
     }
-    // A few dozen of these orders fill a segment.
-    let order = shop::large_order();
     let mut placed = 0;
     while !cluster.nodes().iter().zip(&before).all(|(node, old)| segments(node).difference(old).count() >= NEW_SEGMENTS)
     {
         let key = format!("heavy-{placed}");
-        let answer = cluster.node(placed % 3).post("/v1/orders", &order, &[("idempotency-key", &key)]).await;
+        let answer =
+            cluster.node(placed % 3).post("/v1/orders", &shop::large_order(), &[("idempotency-key", &key)]).await;
         assert_eq!(answer.status, 201, "{}", answer.text());
         placed += 1;
         assert!(placed < 5000, "the journal has grown by many segments");

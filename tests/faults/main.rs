@@ -2,16 +2,19 @@
 //!
 //! `cargo test` leaves them out, so that it stays quick; `cargo test --test faults` runs them, and so does CI.
 
+mod backup;
 mod books;
 mod cards;
 mod catch_up;
 mod chaos;
 mod chaos_combined;
+mod chaos_command;
 mod chaos_load;
 mod chaos_wrong_replica;
 mod clocks;
 mod copies;
 mod cut_off;
+mod engines;
 mod forming;
 mod frozen;
 mod hold;
@@ -20,9 +23,11 @@ mod members;
 mod mirror;
 mod purges;
 mod replace;
+mod restart;
 mod rolling;
 mod routes;
 mod rush;
+mod salvage;
 mod settings;
 mod settling;
 #[path = "../support/rust/mod.rs"]

@@ -41,6 +41,11 @@ impl Cluster {
         Self::start_with(nodes, &[]).await
     }
 
+    /// Three nodes with one shard each. An order takes less processor time than with the default.
+    pub async fn with_three_shards() -> Self {
+        Self::start_with(3, &["--set", "cluster.shards=3"]).await
+    }
+
     /// Like [`Self::start`], with extra arguments for each node, such as `&["--set", "cluster.shards=4"]`.
     pub async fn start_with(nodes: usize, arguments: &[&str]) -> Self {
         let cluster = Self::plan(nodes, arguments);

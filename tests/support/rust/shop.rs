@@ -91,10 +91,11 @@ pub fn order(number: usize) -> Value {
     json!({"customer_id": format!("c{}", number % 7), "currency": "USD", "payment_method": card, "items": items})
 }
 
-/// An order with the maximum amount of metadata, to fill journals.
+/// An order with the maximum amount of metadata, to fill journals. It is random, because journals are compressed.
 pub fn large_order() -> Value {
+    let note = || (0..500).map(|_| rand::random_range('A'..='Z')).collect::<String>();
     let metadata: serde_json::Map<String, Value> =
-        (0..20).map(|number| (format!("note-{number}"), "x".repeat(500).into())).collect();
+        (0..20).map(|number| (format!("note-{number}"), note().into())).collect();
     let mut order = order(0);
     order["metadata"] = metadata.into();
     order
