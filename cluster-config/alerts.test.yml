@@ -195,6 +195,15 @@ tests:
       - { expr: *firing, eval_time: 18m, exp_samples: [{ labels: '{alertname="QuorateOutboxStuck"}', value: 1 }] }
       - { expr: *firing, eval_time: 32m, exp_samples: [] }
 
+  - name: QuorateActorsFailing
+    interval: 1m
+    input_series:
+      - { series: 'quorate_actor_restarts_total{job="quorate", instance="a", kind="entity", name="order"}', values: "0x9 1x30" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 9m, exp_samples: [] }
+      - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateActorsFailing"}', value: 1 }] }
+      - { expr: *firing, eval_time: 25m, exp_samples: [] }
+
   - name: QuorateDeadLetters
     interval: 1m
     input_series:

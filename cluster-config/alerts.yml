@@ -148,6 +148,14 @@ groups:
           summary: "A command to another entity has waited for {{ $value | humanizeDuration }}"
           runbook: docs/operate/operations.md#quorateoutboxstuck
 
+      - alert: QuorateActorsFailing
+        expr: sum by (job, name) (increase(quorate_actor_restarts_total[10m])) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An entity or a hosted actor of the type {{ $labels.name }} has failed"
+          runbook: docs/operate/operations.md#quorateactorsfailing
+
       - alert: QuorateDeadLetters
         expr: sum by (job) (quorate_dead_letters) > 0
         for: 1m

@@ -136,6 +136,11 @@ struct Guide;
 #[doc = include_str!("../docs/rust/entities.md")]
 struct EntitiesGuide;
 
+/// Runs the Rust blocks of the page about actors.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/rust/actors.md")]
+struct ActorsGuide;
+
 /// Compiles the Rust blocks of the page about effects.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/rust/effects.md")]

@@ -11,8 +11,8 @@ pub use crate::shop::Shop;
 pub use crate::work::Work;
 pub use crate::{
     cluster::{
-        App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Idempotency, Listing, TaskContext,
-        TaskError, TaskQueue, Unavailable,
+        App, AskError, AskOptions, Builder, Cluster, Consistency, EntityRef, Hosted, Hosting, Idempotency, Listing,
+        Placed, TaskContext, TaskError, TaskQueue, Unavailable,
     },
     config::Config,
     entity::{Context, Decision, Draft, Effect, Entity, Row, TaskOutcome},

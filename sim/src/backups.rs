@@ -3,7 +3,7 @@
 use crate::{
     check,
     loads::Loads,
-    tell_order,
+    singleton, tell_order,
     world::{Role, World, until},
 };
 use futures::{StreamExt, TryStreamExt, stream};
@@ -83,6 +83,7 @@ impl Backups {
             let restored = world.beside(seed);
             match put(&restored, &kept.file).await {
                 Ok(_) => {
+                    singleton::check_restored(world, &restored).await;
                     found.extend(check::check_restored(&restored, kept.history(history)).await);
                     found.extend(tell_order::check(&restored).await);
                     loads.check_restored(&restored, kept.requested).await;

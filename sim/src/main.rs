@@ -10,6 +10,7 @@
 //! Then all faults end, and the responses and the replicas are checked.
 //! sim/README.md says what is checked and what is not simulated.
 
+mod alarms;
 mod backups;
 mod check;
 mod conditions;
@@ -21,6 +22,7 @@ mod disk;
 mod faults;
 mod gateway;
 mod growth;
+mod index;
 mod limits;
 mod load;
 mod loads;
@@ -31,6 +33,7 @@ mod points;
 mod replicas;
 mod requests;
 mod settings;
+mod singleton;
 mod stall;
 mod summary;
 mod tell_order;
@@ -223,7 +226,9 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
         taken.stop();
         (faults, load.stop().await)
     };
-    let ((faults, history), ()) = tokio::join!(trouble, operator::operate(&world, points, end, args.grow, seed));
+    let operator = operator::operate(&world, points, end, args.grow, seed);
+    let ((faults, history), ..) =
+        tokio::join!(trouble, operator, singleton::ask_until(&world, end), alarms::set_until(&world, end, seed));
     let summary = Summary { faults, ..Summary::of(&history) };
     if !until(operator::SETTLED_WITHIN, || world.is_settled()).await {
         let shards: Vec<_> = world.nodes().iter().map(|up| (up.cluster.status(), up.cluster.shards())).collect();
@@ -231,6 +236,8 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     }
     // The checks send thousands of requests, one after the other.
     drop(distance);
+    singleton::finish(&world).await;
+    alarms::check(&world).await;
     let after_deploys = deploys::finish(&world).await;
     let ((history, seen, mut found), ()) = tokio::join!(check::check(&world, history), loads.check());
     found.extend(after_deploys);

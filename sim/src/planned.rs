@@ -13,6 +13,7 @@ use crate::{
     operator::{self, SETTLED_WITHIN},
     replicas,
     settings::{Settings, one_of},
+    singleton,
     summary::Summary,
     violation,
     world::{Role, World, until},
@@ -60,13 +61,16 @@ pub async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     let mut loads = Loads::start(&world, seed).await;
     let shop = load::start(&world, args.customers, seed, std::time::Instant::now());
     let end = Instant::now() + Duration::from_secs(60 * args.minutes);
-    if timeout_at(end + SETTLED_WITHIN, operate(&world, end, args.grow, seed)).await.is_err() {
+    let changes = timeout_at(end + SETTLED_WITHIN, operate(&world, end, args.grow, seed));
+    let (changed, ()) = tokio::join!(changes, singleton::ask_until(&world, end));
+    if changed.is_err() {
         violation("NOT SETTLED: a planned change is not complete".into());
     }
     loads.stop();
     let history = shop.stop().await;
     let mut found = failed_requests(&history);
     drop(distance);
+    singleton::finish(&world).await;
     let ((history, _, wrong), ()) = tokio::join!(check::check(&world, history), loads.check());
     found.extend(wrong);
     found.extend(replicas::compare_rows(&world).await);

@@ -2,12 +2,15 @@
 //! has a member's role and has power.
 
 use crate::{
+    alarms::Alarm,
     conditions::Condition,
     deploys::{CORRECTED, Deploys},
     disk::{Disk, Speeds, Store},
     gateway::Gateway,
+    index::Index,
     requests::Requests,
     settings::Settings,
+    singleton::Singleton,
     violation,
 };
 use axum::Router;
@@ -33,6 +36,9 @@ pub struct World {
     pub gateway: Gateway,
     pub conditions: Mutex<Vec<Condition>>,
     pub deploys: Arc<Deploys>,
+    pub singleton: Singleton,
+    /// Only some worlds have it, because it doubles their reads of the feed.
+    pub index: Option<Index>,
     slots: Vec<Mutex<Slot>>,
     this: std::sync::Weak<Self>,
 }
@@ -126,6 +132,8 @@ impl World {
             gateway,
             conditions: Mutex::default(),
             deploys: Arc::default(),
+            singleton: Singleton::default(),
+            index: (seed % 4 == 1).then(Index::default),
             this: this.clone(),
         });
         (0..world.settings.founders).for_each(|i| world.set_role(i, Role::Founder));
@@ -300,6 +308,10 @@ impl World {
         let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
         let builder =
             quorate::work::register(builder).entity::<crate::tell_order::Notebook>().entity::<crate::damage::Canary>();
+        let mut builder = self.singleton.register(builder.entity::<Alarm>(), gone.clone());
+        if let Some(index) = &self.index {
+            builder = index.register(builder);
+        }
         let cluster = match self.deploys.register(builder, i, build).start().await {
             Ok(cluster) => cluster,
             Err(error) => return error.to_string(),

@@ -49,6 +49,8 @@ pub(super) enum Command {
     Grow(super::grow::Grow),
     /// Show one entity (its owner, version and state), stop it, or resume it
     Entity(Entity),
+    /// List the hosted actors and the entities that have failed, with their restarts and errors
+    Actors(Actors),
     /// List the entities' jobs that have not ended (not the tasks of queues)
     #[command(visible_alias = "tasks")]
     Jobs(List),
@@ -351,6 +353,15 @@ pub(super) enum QueueAction {
     Purge,
     /// Run its failed tasks again
     RetryFailed,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Actors {
+    /// List only those that have failed in the last hour
+    #[arg(long)]
+    pub failed: bool,
+    #[command(flatten)]
+    pub list: List,
 }
 
 #[derive(Debug, clap::Args)]

@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Commands to set up a cluster", &["node", "config", "certs"]),
     ("Commands for operators", &["status", "ready", "members", "shards", "leave", "remove", "grow", "hold"]),
     ("Commands for backups and repairs", &["backup", "restore", "salvage", "replicas", "refill"]),
-    ("Commands for developers of apps", &["entity", "jobs", "queues", "dead-letters", "documents", "mirror"]),
+    ("Commands for developers of apps", &["entity", "actors", "jobs", "queues", "dead-letters", "documents", "mirror"]),
     ("Commands for the staff of a shop", &["sagas", "reconcile", "erase"]),
 ];
 

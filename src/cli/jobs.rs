@@ -152,7 +152,7 @@ fn entity(key: &Value) -> String {
 }
 
 /// The first line of an error, shortened to fit a table.
-fn shortened(error: &Value) -> String {
+pub(super) fn shortened(error: &Value) -> String {
     let error = text(error);
     let line = error.lines().next().unwrap_or_default();
     match line.chars().count() > ERROR_SHOWN_MAX || line.len() < error.len() {

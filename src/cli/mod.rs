@@ -22,6 +22,7 @@
 //! - An error is one line, `error: …`, that includes the fix.
 //! - The exit code is 0, 1, 2 or 3, as [`Failure`] defines them.
 
+mod actors;
 mod allocator;
 mod args;
 mod backup;
@@ -100,6 +101,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Remove(args) => block_on(&single_threaded()?, leave::remove(&args)),
         Command::Shards(args) => block_on(&single_threaded()?, operator::shards(&args)),
         Command::Entity(args) => block_on(&single_threaded()?, operator::entity(&args)),
+        Command::Actors(args) => block_on(&single_threaded()?, actors::run(&args)),
         Command::Jobs(args) => block_on(&single_threaded()?, jobs::jobs(&args)),
         Command::Queues(args) => block_on(&single_threaded()?, queues::run(&args)),
         Command::Sagas(args) => block_on(&single_threaded()?, jobs::sagas(&args)),

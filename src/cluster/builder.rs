@@ -10,6 +10,7 @@ use std::{
     io,
     path::Path,
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
 
 /// Collects apps, entity types and task handlers before a node starts. Register the same ones on every node.
@@ -75,6 +76,12 @@ impl Builder {
         self.map(|runtime| runtime.publish::<E>())
     }
 
+    /// Sets the pause of a command that makes an entity of this type panic. It doubles from `min` to `max` with each
+    /// further panic. The default is from 10 ms to 10 s. Other commands do not wait.
+    pub fn entity_backoff<E: quorate_entity::Entity>(self, min: Duration, max: Duration) -> Self {
+        self.map(|runtime| runtime.entity_backoff::<E>(min, max))
+    }
+
     /// Registers the handler of the tasks called `name`. It runs at least once for each task. Its input is any type
     /// that can be decoded, its output any type that can be encoded; `Vec<u8>` is passed unchanged. The handler's
     /// queue sets the concurrency, rate and retries: see [`Builder::task_queue`].
@@ -116,8 +123,8 @@ impl Builder {
         })
     }
 
-    /// Runs a future in the background on each node, from its start. It is dropped when the node stops. After a panic,
-    /// `run` is called again.
+    /// Runs a future in the background on each node, from its start. It is dropped when the node stops, but first gets up
+    /// to 3 s if it has waited for [`Cluster::draining`]. After a panic, `run` is called again.
     pub fn service<Fut>(self, run: impl Fn(Cluster) -> Fut + Send + Sync + 'static) -> Self
     where
         Fut: Future<Output = ()> + Send + 'static,
@@ -203,7 +210,7 @@ impl Builder {
         self
     }
 
-    fn map(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
+    pub(super) fn map(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
         Self { runtime: change(self.runtime), ..self }
     }
 

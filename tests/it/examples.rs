@@ -1,13 +1,10 @@
 //! Runs the programs in examples/ and checks their output.
 
+use crate::support::examples::example;
 use axum::http::Method;
 use quorate_client::node::Client;
 use serde_json::json;
-use std::{
-    path::{Path, PathBuf},
-    process::Stdio,
-    time::Duration,
-};
+use std::{path::Path, process::Stdio, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     process::{Child, Command},
@@ -16,26 +13,6 @@ use tokio::{
 
 /// Only a hang exceeds it.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// The example's binary, built if it is not up to date. (`cargo test` builds all of them before.)
-async fn example(name: &str) -> PathBuf {
-    // This test is TARGET/PROFILE/deps/it-HASH.
-    let own = std::env::current_exe().expect("a path");
-    let profile_dir = own.ancestors().nth(2).expect("two directories up");
-    let target_dir = profile_dir.parent().expect("three directories up");
-    let profile = if profile_dir.ends_with("release") { "release" } else { "dev" };
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut build = Command::new(cargo);
-    build.args(["build", "--quiet", "--example", name, "--profile", profile, "--target-dir"]).arg(target_dir);
-    // Cargo's package variables for this test would rerun ring's build script and recompile its dependents.
-    let of_package = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
-    for (name, _) in std::env::vars().filter(|(name, _)| of_package(name)) {
-        build.env_remove(name);
-    }
-    let built = build.output().await.expect("cargo runs");
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-    profile_dir.join("examples").join(name)
-}
 
 #[tokio::test]
 async fn the_counter_counts_on_three_nodes() {

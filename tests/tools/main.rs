@@ -5,6 +5,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test joins its tasks, or ends them with its runtime")]
 
+mod auction;
 mod browser;
 mod console;
 mod erasure;

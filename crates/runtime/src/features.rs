@@ -47,7 +47,10 @@ features! {
     ResumableTransfers = 4, "a snapshot in pieces that may be repeated";
     RowComparisons = 4, "a comparison of all rows";
     FeedAcrossMoves = 5, "a feed that continues after a move";
+    HostedActors = 5, "a hosted actor, and the list of actors";
     IdleWatermarks = 5, "the watermark of an idle sender of tells";
+    NoticesOfDeletion = 5, "the notice to a watcher that its entity is deleted";
+    PostponedTimers = 5, "a timer that waits for its entity";
     SharedSettings = 5, "the comparison of settings";
 
     // Erasures

@@ -48,7 +48,10 @@ pub mod __private {
     pub use crate::{
         catalog::SharedSettings,
         features::{Feature, NotUpgraded},
-        owner::services::IndexReader,
+        owner::{
+            failures::{ActorKind, ActorQuery, ActorState, ActorStatus},
+            services::IndexReader,
+        },
         replica::{lists::IndexRow, registry::reading::StateReading},
     };
     pub use quorate_net::__private::supervision;

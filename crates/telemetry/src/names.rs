@@ -53,6 +53,9 @@ declare! {
     /// `kind` is the function of an entity, `job`, `service`, `owner_service`, `route`, or `task` for the node's own
     /// work. `name` is the entity type, the handler or the service. See docs/operate/operations.md#panics.
     pub const PANICS: &str = "quorate_panics_total", counter(kind, name);
+    /// Failures after which an entity or a hosted actor is restarted.
+    /// `kind` is `entity` or `hosted`, and `name` is the type. `quorate actors --failed` shows the ids and the errors.
+    pub const ACTOR_RESTARTS: &str = "quorate_actor_restarts_total", counter(kind, name);
 
     // Shards and replication
     /// Shards that this node owns, which means that it is their Raft leader.

@@ -4,12 +4,13 @@
 //! The other begins with a snapshot at a random time. Both must end with an exact copy, also across moves to more shards.
 
 use super::client::{Client, Written, difference, items, text};
-use crate::counters;
+use crate::{counters, world::until};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
+    time::Duration,
 };
 
 /// The pause at the end of a part. It leaves unread changes for each failover.
@@ -66,6 +67,12 @@ impl Feed {
         let consumers = self.consumers.lock().clone();
         let mut present = Consumer::begin(client, "snapshot").await;
         present.catch_up(client).await;
+        if let Some(index) = &client.world.index {
+            let missing =
+                || present.versions.iter().find(|(id, (_, version))| *version > 0 && !index.has(id, *version));
+            let is_whole = until(Duration::from_secs(60), || missing().is_none()).await;
+            client.expect(is_whole, || format!("the consumer in Rust misses {:?}", missing()));
+        }
         for mut consumer in consumers {
             consumer.catch_up(client).await;
             let copies = [&consumer.copy, &present.copy].map(|copy| copy.iter().map(|pair| json!(pair)).collect());

@@ -7,6 +7,7 @@ pub mod audit;
 pub mod card_gateway;
 pub mod certified;
 pub mod documented;
+pub mod examples;
 pub mod exposition;
 pub mod harness;
 pub mod https;

@@ -1,5 +1,6 @@
 //! The routes for operators: `/admin/v1/…`, the probes and the metrics.
 
+mod actors;
 mod audit;
 mod backup;
 mod cluster;
@@ -23,6 +24,7 @@ pub fn routes() -> Routes {
         .and(hold::routes())
         .and(growth::routes())
         .and(events::routes())
+        .and(actors::routes())
         .and(jobs::routes())
         .and(audit::routes())
         .and(replicas::routes())

@@ -149,7 +149,9 @@ impl Problem {
                 format!("shard {shard} currently has no quorum or no owner; nothing happened"),
             )
             .retry_after(1),
-            why if why.is_setting_differs() => Self::new(Code::NotReady, why.to_string()).retry_after(1),
+            why if why.is_setting_differs() || why.is_actor_down() => {
+                Self::new(Code::NotReady, why.to_string()).retry_after(1)
+            }
             why if why.is_replicas_differ() => Self::new(Code::Conflict, why.to_string()),
             why if why.is_held() => {
                 Self::new(Code::Held, "an operator has held the cluster, so it refuses writes").retry_after(5)

@@ -9,7 +9,7 @@
 //! functions of the scripts here. Each has a scope of its own, so their names do not collide:
 //!
 //! ```text
-//! dom ─ api ─ app ─ lists ─ charts ─ attention ─ { … } ─ { … } ─ cluster ─ start()
+//! dom ─ api ─ app ─ lists ─ charts ─ attention ─ { … } ─ { … } ─ cluster ─ supervision ─ start()
 //! ```
 
 use crate::{
@@ -35,7 +35,7 @@ const FRAME: [&str; 6] = [
     include_str!("charts.js"),
     include_str!("attention.js"),
 ];
-const OPERATORS: &str = include_str!("cluster.js");
+const OPERATORS: &str = concat!(include_str!("cluster.js"), include_str!("supervision.js"));
 
 /// The document, except for its nonce.
 pub struct Document(pub(crate) String);

@@ -85,7 +85,9 @@ pub fn cross_site_refusal(trusted: &Trusted, request: &Request) -> Option<Respon
     let is_read = [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method());
     let (headers, authority) = (request.headers(), request.uri().authority().map(Authority::as_str));
     let detail = "the request comes from a page of another web site; send it from a page that this node serves, or from a program other than a browser";
-    let may_pass = is_read || trusted.includes(headers) || is_from_here(headers, authority);
+    // A browser lets a page of any site read from a WebSocket, and write to it.
+    let is_harmless = is_read && !headers.contains_key(header::UPGRADE);
+    let may_pass = is_harmless || trusted.includes(headers) || is_from_here(headers, authority);
     (!may_pass).then(|| Problem::new(Code::CrossSite, detail).into_response())
 }
 

@@ -9,6 +9,7 @@ use super::{
     listener::{CompressedBody, Routes},
     refuse::Refusal,
     tls::Tls,
+    upgraded::{self, Lent},
 };
 use crate::{api::Draining, options::Options};
 use axum::{
@@ -124,7 +125,12 @@ impl Rules {
             }
         });
         let ended = match protocol {
-            Protocol::Http1 => self.serve_http1(stream, service, &slot).await,
+            Protocol::Http1 => {
+                let (lender, stream) = upgraded::lend(stream);
+                let ended = self.serve_http1(stream, service, &slot).await;
+                lender.until_returned(&slot).await;
+                ended
+            }
             Protocol::Http2 => Box::pin(self.serve_http2(stream, service, &draining, &slot)).await,
             Protocol::NotTls => return Box::pin(Refusal::NeedsTls.answer(stream, self.http1)).await,
         };
@@ -152,11 +158,11 @@ impl Rules {
         Ok((stream, if is_http2 { Protocol::Http2 } else { Protocol::Http1 }))
     }
 
-    async fn serve_http1<S>(&self, stream: Stream, service: S, slot: &Slot) -> hyper::Result<()>
+    async fn serve_http1<S>(&self, stream: Lent, service: S, slot: &Slot) -> hyper::Result<()>
     where
         S: Service<Request<Incoming>, Response = Response<TrackedBody>, Error = Infallible>,
     {
-        let mut connection = pin!(self.http1.serve_connection(TokioIo::new(stream), service));
+        let mut connection = pin!(self.http1.serve_connection(TokioIo::new(stream), service).with_upgrades());
         tokio::select! {
             biased;
             ended = connection.as_mut() => ended,

@@ -6,5 +6,6 @@ mod files;
 mod listener;
 mod refuse;
 mod tls;
+mod upgraded;
 
 pub use listener::serve;

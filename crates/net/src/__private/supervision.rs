@@ -41,17 +41,48 @@ pub struct Panicked {
     pub message: String,
 }
 
-/// The pauses between the restarts of one task. They double from 100 ms to 10 s.
-#[derive(Debug, Default)]
-pub struct Backoff(Option<(Instant, Duration)>);
+/// The pauses between the restarts of one task. They double, by default from 100 ms to 10 s.
+#[derive(Debug, Clone)]
+pub struct Backoff {
+    min: Duration,
+    max: Duration,
+    /// The beginning and the length of the last pause.
+    last: Option<(Instant, Duration)>,
+}
+
+impl Default for Backoff {
+    fn default() -> Self {
+        Self::between(PAUSE_MIN, PAUSE_MAX)
+    }
+}
 
 impl Backoff {
+    /// Pauses that double from `min` to `max`.
+    pub const fn between(min: Duration, max: Duration) -> Self {
+        Self { min, max, last: None }
+    }
+
+    /// False if the first pause is 0, or longer than the last.
+    pub fn is_valid(&self) -> bool {
+        !self.min.is_zero() && self.min <= self.max
+    }
+
+    /// Begins the next pause, and returns its length.
+    pub fn begin(&mut self) -> Duration {
+        let recent = self.last.filter(|(at, pause)| at.elapsed().saturating_sub(*pause) < PANICS_FORGOTTEN);
+        let pause = recent.map_or(self.min, |(_, pause)| pause.saturating_mul(2).min(self.max));
+        self.last = Some((Instant::now(), pause));
+        pause
+    }
+
+    /// True until the last pause has ended.
+    pub fn is_pausing(&self) -> bool {
+        self.last.is_some_and(|(at, pause)| at.elapsed() < pause)
+    }
+
     /// Waits until the task may begin again.
     pub async fn wait(&mut self) {
-        let recent = self.0.filter(|(at, _)| at.elapsed() < PANICS_FORGOTTEN);
-        let pause = recent.map_or(PAUSE_MIN, |(_, pause)| (pause * 2).min(PAUSE_MAX));
-        self.0 = Some((Instant::now(), pause));
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(self.begin()).await;
     }
 }
 

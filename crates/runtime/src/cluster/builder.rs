@@ -10,6 +10,7 @@ use crate::{
     clock::Clock,
     config::{self, Config},
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
+    owner::hosted::Lease,
     replica::{
         Registry, TaskContext, TaskError, TaskQueue,
         registry::{publisher::Publisher, typed_handler},
@@ -18,6 +19,7 @@ use crate::{
 };
 use quorate_entity::{Entity, NodeId, Published};
 use quorate_net::{
+    __private::supervision::Backoff,
     impairment::Impairments,
     membership,
     transport::{self, tls::Tls},
@@ -27,6 +29,7 @@ use quorate_storage::{MemoryStorage, SledStorage, Storage};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{Any, TypeId},
+    collections::BTreeSet,
     net::{TcpListener, UdpSocket},
     path::PathBuf,
     sync::Arc,
@@ -57,6 +60,10 @@ pub struct Builder {
     /// The Rust types of the entities. Two apps may use the same name for different types.
     entities: Vec<TypeId>,
     attachment: Option<Box<dyn Any + Send + Sync>>,
+    /// The hosted actors and the consumers, by their kinds and names.
+    declared: BTreeSet<(&'static str, String)>,
+    /// The first registration that prevents the start.
+    problem: Option<String>,
 }
 
 /// The parts of a node into which faults can be injected, and the switch for it.
@@ -121,6 +128,9 @@ impl Builder {
     fn of(kind: Kind) -> Self {
         let mut registry = Registry::default();
         registry.add_entity::<Catalog>();
+        // A build without hosted actors or consumers must open the data of one with them.
+        registry.add_entity::<Lease>();
+        registry.add_entity::<feed::StoredCursor>();
         Self {
             registry,
             kind,
@@ -130,6 +140,8 @@ impl Builder {
             allows_faults: false,
             entities: Vec::new(),
             attachment: None,
+            declared: BTreeSet::new(),
+            problem: None,
         }
     }
 
@@ -161,6 +173,30 @@ impl Builder {
     pub fn publish<E: Published>(mut self) -> Self {
         self.registry.publishers.insert(E::TYPE, Publisher::of::<E>());
         self.entity::<E>()
+    }
+
+    /// Sets the pause of a command that makes an entity of this type panic. It doubles from `min` to `max` with each
+    /// further panic. The default is from 10 ms to 10 s. Other commands do not wait.
+    pub fn entity_backoff<E: Entity>(mut self, min: Duration, max: Duration) -> Self {
+        let backoff = Backoff::between(min, max);
+        if !backoff.is_valid() {
+            self.problem.get_or_insert(format!("the entity `{}`: the backoff needs 0 < min <= max", E::TYPE));
+        }
+        self.registry.backoffs.insert(E::TYPE, backoff);
+        self
+    }
+
+    /// Checks the name of a hosted actor or a consumer, and keeps its problem for the start.
+    pub(super) fn declare(&mut self, kind: &'static str, name: &str, mut problem: Option<String>) {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+        if !(1..=64).contains(&name.len()) || !name.chars().all(is_plain) {
+            problem = Some("its name must have 1 to 64 letters, digits, `_`, `.` and `-`".into());
+        } else if !self.declared.insert((kind, name.to_owned())) {
+            problem = Some("this name is registered twice".into());
+        }
+        if let Some(problem) = problem {
+            self.problem.get_or_insert(format!("the {kind} `{name}`: {problem}"));
+        }
     }
 
     /// True if [`Builder::entity`] has registered this type.
@@ -270,7 +306,10 @@ impl Builder {
 
     /// Opens the parts of each node. The caller's closures need not be `Sync`, so they all run before the first wait.
     fn prepare(self) -> Result<Vec<(Config, Engines, Extended)>, StartError> {
-        let Self { registry, kind, changes, clock, extensions, allows_faults, .. } = self;
+        let Self { registry, kind, changes, clock, extensions, allows_faults, problem, .. } = self;
+        if let Some(problem) = problem {
+            return Err(StartError::Config(problem));
+        }
         if let Some(problem) = registry.queues().flat_map(|(name, queue)| queue.problems(name)).next() {
             return Err(StartError::Config(problem.to_string()));
         }

@@ -1,9 +1,11 @@
 //! [`EntityRef`]: the address of one entity.
 
+mod events;
 mod history;
 mod once;
 mod settle;
 
+pub use events::EventsError;
 pub(super) use history::History;
 pub use settle::Settling;
 
@@ -163,16 +165,19 @@ impl<E: Entity> EntityRef<E> {
 
     /// Waits at the owner until the version is above `after`, but no longer than `timeout`. Then returns a committed
     /// state. It is not linearizable: a new owner may already have a later one.
+    ///
+    /// It also returns when the entity is deleted during the wait. The version is then 0, or that of a new entity.
     pub async fn changed(&self, after: u64, timeout: Duration) -> Result<Snapshot<E::State>, Unavailable> {
         let (router, reply) = self.wait(after, timeout, |timeout_ms| Query::Changed { after, timeout_ms }).await?;
         match reply {
             QueryReply::State(stored) => self.snapshot(&router, stored, Consistency::Linearizable).await,
+            QueryReply::Erased => Box::pin(self.state(Consistency::Linearizable)).await,
             _ => Err(Unavailable::unexpected_reply()),
         }
     }
 
     /// Waits like [`EntityRef::changed`]. Then returns the events after number `after` like [`EntityRef::history`], or
-    /// none if the time is up.
+    /// none if the time is up or the entity is deleted. [`EntityRef::events`] tells these two apart.
     pub async fn new_events(
         &self,
         after: u64,
@@ -187,7 +192,7 @@ impl<E: Entity> EntityRef<E> {
             QueryReply::State(stored) if stored.version > after => {
                 self.history(after, limit, Consistency::Linearizable).await
             }
-            QueryReply::State(_) => Ok(Vec::new()),
+            QueryReply::State(_) | QueryReply::Erased => Ok(Vec::new()),
             _ => Err(Unavailable::unexpected_reply()),
         }
     }
@@ -201,6 +206,7 @@ impl<E: Entity> EntityRef<E> {
         query: impl Fn(u64) -> Query,
     ) -> Result<(Router, QueryReply), Unavailable> {
         let deadline = deadline_after(timeout);
+        let mut seen = 0;
         loop {
             let (router, margin) = self.open().await?;
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
@@ -209,7 +215,10 @@ impl<E: Entity> EntityRef<E> {
             let request = QueryRequest { key: self.key()?, query, consistency: Consistency::Linearizable };
             let reply = router.query(request, step + margin).await?;
             let is_new = match &reply {
-                QueryReply::State(stored) => stored.version > after,
+                QueryReply::State(stored) => {
+                    let before = std::mem::replace(&mut seen, stored.version);
+                    seen > after || seen < before
+                }
                 QueryReply::History(events) => !events.is_empty(),
                 _ => true,
             };

@@ -3,9 +3,10 @@
 use super::handle::Cluster;
 use crate::{
     catalog::SharedSettings,
-    node::Node,
+    node::{Node, last_work::as_service},
     owner::{
         Services,
+        failures::ActorKind,
         services::{OwnedShard, OwnerService},
     },
     replica::{
@@ -106,7 +107,8 @@ impl Extension<'_> {
     where
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.services.push((type_name::<Fut>(), Box::new(|cluster| Box::pin(async { run(cluster).await }))));
+        self.services
+            .push((type_name::<Fut>(), Box::new(|cluster| Box::pin(as_service(async { run(cluster).await })))));
     }
 
     /// Like [`Extension::service`]. After a panic, `run` is called again with a pause that doubles from 100 ms to 10 s.
@@ -123,7 +125,8 @@ impl Extension<'_> {
         self.owner_services.add(open);
     }
 
-    /// Runs a future in the background at the owner of each shard. It is dropped when this node no longer owns the shard.
+    /// Runs a future in the background at the owner of each shard. It is dropped when this node no longer owns the shard,
+    /// or is cut off from its majority.
     /// `run` itself is called before the shard's first command, timer or task, and again after a panic.
     pub fn owner_task<Fut>(&mut self, run: impl Fn(OwnedShard) -> Fut + Send + Sync + 'static)
     where
@@ -163,6 +166,10 @@ impl Extended {
     /// Starts the background work of a node that has just started.
     pub fn begin(self, node: &Arc<Node>) {
         self.node.attach(node);
+        // An alert sees the first failure only if the counter has been 0 before.
+        for entity_type in self.registry.entity_types() {
+            ActorKind::Entity.restarts(entity_type.name()).increment(0);
+        }
         for (name, service) in self.services {
             node.spawner().spawn_as(SERVICE, name, service(Cluster::of(vec![node.clone()])));
         }

@@ -300,7 +300,10 @@ impl Cluster {
     }
 
     /// Completes when this node begins to stop, through [`Cluster::shutdown`] or [`Cluster::leave`].
+    ///
+    /// A service that has waited for this gets up to 3 s to finish, while the node still serves.
     pub async fn draining(&self) {
+        self.node().wait_for_caller();
         self.node().stopping().await;
     }
 

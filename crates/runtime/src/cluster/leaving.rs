@@ -96,7 +96,7 @@ impl Cluster {
                 Ok(_) => tokio::select! {
                     () = self.left() => {}
                     _ = self.failed() => {}
-                    () = self.draining() => {}
+                    () = self.node().stopping() => {}
                 },
                 Err(RemoveError::Unavailable(unavailable)) => return Err(unavailable),
                 Err(RemoveError::LastMember(_) | RemoveError::NotFound(_) | RemoveError::IdempotencyKeyReused) => {}

@@ -2,6 +2,7 @@
 //!
 //! This module holds only what an app calls. The daemon behind the handle is in `node`.
 
+mod actors;
 mod advance;
 pub mod backup;
 pub(crate) mod builder;
@@ -43,6 +44,7 @@ pub use crate::{
             messages::FeedError,
         },
         gauges::ShardGauge,
+        hosted::{Hosted, Hosting},
         inspection::{DeadEffect, DeadLetterStatus, TaskState, TaskStatus},
         services::{ChangesOf, KeptReplyError, OwnedShard, OwnerService},
     },
@@ -61,11 +63,13 @@ pub use crate::{
     },
     replication::RowSum,
 };
+pub use actors::HostedRef;
 pub use builder::{Builder, Environment, StartError};
-pub use entity_ref::{EntityRef, Settling};
+pub use entity_ref::{EntityRef, EventsError, Settling};
 pub use extension::{Extension, NodeHandle};
 pub use feed::{
-    FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus, ShardFeed,
+    FEED_LIMIT_MAX, FEED_WAIT_MAX, FeedBatch, FeedCursor, FeedOptions, FeedPage, FeedPart, FeedSettings, FeedStatus,
+    ShardFeed,
 };
 pub use growth::{GrowError, Growth, GrowthPlan, MemberNeeds, MoveStatus, MoveStep};
 pub use handle::Cluster;

@@ -58,9 +58,13 @@ impl Cluster {
         let invalid = |error: quorate_entity::codec::Error| Unavailable::Invalid { detail: error.to_string() };
         let request = wire::encode("request", request).map_err(invalid)?.into();
         let router = self.node().router(timeout).await?;
+        let asked = shard(router.shards());
         let ask = Ask::Service { name: S::NAME.to_owned(), request };
         match router.ask_owner(Box::new(move |layout| layout.group(shard(layout.shards))), ask, timeout).await? {
-            Answer::Service(reply) => wire::decode("reply", &reply).map_err(invalid),
+            Answer::Service(reply) => wire::decode("reply", &reply).map_err(|error| {
+                tracing::error!(service = S::NAME, %error, "a service has acted, but this build cannot read its reply");
+                Unavailable::OutcomeUnknown { shard: asked }
+            }),
             Answer::NoSuchService(detail) => Err(Unavailable::Invalid { detail }),
             _ => Err(Unavailable::unexpected_reply()),
         }

@@ -2,7 +2,12 @@
 //! or whose settings differ.
 
 use super::{clocks::Comparison, comparison::compare, every_second::every_second, parts::InCluster};
-use crate::{catalog::Placement, owner::ShardHost, replication::Capacity, routing::Router};
+use crate::{
+    catalog::Placement,
+    owner::{FINISH_MAX, ShardHost},
+    replication::Capacity,
+    routing::Router,
+};
 use futures::future::join_all;
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
@@ -16,7 +21,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
 /// Until this time after it was linked, it also waits for the comparison of its rows.
 const SCAN_PATIENCE: Duration = Duration::from_secs(10);
-const DRAIN_MAX: Duration = Duration::from_secs(5);
+/// It leaves time for the hand-overs after the waits for jobs and for services.
+const DRAIN_MAX: Duration = FINISH_MAX.saturating_mul(3);
 const HAND_OVER_PATIENCE: Duration = Duration::from_millis(500);
 const DRAIN_TICK: Duration = Duration::from_millis(20);
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! start: storage ─▶ links (introductions) ─▶ [bootstrap or rejoin] ─▶ groups ─▶ gossip ─▶ ready
-//! stop:  draining ─▶ hand leadership over ─▶ leave gossip ─▶ groups ─▶ links ─▶ storage
+//! stop:  draining ─▶ services finish ─▶ hand leadership over ─▶ leave gossip ─▶ groups ─▶ links ─▶ storage
 //! ```
 //!
 //! The methods of [`Node`] change its phase and its membership. Every other background loop gets only the parts that it
@@ -24,6 +24,7 @@ mod failover;
 pub mod faults;
 pub(crate) mod growth;
 mod health;
+pub mod last_work;
 mod leadership;
 mod lifetime;
 mod parts;
@@ -121,7 +122,9 @@ pub struct Node {
     queues: Queues,
     quiet: Quiet,
     /// The services and tasks that apps run at the owner of each shard.
-    services: Services,
+    pub(super) services: Services,
+    /// See [`last_work`].
+    awaited_services: TaskTracker,
     storage: Arc<dyn Storage>,
     /// The same store, if it is on disk.
     directory: Option<Arc<ClosableStorage>>,
@@ -211,6 +214,7 @@ impl Node {
                 queues,
                 quiet: Quiet::for_node(),
                 services,
+                awaited_services: TaskTracker::new(),
                 storage,
                 directory,
                 transport,
@@ -567,8 +571,10 @@ impl Node {
         Box::pin(async move {
             self.stopping.send_replace(true);
             self.begin_draining();
+            self.let_services_finish().await;
             if let Some(member) = self.member.get() {
                 leadership::drain(&member.router, &self.transport.links()).await;
+                join_all(member.router.hosts().iter().map(|host| host.finish_work())).await;
                 // The services of a later session could not send commands, and their callers would get errors.
                 member.router.hosts().iter().for_each(|host| host.stop_serving());
             }

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     replica::{
+        applied::Timers,
         entry::{self, Change, Item, Kept, KeyedAnswer},
         registry::{
             Accepted, Decided, EntityType, State,
@@ -48,6 +49,15 @@ pub struct Delivery {
     pub sender: Sender,
     /// Dropped when the command is answered.
     pub ticket: Ticket,
+}
+
+/// The failure of an actor.
+pub struct Crash {
+    pub error: String,
+    /// The command that has caused it; `None` if the actor could not start.
+    pub command: Option<Vec<u8>>,
+    /// The caller sends it, so that the failure is recorded before the sender can repeat the command.
+    pub answer: Box<Answer>,
 }
 
 /// Counts a command in progress until it is dropped.
@@ -103,8 +113,8 @@ impl EntityActor {
         session: &Arc<Session>,
         delivery: Delivery,
         may_have_woken: bool,
-    ) -> Result<Box<Self>, String> {
-        let Delivery { request, sender, ticket } = delivery;
+    ) -> Result<Box<Self>, Crash> {
+        let Delivery { mut request, sender, ticket } = delivery;
         let (key, chain, cause) = (request.key.clone(), request.chain, request.traceparent);
         let trace_id = cause.map(|cause| field::display(cause.trace_id));
         let is_quick = actor.is_none() && is_quick_creation(session, &key);
@@ -122,11 +132,14 @@ impl EntityActor {
         if may_have_woken {
             call.release_woken_task();
         }
+        let mut has_started = false;
         let decided = call.run(|| {
             guard("decide", &key.entity_type, || {
                 let _entered = span.enter();
                 let mut actor = actor.map_or_else(|| Self::start(session, &key), Ok)?;
-                let step = if sender.is_gone() { Step::Now(CommandReply::TryAgain) } else { actor.decide(request) };
+                has_started = true;
+                let step =
+                    if sender.is_gone() { Step::Now(CommandReply::TryAgain) } else { actor.decide(&mut request) };
                 Ok((actor, step))
             })
         });
@@ -135,10 +148,11 @@ impl EntityActor {
         let (actor, step) = match decided.unwrap_or_else(|panic| Err(format!("panic: {}", panic.message))) {
             Ok(decided) => decided,
             Err(error) => {
-                answer.send(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
-                return Err(error);
+                let command = has_started.then_some(request.command.bytes);
+                return Err(Crash { error, command, answer: Box::new(answer) });
             }
         };
+        drop(request);
         match step {
             Step::Now(now) => answer.send(now),
             Step::AfterPending(then) => session.submitter.barrier(answer, then).await,
@@ -181,7 +195,7 @@ impl EntityActor {
         }))
     }
 
-    fn decide(&mut self, request: CommandRequest) -> Step {
+    fn decide(&mut self, request: &mut CommandRequest) -> Step {
         let _span = tracing::debug_span!("decide").entered();
         let step = self.step(request).unwrap_or_else(|refused| {
             if let Unavailable::InvalidDecision { key, detail } = &refused {
@@ -193,8 +207,8 @@ impl EntityActor {
         step
     }
 
-    fn step(&mut self, request: CommandRequest) -> Result<Step, Unavailable> {
-        match self.known_before(&request) {
+    fn step(&mut self, request: &mut CommandRequest) -> Result<Step, Unavailable> {
+        match self.known_before(request) {
             Ok(Some(reply)) => return Ok(Step::Now(reply)),
             Ok(None) => {}
             Err(error) => return Ok(Step::Now(storage_failed(&error))),
@@ -276,6 +290,13 @@ impl EntityActor {
         if self.session.in_flight.has(request) {
             return Ok(Some(CommandReply::TryAgain));
         }
+        // The check after this one finds a replacement that is committed in between.
+        if let Cause::Timer { at_ms, number } = request.cause
+            && let Some(timer) = self.session.machine.look(|state| Timers::get(&state.overlay, at_ms, number))?
+            && self.session.in_flight.changes_timer(&self.key, &timer.name)
+        {
+            return Ok(Some(CommandReply::TryAgain));
+        }
         if request.cause != Cause::Client && self.session.machine.look(|state| state.is_settled(&request.cause))? {
             return Ok(Some(CommandReply::Duplicate));
         }
@@ -295,7 +316,7 @@ impl EntityActor {
 
     /// Turns a decision into a proposal. The entity's state changes only after it is certain that the decision can be
     /// proposed.
-    fn change(&mut self, request: CommandRequest, at_ms: u64, accepted: Accepted) -> Result<Step, Unavailable> {
+    fn change(&mut self, request: &mut CommandRequest, at_ms: u64, accepted: Accepted) -> Result<Step, Unavailable> {
         let Accepted { events, read_back, mut effects, reply } = accepted;
         // The skip is part of the entry, so that it does not depend on the types that a replica knows.
         if !events.is_empty() && self.next_base() > self.version {
@@ -307,16 +328,16 @@ impl EntityActor {
         if !outbox::has_room(&self.session, request.chain, sent(&effects)) {
             return Err(self.hold_back());
         }
-        let marks = self.mark(&request, sent(&effects));
+        let marks = self.mark(request, &effects);
         let is_erased = effects.contains(&Effect::Erase);
         let base_version = self.version;
         let start =
             entry::start_version(base_version, self.version_floor, events.len(), Effect::start_version(&effects));
         let version = start + events.len() as u64;
-        let answer = request.idempotency.map(|given| self.keyed(given, reply.to_vec(), version, at_ms));
-        let (cause, chain) = (request.cause, request.chain);
+        let answer = request.idempotency.take().map(|given| self.keyed(given, reply.to_vec(), version, at_ms));
+        let (cause, chain) = (request.cause.clone(), request.chain);
         let change = Change { key, base_version, at_ms, events, effects, cause, chain, answer };
-        let item = self.check_size(entry::encode_change(&change).map(|item| item.as_ref().to_vec()))?;
+        let item = self.check_size(entry::encode_change(&change).map(|item| item.to_vec()))?;
         self.evolve(&change, &read_back, item.len())?;
         let encoded = Encoded {
             effect_numbers: change.effect_numbers(),
@@ -340,14 +361,14 @@ impl EntityActor {
 
     /// Answers a rejection. With an idempotency key, the rejection is stored like any other answer: a repeated command
     /// must not take effect after the client was told that it was refused.
-    fn reject(&mut self, request: CommandRequest, at_ms: u64, reason: Vec<u8>) -> Result<Step, Unavailable> {
+    fn reject(&mut self, request: &CommandRequest, at_ms: u64, reason: Vec<u8>) -> Result<Step, Unavailable> {
         if matches!(request.cause, Cause::Effect { .. }) {
             return self.reject_tell(request, reason);
         }
         let Some(given) = request.idempotency.clone() else {
             return Ok(Step::AfterPending(CommandReply::Rejected(reason)));
         };
-        let marks = self.mark(&request, 0);
+        let marks = self.mark(request, &[]);
         let answer = self.keyed(given, reason.clone(), self.version, at_ms);
         let item = Item::Rejected { key: self.key.clone(), base_version: self.version, answer };
         let (item, pending_reply) = (self.encode(&item)?, PendingReply::Rejected(reason));
@@ -356,15 +377,15 @@ impl EntityActor {
 
     /// TELLS-IN-ORDER: records a rejected tell as an empty change. Otherwise a repetition could be accepted after later
     /// tells of its sender.
-    fn reject_tell(&mut self, request: CommandRequest, reason: Vec<u8>) -> Result<Step, Unavailable> {
-        let marks = self.mark(&request, 0);
+    fn reject_tell(&mut self, request: &CommandRequest, reason: Vec<u8>) -> Result<Step, Unavailable> {
+        let marks = self.mark(request, &[]);
         let change = Change {
             key: self.key.clone(),
             base_version: self.version,
             at_ms: self.at_ms,
             events: Vec::new(),
             effects: Vec::new(),
-            cause: request.cause,
+            cause: request.cause.clone(),
             chain: request.chain,
             answer: None,
         };
@@ -398,8 +419,8 @@ impl EntityActor {
         Err(Unavailable::DecisionTooLarge { key: self.key.to_string(), bytes, limit: ITEM_BYTES_MAX })
     }
 
-    fn mark(&self, request: &CommandRequest, sent: usize) -> Marks {
-        self.session.in_flight.add(request, self.session.outbox.room.claim(request.chain, sent))
+    fn mark(&self, request: &CommandRequest, effects: &[Effect]) -> Marks {
+        self.session.in_flight.add(request, effects, self.session.outbox.room.claim(request.chain, sent(effects)))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Lets the requests to a session's services finish before a planned end of that session.
+//! Lets work in progress finish before a planned end of its session.
 //!
 //! PLANNED-END-DROPS-NO-REPLY: during a drain, no request begins, and none leaves an idle wait. Their callers ask again.
 
@@ -8,9 +8,12 @@ use tokio::sync::watch;
 /// The longest wait for the requests in progress. New ones wait meanwhile, so it is below the timeout of a write.
 pub const DRAIN_MAX: Duration = Duration::from_millis(1_500);
 
-/// The requests to the services of one session.
-#[derive(Default)]
-pub struct ServiceRequests(watch::Sender<Counts>);
+/// The longest wait for running jobs, and again for the last work of services and hosted actors. Commands go on meanwhile.
+pub const FINISH_MAX: Duration = Duration::from_secs(3);
+
+/// One kind of work of a session, such as the requests to its services.
+#[derive(Clone, Default)]
+pub struct InProgress(watch::Sender<Counts>);
 
 #[derive(Clone, Copy, Default)]
 struct Counts {
@@ -20,11 +23,11 @@ struct Counts {
 }
 
 /// A change of the counts, which is undone when this is dropped.
-pub struct Counted<'a>(&'a ServiceRequests, Counts);
+pub struct Counted(InProgress, Counts);
 
-impl ServiceRequests {
+impl InProgress {
     /// Counts a request; `None` during a drain.
-    pub fn begin(&self) -> Option<Counted<'_>> {
+    pub fn begin(&self) -> Option<Counted> {
         // Counted before the check: either the drain waits for the request, or the request sees the drain.
         let busy = self.count(Counts { busy: 1, drains: 0 });
         (!self.is_draining()).then_some(busy)
@@ -34,17 +37,26 @@ impl ServiceRequests {
     pub async fn idle<T>(&self, wait: impl Future<Output = T>) -> T {
         let idle = self.count(Counts { busy: -1, drains: 0 });
         let value = wait.await;
+        let _busy = self.begin_after_drain().await;
+        drop(idle);
+        value
+    }
+
+    pub async fn begin_after_drain(&self) -> Counted {
         loop {
-            if let Some(_busy) = self.begin() {
-                drop(idle);
-                return value;
+            if let Some(busy) = self.begin() {
+                return busy;
             }
             self.until(|counts| counts.drains == 0).await;
         }
     }
 
+    pub async fn until_draining(&self) {
+        self.until(|counts| counts.drains > 0).await;
+    }
+
     /// Begins a drain, which lasts until the result is dropped.
-    pub fn drain(&self) -> Counted<'_> {
+    pub fn drain(&self) -> Counted {
         self.count(Counts { busy: 0, drains: 1 })
     }
 
@@ -62,9 +74,9 @@ impl ServiceRequests {
         _ = self.0.subscribe().wait_for(holds).await;
     }
 
-    fn count(&self, change: Counts) -> Counted<'_> {
+    fn count(&self, change: Counts) -> Counted {
         self.add(change);
-        Counted(self, change)
+        Counted(self.clone(), change)
     }
 
     fn add(&self, change: Counts) {
@@ -76,7 +88,7 @@ impl ServiceRequests {
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for Counted {
     fn drop(&mut self) {
         let Counts { busy, drains } = self.1;
         self.0.add(Counts { busy: -busy, drains: -drains });
@@ -90,7 +102,7 @@ mod tests {
 
     #[test]
     fn drain_waits_for_busy_requests_and_keeps_idle_ones_waiting() {
-        let requests = ServiceRequests::default();
+        let requests = InProgress::default();
         let [busy, _waiting] = [requests.begin(), requests.begin()];
         let drain = requests.drain();
         assert!(requests.begin().is_none());

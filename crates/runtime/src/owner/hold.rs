@@ -64,7 +64,9 @@ impl ShardHost {
             HoldAsk::Look => None,
             HoldAsk::Begin => Some(HoldStep::Begin { at_ms: session.clock.now_ms() }),
             HoldAsk::Complete { wait_ms } => {
-                Some(HoldStep::Complete { interrupted: session.wait_for_jobs(Duration::from_millis(wait_ms)).await })
+                let is_over = || session.machine.hold().stage() != Stage::Begun;
+                let interrupted = session.wait_for_jobs(Duration::from_millis(wait_ms), is_over).await;
+                Some(HoldStep::Complete { interrupted })
             }
             HoldAsk::End => Some(HoldStep::End { at_ms: session.clock.now_ms() }),
         };
@@ -120,13 +122,12 @@ impl Session {
     }
 
     /// Waits until the results of all attempts are recorded. Returns the jobs that are still in progress after `wait`.
-    async fn wait_for_jobs(&self, wait: Duration) -> Vec<u64> {
+    pub(super) async fn wait_for_jobs(&self, wait: Duration, is_over: impl Fn() -> bool) -> Vec<u64> {
         let began = Instant::now();
         loop {
             let mut jobs = self.tasks.unrecorded();
             self.machine.look(|state| jobs.retain(|number| state.outbox.contains_key(number)));
-            let is_over = self.stop.is_cancelled() || self.machine.hold().stage() != Stage::Begun;
-            if jobs.is_empty() || is_over || began.elapsed() >= wait {
+            if jobs.is_empty() || self.stop.is_cancelled() || is_over() || began.elapsed() >= wait {
                 return jobs;
             }
             tokio::time::sleep(JOBS_PAUSE).await;

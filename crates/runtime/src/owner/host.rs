@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
+    features::Feature,
     probe::{self, Point},
     replica::{
         Options, ShardMachine,
@@ -77,6 +78,13 @@ pub struct ShardHost {
     is_node_stopping: AtomicBool,
     /// Its token is cancelled when this host stops.
     spawner: Spawner,
+}
+
+/// The end of a wait for an entity.
+#[derive(PartialEq)]
+enum Waited {
+    Erased,
+    Otherwise,
 }
 
 /// The arguments for a host.
@@ -205,6 +213,11 @@ impl ShardHost {
     /// The open session. This node may have lost the shard without knowing it yet.
     pub(super) fn session(&self) -> Option<Arc<Session>> {
         self.any_session().filter(|session| session.access == Access::Open)
+    }
+
+    /// Like [`ShardHost::session`], unless this node is cut off.
+    pub(super) fn session_with_quorum(&self) -> Option<Arc<Session>> {
+        self.session().filter(|_| self.group.hears_quorum())
     }
 
     /// Like [`ShardHost::session`], also for a shard that is sealed or being filled.
@@ -492,22 +505,23 @@ impl ShardHost {
         let may_answer = match request.query {
             // The caller asks for a later version, not for the latest.
             Query::Changed { .. } | Query::NewEvents { .. } => {
-                self.leadership().is_me && self.session().is_some() && self.group.hears_quorum()
+                self.leadership().is_me && self.session_with_quorum().is_some()
             }
             _ => self.may_answer(request.consistency).await,
         };
         if !may_answer {
             return QueryReply::NotOwner { hint: self.not_owner() };
         }
+        if let Query::Changed { after, timeout_ms } | Query::NewEvents { after, timeout_ms, .. } = request.query
+            && self.until_changed(&request.key, after, timeout_ms).await == Waited::Erased
+            && self.has_present_rows()
+            && self.common_protocol() >= Feature::NoticesOfDeletion.since()
+        {
+            return QueryReply::Erased;
+        }
         let answer = match request.query {
-            Query::State => self.state(&request.key).await,
-            Query::History { after, limit } => self.history(&request.key, after, limit),
-            Query::Changed { after, timeout_ms } => {
-                self.until_changed(&request.key, after, timeout_ms).await;
-                self.state(&request.key).await
-            }
-            Query::NewEvents { after, limit, timeout_ms } => {
-                self.until_changed(&request.key, after, timeout_ms).await;
+            Query::State | Query::Changed { .. } => self.state(&request.key).await,
+            Query::History { after, limit } | Query::NewEvents { after, limit, .. } => {
                 self.history(&request.key, after, limit)
             }
         };
@@ -531,26 +545,29 @@ impl ShardHost {
         self.machine.history(key, after, HISTORY_EVENTS_MAX.min(limit as usize)).map(QueryReply::History)
     }
 
-    /// Waits until the entity's version is above `after`, but no longer than `timeout_ms`. Ends early if this node loses
-    /// the shard: the caller then asks the new owner.
-    async fn until_changed(&self, key: &EntityKey, after: u64, timeout_ms: u64) {
+    /// Waits until the entity's version is above `after`, but no longer than `timeout_ms`. Ends early if the entity is
+    /// deleted, or if this node loses the shard: the caller then asks the new owner.
+    async fn until_changed(&self, key: &EntityKey, after: u64, timeout_ms: u64) -> Waited {
         let deadline = tokio::time::Instant::now() + Duration::from_millis(timeout_ms);
         let mut leadership = self.group.leadership();
+        let mut seen = 0;
         loop {
             // Start to watch before checking the version, so that no change between the two is missed.
             let watch = self.machine.watch(key);
             // If the version cannot be read, the caller's own read reports the error.
-            let is_old = self.machine.version(key).is_ok_and(|version| version <= after);
-            if !is_old {
-                return;
+            match self.machine.version(key) {
+                Ok(version) if version < seen => return Waited::Erased,
+                Ok(version) if version <= after => seen = version,
+                _ => break,
             }
             tokio::select! {
                 () = watch.changed() => {}
-                _ = leadership.wait_for(|now| !now.is_me) => return,
-                () = self.machine.until_access_differs(Access::Open) => return,
-                () = tokio::time::sleep_until(deadline) => return,
+                _ = leadership.wait_for(|now| !now.is_me) => break,
+                () = self.machine.until_access_differs(Access::Open) => break,
+                () = tokio::time::sleep_until(deadline) => break,
             }
         }
+        Waited::Otherwise
     }
 
     /// Keeps the shard from its preferred owner for this time, at most [`KEPT_MAX`].
@@ -580,6 +597,20 @@ impl ShardHost {
             }
         }
         close
+    }
+
+    /// Lets jobs, services and hosted actors finish, before a stop without a hand-over.
+    pub async fn finish_work(&self) {
+        if let Some(session) = self.session() {
+            // A shard with several replicas that is still here has probably lost its majority.
+            let can_commit = self.group.voters().len() == 1;
+            let finished = session.finish_work(can_commit).await;
+            // The node may first wait for its other shards.
+            session.spawn(async move {
+                let _finished = finished;
+                std::future::pending().await
+            });
+        }
     }
 
     /// Stops serving and replicating. Does not wait for proposals in progress.

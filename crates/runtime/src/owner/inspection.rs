@@ -4,11 +4,14 @@
 use super::{
     comparison::{CompareAnswer, CompareAsk, ReplicaStatus},
     cut::{CutAnswer, CutAsk},
+    failures::{ActorQuery, ActorStatus},
     feed::messages::{FeedAnswer, FeedAsk},
     hold::{HoldAnswer, HoldAsk},
     host::ShardHost,
+    hosted::ActorAsk,
     jobs,
     moving::{MoveAnswer, MoveAsk, Resources},
+    services::NoReply,
     session::Session,
 };
 use crate::{
@@ -193,6 +196,10 @@ pub enum Ask {
     Resources,
     /// The number below which the shard has settled all its tells. Needs protocol 5.
     TellsDoneBelow,
+    /// A request to a hosted actor. Needs protocol 5.
+    Actor(ActorAsk),
+    /// The hosted actors, and the entities that have failed. Needs protocol 5.
+    Actors(ActorQuery),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -226,6 +233,7 @@ pub enum Answer {
     Move(MoveAnswer),
     Resources(Option<Resources>),
     TellsDoneBelow(u64),
+    Actors(Vec<ActorStatus>),
 }
 
 /// Handles a request as the owner.
@@ -249,8 +257,10 @@ async fn answer(session: &Arc<Session>, ask: Ask) -> Result<Answer, Error> {
                 .await
         }
         Ask::TellsDoneBelow => Ok(Answer::TellsDoneBelow(machine.look(|state| state.first_waiting_tell()))),
+        Ask::Actors(query) => Ok(Answer::Actors(session.list_actors(&query))),
         // The host handles these.
         Ask::StateHash
+        | Ask::Actor(_)
         | Ask::Cut { .. }
         | Ask::Restore { .. }
         | Ask::Service { .. }
@@ -410,7 +420,7 @@ fn discard_notice(session: &Session, number: u64) -> Result<Option<Versioned>, E
 impl ShardHost {
     /// Passes a request to a service of an app.
     async fn ask_service(&self, name: &str, request: Bytes) -> Answer {
-        let Some(session) = self.session() else { return Answer::NotOwner { hint: self.not_owner() } };
+        let Some(session) = self.session_with_quorum() else { return Answer::NotOwner { hint: self.not_owner() } };
         let Some(service) = session.services.lock().get(name).cloned() else {
             // A session that has just ended has no services any more.
             return match session.stop.is_cancelled() {
@@ -425,9 +435,13 @@ impl ShardHost {
             biased;
             () = run.cancelled() => Answer::NotOwner { hint: self.not_owner() },
             answer = service.answer(request) => match answer {
-                Some(Ok(reply)) => Answer::Service(reply.into()),
-                Some(Err(error)) => Answer::NoSuchService(error.to_string()),
-                None => Answer::Unavailable(Unavailable::EntityFailed { key: format!("service/{name}") }),
+                Ok(reply) => Answer::Service(reply.into()),
+                Err(NoReply::BadRequest(error)) => Answer::NoSuchService(error.to_string()),
+                Err(NoReply::BadReply(error)) => {
+                    tracing::error!(service = name, %error, "a service has acted, but its reply cannot be sent");
+                    Answer::Unavailable(Unavailable::OutcomeUnknown { shard: session.shard })
+                }
+                Err(NoReply::Panicked) => Answer::Unavailable(Unavailable::EntityFailed { key: format!("service/{name}") }),
             },
         }
     }
@@ -442,6 +456,7 @@ impl ShardHost {
             Ask::Cut { backup, ask } => return Box::pin(self.cut(backup, ask)).await,
             Ask::Restore { backup, step } => return Box::pin(self.restore(backup, step)).await,
             Ask::Service { name, request } => return self.ask_service(&name, request).await,
+            Ask::Actor(ask) => return Box::pin(self.ask_actor(&ask)).await,
             Ask::Hold(ask) => return Box::pin(self.ask_hold(ask)).await,
             Ask::RestoreChunks { backup, chunks } => return Box::pin(self.restore_chunks(backup, chunks)).await,
             Ask::Feed(ask) => return Box::pin(self.ask_feed(ask)).await,

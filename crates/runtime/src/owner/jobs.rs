@@ -214,7 +214,7 @@ impl Attempts {
         }
         // Listed before the check: either the hold waits for this attempt, or the attempt sees the hold.
         tasks.unrecorded.lock().insert(self.number);
-        !machine.hold().is_set() && !self.is_stopped_by_setting()
+        !machine.hold().is_set() && !self.is_stopped_by_setting() && !self.session.job_attempts.is_draining()
     }
 
     /// SETTINGS-AGREE: the job waits for another owner, or for a change of the cluster's settings.
@@ -227,6 +227,7 @@ impl Attempts {
         loop {
             tokio::time::sleep(RESULT_BACKOFF).await;
             self.session.machine.hold().until_off().await;
+            self.session.job_attempts.begin_after_drain().await;
             if self.is_stopped_by_setting() {
                 tokio::time::sleep(SETTING_PAUSE).await;
             } else if Box::pin(self.session.group.read_barrier()).await.is_ok() {

@@ -16,7 +16,8 @@ mod activity;
 pub use activity::Activity;
 
 use super::{
-    actor::{Delivery, EntityActor, Ticket},
+    actor::{Crash, Delivery, EntityActor, Ticket},
+    failures::{ActorKind, Failure, Failures},
     host::OwnerLost,
     proposer::Sender,
     session::Session,
@@ -24,10 +25,10 @@ use super::{
 use crate::request::{Cause, CommandReply, CommandRequest, Unavailable};
 use parking_lot::Mutex;
 use quorate_entity::EntityKey;
-use quorate_net::__private::supervision;
+use quorate_net::__private::supervision::{self, Backoff};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -46,10 +47,8 @@ const WORKERS_MAX: usize = 512;
 const READY_ROOM_KEPT: usize = 64;
 /// A busy worker lets other tasks run after this time, so that slow entities do not delay heartbeats.
 const TIME_SLICE: Duration = Duration::from_millis(2);
-const RESTART_BACKOFF_MIN: Duration = Duration::from_millis(10);
-const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// After this time without a failure, an entity's backoff starts again with the shortest wait.
-const FAILURES_FORGOTTEN: Duration = Duration::from_secs(60);
+/// The pauses of a command that makes its entity panic, unless the app has chosen others.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(10), Duration::from_secs(10));
 
 pub struct Scheduler {
     state: Mutex<State>,
@@ -67,6 +66,7 @@ struct State {
     idle_workers: Vec<ActorRef<Run>>,
     /// Number of workers, idle or not.
     workers: usize,
+    failures: Failures,
 }
 
 /// One entity on this shard.
@@ -80,8 +80,6 @@ struct Slot {
     /// Number of commands that are not answered yet.
     in_flight: Arc<AtomicUsize>,
     last_used: Instant,
-    failures: u32,
-    failed_at: Option<Instant>,
 }
 
 impl Scheduler {
@@ -131,6 +129,10 @@ impl Scheduler {
         self.state.lock().slots.values().filter(|slot| slot.actor.is_some() || slot.is_scheduled).count()
     }
 
+    pub fn recent_failures(&self, now_ms: u64) -> BTreeMap<EntityKey, Failure> {
+        self.state.lock().failures.recent(now_ms)
+    }
+
     /// Adds a command to the mailbox of its entity.
     pub fn deliver(
         &self,
@@ -155,7 +157,7 @@ impl Scheduler {
         }
         let now = Instant::now();
         let slot = state.slots.entry(key.clone()).or_insert_with(|| Slot::new(now));
-        if slot.is_backing_off() {
+        if state.failures.is_paused(key, &request.command.bytes) {
             return Err(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
         }
         // A new actor starts from the applied state, which may still lack changes of the failed one.
@@ -234,17 +236,21 @@ impl Scheduler {
         });
     }
 
-    /// Returns an actor after a command. If it has failed, the first command after a backoff starts a new one from the
-    /// applied state.
-    fn put_back(&self, key: EntityKey, actor: Result<Box<EntityActor>, String>) {
-        let mut state = self.state.lock();
+    /// Returns an actor after a command. If it has failed, the next command starts a new one from the applied state.
+    fn put_back(&self, session: &Session, key: EntityKey, actor: Result<Box<EntityActor>, Crash>) {
+        let state = &mut *self.state.lock();
         // The session may have ended.
         let Some(slot) = state.slots.get_mut(&key) else { return };
         match actor {
             Ok(actor) => slot.actor = Some(actor),
-            Err(error) => {
-                slot.fail();
-                tracing::error!(entity = %key, error, failures = slot.failures, "an entity failed and will be restarted");
+            Err(Crash { error, command, answer }) => {
+                answer.send(CommandReply::Unavailable(Unavailable::EntityFailed { key: key.to_string() }));
+                // The senders of waiting commands try again.
+                slot.mailbox.clear();
+                let failures = state.failures.note(ActorKind::Entity, &key, &error, session.clock.now_ms());
+                let backoff = session.machine.registry().backoffs.get(&*key.entity_type).cloned();
+                state.failures.pause(&key, command.as_deref(), backoff.unwrap_or(BACKOFF));
+                tracing::error!(entity = %key, error, failures, "an entity failed and will be restarted");
             }
         }
         slot.is_scheduled = !slot.mailbox.is_empty();
@@ -278,27 +284,12 @@ impl State {
 impl Slot {
     fn new(last_used: Instant) -> Self {
         let (mailbox, in_flight) = Default::default();
-        Self { actor: None, mailbox, is_scheduled: false, in_flight, last_used, failures: 0, failed_at: None }
+        Self { actor: None, mailbox, is_scheduled: false, in_flight, last_used }
     }
 
     /// True if a new actor from the applied state would behave the same.
     fn is_idle(&self) -> bool {
-        !self.is_scheduled && self.in_flight.load(Ordering::Acquire) == 0 && !self.is_backing_off()
-    }
-
-    fn is_backing_off(&self) -> bool {
-        let Some(failed_at) = self.failed_at else { return false };
-        let doublings = self.failures.saturating_sub(1).min(16);
-        failed_at.elapsed() < (RESTART_BACKOFF_MIN * (1 << doublings)).min(RESTART_BACKOFF_MAX)
-    }
-
-    /// Begins a backoff. The senders of waiting commands try again.
-    fn fail(&mut self) {
-        if self.failed_at.replace(Instant::now()).is_some_and(|before| before.elapsed() > FAILURES_FORGOTTEN) {
-            self.failures = 0;
-        }
-        self.failures += 1;
-        self.mailbox.clear();
+        !self.is_scheduled && self.in_flight.load(Ordering::Acquire) == 0
     }
 }
 
@@ -333,7 +324,8 @@ impl Actor for Worker {
             if actor.is_none() && run.session.machine.needs_rebuild(&key) {
                 scheduler.wait_for_rebuild(&run.session, key, delivery);
             } else {
-                scheduler.put_back(key, EntityActor::run(actor, &run.session, delivery, may_have_woken).await);
+                let actor = EntityActor::run(actor, &run.session, delivery, may_have_woken).await;
+                scheduler.put_back(&run.session, key, actor);
             }
             may_have_woken = true;
             if yielded_at.elapsed() >= TIME_SLICE {

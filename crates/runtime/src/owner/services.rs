@@ -12,7 +12,7 @@ mod offers;
 mod supervisor;
 
 pub use indexes::IndexReader;
-pub use supervisor::{OpenServices, Services};
+pub use supervisor::{NoReply, OpenServices, Services};
 
 use super::{
     gauges::ShardGauge,
@@ -43,6 +43,8 @@ use supervisor::Run;
 ///
 /// A request may be carried out more than once: when an owner is lost, the caller sends it to the next one. An owner
 /// that was just replaced may not know that yet. Only what it asks entities, or what it reads after that, is certain.
+///
+/// Requests and replies are encoded with bincode, which cannot read `serde_json::Value`.
 pub trait OwnerService: Send + Sync + 'static {
     /// Names the service in requests between nodes.
     const NAME: &'static str;
@@ -110,6 +112,28 @@ impl OwnedShard {
     /// Runs a task until the session ends. If it panics, all tasks of its service end, and the service is opened again.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.1.spawn(&self.0, Box::pin(task));
+    }
+
+    /// Calls `finish` before a planned hand-over or stop, while the shard still takes commands. The owner waits up to 3 s
+    /// for it, or 0.5 s in a move to more shards. If the shard stays after all, it is called again the next time.
+    pub fn before_hand_over<Fut>(&self, mut finish: impl FnMut() -> Fut + Send + 'static)
+    where
+        Fut: Future<Output = ()> + Send,
+    {
+        let last_work = self.0.last_work.clone();
+        self.spawn(async move {
+            loop {
+                let _busy = last_work.begin_after_drain().await;
+                last_work.until_draining().await;
+                finish().await;
+            }
+        });
+    }
+
+    /// Runs a step that a planned hand-over waits for. It does not begin during one.
+    pub(crate) async fn finishing<T>(&self, step: impl Future<Output = T>) -> T {
+        let _busy = self.0.last_work.begin_after_drain().await;
+        step.await
     }
 
     /// The metric `name` of this shard.

@@ -3,10 +3,11 @@
 use super::{
     OtherShards,
     actor::InFlight,
-    drain::{DRAIN_MAX, ServiceRequests},
+    drain::{Counted, DRAIN_MAX, FINISH_MAX, InProgress},
     feed::{self, OwnedFeed},
     gauges,
     host::{CommonProtocol, OwnerLost},
+    hosted::{HostedActors, is_lease},
     jobs::{self, queues::Queues},
     large_commands::LargeCommands,
     local_tells::LocalTell,
@@ -20,6 +21,7 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
+    features::Feature,
     probe::{self, Point},
     replica::{Options, ShardMachine, applied::hold::Stage, transfer::moving::Access},
     replication::Group,
@@ -33,10 +35,12 @@ use std::{any::type_name, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, oneshot};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-/// Interval between searches for idle actors.
+/// Interval between searches for idle actors, and between checks of the quorum.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between the panic of a task and the end of its session.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
+/// A hand-over or a seal has failed if the session still exists this long after it.
+const END_PATIENCE: Duration = Duration::from_secs(2);
 
 pub struct Session {
     pub shard: ShardId,
@@ -66,7 +70,12 @@ pub struct Session {
     pub(super) in_flight: InFlight,
     /// Empty before they are opened and after the session has ended.
     pub(super) services: Mutex<OpenServices>,
-    pub(super) service_requests: ServiceRequests,
+    pub(super) service_requests: InProgress,
+    /// No attempt of a job begins during a drain of this.
+    pub(super) job_attempts: InProgress,
+    /// Hosted actors, and the services that have something to finish before a hand-over.
+    pub(super) last_work: InProgress,
+    pub(super) actors: HostedActors,
     lost: OwnerLost,
     admission: Arc<Semaphore>,
     /// Maximum size of the changes that wait for a checkpoint. Clients wait if there are more.
@@ -161,7 +170,10 @@ impl Session {
             scheduler,
             in_flight: InFlight::default(),
             services: Mutex::default(),
-            service_requests: ServiceRequests::default(),
+            service_requests: InProgress::default(),
+            job_attempts: InProgress::default(),
+            last_work: InProgress::default(),
+            actors: HostedActors::new(&services.hosted),
             lost: lost.clone(),
         });
         if group_id != GroupId::CATALOG {
@@ -171,6 +183,7 @@ impl Session {
                 return Ok(session);
             }
             services.open(&session);
+            session.actors.start(&session);
         }
         session.spawn(session.clone().sweep_forever());
         session.spawn(Scheduler::replace_blocked_workers(session.clone()));
@@ -206,8 +219,32 @@ impl Session {
         }));
     }
 
+    pub fn supports(&self, feature: Feature) -> bool {
+        (self.common_protocol)() >= feature.since()
+    }
+
+    /// Lets running jobs finish, and then services and hosted actors. None begins again until the result is dropped.
+    pub(super) async fn finish_work(&self, can_commit: bool) -> Vec<Counted> {
+        // The work has had its time in an earlier attempt to hand over.
+        let wait = if self.last_work.is_draining() { Duration::ZERO } else { FINISH_MAX };
+        let jobs = self.job_attempts.drain();
+        self.wait_for_jobs(wait, || !can_commit).await;
+        let others = self.last_work.drain();
+        _ = tokio::time::timeout(wait, self.last_work.until_drained()).await;
+        vec![jobs, others]
+    }
+
+    /// Keeps drains in force while the session is expected to end.
+    pub(super) fn keep_until_end(&self, drains: Vec<Counted>) {
+        self.spawn(async move {
+            tokio::time::sleep(END_PATIENCE).await;
+            drop(drains);
+        });
+    }
+
     /// Hands the shard over, after the clients' requests in progress have got their replies.
     pub(super) async fn drain_and_transfer(&self, to: NodeId) {
+        let finished = self.finish_work(true).await;
         let _drain = self.service_requests.drain();
         let answered = async {
             // The services come first, because they send commands.
@@ -216,6 +253,7 @@ impl Session {
         };
         let _all_permits = tokio::time::timeout(DRAIN_MAX, self.stop.run_until_cancelled(answered)).await;
         self.group.transfer(to).await;
+        self.keep_until_end(finished);
     }
 
     /// Ends the session: stops its actors, and tells waiting callers to try again.
@@ -300,7 +338,7 @@ impl Session {
     /// Applies the limits for clients. Commands from the cluster itself are always admitted, because otherwise it could
     /// not finish what it has begun.
     fn admit(&self, request: &CommandRequest) -> Result<Option<tokio::sync::OwnedSemaphorePermit>, &'static str> {
-        if request.cause != Cause::Client {
+        if request.cause != Cause::Client || is_lease(&request.key) {
             return Ok(None);
         }
         if self.machine.outbox_len() >= self.options.outbox {
@@ -318,6 +356,10 @@ impl Session {
         loop {
             tick.tick().await;
             self.scheduler.passivate(self.options.idle_timeout);
+            // Another node may own the shard by now, and run the same services and jobs.
+            if self.group_id != GroupId::CATALOG && !self.group.hears_quorum() {
+                self.lost.tell();
+            }
         }
     }
 }

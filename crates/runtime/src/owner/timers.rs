@@ -1,12 +1,16 @@
 //! Fires the durable timers of a shard while this node owns it, and deletes expired idempotency keys.
 
+mod refused;
+
 use super::{retry_limit::refusal, session::Session};
 use crate::{
+    features::Feature,
     replica::{applied::Timer, entry::Item},
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
+use refused::RefusedTimers;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// Maximum number of timers fired at once.
@@ -27,11 +31,15 @@ const FORGET_SLACK_MS: u64 = 60_000;
 /// Interval between checks for a new checkpoint.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(50);
 
-/// The numbers of the timers in progress.
-type Firing = Arc<Mutex<BTreeSet<u64>>>;
+#[derive(Default)]
+struct Firing {
+    /// The numbers of the timers in progress.
+    numbers: Mutex<BTreeSet<u64>>,
+    refused: Mutex<RefusedTimers>,
+}
 
 pub async fn run(session: Arc<Session>) {
-    let firing = Firing::default();
+    let firing = Arc::default();
     loop {
         session.machine.hold().until_off().await;
         let changed = session.machine.timers_changed().notified();
@@ -54,8 +62,8 @@ pub async fn run(session: Arc<Session>) {
 }
 
 /// Fires the next due timers. Returns `false` if some of them must be tried again, or if all are in progress.
-async fn fire_due(session: &Arc<Session>, firing: &Firing, now_ms: u64) -> bool {
-    let in_progress = firing.lock().clone();
+async fn fire_due(session: &Arc<Session>, firing: &Arc<Firing>, now_ms: u64) -> bool {
+    let in_progress = firing.numbers.lock().clone();
     let mut due = match session.machine.due_timers(now_ms, (in_progress.len() + STEP).min(FIRING_MAX)) {
         Ok(due) => due,
         Err(error) => {
@@ -71,10 +79,10 @@ async fn fire_due(session: &Arc<Session>, firing: &Firing, now_ms: u64) -> bool 
     let mut fired = FuturesUnordered::new();
     for (at_ms, number, timer) in due {
         let (session, firing) = (session.clone(), firing.clone());
-        firing.lock().insert(number);
+        firing.numbers.lock().insert(number);
         fired.push(async move {
-            let is_fired = fire(&session, at_ms, number, timer).await;
-            firing.lock().remove(&number);
+            let is_fired = fire(&session, &firing, at_ms, number, timer).await;
+            firing.numbers.lock().remove(&number);
             is_fired
         });
     }
@@ -90,13 +98,20 @@ async fn fire_due(session: &Arc<Session>, firing: &Firing, now_ms: u64) -> bool 
     are_fired
 }
 
-async fn fire(session: &Arc<Session>, at_ms: u64, number: u64, timer: Timer) -> bool {
+async fn fire(session: &Arc<Session>, firing: &Firing, at_ms: u64, number: u64, timer: Timer) -> bool {
     let to_outbox = Item::TimerToOutbox { at_ms, number };
     if timer.chain.length > session.options.chain_max {
         return session.submitter.upkeep(&to_outbox).await;
     }
     let request = CommandRequest::new(timer.entity, timer.command, Cause::Timer { at_ms, number }, timer.chain);
     let entity = request.key.clone();
+    let put_off = |refusal| {
+        // An older member knows only the outbox, where a timer can no longer be replaced.
+        if !session.supports(Feature::PostponedTimers) {
+            return to_outbox;
+        }
+        firing.refused.lock().next_step(at_ms, number, refusal, session.clock.now_ms(), &session.options)
+    };
     match session.others.command(request, FIRE_TIMEOUT).await {
         CommandReply::Done { .. } | CommandReply::Duplicate => true,
         CommandReply::Rejected(_) => {
@@ -106,8 +121,8 @@ async fn fire(session: &Arc<Session>, at_ms: u64, number: u64, timer: Timer) -> 
         }
         CommandReply::Unavailable(why) if why.is_held() => false,
         // The command had no effect, and other due timers must not wait for it.
-        CommandReply::Unavailable(Unavailable::Overloaded { .. }) => session.submitter.upkeep(&to_outbox).await,
-        refused if refusal(&refused).is_some() => session.submitter.upkeep(&to_outbox).await,
+        refused if refusal(&refused).is_some() => session.submitter.upkeep(&put_off(refusal(&refused))).await,
+        CommandReply::Unavailable(Unavailable::Overloaded { .. }) => session.submitter.upkeep(&put_off(None)).await,
         other => {
             tracing::debug!(%entity, ?other, "a timer could not be fired yet");
             false

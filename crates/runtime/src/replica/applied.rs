@@ -41,7 +41,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use timers::Timers;
+pub(crate) use timers::Timers;
 
 /// Progress and counters, written with every checkpoint.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

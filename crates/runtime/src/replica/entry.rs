@@ -106,6 +106,18 @@ pub enum Item {
         source: quorate_entity::ShardId,
         below: u64,
     },
+    /// Gives a later time to a timer whose entity cannot take its command now. Needs format 5.
+    TimerPostponed {
+        at_ms: u64,
+        number: u64,
+        until_ms: u64,
+    },
+    /// Makes the command of a timer a dead letter. Needs format 5.
+    TimerGivenUp {
+        at_ms: u64,
+        number: u64,
+        error: String,
+    },
 }
 
 impl Item {
@@ -114,7 +126,10 @@ impl Item {
     pub fn effect_numbers(&self) -> u64 {
         match self {
             Self::Change(change) => change.effect_numbers(),
-            Self::RetryDeadLetter { .. } | Self::DiscardDeadLetter { .. } | Self::TimerToOutbox { .. } => 1,
+            Self::RetryDeadLetter { .. }
+            | Self::DiscardDeadLetter { .. }
+            | Self::TimerToOutbox { .. }
+            | Self::TimerGivenUp { .. } => 1,
             _ => 0,
         }
     }

@@ -20,7 +20,7 @@ use quorate_entity::{
     Versioned, codec, compare, decode_command, decode_event, decode_payload, encode_command, encode_payload,
     wire::Buffer,
 };
-use quorate_net::__private::supervision::guard;
+use quorate_net::__private::supervision::{Backoff, guard};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{Any, TypeId, type_name},
@@ -431,6 +431,8 @@ pub struct Registry {
     /// The types whose stored entities never prevent a start.
     pub(crate) misread_accepted: BTreeSet<String>,
     pub(crate) settings: crate::catalog::SharedSettings,
+    /// The pauses that the app has chosen for the failed commands of entity types.
+    pub(crate) backoffs: BTreeMap<&'static str, Backoff>,
     /// Sentences about the settings, for operators.
     pub(crate) notices: Vec<&'static str>,
 }

@@ -125,8 +125,12 @@ pub enum Query {
 pub enum QueryReply {
     State(StoredState),
     History(Vec<StoredEvent>),
-    NotOwner { hint: Option<NodeId> },
+    NotOwner {
+        hint: Option<NodeId>,
+    },
     Unavailable(Unavailable),
+    /// The entity was deleted during a wait. Needs protocol 5.
+    Erased,
 }
 
 /// An entity's state, encoded.

@@ -13,25 +13,37 @@ enum Reason {
     Held,
     ReplicasDiffer,
     SettingDiffers,
+    ActorIsDown,
 }
 
-/// The beginning of each reason's text. Nodes send these texts to each other: never change them.
-const TEXTS: [(Reason, &str); 5] = [
-    (Reason::OwnerTooOld, "the owner runs a build that is too old"),
-    (Reason::CallerTooOld, "the node that was asked runs a build that is too old"),
-    (Reason::Held, "an operator has held the cluster"),
-    (Reason::ReplicasDiffer, "replicas differ, and no majority agrees"),
-    (Reason::SettingDiffers, "a node differs from its cluster in the setting"),
-];
-
 impl Reason {
+    const ALL: [Self; 6] = [
+        Self::OwnerTooOld,
+        Self::CallerTooOld,
+        Self::Held,
+        Self::ReplicasDiffer,
+        Self::SettingDiffers,
+        Self::ActorIsDown,
+    ];
+
+    /// The beginning of the text. Nodes send these texts to each other: never change them.
+    fn text(self) -> &'static str {
+        match self {
+            Self::OwnerTooOld => "the owner runs a build that is too old",
+            Self::CallerTooOld => "the node that was asked runs a build that is too old",
+            Self::Held => "an operator has held the cluster",
+            Self::ReplicasDiffer => "replicas differ, and no majority agrees",
+            Self::SettingDiffers => "a node differs from its cluster in the setting",
+            Self::ActorIsDown => "no instance runs of the actor",
+        }
+    }
+
     fn of(limit: &str) -> Option<Self> {
-        TEXTS.iter().find(|(_, text)| limit.starts_with(text)).map(|(reason, _)| *reason)
+        Self::ALL.into_iter().find(|reason| limit.starts_with(reason.text()))
     }
 
     fn with(self, rest: &str) -> Unavailable {
-        let (_, text) = TEXTS[self as usize];
-        Unavailable::Overloaded { limit: format!("{text}{rest}") }
+        Unavailable::Overloaded { limit: format!("{}{rest}", self.text()) }
     }
 }
 
@@ -97,6 +109,20 @@ impl Unavailable {
         self.reason() == Some(Reason::SettingDiffers)
     }
 
+    /// The error of an owner that does not know a hosted actor, or cannot read its request.
+    pub(crate) fn too_old_for_actor(name: &str, detail: impl Display) -> Self {
+        Reason::OwnerTooOld.with(&format!(" for the actor `{name}`: {detail}"))
+    }
+
+    pub(crate) fn actor_is_down(name: &str, id: &str) -> Self {
+        Reason::ActorIsDown.with(&format!(" {name}/{id}; `quorate actors` shows its state"))
+    }
+
+    /// True if a hosted actor has not started in time, for example because it keeps failing. Nothing happened.
+    pub fn is_actor_down(&self) -> bool {
+        self.reason() == Some(Reason::ActorIsDown)
+    }
+
     fn reason(&self) -> Option<Reason> {
         let Self::Overloaded { limit } = self else { return None };
         Reason::of(limit)
@@ -126,7 +152,7 @@ mod tests {
 
     #[test]
     fn each_reason_is_read_back_from_its_text() {
-        for (reason, _) in TEXTS {
+        for reason in Reason::ALL {
             assert_eq!(reason.with(" and more").reason(), Some(reason));
         }
     }

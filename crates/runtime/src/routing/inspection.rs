@@ -56,7 +56,7 @@ impl Router {
                     Answer::NotOwner { hint } => self.learn(group, hint),
                     Answer::Unknown if may_repeat => unknown = changes,
                     Answer::Unknown => return Err(Unavailable::OutcomeUnknown { shard: group.shard() }),
-                    Answer::Unavailable(_) if unknown => {
+                    Answer::Unavailable(_) | Answer::NoSuchService(_) if unknown => {
                         return Err(Unavailable::OutcomeUnknown { shard: group.shard() });
                     }
                     Answer::Unavailable(why) => return Err(why),
@@ -112,7 +112,7 @@ impl Router {
         self.serving_hosts().iter().map(|host| host.replica_status()).collect()
     }
 
-    async fn try_ask(&self, request: &ShardRequest, attempt: u32, deadline: Instant) -> Answer {
+    pub(super) async fn try_ask(&self, request: &ShardRequest, attempt: u32, deadline: Instant) -> Answer {
         match self.target(request.group, attempt) {
             Target::Nobody => Answer::NotOwner { hint: None },
             Target::Here(host) => {

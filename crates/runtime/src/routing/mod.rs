@@ -1,5 +1,6 @@
 //! Finds the owner of an entity, on this node or another one, and sends requests to it.
 
+mod actors;
 mod backup;
 mod inspection;
 mod lists;

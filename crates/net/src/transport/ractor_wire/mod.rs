@@ -7,10 +7,11 @@
 //!
 //! This module replaces the listener of `ractor_cluster`, because one silent client blocks that listener, and its
 //! cookie gives no security. `ractor_cluster` also does not reconnect, notice a frozen peer, or distinguish an old
-//! connection from a new one; [`super::links`] does. Its registries belong to the process. Two of these wires can still
-//! run in one process, because a batch receiver is identified by its session. Production runs only one.
+//! connection from a new one; [`super::links`] does. Its registries belong to the process. Several of these wires can still
+//! run in one process, because a session announces only its own batch receiver: see [`announcements`].
 
 mod accept;
+mod announcements;
 mod batch_receiver;
 mod dial;
 #[cfg(any(test, fuzzing))]
@@ -256,8 +257,12 @@ impl RactorWire {
         if !self.sessions.register(&connection) {
             return Err("the link id is taken".to_owned());
         }
-        let stream =
-            Box::new(LinkStream { channel, label: connection.label(), last_part: connection.last_part.clone() });
+        let stream = Box::new(LinkStream {
+            channel,
+            label: connection.label(),
+            last_part: connection.last_part.clone(),
+            receiver: self.receiver.get_id(),
+        });
         let mut stage = connection.stage.subscribe();
         let handed = self.server.cast(NodeServerMessage::ConnectionOpenedExternal { stream, is_server });
         let result = match handed {

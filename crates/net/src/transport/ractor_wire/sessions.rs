@@ -7,6 +7,7 @@
 //! nobody should use. It is stopped at once.
 
 use super::{
+    announcements,
     batch_receiver::Batch,
     stream::{LastPart, Socket},
 };
@@ -143,6 +144,7 @@ impl Sessions {
         if connection.peer_name != group || connection.receiver.set(receiver).is_err() {
             return;
         }
+        announcements::stop(session);
         let Some(links) = self.links.upgrade() else { return };
         if !links.link_up(connection.id, connection.peer, connection.process, connection.clone()) {
             return connection.hang_up();

@@ -1,6 +1,8 @@
 //! A connection in the form that `ractor_cluster` takes, with or without TLS, and a handle that closes it from outside.
 
+use super::announcements::Filtered;
 use parking_lot::Mutex;
+use ractor::ActorId;
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use std::{
     io,
@@ -92,6 +94,8 @@ pub(super) struct LinkStream {
     pub channel: Channel,
     pub label: String,
     pub last_part: LastPart,
+    /// The only actor that the peer may learn of.
+    pub receiver: ActorId,
 }
 
 /// The time at which a part of a large batch last arrived.
@@ -116,10 +120,12 @@ impl ClusterBidiStream for LinkStream {
         match self.channel {
             Channel::Plain(tcp) => {
                 let (read, write) = tcp.into_split();
+                let write = Filtered::new(write, self.receiver);
                 (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, self.last_part))), Box::new(write))
             }
             Channel::Tls(tls) => {
                 let (read, write) = tokio::io::split(tls);
+                let write = Filtered::new(write, self.receiver);
                 (Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, Timed(read, self.last_part))), Box::new(write))
             }
         }

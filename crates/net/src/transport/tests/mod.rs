@@ -1,5 +1,6 @@
 //! Tests of the links over both wires, with and without faults.
 
+mod app_actors;
 mod conformance;
 mod faults;
 mod impaired;
@@ -97,13 +98,11 @@ const ALL: [Kind; 3] = [Kind::Memory, Kind::Ractor, Kind::RactorOverTls];
 
 impl Pair {
     async fn start(kind: Kind, options: Options, handler: Arc<dyn Handler>) -> Self {
-        // Names differ between tests, because ractor's registries belong to the process.
-        let tag = rand::random::<u32>();
         let network = (kind == Kind::Memory).then(|| Network::with(options.clone(), 1));
         let certificates = (kind == Kind::RactorOverTls).then(Certificates::new);
         let mut nodes = Vec::new();
         for number in [1, 2] {
-            let name = format!("{tag:08x}-{number}");
+            let name = format!("node-{number}");
             let surroundings = (network.as_ref(), certificates.as_ref());
             nodes.push(Node::start(surroundings, number, &name, options.clone(), handler.clone()).await);
         }

@@ -9,10 +9,15 @@ use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
 use crate::{
     catalog::Layout,
     clock::now_ms,
-    cluster::{feed::StoredSettings, handle::Cluster},
+    cluster::{
+        feed::{StoredCursor, StoredSettings},
+        handle::Cluster,
+    },
+    features::Feature,
     owner::{
         Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
+        hosted::Lease,
     },
     replica::transfer::backup::Part,
     request::Unavailable,
@@ -24,7 +29,7 @@ use futures::{
     future::{BoxFuture, join_all},
     stream::{self, BoxStream},
 };
-use quorate_entity::{GroupId, NodeId, ShardId};
+use quorate_entity::{Entity, GroupId, NodeId, ShardId};
 use quorate_telemetry::names;
 use std::{future::ready, io, ops::Range, time::Duration};
 use tokio::time::Instant;
@@ -87,10 +92,12 @@ impl Cluster {
             attempt += 1;
         };
         let state_format = self.node().format();
-        // A build of format 2 refuses a backup that names a type which it does not know.
-        let types = self.node().registry().entity_types();
-        let types =
-            types.filter(|of| state_format >= 3 || of.name() != <StoredSettings as quorate_entity::Entity>::TYPE);
+        // An older build refuses a backup that names a type which it does not know.
+        let types = self.node().registry().entity_types().filter(|of| match of.name() {
+            StoredSettings::TYPE => state_format >= Feature::Feed.since(),
+            Lease::TYPE | StoredCursor::TYPE => state_format >= Feature::HostedActors.since(),
+            _ => true,
+        });
         let mut header = BackupHeader {
             backup: pins.backup,
             cluster: router.cluster(),

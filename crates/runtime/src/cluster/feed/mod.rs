@@ -4,9 +4,12 @@
 //! ShardFeed::read ─▶ the shard's owner ─▶ rows of applied entries ─▶ states and events, as `Published` shows them
 //! ```
 
+mod consumer;
 mod cursor;
 mod settings;
 
+pub use consumer::FeedBatch;
+pub(super) use consumer::StoredCursor;
 pub use cursor::FeedCursor;
 pub use settings::{FeedPart, FeedSettings, FeedStatus};
 pub(super) use settings::{StoredSettings, register};
@@ -95,7 +98,7 @@ impl ShardFeed {
     /// # Errors
     /// [`FeedError`]. After [`FeedError::Unavailable`], read again with the same cursor.
     pub async fn read(&self, cursor: &FeedCursor, options: FeedOptions) -> Result<FeedPage, FeedError> {
-        self.read_until(cursor, options, self.cluster.draining()).await
+        self.read_until(cursor, options, self.cluster.node().stopping()).await
     }
 
     /// Like [`ShardFeed::read`]. When `stop` completes, the wait ends with an empty page.

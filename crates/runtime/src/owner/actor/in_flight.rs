@@ -1,14 +1,16 @@
 //! The causes and idempotency keys of a session's uncommitted changes. A repeated command must wait for their commit,
-//! because the applied state does not know them yet.
+//! because the applied state does not know them yet. So must a timer that such a change replaces or cancels.
 
 use crate::{
     owner::outbox::Claim,
     request::{Cause, CommandRequest},
 };
-use foldhash::HashSet;
+use foldhash::HashMap;
 use parking_lot::Mutex;
-use quorate_entity::GroupId;
+use quorate_entity::{Effect, EntityKey, GroupId};
+use smallvec::SmallVec;
 use std::{
+    collections::hash_map::Entry,
     hash::{BuildHasher, RandomState},
     sync::Arc,
 };
@@ -16,7 +18,8 @@ use std::{
 /// All entities of a session share it, because most of them get too few commands to be worth a set of their own.
 #[derive(Default)]
 pub struct InFlight {
-    all: Arc<Mutex<HashSet<Mark>>>,
+    /// The number of changes with each mark.
+    all: Arc<Mutex<HashMap<Mark, usize>>>,
     hasher: RandomState,
 }
 
@@ -28,32 +31,57 @@ enum Mark {
     Task(u64),
     /// The hash of an entity and its idempotency key. If two hashes collide, a command is only repeated a little later.
     Key(u64),
+    /// The hash of an entity, and of the name of a timer that it sets or cancels.
+    TimerName(u64),
 }
 
 /// The marks of one change. They are removed when the change is committed or has failed.
 pub struct Marks {
-    all: Arc<Mutex<HashSet<Mark>>>,
-    own: [Option<Mark>; 2],
+    all: Arc<Mutex<HashMap<Mark, usize>>>,
+    own: SmallVec<[Mark; 2]>,
     _effects: Option<Claim>,
 }
 
 impl InFlight {
     /// True if an uncommitted change has the cause or the idempotency key of this command.
     pub fn has(&self, request: &CommandRequest) -> bool {
-        marks_of(request, &self.hasher).iter().flatten().any(|mark| self.all.lock().contains(mark))
+        marks_of(request, &self.hasher).iter().flatten().any(|mark| self.all.lock().contains_key(mark))
+    }
+
+    /// True if an uncommitted change replaces or cancels this timer.
+    pub fn changes_timer(&self, entity: &EntityKey, name: &str) -> bool {
+        self.all.lock().contains_key(&self.timer_name(entity, name))
     }
 
     /// Marks the change of this command. The result also holds the claim of its effects.
-    pub fn add(&self, request: &CommandRequest, effects: Option<Claim>) -> Marks {
-        let own = marks_of(request, &self.hasher);
-        own.iter().flatten().for_each(|mark| _ = self.all.lock().insert(*mark));
-        Marks { all: self.all.clone(), own, _effects: effects }
+    pub fn add(&self, request: &CommandRequest, effects: &[Effect], claim: Option<Claim>) -> Marks {
+        let mut own: SmallVec<_> = marks_of(request, &self.hasher).into_iter().flatten().collect();
+        for effect in effects {
+            if let Effect::Schedule { name, .. } | Effect::CancelSchedule { name } = effect {
+                own.push(self.timer_name(&request.key, name));
+            }
+        }
+        for mark in &own {
+            *self.all.lock().entry(*mark).or_default() += 1;
+        }
+        Marks { all: self.all.clone(), own, _effects: claim }
+    }
+
+    fn timer_name(&self, entity: &EntityKey, name: &str) -> Mark {
+        Mark::TimerName(self.hasher.hash_one((entity, name)))
     }
 }
 
 impl Drop for Marks {
     fn drop(&mut self) {
-        self.own.iter().flatten().for_each(|mark| _ = self.all.lock().remove(mark));
+        for mark in &self.own {
+            if let Entry::Occupied(mut count) = self.all.lock().entry(*mark) {
+                *count.get_mut() -= 1;
+                if *count.get() == 0 {
+                    count.remove();
+                }
+            }
+        }
     }
 }
 
@@ -71,7 +99,7 @@ fn marks_of(request: &CommandRequest, hasher: &RandomState) -> [Option<Mark>; 2]
 mod tests {
     use super::*;
     use crate::request::{CausalChain, Idempotency};
-    use quorate_entity::{EntityKey, Versioned};
+    use quorate_entity::Versioned;
 
     fn request(id: &str, cause: Cause, key: Option<&str>) -> CommandRequest {
         let (entity, command) = (EntityKey::new("order", id).unwrap(), Versioned { version: 1, bytes: Vec::new() });
@@ -94,7 +122,7 @@ mod tests {
         ];
         let in_flight = InFlight::default();
         for first in &requests {
-            let _marks = in_flight.add(first, None);
+            let _marks = in_flight.add(first, &[], None);
             assert!(requests.iter().all(|later| in_flight.has(later) == std::ptr::eq(later, first)), "{first:?}");
         }
         assert!(in_flight.all.lock().is_empty());

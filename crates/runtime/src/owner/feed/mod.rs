@@ -49,7 +49,7 @@ impl ShardHost {
         }
         let session = match ask {
             // The caller reads afterwards, so a wait needs no quorum.
-            FeedAsk::Wait { .. } => self.session().filter(|_| self.group().hears_quorum()),
+            FeedAsk::Wait { .. } => self.session_with_quorum(),
             FeedAsk::Read(_) | FeedAsk::Set(_) | FeedAsk::Succession(_) => self.leading().await.ok(),
         };
         let Some(session) = session else { return Answer::NotOwner { hint: self.not_owner() } };

@@ -26,7 +26,7 @@ use crate::{
     replication::{Capacity, Machine as _},
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// A parent with more records of received tells could not hand them over in time.
 const RECEIVED_MAX: usize = 20_000;
@@ -34,6 +34,8 @@ const RECEIVED_MAX: usize = 20_000;
 const CHECKPOINTS_WAITING: usize = 4;
 /// So many attempts are given up for a service that does not finish its requests. Later ones seal the shard nevertheless.
 const PATIENT_ATTEMPTS: u32 = 3;
+/// The longest wait for hosted actors and the last work of services. It is short, because other shards are already sealed.
+const LAST_WORK_MAX: Duration = Duration::from_millis(500);
 
 /// A request about a move. Each may be repeated.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -233,6 +235,9 @@ impl Session {
             if drained.is_err() && attempt <= PATIENT_ATTEMPTS {
                 return Some(MoveAnswer::Outdated);
             }
+            let last_work = self.last_work.drain();
+            _ = tokio::time::timeout(LAST_WORK_MAX, self.last_work.until_drained()).await;
+            self.keep_until_end(vec![last_work]);
             self.propose_step(Step::Seal { layout, attempt }).await.then_some(())?;
         }
         match (is_sealed()?, self.access) {

@@ -201,12 +201,7 @@ async fn deliver_alone(session: &Session, pair: &Pair, tell: Tell, permit: Permi
             let refused = outbox.lanes.count_refusal(pair, number, refuses_all(&reply), &session.options);
             let Some(refused) = refused else { return false };
             if refused.is_given_up {
-                let is_settled = give_up(session, number, why).await;
-                if matches!(reply, CommandReply::Unavailable(Unavailable::EntityFailed { .. })) {
-                    // The receiver refuses everything until its restart. That must not count against the next tell.
-                    tokio::time::sleep(refused.pause * 2).await;
-                }
-                return is_settled;
+                return give_up(session, number, why).await;
             }
             tokio::time::sleep(refused.pause).await;
         } else {

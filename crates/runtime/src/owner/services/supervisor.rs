@@ -7,7 +7,7 @@
 //! A panic in [`OwnerService::answer`] fails only that request. So no caller can make a service restart.
 
 use super::{OwnedShard, OwnerService};
-use crate::owner::session::Session;
+use crate::owner::{hosted::HostedTypes, session::Session};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_entity::{codec, wire};
@@ -23,6 +23,7 @@ const KIND: &str = "owner_service";
 pub struct Services {
     by_name: BTreeMap<&'static str, Opener>,
     tasks: Vec<(&'static str, Opener)>,
+    pub hosted: HostedTypes,
 }
 
 /// Starts a service or a task. Only a service has a result.
@@ -33,8 +34,15 @@ pub type OpenServices = BTreeMap<&'static str, Option<(Arc<dyn Open>, Cancellati
 
 /// An open service behind a uniform interface.
 pub trait Open: Send + Sync {
-    /// `None` if the service has panicked.
-    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Option<Result<Vec<u8>, codec::Error>>>;
+    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, NoReply>>;
+}
+
+pub enum NoReply {
+    /// The service has not seen the request.
+    BadRequest(codec::Error),
+    /// The service has acted.
+    BadReply(codec::Error),
+    Panicked,
 }
 
 /// The time from the opening of a service until it panics, or until the session ends.
@@ -45,12 +53,14 @@ pub(super) struct Run {
 }
 
 impl<S: OwnerService> Open for S {
-    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Option<Result<Vec<u8>, codec::Error>>> {
+    fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, NoReply>> {
         let answer = async move {
-            let request = wire::decode("request", &request)?;
-            wire::encode("reply", &OwnerService::answer(self, request).await)
+            let request = wire::decode("request", &request).map_err(NoReply::BadRequest)?;
+            wire::encode("reply", &OwnerService::answer(self, request).await).map_err(NoReply::BadReply)
         };
-        Box::pin(futures::FutureExt::map(supervision::watch(KIND, S::NAME, answer), Result::ok))
+        Box::pin(futures::FutureExt::map(supervision::watch(KIND, S::NAME, answer), |ended| {
+            ended.unwrap_or(Err(NoReply::Panicked))
+        }))
     }
 }
 

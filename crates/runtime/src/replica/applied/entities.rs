@@ -302,7 +302,7 @@ impl AppliedState {
     }
 
     /// Deletes an entity. The next command finds it without events.
-    pub(super) fn erase(&mut self, key: &EntityKey) -> Result<(), Error> {
+    pub(in crate::replica) fn erase(&mut self, key: &EntityKey) -> Result<(), Error> {
         self.forget_history(key, u64::MAX)?;
         let entity_type = self.registry.entity_type(&key.entity_type).cloned();
         let entity = self.entities.remove(key);

@@ -51,7 +51,9 @@ impl AppliedState {
                 (item.effect_numbers(), self.apply_item(item)?)
             }
         };
-        self.meta.next_effect = self.meta.next_effect.max(before + effect_numbers);
+        if effect_numbers > 0 {
+            self.meta.next_effect = self.meta.next_effect.max(before + effect_numbers);
+        }
         Ok(outcome)
     }
 
@@ -102,6 +104,19 @@ impl AppliedState {
             }
             Item::TimerToOutbox { at_ms, number } => {
                 self.move_timer(at_ms, number)?;
+                Ok(Outcome::Done)
+            }
+            Item::TimerPostponed { at_ms, number, until_ms } => {
+                if let Some(timer) = self.timers.remove(&mut self.overlay, at_ms, number)? {
+                    self.timers.set(&mut self.overlay, until_ms, number, &timer)?;
+                }
+                Ok(Outcome::Done)
+            }
+            Item::TimerGivenUp { at_ms, number, error } => {
+                // No effect gets this number if the timer is gone.
+                let tell = self.meta.next_effect + 1;
+                self.move_timer(at_ms, number)?;
+                self.bury(tell, at_ms, error)?;
                 Ok(Outcome::Done)
             }
             Item::SetStopped { key, stopped, answer } => {

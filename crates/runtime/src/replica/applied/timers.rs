@@ -64,6 +64,10 @@ impl Timers {
         Ok(due)
     }
 
+    pub fn get(rows: &Overlay, at_ms: u64, number: u64) -> Result<Option<Timer>, Error> {
+        rows.value(&keys::timer(at_ms, number))
+    }
+
     /// Adds a timer, in place of its entity's timer with the same name.
     pub(super) fn set(&mut self, rows: &mut Overlay, at_ms: u64, number: u64, timer: &Timer) -> Result<(), Error> {
         Self::cancel(rows, &timer.entity, &timer.name)?;

@@ -34,6 +34,9 @@ pub const END: &[u8] = &[0xff];
 pub const NOTES: u32 = u32::MAX;
 pub const STAGED: &[u8] = b"staged";
 pub const STANDING: &[u8] = b"standing";
+/// The entity type of the leases of hosted actors.
+pub const LEASE_TYPE: &str = "_lease";
+
 /// Length of the result of [`prefix`].
 pub const PREFIX_BYTES: usize = 6;
 /// Maximum length of a key without the prefix of its group, in bytes.
@@ -178,6 +181,11 @@ fn of_type(kind: RowKind, entity_type: &str) -> Vec<u8> {
 pub fn parse_type(key: &[u8]) -> Option<&str> {
     let [_, length, rest @ ..] = key else { return None };
     std::str::from_utf8(rest.get(..usize::from(*length))?).ok()
+}
+
+/// The key range of the rows of a type, for a kind whose keys begin with an entity.
+pub fn range_of(kind: RowKind, entity_type: &str) -> (Vec<u8>, Vec<u8>) {
+    all_below(of_type(kind, entity_type))
 }
 
 /// The key range of all entities of a type.

@@ -202,6 +202,11 @@ impl AppliedState {
             (_, Some(now)) if now.backup != backup => declined(Declined::OtherBackup),
             (Restore::Begin { .. }, Some(_)) => Ok(Outcome::Done),
             (Restore::Begin { cluster, head }, None) if may_begin => {
+                for lease in self.leases()? {
+                    self.entity(&lease)?;
+                    self.erase(&lease)?;
+                    self.meta.next_effect = 0;
+                }
                 self.entities.clear();
                 // Ends the session of the present owner, which does not know the numbers that are restored.
                 self.meta.proposal = Proposal { session: self.meta.proposal.session + 1, number: 0 };
@@ -235,14 +240,30 @@ impl AppliedState {
 
     /// True if the shard contains no row that a backup would copy, and never assigned a number. The result is the same
     /// on every replica, whether or not rows are flushed.
+    ///
+    /// Leases and their effect numbers do not count, because hosted actors take them as soon as a new cluster runs.
     fn is_empty(&mut self) -> Result<bool, Error> {
         self.settle()?;
+        let has_rows = |start: &[u8], end: &[u8]| self.overlay.scan(start, end, 1).map(|rows| !rows.is_empty());
         for kind in copied_kinds() {
-            if !self.overlay.scan(kind.prefix(), kind.end(), 1)?.is_empty() {
+            let has_data = if matches!(kind, RowKind::Entity | RowKind::Event) {
+                let (leases_start, leases_end) = keys::range_of(kind, keys::LEASE_TYPE);
+                has_rows(kind.prefix(), &leases_start)? || has_rows(&leases_end, kind.end())?
+            } else {
+                has_rows(kind.prefix(), kind.end())?
+            };
+            if has_data {
                 return Ok(false);
             }
         }
-        Ok((self.meta.next_effect, self.meta.next_timer) == (0, 0))
+        Ok(self.meta.next_timer == 0 && (self.meta.next_effect == 0 || !self.leases()?.is_empty()))
+    }
+
+    /// Call it when the entities are settled.
+    fn leases(&self) -> Result<Vec<EntityKey>, Error> {
+        let (start, end) = keys::entities_of(keys::LEASE_TYPE);
+        let rows = self.overlay.scan(&start, &end, usize::MAX / 2)?;
+        Ok(rows.iter().filter_map(|(key, _)| keys::parse_entity(key)).collect())
     }
 
     fn note(&mut self, now: Restoring) -> Result<Outcome, Error> {

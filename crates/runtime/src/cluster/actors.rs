@@ -1,0 +1,120 @@
+//! Hosted actors, as an app registers and asks them, and as operators list them.
+
+use super::{Builder, Cluster, Page};
+use crate::{
+    features::Feature,
+    owner::{
+        Answer, Ask,
+        failures::{ActorKind, ActorQuery, ActorStatus},
+        hosted::{self, ActorAsk, Hosted, HostedType, Hosting, Typed},
+    },
+    request::Unavailable,
+};
+use futures::future::try_join_all;
+use quorate_entity::{EntityKey, ShardId, codec};
+use std::{marker::PhantomData, sync::Arc, time::Duration};
+
+/// It is long enough for the successor of a killed singleton.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+
+/// The address of a hosted actor, wherever it runs. Cheap to create and to clone.
+pub struct HostedRef<A> {
+    cluster: Cluster,
+    id: Arc<str>,
+    timeout: Duration,
+    _actor: PhantomData<fn() -> A>,
+}
+
+impl<A> Clone for HostedRef<A> {
+    fn clone(&self) -> Self {
+        Self { cluster: self.cluster.clone(), id: self.id.clone(), ..*self }
+    }
+}
+
+impl<A: Hosted> HostedRef<A> {
+    /// Sets the time limit of each request. The default is 10 s.
+    #[must_use]
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Sends a request, at most once, and waits for the reply. It also waits while the actor starts or moves.
+    ///
+    /// # Errors
+    /// [`Unavailable::OutcomeUnknown`] if the actor may have got the request, but no reply has come. After every other
+    /// error, it has not got it.
+    pub async fn ask(&self, request: A::Request) -> Result<A::Reply, Unavailable> {
+        let invalid = |detail| Unavailable::Invalid { detail };
+        EntityKey::check_id(&self.id).map_err(|error| invalid(error.to_string()))?;
+        let request = hosted::encode("request", &request).map_err(|error| invalid(error.to_string()))?.into();
+        let ask = ActorAsk { name: A::NAME.into(), id: self.id.clone(), request, time_left: self.timeout };
+        let router = self.cluster.node().router(self.timeout).await?;
+        let reply = router.ask_actor(ask).await.map_err(|why| self.cluster.explain(A::NAME, why))?;
+        codec::decode("reply", &reply).map_err(|error| {
+            tracing::error!(actor = A::NAME, %error, "an actor has replied, but this build cannot read the reply");
+            Unavailable::OutcomeUnknown { shard: ShardId::of(&self.id, router.shards()) }
+        })
+    }
+}
+
+impl Cluster {
+    /// The hosted actor `id` of type `A`.
+    pub fn actor<A: Hosted>(&self, id: impl Into<String>) -> HostedRef<A> {
+        HostedRef { cluster: self.clone(), id: id.into().into(), timeout: TIMEOUT_DEFAULT, _actor: PhantomData }
+    }
+
+    /// A page of the hosted actors and of the entities that have failed. All members must have `Feature::HostedActors`.
+    #[doc(hidden)]
+    pub async fn list_actors(&self, query: ActorQuery) -> Result<Page<ActorStatus>, Unavailable> {
+        let timeout = self.config().shard.command_timeout;
+        let router = self.node().router(timeout).await?;
+        let ask = |shard| router.ask_shard(ShardId(shard), Ask::Actors(query.clone()), timeout);
+        let mut data = Vec::new();
+        for answer in router.over_all_shards(|shards| try_join_all((0..shards).map(ask))).await? {
+            let Answer::Actors(lines) = answer else { return Err(Unavailable::unexpected_reply()) };
+            data.extend(lines);
+        }
+        query.cut(&mut data);
+        let has_more = data.len() > query.limit;
+        data.truncate(query.limit);
+        Ok(Page { data, has_more })
+    }
+
+    /// Names a rollout as the cause of an error, if it is.
+    fn explain(&self, name: &str, why: Unavailable) -> Unavailable {
+        if matches!(why, Unavailable::UnknownType { .. }) && self.node().services.hosted.contains_key(name) {
+            return Unavailable::too_old_for_actor(name, "it is not registered there");
+        }
+        let has_waited = matches!(why, Unavailable::NoQuorum { .. }) || why.is_actor_down();
+        if has_waited && let Err(old) = self.require(Feature::HostedActors) {
+            return Unavailable::too_old_for_actor(name, old);
+        }
+        why
+    }
+}
+
+impl Builder {
+    /// For `quorate::Builder::actor`. `make` gets the id and the fence.
+    #[doc(hidden)]
+    pub fn host<A: Hosted>(
+        mut self,
+        hosting: Hosting,
+        make: impl Fn(Cluster, &str, u64) -> (A, A::Arguments) + Send + Sync + 'static,
+    ) -> Self {
+        self.declare("actor", A::NAME, hosting.problem());
+        let make = Arc::new(make);
+        self.extend(move |extension| {
+            let node = extension.node();
+            let make = make.clone();
+            let code = Typed(Box::new(move |id, fence| Some(make(node.cluster()?, id, fence))));
+            let hosted = HostedType::new::<A>(hosting.clone(), code);
+            let until_stop = hosted.node_stopped.clone().drop_guard();
+            extension.service(|_| async move {
+                let _until_stop = until_stop;
+                ActorKind::Hosted.restarts(A::NAME).increment(0);
+                std::future::pending().await
+            });
+            extension.owner_services.hosted.insert(A::NAME, Arc::new(hosted));
+        })
+    }
+}

@@ -1,0 +1,233 @@
+//! Consumers: functions of an app that get every change of the feed, at least once.
+//!
+//! ```text
+//! the owner of each shard: stored cursor ─▶ page ─▶ function ─▶ stored cursor ─▶ …
+//! ```
+//!
+//! After a move to more shards, a reader stores the cursors of all successors before its own. So a new shard either has a
+//! cursor, or can compute it from that of an old shard.
+
+use super::{FeedCursor, FeedOptions};
+use crate::{
+    cluster::{AskError, AskOptions, Builder, Cluster, EntityRef, FeedChange, FeedError, NodeHandle, OwnedShard},
+    features::Feature,
+    request::Consistency,
+};
+use futures::future::BoxFuture;
+use quorate_entity::{Context, Decision, Effect, Entity, ShardId};
+use quorate_net::__private::supervision::Backoff;
+use quorate_telemetry::Limited;
+use std::{convert::Infallible, fmt::Display, ops::Deref, sync::Arc, time::Duration};
+
+/// Without changes, a cursor is stored this often, so that it does not expire.
+const IDLE_WAIT: Duration = Duration::from_secs(60);
+
+/// Changes of one shard, in the order of their commits. Use it like a `Vec<FeedChange>`.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct FeedBatch {
+    /// Up to 100 changes, with their events and states. It is empty only with `is_reset`.
+    pub changes: Vec<FeedChange>,
+    /// The shard that has these entities.
+    pub shard: ShardId,
+    /// True if the feed has lost changes of this shard, as in a restore. A snapshot of its entities begins with this
+    /// batch. It does not name those that were deleted meanwhile.
+    pub is_reset: bool,
+}
+
+impl Deref for FeedBatch {
+    type Target = [FeedChange];
+
+    fn deref(&self) -> &[FeedChange] {
+        &self.changes
+    }
+}
+
+impl IntoIterator for FeedBatch {
+    type Item = FeedChange;
+    type IntoIter = std::vec::IntoIter<FeedChange>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.changes.into_iter()
+    }
+}
+
+impl<'a> IntoIterator for &'a FeedBatch {
+    type Item = &'a FeedChange;
+    type IntoIter = std::slice::Iter<'a, FeedChange>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.changes.iter()
+    }
+}
+
+/// The cursor of one consumer in one shard. Its id is `NAME@SHARD`.
+pub(in crate::cluster) struct StoredCursor;
+
+impl Entity for StoredCursor {
+    const TYPE: &'static str = "_cursor";
+    type State = String;
+    type Command = String;
+    type Event = String;
+    type Reply = ();
+    type Rejection = String;
+
+    fn decide(_: &String, cursor: String, _: &Context<'_>) -> Decision<Self> {
+        Decision::accept(vec![cursor], ()).with(Effect::forget_history())
+    }
+
+    fn evolve(stored: &mut String, cursor: &String) {
+        stored.clone_from(cursor);
+    }
+}
+
+/// It is only logged.
+type Error = Box<dyn std::error::Error + Send + Sync>;
+type Handler = dyn Fn(Cluster, FeedBatch) -> BoxFuture<'static, Result<(), Error>> + Send + Sync;
+
+struct Consumer {
+    name: String,
+    options: FeedOptions,
+    handler: Box<Handler>,
+    log: Limited,
+}
+
+/// A consumer at the owner of one shard.
+struct Reader<'a> {
+    consumer: &'a Consumer,
+    cluster: Cluster,
+    shard: &'a OwnedShard,
+}
+
+impl Builder {
+    /// For `quorate::Builder::consumer`.
+    #[doc(hidden)]
+    pub fn consume<Fut, E: Display>(
+        mut self,
+        name: &str,
+        types: Vec<String>,
+        handler: impl Fn(Cluster, FeedBatch) -> Fut + Send + Sync + 'static,
+    ) -> Self
+    where
+        Fut: Future<Output = Result<(), E>> + Send + 'static,
+    {
+        self.declare("consumer", name, None);
+        let consumer = Arc::new(Consumer {
+            name: name.to_owned(),
+            options: FeedOptions { types, wait: IDLE_WAIT, events: true, state: true, ..FeedOptions::default() },
+            handler: Box::new(move |cluster, batch| {
+                let handled = handler(cluster, batch);
+                Box::pin(async move { handled.await.map_err(|error| error.to_string().into()) })
+            }),
+            log: Limited::new(),
+        });
+        self.extend(move |extension| {
+            let consumer = consumer.clone();
+            let node = extension.node();
+            extension.owner_task(move |shard| consumer.clone().run(node.clone(), shard));
+        })
+    }
+}
+
+impl Consumer {
+    async fn run(self: Arc<Self>, node: NodeHandle, shard: OwnedShard) {
+        let mut backoff = Backoff::default();
+        loop {
+            shard.until_not_held().await;
+            if let Some(cluster) = node.cluster() {
+                let reader = Reader { consumer: &self, cluster, shard: &shard };
+                let Err(error) = Box::pin(reader.follow(&mut backoff)).await;
+                if let Some(left_out) = self.log.admit() {
+                    tracing::warn!(consumer = self.name, shard = %shard.id(), %error, left_out, "a consumer waits");
+                }
+            }
+            backoff.wait().await;
+        }
+    }
+}
+
+impl Reader<'_> {
+    async fn follow(&self, backoff: &mut Backoff) -> Result<Infallible, Error> {
+        self.cluster.require(Feature::HostedActors)?;
+        let shard = self.shard.id();
+        let feed = self.cluster.shard_feed(shard);
+        let (mut cursor, mut version) = self.first_cursor().await?;
+        let mut is_reset = false;
+        loop {
+            let page = match feed.read_until(&cursor, self.consumer.options.clone(), std::future::pending()).await {
+                Err(FeedError::Reset | FeedError::CursorExpired) if cursor != FeedCursor::snapshot() => {
+                    let successor = self.pass_on(&cursor).await?;
+                    is_reset = successor.is_none();
+                    cursor = successor.unwrap_or_else(FeedCursor::snapshot);
+                    continue;
+                }
+                page => page?,
+            };
+            cursor = page.cursor;
+            let batch = FeedBatch { changes: page.data, shard, is_reset: std::mem::take(&mut is_reset) };
+            let step = async {
+                if batch.is_reset || !batch.is_empty() {
+                    (self.consumer.handler)(self.cluster.clone(), batch).await?;
+                }
+                self.store(shard, &cursor, version).await.map_err(Error::from)
+            };
+            version = self.shard.finishing(step).await?;
+            *backoff = Backoff::default();
+        }
+    }
+
+    /// The cursor at which this shard begins, and the version of its stored one.
+    async fn first_cursor(&self) -> Result<(FeedCursor, u64), Error> {
+        let shard = self.shard.id();
+        if let Some(stored) = self.load(shard).await? {
+            return Ok(stored);
+        }
+        let shards = self.cluster.founded_way().await?.shards();
+        for shards_before in (1..=shard.0).rev().filter(|count| shards.is_multiple_of(*count)) {
+            let parent = ShardId(shard.0 % shards_before);
+            let Some((cursor, _)) = self.load(parent).await? else { continue };
+            let successors = self.cluster.shard_feed(parent).successors(&cursor).await?;
+            if let Some((_, inherited)) = successors.into_iter().find(|(child, _)| *child == shard) {
+                self.store_first(shard, &inherited).await?;
+                break;
+            }
+        }
+        // The parent may have stored it meanwhile, too.
+        Ok(self.load(shard).await?.unwrap_or((FeedCursor::snapshot(), 0)))
+    }
+
+    /// Stores the cursors of the other shards that continue this cursor. Returns the one for this shard.
+    async fn pass_on(&self, cursor: &FeedCursor) -> Result<Option<FeedCursor>, Error> {
+        let mut own = None;
+        for (shard, successor) in self.cluster.shard_feed(self.shard.id()).successors(cursor).await? {
+            if shard == self.shard.id() {
+                own = Some(successor);
+            } else {
+                self.store_first(shard, &successor).await?;
+            }
+        }
+        Ok(own.filter(|successor| successor != cursor))
+    }
+
+    async fn load(&self, shard: ShardId) -> Result<Option<(FeedCursor, u64)>, Error> {
+        let stored = self.entity(shard).state(Consistency::Linearizable).await?;
+        Ok(stored.state.parse().ok().map(|cursor| (cursor, stored.version)))
+    }
+
+    /// Changes nothing if the shard has a cursor.
+    async fn store_first(&self, shard: ShardId, cursor: &FeedCursor) -> Result<(), Error> {
+        match self.store(shard, cursor, 0).await {
+            Ok(_) | Err(AskError::VersionMismatch { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn store(&self, shard: ShardId, cursor: &FeedCursor, version: u64) -> Result<u64, AskError<String>> {
+        let options = AskOptions { if_version: Some(version), ..AskOptions::default() };
+        Ok(self.entity(shard).ask_with(cursor.to_string(), options).await?.version)
+    }
+
+    fn entity(&self, shard: ShardId) -> EntityRef<StoredCursor> {
+        self.cluster.entity(format!("{}@{shard}", self.consumer.name))
+    }
+}

@@ -1,0 +1,88 @@
+//! examples/auction as three processes, in Chromium.
+
+use crate::{
+    browser::Browser,
+    harness::{PATIENCE, free_ports, run, wait_until},
+    support::examples::example,
+};
+use quorate_client::node::Client;
+use serde_json::json;
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+    net::{TcpListener, TcpStream},
+    process::Command,
+    sync::watch,
+};
+
+/// Sends each client the first `count` bids, and later ones as `count` grows.
+async fn serve_feed(listener: TcpListener, count: watch::Receiver<u32>) {
+    while let Ok((client, _)) = listener.accept().await {
+        tokio::spawn(send_bids(client, count.clone()));
+    }
+}
+
+async fn send_bids(client: TcpStream, mut count: watch::Receiver<u32>) -> anyhow::Result<()> {
+    let mut client = BufReader::new(client);
+    client.read_line(&mut String::new()).await?;
+    for number in 1.. {
+        count.wait_for(|count| *count >= number).await?;
+        client.write_all(format!("{}\n", json!({"bidder": "room", "amount": 10 * number})).as_bytes()).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn page_shows_every_bid_once_through_a_kill() {
+    let binary = example("auction").await;
+    let dir = tempfile::tempdir().unwrap();
+    let addresses: Vec<_> = free_ports(7).iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let feed = &addresses[6];
+    let mut nodes = [0, 1, 2].map(|node: usize| {
+        let mut command = Command::new(&binary);
+        command.env("FEED", feed).env("QUORATE__NODE__SEEDS", addresses[3..6].join(","));
+        command
+            .env("QUORATE__NODE__NAME", format!("n{node}"))
+            .env("QUORATE__NODE__DATA_DIR", dir.path().join(node.to_string()));
+        command.env("QUORATE__NODE__HTTP", &addresses[node]).env("QUORATE__NODE__LISTEN", &addresses[node + 3]);
+        command.kill_on_drop(true).spawn().unwrap()
+    });
+    let urls = [0, 1, 2].map(|node| format!("http://{}", addresses[node]));
+    let clients = urls.each_ref().map(|url| Client::new(url).unwrap());
+    for client in &clients {
+        let is_ready = || async { client.get("/readyz").await.is_ok_and(|response| response.status == 200) };
+        wait_until("the node is ready", PATIENCE, is_ready).await;
+    }
+
+    // The feed is not there yet.
+    wait_until("the command shows the error", PATIENCE, || async {
+        let output = run(&["actors", "--failed", "--url", &urls[0]]).await;
+        String::from_utf8_lossy(&output.stdout).contains("it cannot start: Connection refused")
+    })
+    .await;
+    let mut browser = Browser::open(&format!("{}/console", urls[0])).await;
+    browser.visit("supervision").await;
+    browser.read("floor/clock").await;
+    browser.read("Connection refused").await;
+
+    let (count, counted) = watch::channel(2);
+    tokio::spawn(serve_feed(TcpListener::bind(feed).await.unwrap(), counted));
+    browser.read("Running").await;
+    assert_eq!(browser.errors, [""; 0]);
+    browser.close().await;
+    let holder: usize = clients[0].get("/floor").await.unwrap().text()[1..].parse().unwrap();
+    let mut browser = Browser::open(&urls[holder]).await;
+    browser.read("20 by room").await;
+    browser.fill("Name", "<b>Ada</b>").await;
+    browser.fill("Amount", "25").await;
+    browser.press("Bid").await;
+    browser.read("25 by").await;
+
+    count.send_replace(4);
+    nodes[holder].kill().await.unwrap();
+    count.send_replace(5);
+    browser.read("50 by room").await;
+    let bids = "50 by room 40 by room 30 by room 25 by <b>Ada</b> 20 by room 10 by room";
+    assert_eq!(browser.evaluate("textOf('ol')").await, bids);
+    assert_eq!(browser.errors, [""; 0]);
+    browser.close().await;
+}
