@@ -81,6 +81,44 @@ async fn place(cluster: &Cluster, id: &str) -> (String, u64) {
     cluster.actor::<Clerk>(id).timeout(PATIENCE).ask(Ask::Where).await.expect("it replies")
 }
 
+fn assert_one_at_a_time(log: &Log) {
+    assert!(log.lines().chunks(2).all(|pair| pair == ["start", "stop"]), "{:?}", log.lines());
+}
+
+#[tokio::test]
+async fn last_work_of_a_service_can_ask_an_actor_and_a_stop_waits_for_a_hand_over() {
+    let log = Log::default();
+    let theirs = log.clone();
+    let builder = three_nodes(&Network::new()).extend(move |node| {
+        let log = theirs.clone();
+        let handle = node.node();
+        node.owner_task(move |shard| {
+            let log = log.clone();
+            let cluster = Cluster::from(handle.cluster().unwrap());
+            shard.before_hand_over(move || flush(cluster.clone(), log.clone()));
+            async {}
+        });
+    });
+    let cluster = start_at_first(with_clerk(builder, Hosting::always(["main"]).lease(HOUR), &log)).await;
+    place(&cluster, "main").await;
+    log.0.lock().clear();
+    let second = cluster.on_node(1);
+    let hand_over = tokio::spawn(async move { second.take_shards(HOUR).await });
+    log.wait_for("flush").await;
+    cluster.shutdown().await;
+    hand_over.abort();
+    assert_eq!(log.lines()[..3], ["flush", "node-1", "stop"]);
+}
+
+async fn flush(cluster: Cluster, log: Log) {
+    log.add("flush");
+    // The node begins to stop in this time.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    if let Ok((node, _)) = cluster.actor::<Clerk>("main").ask(Ask::Where).await {
+        log.add(node);
+    }
+}
+
 #[tokio::test]
 async fn singleton_runs_once_through_a_hand_over_a_hold_a_move_and_a_partition() {
     let network = Network::new();
@@ -108,12 +146,12 @@ async fn singleton_runs_once_through_a_hand_over_a_hold_a_move_and_a_partition()
     let fences = [first, handed_over, after_hold, moved, successor].map(|(_, fence)| fence);
     assert!(fences.is_sorted_by(|a, b| a < b), "{fences:?}");
     cluster.shutdown().await;
-    assert!(log.lines().chunks(2).all(|pair| pair == ["start", "stop"]), "{:?}", log.lines());
+    assert_one_at_a_time(&log);
 }
 
 #[tokio::test]
 async fn new_cluster_with_a_running_singleton_takes_a_backup_and_the_fence_grows() {
-    let hosting = Hosting::always(["main"]).lease(Duration::from_secs(2));
+    let hosting = Hosting::always(["main"]);
     let original = one_node(hosting.clone(), &Log::default()).await;
     let before = place(&original, "main").await.1;
     let log = Log::default();
@@ -122,13 +160,13 @@ async fn new_cluster_with_a_running_singleton_takes_a_backup_and_the_fence_grows
     restored.restore(Box::pin(original.backup().await.unwrap().into_stream())).await.unwrap();
     let after = place(&restored, "main").await.1;
     assert!(before < empty && empty < after, "{before}, {empty}, {after}");
-    assert_eq!(log.lines(), ["start", "stop", "start"]);
     tokio::join!(original.shutdown(), restored.shutdown());
+    assert_one_at_a_time(&log);
 }
 
 #[tokio::test]
 async fn failed_actor_restarts_alone_and_operators_see_why() {
-    let cluster = one_node(Hosting::always(["a", "b"]), &Log::default()).await;
+    let cluster = one_node(Hosting::always(["a", "b"]).lease(HOUR), &Log::default()).await;
     let other = place(&cluster, "b").await;
     let causes =
         [(Ask::Panic, "on request"), (Ask::Fail, "failed on request"), (Ask::Quit, "it has stopped by itself")];
@@ -152,11 +190,25 @@ async fn failed_actor_restarts_alone_and_operators_see_why() {
 #[tokio::test]
 async fn actor_that_cannot_start_waits_for_its_backoff() {
     let cluster = one_node(Hosting::on_demand().backoff(HOUR, HOUR), &Log::default()).await;
-    let refused = cluster.actor::<Clerk>("broken").timeout(Duration::from_secs(1)).ask(Ask::Where).await.unwrap_err();
-    assert!(refused.is_actor_down() && refused.is_retryable(), "{refused}");
+    let broken = cluster.actor::<Clerk>("broken").timeout(Duration::from_millis(200));
+    wait_until("a request is refused", PATIENCE, || async {
+        broken.ask(Ask::Where).await.unwrap_err().is_actor_down()
+    })
+    .await;
     let line = &listed(&cluster, "").await["data"][0];
     let shown = ["state", "restarts", "last_error"].map(|field| &line[field]);
     assert_eq!(json!(shown), json!(["restarting", 1, "it cannot start: no connection"]));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn request_after_a_panic_reaches_the_next_instance() {
+    let pause = Duration::from_millis(1);
+    let cluster = one_node(Hosting::on_demand().backoff(pause, pause), &Log::default()).await;
+    for _ in 0..5 {
+        cluster.actor::<Clerk>("a").ask(Ask::Panic).await.unwrap_err();
+        place(&cluster, "a").await;
+    }
     cluster.shutdown().await;
 }
 

@@ -167,6 +167,7 @@ impl<E: Entity> EntityRef<E> {
     /// state. It is not linearizable: a new owner may already have a later one.
     ///
     /// It also returns when the entity is deleted during the wait. The version is then 0, or that of a new entity.
+    /// An earlier deletion looks like an entity that has not reached `after` yet: [`EntityRef::events`] notices it.
     pub async fn changed(&self, after: u64, timeout: Duration) -> Result<Snapshot<E::State>, Unavailable> {
         let (router, reply) = self.wait(after, timeout, |timeout_ms| Query::Changed { after, timeout_ms }).await?;
         match reply {

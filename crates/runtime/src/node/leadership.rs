@@ -21,8 +21,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
 /// Until this time after it was linked, it also waits for the comparison of its rows.
 const SCAN_PATIENCE: Duration = Duration::from_secs(10);
-/// It leaves time for the hand-overs after the waits for jobs and for services.
-const DRAIN_MAX: Duration = FINISH_MAX.saturating_mul(3);
+/// It leaves time for the hand-overs after the waits for jobs, services and hosted actors.
+const DRAIN_MAX: Duration = FINISH_MAX.saturating_mul(4);
 const HAND_OVER_PATIENCE: Duration = Duration::from_millis(500);
 const DRAIN_TICK: Duration = Duration::from_millis(20);
 

@@ -577,6 +577,7 @@ impl Node {
                 join_all(member.router.hosts().iter().map(|host| host.finish_work())).await;
                 // The services of a later session could not send commands, and their callers would get errors.
                 member.router.hosts().iter().for_each(|host| host.stop_serving());
+                join_all(self.services.hosted.values().map(|actors| actors.until_stopped())).await;
             }
             self.stop.cancel();
             let gossip = self.gossip.lock().take();

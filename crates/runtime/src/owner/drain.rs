@@ -8,7 +8,7 @@ use tokio::sync::watch;
 /// The longest wait for the requests in progress. New ones wait meanwhile, so it is below the timeout of a write.
 pub const DRAIN_MAX: Duration = Duration::from_millis(1_500);
 
-/// The longest wait for running jobs, and again for the last work of services and hosted actors. Commands go on meanwhile.
+/// The longest wait for running jobs, then for the last work of services, and then for hosted actors.
 pub const FINISH_MAX: Duration = Duration::from_secs(3);
 
 /// One kind of work of a session, such as the requests to its services.
@@ -58,6 +58,13 @@ impl InProgress {
     /// Begins a drain, which lasts until the result is dropped.
     pub fn drain(&self) -> Counted {
         self.count(Counts { busy: 0, drains: 1 })
+    }
+
+    /// Begins a drain, and waits for the work in progress, but no longer than `wait`.
+    pub async fn drain_within(&self, wait: Duration) -> Counted {
+        let drain = self.drain();
+        _ = tokio::time::timeout(wait, self.until_drained()).await;
+        drain
     }
 
     pub fn is_draining(&self) -> bool {

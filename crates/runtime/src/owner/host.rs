@@ -581,22 +581,34 @@ impl ShardHost {
 
     /// Hands leadership to `to`. Returns `false` if that replica does not vote, is too far behind, or may be wrong.
     pub async fn hand_over(&self, to: NodeId) -> bool {
+        if !self.may_succeed(to) {
+            return false;
+        }
+        probe::pause(Point::HandsOver, self.group.me()).await;
+        // An owner that cannot commit would wait in vain.
+        let can_commit = self.group.capacity() == Capacity::Enough && !self.group.is_stalled();
+        let Some(session) = self.session().filter(|_| can_commit) else {
+            self.group.transfer(to).await;
+            return true;
+        };
+        let was_heard = self.group.hears(to);
+        let finished = Box::pin(session.finish_work(true)).await;
+        // That may have taken seconds.
+        let is_fit = self.may_succeed(to) && (self.group.hears(to) || !was_heard);
+        if is_fit {
+            Box::pin(session.drain_and_transfer(to)).await;
+        }
+        session.keep_until_end(finished);
+        is_fit
+    }
+
+    fn may_succeed(&self, to: NodeId) -> bool {
         let may_be_wrong = self.machine.standing(|own| own.barred_peers.contains(&to) || own.differs_from(to));
         if may_be_wrong && !self.machine.is_barred() || !self.group.voters().contains(&to) {
             return false;
         }
         let lag = self.group.lag();
-        let close = lag.matched.get(&to).is_some_and(|matched| matched + TRANSFER_LAG_MAX >= lag.last_log_index);
-        if close {
-            probe::pause(Point::HandsOver, self.group.me()).await;
-            // An owner that cannot commit would wait in vain.
-            let can_commit = self.group.capacity() == Capacity::Enough && !self.group.is_stalled();
-            match self.session() {
-                Some(session) if can_commit => Box::pin(session.drain_and_transfer(to)).await,
-                _ => self.group.transfer(to).await,
-            }
-        }
-        close
+        lag.matched.get(&to).is_some_and(|matched| matched + TRANSFER_LAG_MAX >= lag.last_log_index)
     }
 
     /// Lets jobs, services and hosted actors finish, before a stop without a hand-over.

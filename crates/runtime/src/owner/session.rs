@@ -37,6 +37,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// Interval between searches for idle actors, and between checks of the quorum.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// After a stall of this whole node, its heartbeats get this long to find the quorum again.
+const QUORUM_PATIENCE: Duration = Duration::from_millis(400);
 /// Time between the panic of a task and the end of its session.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// A hand-over or a seal has failed if the session still exists this long after it.
@@ -73,8 +75,12 @@ pub struct Session {
     pub(super) service_requests: InProgress,
     /// No attempt of a job begins during a drain of this.
     pub(super) job_attempts: InProgress,
-    /// Hosted actors, and the services that have something to finish before a hand-over.
+    /// The services that have something to finish before a hand-over.
     pub(super) last_work: InProgress,
+    /// Hosted actors stop during a drain of this. They come last, because the other work may ask them.
+    pub(super) running_actors: InProgress,
+    /// Held during [`Session::finish_work`].
+    finishing: tokio::sync::Mutex<()>,
     pub(super) actors: HostedActors,
     lost: OwnerLost,
     admission: Arc<Semaphore>,
@@ -173,6 +179,8 @@ impl Session {
             service_requests: InProgress::default(),
             job_attempts: InProgress::default(),
             last_work: InProgress::default(),
+            running_actors: InProgress::default(),
+            finishing: tokio::sync::Mutex::default(),
             actors: HostedActors::new(&services.hosted),
             lost: lost.clone(),
         });
@@ -225,13 +233,12 @@ impl Session {
 
     /// Lets running jobs finish, and then services and hosted actors. None begins again until the result is dropped.
     pub(super) async fn finish_work(&self, can_commit: bool) -> Vec<Counted> {
+        let _one_at_a_time = self.finishing.lock().await;
         // The work has had its time in an earlier attempt to hand over.
-        let wait = if self.last_work.is_draining() { Duration::ZERO } else { FINISH_MAX };
+        let wait = if self.job_attempts.is_draining() { Duration::ZERO } else { FINISH_MAX };
         let jobs = self.job_attempts.drain();
         self.wait_for_jobs(wait, || !can_commit).await;
-        let others = self.last_work.drain();
-        _ = tokio::time::timeout(wait, self.last_work.until_drained()).await;
-        vec![jobs, others]
+        vec![jobs, self.last_work.drain_within(wait).await, self.running_actors.drain_within(wait).await]
     }
 
     /// Keeps drains in force while the session is expected to end.
@@ -244,7 +251,6 @@ impl Session {
 
     /// Hands the shard over, after the clients' requests in progress have got their replies.
     pub(super) async fn drain_and_transfer(&self, to: NodeId) {
-        let finished = self.finish_work(true).await;
         let _drain = self.service_requests.drain();
         let answered = async {
             // The services come first, because they send commands.
@@ -253,7 +259,6 @@ impl Session {
         };
         let _all_permits = tokio::time::timeout(DRAIN_MAX, self.stop.run_until_cancelled(answered)).await;
         self.group.transfer(to).await;
-        self.keep_until_end(finished);
     }
 
     /// Ends the session: stops its actors, and tells waiting callers to try again.
@@ -358,7 +363,10 @@ impl Session {
             self.scheduler.passivate(self.options.idle_timeout);
             // Another node may own the shard by now, and run the same services and jobs.
             if self.group_id != GroupId::CATALOG && !self.group.hears_quorum() {
-                self.lost.tell();
+                tokio::time::sleep(QUORUM_PATIENCE).await;
+                if !self.group.hears_quorum() {
+                    self.lost.tell();
+                }
             }
         }
     }

@@ -19,6 +19,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+/// A `pre_start` that takes longer counts as a failure.
+const START_MAX: Duration = Duration::from_secs(60);
 /// An actor that leaves has this time for the requests in its mailbox.
 const ANSWERS_MAX: Duration = Duration::from_secs(1);
 /// An actor is killed this long after it should stop.
@@ -79,7 +81,7 @@ impl Keeper {
         let hosting = &self.actors.of.hosting;
         let mut backoff = hosting.backoff.clone();
         let mut lease = Holder::new(session, key, hosting.lease);
-        while let Some(busy) = session.stop.run_until_cancelled(session.last_work.begin_after_drain()).await {
+        while let Some(busy) = session.stop.run_until_cancelled(session.running_actors.begin_after_drain()).await {
             self.slot.set(Phase::Starting);
             let end = match lease.take().await {
                 Some(fence) => tokio::select! {
@@ -102,7 +104,7 @@ impl Keeper {
     }
 
     async fn keep_on_demand(&self) {
-        let Some(_busy) = self.session.last_work.begin() else { return };
+        let Some(_busy) = self.session.running_actors.begin() else { return };
         let mut backoff = self.actors.of.hosting.backoff.clone();
         while let End::Failed = self.run(0, None).await {
             self.slot.set(Phase::Restarting);
@@ -115,6 +117,11 @@ impl Keeper {
 
     /// Runs one instance, until it has ended and its state is dropped.
     async fn run(&self, fence: u64, lease: Option<&Holder<'_>>) -> End {
+        let _counted = self.actors.of.instances.token();
+        let _turn = match self.actors.of.turns.get(&*self.slot.id) {
+            Some(turn) => Some(turn.lock().await),
+            None => None,
+        };
         let mut instance = tokio::select! {
             biased;
             _ = self.until_stop(lease) => return End::Stopped,
@@ -143,7 +150,8 @@ impl Keeper {
 
     async fn start(&self, fence: u64) -> Result<Started, String> {
         let supervisor = self.actors.supervisor.cell().await.map_err(|error| error.to_string())?;
-        self.actors.of.code.start(&self.slot.id, fence, supervisor).await
+        let started = timeout(START_MAX, self.actors.of.code.start(&self.slot.id, fence, supervisor)).await;
+        started.map_err(|_| format!("it has not started within {START_MAX:?}"))?
     }
 
     async fn until_stop(&self, lease: Option<&Holder<'_>>) -> Stop {
@@ -195,7 +203,7 @@ impl Keeper {
     fn fail(&self, error: &str) -> End {
         let key = self.key();
         let failures = self.actors.failures.lock().note(ActorKind::Hosted, &key, error, self.session.clock.now_ms());
-        tracing::error!(actor = %key, error, failures, "an actor failed and will be restarted");
+        tracing::error!(actor = %key, error, failures, "a hosted actor has failed");
         End::Failed
     }
 

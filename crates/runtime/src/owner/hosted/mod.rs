@@ -20,7 +20,7 @@ pub use code::{Hosted, Typed, encode};
 pub use hosting::Hosting;
 pub use lease::{Lease, is_lease};
 
-use super::{Answer, ShardHost, failures::Failures, session::Session};
+use super::{Answer, FINISH_MAX, ShardHost, failures::Failures, session::Session};
 use crate::request::Unavailable;
 use bytes::Bytes;
 use code::{Code, NotSent};
@@ -31,7 +31,7 @@ use slot::{Slot, Waiter};
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 use supervisor::Supervisor;
 use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// A request gives up on an actor that does not start this long before its caller does, but uses half of its time.
 const REFUSAL_MARGIN: Duration = Duration::from_millis(500);
@@ -57,6 +57,10 @@ pub struct HostedType {
     code: Box<dyn Code>,
     /// One permit for each actor that may start on demand.
     places: Arc<Semaphore>,
+    /// The keepers of one id take turns. A restore that is taken back leaves no lease that would make the next one wait.
+    turns: BTreeMap<String, tokio::sync::Mutex<()>>,
+    /// The instances of all sessions.
+    instances: TaskTracker,
     /// Cancel it when the node stops. That kills the actors that are left.
     pub node_stopped: CancellationToken,
 }
@@ -75,7 +79,22 @@ struct Actors {
 impl HostedType {
     pub fn new<A: Hosted>(hosting: Hosting, code: Typed<A>) -> Self {
         let places = Arc::new(Semaphore::new(hosting.actors_max.min(Semaphore::MAX_PERMITS)));
-        Self { name: A::NAME, hosting, code: Box::new(code), places, node_stopped: CancellationToken::new() }
+        let turns = hosting.ids.iter().flatten().map(|id| (id.clone(), tokio::sync::Mutex::default())).collect();
+        Self {
+            name: A::NAME,
+            instances: TaskTracker::new(),
+            turns,
+            hosting,
+            code: Box::new(code),
+            places,
+            node_stopped: CancellationToken::new(),
+        }
+    }
+
+    /// Waits for the actors that are still stopping. Call it when the node has no session any more.
+    pub async fn until_stopped(&self) {
+        self.instances.close();
+        _ = tokio::time::timeout(FINISH_MAX, self.instances.wait()).await;
     }
 }
 
@@ -125,7 +144,7 @@ impl Actors {
 impl Session {
     /// Completes when the hosted actors must stop.
     async fn until_leaving(&self) {
-        self.stop.run_until_cancelled(self.last_work.until_draining()).await;
+        self.stop.run_until_cancelled(self.running_actors.until_draining()).await;
     }
 }
 
@@ -136,7 +155,7 @@ impl ShardHost {
         let Some(actors) = session.actors.0.get(&*ask.name) else {
             return Answer::Unavailable(Unavailable::UnknownType { entity_type: ask.name.to_string() });
         };
-        if session.last_work.is_draining() {
+        if session.running_actors.is_draining() {
             return ASK_AGAIN;
         }
         let waiter = match actors.admit(&session, &ask.id) {
@@ -152,7 +171,9 @@ impl ShardHost {
             },
         };
         match actors.of.code.send(&actor, &ask.request, ask.time_left) {
-            Ok(reply) => waiter.wait_for(reply).await.map_or(Answer::Unknown, |reply| Answer::Service(reply.into())),
+            Ok(reply) => {
+                waiter.wait_for(reply, &actor).await.map_or(Answer::Unknown, |reply| Answer::Service(reply.into()))
+            }
             Err(NotSent::Ended) => ASK_AGAIN,
             Err(NotSent::Unreadable(error)) => Answer::Unavailable(Unavailable::too_old_for_actor(&ask.name, error)),
             Err(NotSent::Panicked) => {

@@ -8,6 +8,9 @@ use ractor::ActorCell;
 use std::{sync::Arc, time::Duration};
 use tokio::{runtime::Handle, sync::Notify, time::Instant};
 
+/// The longest wait for the end of an actor that has dropped a reply port.
+const FAILURE_WAIT: Duration = Duration::from_millis(250);
+
 pub struct Slot {
     pub id: Arc<str>,
     inner: Mutex<Inner>,
@@ -129,9 +132,13 @@ impl Waiter {
         &self.slot
     }
 
-    pub async fn wait_for(mut self, reply: Reply) -> Option<Vec<u8>> {
+    pub async fn wait_for(mut self, reply: Reply, from: &ActorCell) -> Option<Vec<u8>> {
         let reply = self.reply.insert(reply).await;
         self.reply = None;
+        if reply.is_none() {
+            // The actor is probably failing. The caller's next request must not get into the same mailbox.
+            _ = Box::pin(from.wait(Some(FAILURE_WAIT))).await;
+        }
         reply
     }
 }

@@ -27,6 +27,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
 
 /// A parent with more records of received tells could not hand them over in time.
 const RECEIVED_MAX: usize = 20_000;
@@ -235,9 +236,10 @@ impl Session {
             if drained.is_err() && attempt <= PATIENT_ATTEMPTS {
                 return Some(MoveAnswer::Outdated);
             }
-            let last_work = self.last_work.drain();
-            _ = tokio::time::timeout(LAST_WORK_MAX, self.last_work.until_drained()).await;
-            self.keep_until_end(vec![last_work]);
+            let began = Instant::now();
+            let services = self.last_work.drain_within(LAST_WORK_MAX).await;
+            let actors = self.running_actors.drain_within(LAST_WORK_MAX.saturating_sub(began.elapsed())).await;
+            self.keep_until_end(vec![services, actors]);
             self.propose_step(Step::Seal { layout, attempt }).await.then_some(())?;
         }
         match (is_sealed()?, self.access) {

@@ -7,8 +7,8 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// Each attempt costs a write, so a pause is a quarter of the wait so far, within these bounds.
-const PAUSE_MIN_MS: u64 = 20;
+/// Each attempt costs a write, so a pause is half of the wait so far, within these bounds.
+const PAUSE_MIN_MS: u64 = 100;
 const PAUSE_MAX_MS: u64 = 10_000;
 /// Timers fire in order. One that is this far behind the others was replaced, or has taken effect.
 const FORGOTTEN_MS: u64 = 60_000;
@@ -44,7 +44,7 @@ impl RefusedTimers {
                 return Item::TimerGivenUp { at_ms, number, error: shorten(error) };
             }
         }
-        let until_ms = now_ms.max(at_ms).saturating_add((waited_ms / 4).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS));
+        let until_ms = now_ms.max(at_ms).saturating_add((waited_ms / 2).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS));
         self.0.insert((until_ms, number), waiting);
         Item::TimerPostponed { at_ms, number, until_ms }
     }
