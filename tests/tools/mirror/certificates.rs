@@ -136,6 +136,34 @@ async fn a_chain_needs_authorities_valid_dates_and_the_right_name() {
 }
 
 #[tokio::test]
+async fn limits_of_the_root_apply_although_the_bundle_has_the_intermediate_authority() {
+    let clients = Clients::start().await;
+    let no_root = Some("no valid root");
+    let not_for_tls = Some("not meant for a TLS server");
+    clients.openssl(&format!("req -new -nodes -newkey {CURVE} -out top.csr -keyout top.key -subj /CN=top"));
+    for (days, of_root, of_server, refusal) in [
+        (2, "\nnameConstraints=critical,permitted;DNS:example", "keyUsage=digitalSignature", None),
+        (-1, "", "", no_root),
+        (2, ",pathlen:0", "", no_root),
+        (2, "\nkeyUsage=digitalSignature", "", no_root),
+        (2, "\nextendedKeyUsage=clientAuth", "", no_root),
+        (2, "\nnameConstraints=critical,permitted;DNS:other.example", "", Some("certificate")),
+        (2, "", "keyUsage=critical,cRLSign", not_for_tls),
+        (2, "", "nsCertType=client", not_for_tls),
+    ] {
+        clients.write("limits", 0o600, format!("{AUTHORITY}{of_root}"));
+        let words = format!("x509 -req -in top.csr -days {days} -signkey top.key -extfile limits -out top.crt");
+        succeed(Command::new(programs_of(OLDEST).join("openssl")).current_dir(clients.home()).args(words.split(' ')))
+            .expect("signing");
+        clients.sign("middle", "middle", "top", AUTHORITY);
+        clients.sign("server", "db.example", "middle", &format!("subjectAltName=DNS:db.example\n{of_server}"));
+        clients.write("root.crt", 0o644, [clients.read("top.crt"), clients.read("middle.crt")].concat());
+        clients.serve(&["server"]).await;
+        clients.check(&[(FULL, refusal)]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_revoked_certificate_is_refused() {
     let clients = Clients::start().await;
     clients.self_sign("root", CURVE, "root");

@@ -1,7 +1,8 @@
 //! Finds the chain from the server's certificate to a trusted authority, by the rules that libpq has from OpenSSL.
 //!
 //! webpki cannot do this alone. It refuses a certificate of version 1 and a self-signed one that is marked as an
-//! authority, and those are the two kinds that PostgreSQL's manual has people make.
+//! authority, and those are the two kinds that PostgreSQL's manual has people make. It also ignores the expiry and the
+//! path length of a root. OpenSSL itself would need a second TLS library, and its headers in every build.
 
 use tokio_rustls::rustls::pki_types::{
     CertificateRevocationListDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
@@ -24,30 +25,38 @@ pub(super) struct Chains<'a> {
 }
 
 impl<'a> Chains<'a> {
-    /// Returns the chain, with the server's certificate first. The caller must check constraints on names.
+    /// Returns the chain from the server's certificate to its root. The caller must check constraints on names.
     pub fn find<'s>(&'s self, leaf: &'s X509Certificate<'a>) -> Result<Vec<&'s X509Certificate<'a>>, &'static str> {
         self.check(leaf)?;
+        if !is_for_tls(leaf) {
+            return Err("its key is not meant for a TLS server");
+        }
         let (mut chain, mut last) = (vec![leaf], leaf);
         while chain.len() <= CHAIN_MAX {
             let is_root = self.is_root(last);
             if is_root && is_self_issued(last) {
                 return Ok(chain);
             }
-            let candidates = self.roots.iter().chain(self.sent.iter().filter(|_| !is_root));
-            let issuer =
-                candidates.filter(|next| chain.iter().all(|used| used.as_raw() != next.as_raw())).find(|next| {
-                    next.subject().as_raw() == last.issuer().as_raw()
-                        && self.may_issue(next, chain.len() - 1)
-                        && self.check(next).is_ok()
-                        && is_signed(next, self.algorithms, last.tbs_certificate.as_ref(), &last.signature_value.data)
-                });
-            match issuer {
-                Some(issuer) => last = issuer,
-                // An intermediate authority in `sslrootcert` is trusted without its own issuer.
-                None if is_root && chain.len() > 1 => return Ok(chain),
-                None => break,
+            // An intermediate authority in `sslrootcert` ends the chain only if the file lacks its issuer.
+            let lacks_issuer = self.roots.iter().all(|root| root.subject().as_raw() != last.issuer().as_raw());
+            if is_root && lacks_issuer && chain.len() > 1 {
+                return Ok(chain);
             }
+            let candidates = self.roots.iter().chain(self.sent.iter().filter(|_| !is_root));
+            let unused = candidates.filter(|next| chain.iter().all(|used| used.as_raw() != next.as_raw()));
+            let issuers = unused.filter(|next| {
+                next.subject().as_raw() == last.issuer().as_raw()
+                    && self.may_issue(next, chain.len() - 1)
+                    && self.check(next).is_ok()
+                    && is_signed(next, self.algorithms, last.tbs_certificate.as_ref(), &last.signature_value.data)
+            });
+            // An authority may be both a root and signed by another one.
+            let Some(issuer) = issuers.min_by_key(|next| !(self.is_root(next) && is_self_issued(next))) else { break };
+            last = issuer;
             chain.push(last);
+        }
+        if chain.len() > 1 && self.is_root(last) {
+            return Err("sslrootcert has its intermediate authority, but no valid root that allows this chain");
         }
         Err("no valid certificate authority of sslrootcert has signed it")
     }
@@ -77,6 +86,7 @@ impl<'a> Chains<'a> {
 
     fn is_current_list_of(&self, issuer: &X509Certificate<'_>, list: &CertificateRevocationList<'_>) -> bool {
         list.issuer().as_raw() == issuer.subject().as_raw()
+            && issuer.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.crl_sign()))
             && list.last_update().timestamp() <= self.now
             && list.next_update().is_none_or(|next| self.now <= next.timestamp())
             && is_signed(issuer, self.algorithms, list.tbs_cert_list.as_ref(), &list.signature_value.data)
@@ -132,6 +142,17 @@ pub(super) fn is_signed(
     let key = SubjectPublicKeyInfoDer::from(signer.public_key().raw);
     RawPublicKeyEntity::try_from(&key).is_ok_and(|key| {
         algorithms.iter().any(|algorithm| key.verify_signature(*algorithm, message, signature).is_ok())
+    })
+}
+
+/// webpki does not read these two extensions.
+fn is_for_tls(leaf: &X509Certificate<'_>) -> bool {
+    leaf.extensions().iter().all(|extension| match extension.parsed_extension() {
+        ParsedExtension::KeyUsage(usage) => {
+            usage.digital_signature() || usage.key_encipherment() || usage.key_agreement()
+        }
+        ParsedExtension::NSCertType(kind) => kind.ssl_server(),
+        _ => true,
     })
 }
 

@@ -47,11 +47,16 @@ impl ServerCertVerifier for Verifier {
         let is_constrained = chain.iter().any(|link| !matches!(link.name_constraints(), Ok(None)));
         if is_constrained || (leaf.version() == X509Version::V3 && !leaf.is_ca() && chain.len() > 1) {
             let (parsed, mut store) = (ParsedCertificate::try_from(certificate)?, RootCertStore::empty());
-            store.add_parsable_certificates(roots.iter().cloned());
-            rustls::client::verify_server_cert_signed_by_trust_anchor(&parsed, &store, intermediates, now, algorithms)?;
+            // Only the root is an anchor, because webpki applies no constraint from above an anchor.
+            let mut links: Vec<CertificateDer<'_>> = chain.iter().map(|link| link.as_raw().into()).collect();
+            store.add_parsable_certificates(links.pop());
+            rustls::client::verify_server_cert_signed_by_trust_anchor(&parsed, &store, &links, now, algorithms)?;
             // The constraints do not cover the common name.
             if is_constrained && self.name.is_some() {
                 rustls::client::verify_server_name(&parsed, server_name)?;
+            }
+            if is_constrained && has_host_only_as_common_name(&leaf) {
+                return Err(refuse("its authority limits host names, so it needs its own in subjectAltName"));
             }
         }
         Ok(ServerCertVerified::assertion())
@@ -92,6 +97,13 @@ fn refuse(reason: &str) -> rustls::Error {
 
 fn readable<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<X509Certificate<'a>> {
     certificates.iter().filter_map(|der| chain::parse(der).ok()).collect()
+}
+
+fn has_host_only_as_common_name(certificate: &X509Certificate<'_>) -> bool {
+    let alternatives = certificate.subject_alternative_name().ok().flatten();
+    let mut alternatives = alternatives.iter().flat_map(|names| &names.value.general_names);
+    let mut common_names = certificate.subject().iter_common_name().filter_map(|name| name.as_str().ok());
+    common_names.any(|name| name.contains('.')) && !alternatives.any(|name| matches!(name, GeneralName::DNSName(_)))
 }
 
 /// The rule of libpq: the common name counts only if no alternative name is of the host's kind, name or address.
