@@ -8,6 +8,7 @@
 #[doc(hidden)]
 pub mod __private;
 pub mod files;
+mod host_names;
 pub mod impairment;
 mod invalid;
 pub mod membership;

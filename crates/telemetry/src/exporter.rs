@@ -52,6 +52,7 @@ fn install() -> Metrics {
     // Alerts compare these with earlier values, so they must exist before the first backup and the first violation.
     metrics::gauge!(names::BACKUP_LAST_SUCCESS).set(0.0);
     metrics::counter!(names::REPLICAS_REFILLED).absolute(0);
+    metrics::counter!(names::LOG_LINES_DROPPED).absolute(0);
     for invariant in ["conservation", "state_hash"] {
         metrics::counter!(names::INVARIANT_VIOLATIONS, "invariant" => invariant).absolute(0);
     }

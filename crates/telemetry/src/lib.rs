@@ -35,6 +35,8 @@ pub use trace::{TraceId, Traceparent};
 /// For Quorate's own crates and macros. It is no API, and may change in any release.
 #[doc(hidden)]
 pub mod __private {
+    #[cfg(feature = "log")]
+    pub use crate::log::{check_filter, queue::Stderr};
     pub use metrics;
 }
 

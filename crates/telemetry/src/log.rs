@@ -1,11 +1,18 @@
 //! Log output: filter and format.
 
 mod fields;
+pub mod queue;
 
 use fields::BufferedFields;
 use serde::{Deserialize, Serialize};
 use std::io::IsTerminal;
-use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, layer::SubscriberExt, util::SubscriberInitExt};
+use tracing_subscriber::{
+    EnvFilter, Layer, Registry,
+    filter::{FilterExt, dynamic_filter_fn},
+    fmt,
+    layer::SubscriberExt,
+    util::SubscriberInitExt,
+};
 
 /// The environment variable that overrides [`Options::filter`].
 const FILTER_VARIABLE: &str = "RUST_LOG";
@@ -39,9 +46,10 @@ pub enum Format {
 impl Default for Options {
     fn default() -> Self {
         // openraft warns about every heartbeat that a dead peer misses, a hundred lines a second. The link to that peer
-        // already logs once that it is down. ractor would enter a span each time that it polls an actor.
+        // already logs once that it is down. ractor would enter a span each time that it polls an actor. ractor_cluster
+        // warns of every session that ends, also in a clean stop.
         Self {
-            filter: "info,openraft=error,ractor=warn,ractor_cluster=warn".into(),
+            filter: "info,openraft=error,ractor=warn,ractor_cluster=error".into(),
             format: Format::Text,
             otlp_endpoint: None,
         }
@@ -74,14 +82,27 @@ pub fn init(options: &Options, exporter: Option<Exporter>) -> Result<(), Error> 
     let filter = filter(options, std::env::var(FILTER_VARIABLE).ok())?;
     // By default, the subscriber reports a failed log write on stderr as well, and panics if that fails too. A full
     // disk must not end the code that logs.
-    let lines = fmt::layer().log_internal_errors(false).with_writer(std::io::stderr);
-    let lines = match options.format {
-        Format::Text => {
-            lines.fmt_fields(BufferedFields).with_ansi(std::io::stderr().is_terminal()).with_filter(filter).boxed()
-        }
-        Format::Json => lines.json().flatten_event(true).with_filter(filter).boxed(),
+    let lines = fmt::layer().log_internal_errors(false).with_writer(|| queue::Stderr);
+    let lines: Exporter = match options.format {
+        Format::Text => lines.fmt_fields(BufferedFields).with_ansi(std::io::stderr().is_terminal()).boxed(),
+        Format::Json => lines.json().flatten_event(true).boxed(),
     };
-    tracing_subscriber::registry().with(exporter).with(lines).try_init().map_err(|_| Error::AlreadySet)
+    let registry = tracing_subscriber::registry();
+    let installed = match exporter {
+        None => registry.with(lines).with(filter).try_init(),
+        Some(exporter) => {
+            // The filter of a single layer remembers its answer to `tracing::enabled!`, and would drop the next line
+            // because of it. A dynamic filter is asked again for each line.
+            let filter = filter.and(dynamic_filter_fn(|_, _| true).with_max_level_hint(tracing::Level::TRACE));
+            registry.with(exporter.and_then(lines.with_filter(filter))).try_init()
+        }
+    };
+    installed.map_err(|_| Error::AlreadySet)
+}
+
+/// Checks `telemetry.filter`.
+pub fn check_filter(options: &Options) -> Result<(), Error> {
+    filter(options, None).map(drop)
 }
 
 /// The filter to use. An empty `RUST_LOG` counts as unset.

@@ -32,7 +32,8 @@ declare! {
     /// Time from an HTTP request to its response.
     pub const HTTP_REQUEST_SECONDS: &str = "quorate_http_request_seconds", histogram(route);
     /// HTTP requests that were refused for lack of access rights.
-    /// `reason` is `no_token`, `unknown_token`, `role` or `not_local`. See docs/operate/security.md#access-tokens.
+    /// `reason` is `no_token`, `unknown_token`, `role`, `scope` or `not_local`.
+    /// See docs/operate/security.md#access-tokens.
     pub const HTTP_REFUSED: &str = "quorate_http_refused_total", counter(reason);
 
     // Commands to entities
@@ -239,6 +240,8 @@ declare! {
     /// 1 while changed certificates or access tokens cannot be used, and otherwise 0.
     /// The previous ones stay in use, and the log has the reason.
     pub const RELOAD_FAILED: &str = "quorate_reload_failed", gauge(files);
+    /// Lines of the log that were lost, because its reader did not keep up or a write failed.
+    pub const LOG_LINES_DROPPED: &str = "quorate_log_lines_dropped_total", counter();
     /// Always 1. The label has the version of Quorate that this node runs.
     pub const BUILD_INFO: &str = "quorate_build_info", gauge(version);
     /// Resident memory of the process.

@@ -1,29 +1,22 @@
 //! Packets over UDP, to addresses or to names.
 
 use super::Datagrams;
+use crate::host_names;
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use quorate_telemetry::Limited;
 use std::{
-    collections::HashMap,
     io,
     net::{IpAddr, SocketAddr},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::net::UdpSocket;
 
-/// Maximum number of names whose addresses are kept. When it is reached, all are looked up again.
-const NAMES_MAX: usize = 1024;
-/// Maximum number of addresses that are used for one name.
-const ADDRESSES_MAX: usize = 16;
 /// Maximum number of lookups in progress. Packets that need a further one are dropped.
 const LOOKUPS_MAX: usize = 32;
-/// Time for which an address is used before its name is looked up again.
-const FRESH_FOR: Duration = Duration::from_secs(30);
 /// Pause after a failed receive, so that a broken socket does not cause a busy loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
@@ -43,14 +36,8 @@ struct Inner {
     /// run since, because the process was stopped.
     raw: std::net::UdpSocket,
     is_ipv4: bool,
-    names: Mutex<HashMap<String, Name>>,
     lookups: AtomicUsize,
     receive_failed: AtomicBool,
-}
-
-struct Name {
-    first: SocketAddr,
-    found_at: Instant,
 }
 
 impl Udp {
@@ -63,7 +50,6 @@ impl Udp {
             socket: UdpSocket::from_std(socket)?,
             raw,
             is_ipv4,
-            names: Mutex::default(),
             lookups: AtomicUsize::new(0),
             receive_failed: AtomicBool::new(false),
         };
@@ -76,22 +62,17 @@ impl Datagrams for Udp {
         if let Ok(address) = address.parse() {
             return self.inner.send(address, &packet);
         }
-        let known = self.inner.names.lock().get(address).map(|name| (name.first, name.found_at));
-        match known {
-            Some((first, found_at)) => {
-                self.inner.send(first, &packet);
-                if found_at.elapsed() > FRESH_FOR {
-                    self.inner.look_up(address, Vec::new(), false);
-                }
-            }
-            None => self.inner.look_up(address, packet, false),
+        let known = host_names::for_packets(address, |to| self.inner.fitting(*to).is_some());
+        if known.is_empty() {
+            return self.inner.look_up(address, packet);
         }
+        known.into_iter().for_each(|to| self.inner.send(to, &packet));
     }
 
     fn send_to_all(&self, name: &str, packet: Vec<u8>) {
         match name.parse() {
             Ok(address) => self.inner.send(address, &packet),
-            Err(_) => self.inner.look_up(name, packet, true),
+            Err(_) => self.inner.look_up(name, packet),
         }
     }
 
@@ -129,7 +110,7 @@ impl Datagrams for Udp {
 impl Inner {
     /// Ignores errors, because the protocol tolerates lost packets.
     fn send(&self, to: SocketAddr, packet: &[u8]) {
-        if let (Some(to), false) = (self.fitting(to), packet.is_empty()) {
+        if let Some(to) = self.fitting(to) {
             let _ = self.raw.send_to(packet, to);
         }
     }
@@ -143,40 +124,24 @@ impl Inner {
         }
     }
 
-    /// Resolves a name in the background, then sends the packet (unless it is empty).
-    fn look_up(self: &Arc<Self>, name: &str, packet: Vec<u8>, to_all: bool) {
+    /// Resolves a name in the background, then sends the packet to all its addresses.
+    fn look_up(self: &Arc<Self>, name: &str, packet: Vec<u8>) {
         if self.lookups.fetch_add(1, Ordering::Relaxed) >= LOOKUPS_MAX {
             self.lookups.fetch_sub(1, Ordering::Relaxed);
             return;
         }
         let (inner, name) = (self.clone(), name.to_owned());
         crate::__private::supervision::spawn(async move {
-            let found = inner.resolve(&name).await;
+            let found = host_names::resolve(&name).await;
             inner.lookups.fetch_sub(1, Ordering::Relaxed);
-            let wanted = if to_all { ADDRESSES_MAX } else { 1 };
-            for address in found.into_iter().take(wanted) {
-                inner.send(address, &packet);
+            match found {
+                Ok(found) => found.into_iter().for_each(|to| inner.send(to, &packet)),
+                Err(error) => {
+                    if let Some(left_out) = LOOKUP_FAILED.admit() {
+                        tracing::warn!(name, %error, left_out, "no address for a gossip peer");
+                    }
+                }
             }
         });
-    }
-
-    async fn resolve(&self, name: &str) -> Vec<SocketAddr> {
-        let found: Vec<SocketAddr> = match tokio::net::lookup_host(name).await {
-            Ok(found) => found.filter(|address| self.fitting(*address).is_some()).take(ADDRESSES_MAX).collect(),
-            Err(error) => {
-                if let Some(left_out) = LOOKUP_FAILED.admit() {
-                    tracing::warn!(name, %error, left_out, "no address for a gossip peer");
-                }
-                return Vec::new();
-            }
-        };
-        if let Some(first) = found.first().copied() {
-            let mut names = self.names.lock();
-            if names.len() >= NAMES_MAX && !names.contains_key(name) {
-                names.clear();
-            }
-            names.insert(name.to_owned(), Name { first, found_at: Instant::now() });
-        }
-        found
     }
 }

@@ -5,7 +5,10 @@ use futures::future::BoxFuture;
 use quorate_entity::NodeId;
 use quorate_telemetry::Limited;
 use rand::RngExt;
-use std::{sync::Weak, time::Duration};
+use std::{
+    sync::{Weak, atomic::Ordering},
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// The longest pause while the peer does not know this node yet.
@@ -15,6 +18,8 @@ const UNKNOWN_PAUSE_MAX: Duration = Duration::from_millis(250);
 const RESET_PAUSE_MAX: Duration = Duration::from_millis(150);
 /// Time after which an unchanged failure is logged again.
 const REPEAT_LOG_AFTER: Duration = Duration::from_secs(30);
+/// So many dials may fail without a warning while the peer joins or restarts.
+const EXPECTED_FAILURES_MAX: u32 = 50;
 
 /// Runs until the links or the slot are dropped, or the task is aborted.
 pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
@@ -57,9 +62,11 @@ pub(super) async fn run(links: Weak<Links>, me: NodeId, slot: Weak<Slot>) {
                     failures += 1;
                     let text = error.to_string();
                     last_failure.take_if(|(last, _)| *last != text);
-                    let (text, log) = last_failure.get_or_insert((text, Limited::every(REPEAT_LOG_AFTER)));
-                    if log.admit().is_some() {
-                        tracing::warn!(error = text.as_str(), "cannot open a link; trying again");
+                    let (_, log) = last_failure.get_or_insert((text, Limited::every(REPEAT_LOG_AFTER)));
+                    if log.admit().is_some()
+                        && let Some(slot) = slot.upgrade()
+                    {
+                        log_failure(&slot, &error, failures);
                     }
                     let most =
                         if matches!(error, DialError::Unknown { .. }) { UNKNOWN_PAUSE_MAX } else { Duration::MAX };
@@ -75,6 +82,16 @@ enum Step {
     Wait(Option<Duration>),
     /// Dial, and pause this long if that fails.
     Dial(BoxFuture<'static, Result<(), DialError>>, Duration),
+}
+
+fn log_failure(slot: &Slot, error: &DialError, failures: u32) {
+    let is_expected = matches!(error, DialError::Unknown { .. }) || slot.is_stopping.load(Ordering::Relaxed);
+    let error = error.to_string();
+    if is_expected && failures <= EXPECTED_FAILURES_MAX {
+        tracing::info!(node = slot.name(), error, "cannot open a link; trying again");
+    } else {
+        tracing::warn!(node = slot.name(), error, "cannot open a link; trying again");
+    }
 }
 
 /// Waits for a change of the slot, at most `pause`.

@@ -11,7 +11,7 @@ use quorate_entity::{__private::invariant, NodeId};
 pub(super) const VERSION: u8 = 1;
 /// Bytes of a [`Header`].
 pub(super) const HEADER_BYTES: usize = 26;
-/// Flag: answer with a batch (which carries an acknowledgement) at once.
+/// Flag: answer with a batch (which carries an acknowledgement) at once. Only a node that stops sets it.
 pub(super) const ACK_WANTED: u8 = 1;
 
 const REQUEST_RAFT: u8 = 1;

@@ -5,7 +5,7 @@
 
 use super::{
     Class, Error, FRAME_BYTES_MAX, Handler, Options,
-    frame::{Envelope, Frame, Frames, Header, Leg, Malformed, Outcome, Report},
+    frame::{ACK_WANTED, Envelope, Frame, Frames, Header, Leg, Malformed, Outcome, Report},
     impaired::Gate,
     links::Links,
     outbox::Outbox,
@@ -17,7 +17,11 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::{
     sync::{Notify, oneshot},
     time::{Instant, timeout_at},
@@ -181,6 +185,9 @@ impl Link {
 
     /// Handles a batch. After an error, the link must be closed.
     pub fn receive(self: &Arc<Self>, links: &Links, (header, frames, batch_len): Arrived) -> Result<(), Malformed> {
+        if header.flags & ACK_WANTED != 0 {
+            self.slot.is_stopping.store(true, Ordering::Relaxed);
+        }
         let (wake, draining) = {
             let mut state = self.state.lock();
             state.last_heard = Instant::now();
@@ -335,7 +342,7 @@ impl Link {
             {
                 let mut state = self.state.lock();
                 let idle = self.slot.idle();
-                if state.closed || (idle && state.outbox.drained()) {
+                if state.closed || (idle && state.outbox.has_asked && state.outbox.drained()) {
                     return;
                 }
                 if idle {

@@ -159,10 +159,15 @@ impl Links {
         let Process { boot_id, version } = process;
         let Some(slot) = self.slot(peer) else { return false };
         if !slot.follows(boot_id) {
-            tracing::warn!(node = %peer, boot_id = format_args!("{boot_id:016x}"), "the link belongs to an earlier process");
+            tracing::warn!(
+                node = slot.name(),
+                boot_id = format_args!("{boot_id:016x}"),
+                "the link belongs to an earlier process"
+            );
             return false;
         }
-        let name = slot.peer.read().name.clone();
+        let name = slot.name();
+        slot.is_stopping.store(false, Ordering::Relaxed);
         let line = impaired::outgoing(&self.impairments, &name, line);
         let inlet = self.inlet(id, &name);
         let link = Link::new(id, process, slot.clone(), line, inlet, self.handler.clone(), &self.options);
@@ -187,7 +192,7 @@ impl Links {
             former.close();
             former.hang_up();
         }
-        tracing::info!(node = %peer, boot_id = format_args!("{boot_id:016x}"), version, "link is up");
+        tracing::info!(node = slot.name(), boot_id = format_args!("{boot_id:016x}"), version, "link is up");
         let sending = link.clone();
         spawn_restarting(&self.runtime, move || sending.clone().send_loop());
         let wanted = self.slot(peer).is_some_and(|slot| Arc::ptr_eq(&slot, &link.slot));
@@ -206,9 +211,13 @@ impl Links {
             link
         };
         self.show(&link.slot);
-        match self.is_closing() {
-            true => tracing::info!(node = %link.slot.node, reason, "link is down"),
-            false => tracing::warn!(node = %link.slot.node, reason, "link is down"),
+        let node = link.slot.name();
+        if self.is_closing() || self.slot(link.slot.node).is_none() {
+            tracing::info!(node, reason, "link is down");
+        } else if link.slot.is_stopping.load(Ordering::Relaxed) {
+            tracing::info!(node, reason = "the node has stopped", "link is down");
+        } else {
+            tracing::warn!(node, reason, "link is down");
         }
         metrics::counter!("quorate_link_down_total").increment(1);
         link.close();
@@ -461,6 +470,7 @@ impl Transport for Arc<Links> {
                 ));
             }
             let Some(wire) = wire else { return Err("the links are not started".to_owned()) };
+            let timeout = wire.prepare_introduction(address.clone(), timeout).await;
             let asked = async {
                 if let Some(peer) = peer
                     && !impairments.reachable(peer, timeout).await
@@ -486,6 +496,10 @@ impl Transport for Arc<Links> {
 
     fn links(&self) -> watch::Receiver<LinkView> {
         self.view.subscribe()
+    }
+
+    fn name_of(&self, peer: NodeId) -> String {
+        self.slot(peer).map_or_else(|| peer.to_string(), |slot| slot.name())
     }
 
     fn is_linked(&self, peer: NodeId) -> bool {

@@ -178,6 +178,12 @@ pub trait Transport: Send + Sync + 'static {
     /// The states of all links, and their changes.
     fn links(&self) -> tokio::sync::watch::Receiver<LinkView>;
 
+    /// The name of a peer, for the log.
+    #[doc(hidden)]
+    fn name_of(&self, peer: NodeId) -> String {
+        peer.to_string()
+    }
+
     /// Returns `true` if the link with a peer is up itself. A relay does not count.
     fn is_linked(&self, peer: NodeId) -> bool {
         is_up(&self.links().borrow(), peer)

@@ -24,7 +24,7 @@ pub struct Options {
     /// elect new owners. It must be at least twice `heartbeat_interval`.
     #[serde(with = "humantime_serde")]
     pub dead_after: Duration,
-    /// The time limit for connecting to a peer, including the lookup of its name.
+    /// The time limit for connecting to a peer. If the lookup of its name takes longer, the next attempt uses the result.
     #[serde(with = "humantime_serde")]
     pub connect_timeout: Duration,
     /// The time that a new connection has to prove that it knows the cluster's secret.

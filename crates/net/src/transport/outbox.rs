@@ -60,6 +60,8 @@ pub(super) struct Outbox {
     /// `speak` sends a batch even without frames; `ask` also requests one in return.
     speak: bool,
     ask: bool,
+    /// True once a batch has asked for an answer, which tells the peer that this node stops.
+    pub has_asked: bool,
     /// The report that waits to be sent. A newer one replaces it.
     report: Option<Report>,
 }
@@ -80,6 +82,7 @@ impl Outbox {
             told: 0,
             speak: false,
             ask: false,
+            has_asked: false,
             report: None,
         }
     }
@@ -153,6 +156,7 @@ impl Outbox {
             return None;
         }
         self.speak = false;
+        self.has_asked |= self.ask;
         self.ask = false;
         self.told = self.consumed;
         self.sent += batch.len() as u64;

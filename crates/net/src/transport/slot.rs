@@ -7,7 +7,7 @@ use std::{
     collections::VecDeque,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 use tokio::{sync::Notify, task::AbortHandle};
@@ -24,6 +24,8 @@ pub(super) struct Slot {
     pub route: RwLock<Option<Route>>,
     /// Wakes the dialler when the link went down or the address changed.
     pub poke: Notify,
+    /// True if the peer has announced its stop on the last link. The end of that link is then no reason for a warning.
+    pub is_stopping: AtomicBool,
     /// The dialler and the task that keeps the route.
     pub tasks: Mutex<Vec<AbortHandle>>,
     /// Boot ids of the peer's processes, the present one last.
@@ -53,11 +55,16 @@ impl Slot {
             link: RwLock::new(None),
             poke: Notify::new(),
             route: RwLock::new(None),
+            is_stopping: AtomicBool::new(false),
             tasks: Mutex::default(),
             processes: Mutex::default(),
             raft: limit(options.raft_handlers_max),
             commands: limit(options.command_handlers_max),
         })
+    }
+
+    pub fn name(&self) -> String {
+        self.peer.read().name.clone()
     }
 
     pub fn link(&self) -> Option<Arc<Link>> {

@@ -26,6 +26,11 @@ pub(super) trait Wire: Send + Sync + 'static {
     /// See [`super::Transport::introduce`].
     fn introduce(&self, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Introduced>;
 
+    /// Looks up the address. Returns the timeout for the next introduction there, which is `least` or more.
+    fn prepare_introduction(&self, _address: String, least: Duration) -> BoxFuture<'static, Duration> {
+        Box::pin(std::future::ready(least))
+    }
+
     /// Connects once, and hangs up. Returns `true` if the connection is refused.
     fn is_refused(&self, address: String) -> BoxFuture<'static, bool>;
 

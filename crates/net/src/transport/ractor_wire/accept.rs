@@ -129,7 +129,11 @@ async fn link(wire: &RactorWire, mut channel: Channel, caller: &Counterpart, pro
     };
     if let Some(refusal) = refusal {
         send(wire, &mut channel, proven, &refusal).await?;
-        return Err(format!("refused: {refusal:?}"));
+        return match refusal {
+            Answer::Refused(detail) => Err(format!("refused {}: {detail}", hello.from_name)),
+            // That is usual while a node joins. The caller warns if it lasts.
+            _ => Ok(()),
+        };
     }
     // Done before the welcome, because the dialler starts its session right after it.
     wire.sessions.retire(hello.from).await;
@@ -154,7 +158,8 @@ impl RactorWire {
     }
 
     fn complain(&self, what: &dyn fmt::Display) {
-        if let Some(suppressed) = self.log.admit() {
+        let is_closing = self.links.upgrade().is_none_or(|links| links.is_closing());
+        if !is_closing && let Some(suppressed) = self.log.admit() {
             tracing::warn!(suppressed, "cluster port: {what}");
         }
     }

@@ -20,6 +20,7 @@ mod handshake;
 mod pending_handshakes;
 mod sessions;
 mod stream;
+mod timeouts;
 
 use super::{
     BATCH_BYTES_MAX, Counterpart, FRAME_BYTES_MAX, Handler, Identity, Introduced, Options, PROTOCOLS, Peer,
@@ -61,6 +62,8 @@ use tokio::{
 
 /// Timeout from the end of our handshake until both batch receivers know each other.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time for which an introduction waits for the first lookup of a name, before its timeout begins.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for an actor to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The largest message of a session: the largest batch and its envelope.
@@ -100,6 +103,7 @@ pub(super) struct RactorWire {
     sessions: Arc<Sessions>,
     pending_handshakes: Arc<PendingHandshakes>,
     introductions: Arc<Semaphore>,
+    timeouts: timeouts::Timeouts,
     /// Tasks that run until the links are closed.
     background: Mutex<Vec<AbortHandle>>,
     log: Limited,
@@ -143,6 +147,7 @@ pub(super) async fn start(
         sessions,
         pending_handshakes: PendingHandshakes::new(options.handshakes_max),
         introductions: Arc::new(Semaphore::new(options.introductions_max)),
+        timeouts: timeouts::Timeouts::default(),
         background: Mutex::default(),
         log: Limited::new(),
         rejected: AtomicU64::new(0),
@@ -281,6 +286,7 @@ impl RactorWire {
     }
 
     async fn ask(&self, address: &str, request: &[u8]) -> Introduced {
+        let _attempt = self.timeouts.begin(address);
         // Any node may listen there: only its address is known.
         let Reached { there, answer, .. } =
             self.reach(address, None, Purpose::Introduction, |_| request.to_vec(), Duration::MAX).await?;
@@ -329,6 +335,15 @@ impl Wire for Arc<RactorWire> {
     fn introduce(&self, address: String, request: Bytes, _: Duration) -> BoxFuture<'static, Introduced> {
         let wire = self.clone();
         Box::pin(async move { wire.ask(&address, &request).await })
+    }
+
+    fn prepare_introduction(&self, address: String, least: Duration) -> BoxFuture<'static, Duration> {
+        let grown = self.timeouts.of(&address, least);
+        Box::pin(async move {
+            // The introduction reports the error.
+            _ = timeout(LOOKUP_TIMEOUT, crate::host_names::resolve(&address)).await;
+            grown
+        })
     }
 
     fn is_refused(&self, address: String) -> BoxFuture<'static, bool> {

@@ -131,7 +131,7 @@ impl Sessions {
             if connection.session.get().is_none() {
                 self.end(&connection, "never became a session");
             } else if tokio::time::timeout(RETIRE_TIMEOUT, connection.ended()).await.is_err() {
-                tracing::warn!(node = %peer, "an earlier session does not end");
+                tracing::warn!(node = connection.peer_name, "an earlier session does not end");
                 self.end(&connection, "does not end");
             }
         }

@@ -4,6 +4,7 @@
 //! has carried a large probe and has lasted for a while.
 
 use super::Route;
+use crate::transport::Transport as _;
 use crate::transport::{
     Class, Error,
     frame::{Address, Envelope, Leg},
@@ -39,7 +40,7 @@ pub(in crate::transport) async fn run(links: Weak<Links>, me: NodeId, slot: Weak
         keeper.keep(route).await;
         if let Some((links, slot)) = keeper.parts() {
             links.change_route(&slot, |route| *route = None);
-            tracing::info!(node = %slot.node, via = %route.via, "requests are no longer relayed");
+            tracing::info!(node = slot.name(), via = links.name_of(route.via), "requests are no longer relayed");
         }
     }
 }
@@ -98,7 +99,7 @@ impl Keeper {
             *current = is_set.then_some(route);
         });
         if is_set {
-            tracing::info!(node = %slot.node, %via, "there is no link; requests are relayed");
+            tracing::info!(node = slot.name(), via = links.name_of(via), "there is no link; requests are relayed");
         }
         if is_set && !route.outlasts_new_link {
             // The peer has just started, so a dial may succeed before its pause is over.
