@@ -131,7 +131,7 @@ spec:
           # Startup waits for the peers; liveness never looks at them, so that an outage of one
           # node does not restart the others.
           startupProbe: { httpGet: { path: /startupz, port: http }, periodSeconds: 2, failureThreshold: 150 }
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2 }
+          readinessProbe: { httpGet: { path: "/readyz?serving=true", port: http }, periodSeconds: 2 }
           livenessProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 10, timeoutSeconds: 5 }
           volumeMounts:
             - { name: data, mountPath: /data }

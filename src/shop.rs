@@ -96,3 +96,9 @@ pub(crate) fn is_registered(runtime: &AppBuilder) -> bool {
 fn refused(invalid: Invalid) -> StartError {
     StartError::Config(invalid.to_string())
 }
+
+/// The routes of the scope `checkout`.
+pub(crate) const SCOPED_ROUTES: &[quorate_http::__private::ScopedRoute] = &[
+    ("POST /v1/orders", |rights, _| rights.require_checkout()),
+    ("GET /v1/orders/{id}", |rights, _| rights.require_checkout()),
+];

@@ -305,6 +305,7 @@ impl World {
         };
         let (network, gossip) = (self.network.clone(), Some(self.gossip.clone()));
         let builder = Cluster::simulated(config, Environment { storage, network, gossip });
+        let builder = if i == 0 { builder.owner_priority(self.settings.first_priority) } else { builder };
         let builder = quorate::shop::register_with(builder.clock(clock), self.gateway.clone());
         let builder =
             quorate::work::register(builder).entity::<crate::tell_order::Notebook>().entity::<crate::damage::Canary>();

@@ -15,7 +15,7 @@ Try it:
   quorate demo                     see an order survive the death of its node
   quorate dev                      a three-node cluster on this machine
   quorate status                   ask the node at http://127.0.0.1:8080
-  quorate node --help              run one node of a real cluster
+  quorate init --help              set up a secure cluster on several machines
 
 Exit codes: 0 done · 1 the operation failed · 2 bad usage or configuration
             3 the cluster could not be reached or has no quorum"
@@ -31,11 +31,15 @@ pub(super) enum Command {
     Demo(super::demo::Demo),
     /// Start a whole cluster on this machine
     Dev(Dev),
+    /// Write all files of a secure cluster: a folder for each node, for HAProxy and for Prometheus
+    Init(super::init::Init),
+    /// Create, list or revoke access tokens while the cluster runs
+    Tokens(super::tokens::Tokens),
     /// Run one node
     Node(Node),
     /// Show the state of a node, and the shards without a quorum or with missing replicas; fails if there are any
     Status(Operator),
-    /// Check that a node is ready for requests (needs no access token); fails if it is not
+    /// Check that a node is ready and reaches the majority (needs no access token); with several addresses, all of them
     Ready(Target),
     /// List the nodes of the cluster
     Members(Operator),
@@ -204,7 +208,7 @@ impl NodeSettings {
     }
 }
 
-fn key_value(text: &str) -> Result<(String, String), String> {
+pub(super) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if key.contains('.') => Ok((key.trim().to_owned(), value.trim().to_owned())),
         _ => Err("write SECTION.KEY=VALUE, as in replication.heartbeat=200ms".into()),
@@ -214,7 +218,7 @@ fn key_value(text: &str) -> Result<(String, String), String> {
 /// The address of a running node, and how to authenticate.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Target {
-    /// Address of any node, or of a proxy in front of the nodes: http://… or https://…
+    /// Address of any node or of a proxy (http://… or https://…); of several, separated by commas, one that works is used
     #[arg(long, env = "QUORATE_URL", default_value = "http://127.0.0.1:8080")]
     pub url: String,
     #[command(flatten)]

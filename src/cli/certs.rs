@@ -21,13 +21,13 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+pub(super) const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// File name of the authority.
 const AUTHORITY: &str = "ca";
 /// File name of the certificate for HTTPS.
 const HTTPS: &str = "https";
-const SECRET: u32 = 0o600;
-const PUBLIC: u32 = 0o644;
+pub(super) const SECRET: u32 = 0o600;
+pub(super) const PUBLIC: u32 = 0o644;
 
 pub(super) fn run(args: &Certs) -> Result<(), Failure> {
     match &args.command {
@@ -145,7 +145,7 @@ impl Pair {
 }
 
 /// Writes a file. An existing file is replaced atomically.
-fn place(file: &Path, text: &str, mode: u32, overwrite: bool) -> Result<(), Failure> {
+pub(super) fn place(file: &Path, text: &str, mode: u32, overwrite: bool) -> Result<(), Failure> {
     let written = match overwrite {
         false => write_new(file, text, mode),
         true => {
@@ -167,5 +167,5 @@ fn write_new(path: &Path, text: &str, mode: u32) -> io::Result<()> {
 }
 
 fn failed(path: &Path, error: &io::Error) -> Failure {
-    Failure::operation(format!("{}: {error}; name a directory that this user may write to with --dir", path.display()))
+    Failure::operation(format!("{}: {error}; name a directory that this user may write to", path.display()))
 }

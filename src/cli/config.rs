@@ -56,6 +56,8 @@ fn file_problems(config: &crate::Config) -> Vec<String> {
         config.cluster.resolve_secret().map(drop),
         Tls::open(&config.transport.tls, &config.node.name).map(drop),
         Trust::of(&config.outbound).map(drop),
+        quorate_telemetry::__private::check_filter(&config.telemetry).map_err(|error| error.to_string()),
+        config.backup.store().map(drop).map_err(|error| format!("`backup.to`: {error}")),
     ];
     results.into_iter().filter_map(Result::err).chain(config.http.file_problems()).collect()
 }

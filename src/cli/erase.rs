@@ -59,7 +59,7 @@ pub(super) struct Erase {
 }
 
 pub(super) async fn run(args: &Erase) -> Result<(), Failure> {
-    let client = client(&args.operator.target)?;
+    let client = client(&args.operator.target).await?;
     let answer = match &args.show {
         Some(id) => read(&client, id).await?,
         None if args.dry_run => request(&client, args).await?,

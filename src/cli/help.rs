@@ -4,7 +4,7 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Commands to try Quorate", &["demo", "dev", "chaos", "bench", "verify"]),
-    ("Commands to set up a cluster", &["node", "config", "certs"]),
+    ("Commands to set up a cluster", &["init", "node", "tokens", "config", "certs"]),
     ("Commands for operators", &["status", "ready", "members", "shards", "leave", "remove", "grow", "hold"]),
     ("Commands for backups and repairs", &["backup", "restore", "salvage", "replicas", "refill"]),
     ("Commands for developers of apps", &["entity", "actors", "jobs", "queues", "dead-letters", "documents", "mirror"]),

@@ -13,7 +13,7 @@ const HOLD: &str = "/admin/v1/hold";
 
 pub(super) async fn run(args: &Hold) -> Result<(), Failure> {
     let target = &args.operator.target;
-    let client = client(&Target { timeout: target.timeout.saturating_add(args.wait), ..target.clone() })?;
+    let client = client(&Target { timeout: target.timeout.saturating_add(args.wait), ..target.clone() }).await?;
     let body = json!({"held": !args.off, "wait": format!("{}ms", args.wait.as_millis())});
     let response = client.send(Method::PUT, HOLD, &[], Some(body.to_string())).await;
     let answer = accept(&client.url(), HOLD, &response.map_err(|error| failure(&error))?)?;

@@ -57,7 +57,7 @@ pub(super) async fn show_page(
 }
 
 async fn show(args: &Letters) -> Result<(), Failure> {
-    let client = client(&args.operator.target)?;
+    let client = client(&args.operator.target).await?;
     for id in &args.ids {
         let letter = get(&client, &format!("{LETTERS}/{}", http::segment(id))).await?;
         match args.operator.json {
@@ -70,7 +70,7 @@ async fn show(args: &Letters) -> Result<(), Failure> {
 
 /// Processes the letters one after the other. Stops at the first failure.
 async fn resolve(args: &Letters, action: &str) -> Result<(), Failure> {
-    let client = client(&args.operator.target)?;
+    let client = client(&args.operator.target).await?;
     for id in &args.ids {
         let answer = post(&client, &format!("{LETTERS}/{}/{action}", http::segment(id))).await?;
         match args.operator.json {

@@ -18,6 +18,11 @@ const SILENT_ROUNDS_MAX: u32 = 20;
 
 /// `quorate leave`
 pub(super) async fn leave(args: &Leave) -> Result<(), Failure> {
+    if args.operator.target.urls().len() > 1 {
+        return Err(Failure::usage(
+            "several nodes are named; give the one that leaves with --url, or use `quorate remove NAME`",
+        ));
+    }
     let status = ask(&args.operator.target, "/admin/v1/status").await?;
     go(&text(&status["name"]), &args.operator).await
 }
@@ -30,14 +35,14 @@ pub(super) async fn remove(args: &Remove) -> Result<(), Failure> {
 /// Requests the removal, then waits until no member that answers lists the node any more. The node that got the
 /// request may be the one that leaves, so a missing answer from it means nothing.
 async fn go(name: &str, operator: &Operator) -> Result<(), Failure> {
-    let target = &operator.target;
+    let target = &Target { url: client(&operator.target).await?.url(), ..operator.target.clone() };
     let mut asked = vec![target.clone()];
     let members = ask(target, MEMBERS).await?;
     asked.extend(list(&members).iter().filter(|member| member["is_self"] != true).filter_map(|member| {
         let url = http::member_url(&target.url, member["http"].as_str()?).ok()?;
         Some(Target { url, ..target.clone() })
     }));
-    post(&client(target)?, &format!("{MEMBERS}/{}/leave", http::segment(name))).await?;
+    post(&client(target).await?, &format!("{MEMBERS}/{}/leave", http::segment(name))).await?;
     output::note(&format!("{name} is leaving; waiting until its replicas are on other nodes"));
     let mut silent = 0;
     while silent < SILENT_ROUNDS_MAX {

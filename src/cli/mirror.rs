@@ -42,11 +42,14 @@ pub(super) struct Mirror {
 pub(super) async fn run(args: Mirror) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let Mirror { to, schema, events, rebuild, once, wait, target } = args;
+    if !once {
+        super::signals::survive_reload_signals()?;
+    }
     let options = Options {
         to: Destination::parse(to.expose(), None).map_err(failure)?,
         nodes: Box::new(move || {
             let timeout = target.timeout.saturating_add(WAIT);
-            let clients = target.url.split(',').map(|url| target.credentials.client(url.trim(), timeout));
+            let clients = target.urls().into_iter().map(|url| target.credentials.client(url, timeout));
             clients.collect::<Result<Vec<_>, _>>().map_err(|failure| Error::Usage(failure.to_string()))
         }),
         schema,

@@ -10,6 +10,7 @@
 //!                      ├─ backup, restore ─▶ a file ◀─▶ http ─▶ a running node
 //!                      ├─ salvage ─▶ a stopped node's directory ─▶ a file
 //!                      ├─ mirror ─▶ the feed of running nodes ─▶ PostgreSQL
+//!                      ├─ init ──▶ a folder for each node, HAProxy and Prometheus
 //!                      ├─ config check | show
 //!                      ├─ certs init | node ─▶ PEM files
 //!                      ├─ verify ─▶ receipts compared with every replica
@@ -39,6 +40,7 @@ mod failure;
 mod grow;
 mod help;
 mod hold;
+mod init;
 mod jobs;
 mod leave;
 #[cfg(feature = "mirror")]
@@ -55,6 +57,8 @@ mod replicas;
 mod serve;
 mod signals;
 mod table;
+mod target;
+mod tokens;
 mod verify;
 
 #[allow(deprecated)]
@@ -70,6 +74,7 @@ use std::process::ExitCode;
 /// Parses the arguments of this process and runs the command.
 pub fn main() -> ExitCode {
     output::install_panic_hook();
+    let _flush = output::Flush;
     let matches = help::with_groups(Args::command()).try_get_matches();
     let args = match matches.and_then(|matches| Args::from_arg_matches(&matches)) {
         Ok(args) => args,
@@ -93,9 +98,11 @@ fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Demo(args) => block_on(&multi_threaded()?, demo::run(args)),
         Command::Dev(args) => block_on(&multi_threaded()?, dev::run(args)),
+        Command::Init(args) => init::run(&args),
+        Command::Tokens(args) => block_on(&single_threaded()?, tokens::run(&args)),
         Command::Node(args) => node::run(&args),
         Command::Status(args) => block_on(&single_threaded()?, operator::status(&args)),
-        Command::Ready(target) => block_on(&single_threaded()?, operator::ready(&target)),
+        Command::Ready(target) => block_on(&single_threaded()?, target::ready(&target)),
         Command::Members(args) => block_on(&single_threaded()?, operator::members(&args)),
         Command::Leave(args) => block_on(&single_threaded()?, leave::leave(&args)),
         Command::Remove(args) => block_on(&single_threaded()?, leave::remove(&args)),

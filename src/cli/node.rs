@@ -10,9 +10,12 @@
 
 #[cfg(feature = "otlp")]
 use super::otlp;
-use super::{Failure, args, config, output, serve, signals::Signals};
+use super::{
+    Failure, args, config, output, serve,
+    signals::{Signals, survive_reload_signals},
+};
 use crate::{Config, cluster, config::Loaded};
-use quorate_runtime::cluster::StartError;
+use quorate_runtime::{__private::warn_of_loopback, cluster::StartError};
 use quorate_storage as storage;
 use quorate_telemetry as telemetry;
 use std::{
@@ -23,7 +26,9 @@ use std::{
 };
 
 pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
-    let Loaded { config, sources } = config::load(&args.settings)?;
+    let loaded = config::load(&args.settings)?;
+    let owner_priority = loaded.owner_priority();
+    let Loaded { config, sources } = loaded;
     // A configuration from a pipe cannot be read again.
     if config.node.memory_max.is_some() && args.settings.config.as_ref().is_none_or(|file| file.is_file()) {
         super::allocator::restart_with_fixed_threshold();
@@ -38,6 +43,7 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     config.cluster.resolve_secret().map_err(Failure::usage)?;
     config.http.check_files().map_err(Failure::usage)?;
     let (exporter, spans) = traces(&config)?.unzip();
+    telemetry::__private::Stderr::detach().map_err(super::no_runtime)?;
     // Fails only on a second setup, which cannot happen: this process runs one node.
     telemetry::init(&config.telemetry, exporter).map_err(|error| Failure::usage(error.to_string()))?;
     if config.http.tokens.is_empty() && config.node.serves_others() {
@@ -48,9 +54,12 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     }
     usable_directory(&config.node.data_dir)?;
     let http = bind_http(&config)?;
+    if let Ok(bound) = http.local_addr() {
+        warn_of_loopback("node.http", &config.node.http, bound);
+    }
     try_cluster_port(&config)?;
     let runtime = super::multi_threaded()?;
-    let result = runtime.block_on(live(config, http, args));
+    let result = runtime.block_on(live(config, owner_priority, http, args));
     // A thread that is still blocked after the drain must not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     if let Some(spans) = spans {
@@ -83,13 +92,14 @@ impl NoSpans {
 }
 
 /// Starts the node, serves, and drains after a signal. Ends at once after a fatal error.
-async fn live(config: Config, http: TcpListener, args: &args::Node) -> Result<(), Failure> {
+async fn live(config: Config, owner_priority: u32, http: TcpListener, args: &args::Node) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
+    survive_reload_signals()?;
     if args.drain_on_stdin_eof {
         signals = signals.and_stdin();
     }
     let cluster = tokio::select! {
-        started = serve::start(config.clone(), args.allow_faults) => started.map_err(refused)?,
+        started = serve::start(config.clone(), owner_priority, args.allow_faults) => started.map_err(refused)?,
         why = signals.next() => {
             // The node has no shards to hand over yet.
             output::note(&format!("{why}: {} stops during its start", config.node.name));

@@ -2,6 +2,7 @@
 
 mod schedules;
 
+pub(super) use super::target::client;
 use super::{
     Failure,
     args::{Entity, Operator, Target},
@@ -17,9 +18,9 @@ use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 /// `quorate status`: after its output, fails if a replica is wrong, if a shard lacks a quorum or replicas, if the disk
-/// is full, if a link is cut, or if a member's settings differ.
+/// is full, if a link is cut, if a member's settings differ, if an invariant is broken, or if the node is not ready.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
-    let client = client(&args.target)?;
+    let client = client(&args.target).await?;
     let mut answer = get(&client, "/admin/v1/status").await?;
     let wrong = replicas::wrong(&client).await?;
     let wrong_replicas = replicas::problem(&wrong);
@@ -53,6 +54,15 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
                 render_settings(&answer["differing_settings"]).join("; ")
             )));
         }
+        (0, 0) if answer["violations"].as_u64() > Some(0) => {
+            return Err(Failure::operation("invariants are broken: see /admin/v1/violations and the log"));
+        }
+        (0, 0) if answer["phase"] != "ready" => {
+            let phase = text(&answer["phase"]);
+            return Err(Failure::operation(format!(
+                "this node is not ready: its phase is `{phase}`, and its log says why"
+            )));
+        }
         (0, 0) => return Ok(()),
         (0, missing) => format!("{missing} shards are under-replicated"),
         (stopped, _) => format!("{stopped} shards have no quorum and accept no writes"),
@@ -78,11 +88,6 @@ fn advice(members: &Value) -> String {
     }
 }
 
-/// `quorate ready`: the health check of the container image, which has no other HTTP client.
-pub(super) async fn ready(target: &Target) -> Result<(), Failure> {
-    ask(target, "/readyz").await.map(drop)
-}
-
 /// `quorate members`
 pub(super) async fn members(args: &Operator) -> Result<(), Failure> {
     let answer = ask(&args.target, "/admin/v1/members").await?;
@@ -94,7 +99,7 @@ pub(super) async fn members(args: &Operator) -> Result<(), Failure> {
 
 /// `quorate shards`
 pub(super) async fn shards(args: &Operator) -> Result<(), Failure> {
-    let client = client(&args.target)?;
+    let client = client(&args.target).await?;
     let answer = get(&client, "/admin/v1/shards").await?;
     if args.json {
         return output::answer(&answer.to_string());
@@ -106,7 +111,7 @@ pub(super) async fn shards(args: &Operator) -> Result<(), Failure> {
 /// `quorate entity TYPE ID`
 pub(super) async fn entity(args: &Entity) -> Result<(), Failure> {
     let path = format!("/admin/v1/entities/{}/{}", http::segment(&args.entity_type), http::segment(&args.id));
-    let client = client(&args.operator.target)?;
+    let client = client(&args.operator.target).await?;
     let answer = match (args.stop, args.resume) {
         (true, _) => post(&client, &format!("{path}/stop")).await?,
         (_, true) => post(&client, &format!("{path}/resume")).await?,
@@ -119,12 +124,8 @@ pub(super) async fn entity(args: &Entity) -> Result<(), Failure> {
     output::answer(&format!("{answer:#}"))
 }
 
-pub(super) fn client(target: &Target) -> Result<Client, Failure> {
-    target.credentials.client(&target.url, target.timeout)
-}
-
 pub(super) async fn ask(target: &Target, path: &str) -> Result<Value, Failure> {
-    get(&client(target)?, path).await
+    get(&client(target).await?, path).await
 }
 
 pub(super) async fn get(client: &Client, path: &str) -> Result<Value, Failure> {

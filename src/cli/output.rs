@@ -1,6 +1,7 @@
 //! Output to the terminal. A closed reader (`quorate members | head -1`) is not an error.
 
 use super::Failure;
+use quorate_telemetry::__private::Stderr;
 use std::io::{ErrorKind, IsTerminal, Write};
 
 /// Writes an answer to stdout. Adds a missing newline at the end.
@@ -17,7 +18,16 @@ pub(super) fn answer(text: &str) -> Result<(), Failure> {
 
 /// Writes a line about the progress to stderr. A closed stderr is ignored.
 pub(super) fn note(line: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{line}");
+    let _ = Stderr.write_all(format!("{line}\n").as_bytes());
+}
+
+/// Waits briefly for the last lines of a node's log when it is dropped, so also after a panic.
+pub(super) struct Flush;
+
+impl Drop for Flush {
+    fn drop(&mut self) {
+        _ = Stderr.flush();
+    }
 }
 
 /// True if [`note`] and [`redraw`] write to a terminal.

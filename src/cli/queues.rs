@@ -20,7 +20,8 @@ pub(super) async fn run(args: &Queues) -> Result<(), Failure> {
         QueueAction::RetryFailed => ("retry-failed", "its failed tasks are being retried"),
     };
     let operator = &args.list.operator;
-    let answer = post(&client(&operator.target)?, &format!("/v1/queues/{}/{route}", http::segment(queue))).await?;
+    let answer =
+        post(&client(&operator.target).await?, &format!("/v1/queues/{}/{route}", http::segment(queue))).await?;
     match operator.json {
         true => output::answer(&answer.to_string()),
         false => output::answer(&format!("{queue}: {begun}; `quorate queues` shows the progress")),

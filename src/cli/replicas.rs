@@ -23,7 +23,7 @@ pub(super) async fn show(args: &Operator) -> Result<(), Failure> {
 
 /// `quorate refill`
 pub(super) async fn refill(args: &Refill) -> Result<(), Failure> {
-    let (client, path) = (client(&args.operator.target)?, format!("{REPLICAS}/{}/refill", args.shard));
+    let (client, path) = (client(&args.operator.target).await?, format!("{REPLICAS}/{}/refill", args.shard));
     let response = client.send(Method::PUT, &path, &[], Some(json!({"node": args.node}).to_string())).await;
     let answer = accept(&client.url(), &path, &response.map_err(|error| failure(&error))?)?;
     output::answer(&match args.operator.json {

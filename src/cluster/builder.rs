@@ -163,6 +163,12 @@ impl Builder {
         self.map(|runtime| runtime.app_version(version))
     }
 
+    /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
+    /// [`Loaded::owner_priority`](crate::config::Loaded::owner_priority) has the value from a configuration.
+    pub fn owner_priority(self, priority: u32) -> Self {
+        self.map(|runtime| runtime.owner_priority(priority))
+    }
+
     /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
     /// entities are no longer needed.
     pub fn accept_misread(self, entity_type: &str) -> Self {

@@ -1,9 +1,9 @@
 //! The HTTP routes of a node: its own, and those of the registered apps.
 
 use super::{AppBuilder, Cluster};
-use crate::config::Config;
+use crate::config::{Config, OWNER_PRIORITY};
 use axum::{Router, extract::FromRef};
-use quorate_http::{Api, App, Interface, RouteGroup};
+use quorate_http::{__private::ScopedRoute, Api, App, Interface, RouteGroup};
 use std::sync::LazyLock;
 
 /// The parts of the HTTP interface that a node gets from its builder.
@@ -32,6 +32,16 @@ impl Mounted {
             #[cfg(feature = "work")]
             has_work: crate::work::is_registered(runtime),
         }
+    }
+
+    fn scoped_routes(&self) -> Vec<ScopedRoute> {
+        let of_apps: &[Option<&[ScopedRoute]>] = &[
+            #[cfg(feature = "shop")]
+            self.has_shop.then_some(crate::shop::SCOPED_ROUTES),
+            #[cfg(feature = "work")]
+            self.has_work.then_some(quorate_work::__private::SCOPED_ROUTES),
+        ];
+        of_apps.iter().copied().flatten().flatten().copied().collect()
     }
 
     fn apps(&self) -> impl Iterator<Item = App> {
@@ -87,11 +97,16 @@ impl Cluster {
 
     pub(crate) fn interface(&self, options: &quorate_http::Options) -> Interface {
         let mounted = self.mounted();
-        let mut interface = Interface::new(self.0.clone(), options.clone()).config(mounted.config.shown());
+        let mut shown = mounted.config.shown();
+        shown[OWNER_PRIORITY] = self.0.owner_priority().into();
+        let mut interface = Interface::new(self.0.clone(), options.clone()).config(shown);
         // A program may serve a further port with tokens of its own.
         let own = &mounted.config.http;
         if options.tokens == own.tokens && options.trusted_origins == own.trusted_origins {
             interface = interface.sharing_access();
+        }
+        if options.tokens == own.tokens {
+            interface = interface.with_stored_tokens(mounted.scoped_routes());
         }
         mounted.apps().fold(interface, Interface::app)
     }

@@ -102,7 +102,7 @@ pub(crate) async fn until_stopped(
             %node,
             "this node has left the cluster, and its data directory cannot be used again: draining"
         ),
-        () = cluster.draining() => {}
+        () = cluster.draining() => tracing::info!(%node, "the program stops this node: draining"),
         // Crash-only: the node must not serve data that it cannot store. Its peers take over as from any dead node,
         // and they have everything that a drain would hand over.
         why = cluster.failed() => return Err(ServeError::NodeFailed(why)),
@@ -115,7 +115,7 @@ pub(crate) async fn until_stopped(
         hand_over(cluster).await.and(outcome(served))
     };
     tokio::select! {
-        drained = drain => drained,
+        drained = drain => drained.inspect(|()| tracing::info!(%node, "stopped")),
         signal = signals.next() => Err(ServeError::Interrupted(signal.to_string())),
     }
 }

@@ -15,6 +15,8 @@ use toml::de::{DeTable, DeValue};
 
 /// Environment variables with this prefix are configuration.
 const ENV_PREFIX: &str = "QUORATE__";
+/// At the beginning of a path in a configuration file, this stands for the directory of that file.
+pub(crate) const CONFIG_DIR: &str = "{config_dir}/";
 
 /// A value given on the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,19 +70,38 @@ impl Loaded {
         }
         reader.finish()
     }
+
+    /// The value of `node.owner_priority`, for [`Builder::owner_priority`](crate::Builder::owner_priority).
+    #[must_use]
+    pub fn owner_priority(&self) -> u32 {
+        self.sources.later.owner_priority
+    }
+}
+
+/// The values that a file and flags set, by their keys. Each is checked alone, and no secret is redacted.
+#[cfg(feature = "cli")]
+pub(crate) fn given_values(file: Option<&Path>, overrides: Vec<Override>) -> Result<BTreeMap<String, Value>, Error> {
+    let mut reader = Reader::new();
+    if let Some(path) = file {
+        reader.file(path)?;
+    }
+    for given in overrides {
+        reader.text(&given.key, given.value, Source::Flag(given.flag));
+    }
+    if reader.problems.is_empty() { Ok(reader.values) } else { Err(Error::Invalid(reader.problems)) }
 }
 
 struct Reader {
     schema: Schema,
-    /// The given values as nested tables. Later sources replace earlier ones.
-    tree: Map<String, Value>,
+    /// The given values by their keys. Later sources replace earlier ones.
+    values: BTreeMap<String, Value>,
     sources: Sources,
     problems: Vec<Problem>,
 }
 
 impl Reader {
     fn new() -> Self {
-        Self { schema: Schema::new(), tree: Map::new(), sources: Sources::default(), problems: Vec::new() }
+        Self { schema: Schema::new(), values: BTreeMap::new(), sources: Sources::default(), problems: Vec::new() }
     }
 
     fn file(&mut self, path: &Path) -> Result<(), Error> {
@@ -113,7 +134,10 @@ impl Reader {
                     format!("write `[{key}]` and its keys below"),
                 ),
                 (Kind::Leaf(_), value) => match serde_json::to_value(value) {
-                    Ok(json) => self.candidates(&key, vec![json], source),
+                    Ok(mut json) => {
+                        expand_paths(&mut json, path.parent().unwrap_or(path));
+                        self.candidates(&key, vec![json], source);
+                    }
                     Err(error) => {
                         self.problem(&key, None, source, error.to_string(), "write a plain TOML value".into())
                     }
@@ -154,7 +178,7 @@ impl Reader {
         for value in values {
             match self.try_alone(key, &value) {
                 Ok(()) => {
-                    insert(&mut self.tree, key, value);
+                    self.values.insert(key.to_owned(), value);
                     return self.sources.set(key, source);
                 }
                 // The first reading is the most likely one, so report its error.
@@ -172,6 +196,9 @@ impl Reader {
 
     /// Checks `key` = `value` with defaults for everything else. This finds the key that causes an error.
     fn try_alone(&self, key: &str, value: &Value) -> Result<(), String> {
+        if let Some(checked) = self.sources.later.clone().set(key, value) {
+            return checked;
+        }
         let mut alone = Map::new();
         insert(&mut alone, key, value.clone());
         serde_json::from_value::<Config>(Value::Object(alone)).map(|_| ()).map_err(|error| error.to_string())
@@ -204,17 +231,36 @@ impl Reader {
         self.problems.push(Problem::new(vec![setting], what, fix));
     }
 
-    fn finish(self) -> Result<Loaded, Error> {
+    fn finish(mut self) -> Result<Loaded, Error> {
         if !self.problems.is_empty() {
             return Err(Error::Invalid(self.problems));
         }
+        let mut tree = Map::new();
+        for (key, value) in self.values {
+            if self.sources.later.set(&key, &value).is_none() {
+                insert(&mut tree, &key, value);
+            }
+        }
         // Each value was accepted alone, and the types do not depend on each other.
-        let config: Config = serde_json::from_value(Value::Object(self.tree)).map_err(|error| {
+        let config: Config = serde_json::from_value(Value::Object(tree)).map_err(|error| {
             let setting = Setting { key: "configuration".into(), value: None, source: Source::Default };
             Error::Invalid(vec![Problem::new(vec![setting], error.to_string(), "correct the value it names")])
         })?;
         validate::check(&config, &self.sources)?;
         Ok(Loaded { config, sources: self.sources })
+    }
+}
+
+fn expand_paths(value: &mut Value, config_dir: &Path) {
+    match value {
+        Value::String(text) => {
+            if let Some(rest) = text.strip_prefix(CONFIG_DIR) {
+                *text = config_dir.join(rest).to_string_lossy().into_owned();
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| expand_paths(item, config_dir)),
+        Value::Object(members) => members.values_mut().for_each(|member| expand_paths(member, config_dir)),
+        _ => {}
     }
 }
 

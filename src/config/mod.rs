@@ -15,6 +15,7 @@
 //! This module does not interpret options; the component that owns them does.
 
 mod error;
+mod later;
 mod load;
 #[cfg(feature = "http")]
 mod memory;
@@ -30,6 +31,9 @@ mod validate;
 mod tests;
 
 pub use error::{Error, Problem};
+pub(crate) use later::OWNER_PRIORITY;
+#[cfg(feature = "cli")]
+pub(crate) use load::{CONFIG_DIR, given_values};
 pub use load::{Loaded, Override};
 pub use quorate_runtime::config::{Cluster, Invalid, Node, Secret};
 pub use source::{Source, Sources};
@@ -105,13 +109,20 @@ impl Config {
     ///
     /// # Errors
     /// The file cannot be read or parsed, a key is unknown, a value has the wrong type, or values contradict each
-    /// other. The error contains all problems.
+    /// other. The error contains all problems. `node.owner_priority` has no field here, so it needs [`Loaded::load`].
     pub fn load(
         file: Option<&Path>,
         env: impl Iterator<Item = (String, String)>,
         overrides: impl IntoIterator<Item = Override>,
     ) -> Result<Self, Error> {
-        Loaded::load(file, env, overrides).map(|loaded| loaded.config)
+        let loaded = Loaded::load(file, env, overrides)?;
+        if loaded.owner_priority() == later::LaterNodeKeys::default().owner_priority {
+            return Ok(loaded.config);
+        }
+        let setting =
+            error::Setting { key: OWNER_PRIORITY.into(), value: None, source: loaded.sources.of(OWNER_PRIORITY) };
+        let fix = "read the configuration with `Loaded::load`, and pass its `owner_priority()` to the builder";
+        Err(Error::Invalid(vec![Problem::new(vec![setting], "this program would ignore it", fix)]))
     }
 
     /// Checks the rules that types cannot express: ranges, and values that contradict each other.

@@ -1,6 +1,6 @@
 //! The known configuration keys. They are derived from the defaults, so there is no separate list to maintain.
 
-use super::Config;
+use super::{Config, later::LaterNodeKeys};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -45,7 +45,8 @@ pub(super) enum Kind<'a> {
 impl Schema {
     pub fn new() -> Self {
         let defaults = Config::default();
-        let leaves = leaves(&defaults);
+        let mut leaves = leaves(&defaults);
+        leaves.extend(LaterNodeKeys::default().leaves());
         let tree = serde_json::to_value(&defaults).unwrap_or_default();
         let mut sections: Vec<String> = tree.as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect();
         for key in leaves.keys() {

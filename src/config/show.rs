@@ -7,8 +7,11 @@ impl Config {
     /// The configuration as TOML, with the source of each value. Secrets are redacted.
     #[must_use]
     pub fn show(&self, sources: &Sources) -> String {
-        let mut rows: Vec<Row> =
-            schema::leaves(self).into_iter().map(|(key, value)| Row::new(&key, value, sources)).collect();
+        let mut rows: Vec<Row> = schema::leaves(self)
+            .into_iter()
+            .chain(sources.later.leaves())
+            .map(|(key, value)| Row::new(&key, value, sources))
+            .collect();
         // TOML requires a section's own keys before the tables inside it.
         rows.sort_by(|a, b| (&a.section, &a.line).cmp(&(&b.section, &b.line)));
         let width = rows.iter().map(|row| row.line.len()).max().unwrap_or(0).min(LINE_WIDTH_MAX);
@@ -40,7 +43,7 @@ impl Config {
             let (value, source) = (secret::shown(&key, value), sources.of(&key).to_string());
             (key, serde_json::json!({ "value": value, "source": source }))
         };
-        Value::Object(schema::leaves(self).into_iter().map(entry).collect())
+        Value::Object(schema::leaves(self).into_iter().chain(sources.later.leaves()).map(entry).collect())
     }
 }
 

@@ -1,6 +1,6 @@
 //! The sources of configuration values.
 
-use super::Config;
+use super::{Config, later::LaterNodeKeys};
 use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 /// The source of a value, in order of increasing precedence.
@@ -37,13 +37,17 @@ impl fmt::Display for Source {
 
 /// The source of every value that is not a default, by key (`section.key`).
 #[derive(Debug, Clone, Default)]
-pub struct Sources(BTreeMap<String, Source>);
+pub struct Sources {
+    by_key: BTreeMap<String, Source>,
+    /// This is the only part of a loaded configuration that can get new fields.
+    pub(super) later: LaterNodeKeys,
+}
 
 impl Sources {
     /// The source of the value of `key`.
     #[must_use]
     pub fn of(&self, key: &str) -> Source {
-        self.0.get(key).cloned().unwrap_or(Source::Default)
+        self.by_key.get(key).cloned().unwrap_or(Source::Default)
     }
 
     /// For a configuration that was not loaded: every value that differs from its default was set in code.
@@ -51,10 +55,10 @@ impl Sources {
     pub fn in_code(config: &Config) -> Self {
         let defaults = super::schema::leaves(&Config::default());
         let set = super::schema::leaves(config).into_iter().filter(|(key, value)| defaults.get(key) != Some(value));
-        Self(set.map(|(key, _)| (key, Source::Code)).collect())
+        Self { by_key: set.map(|(key, _)| (key, Source::Code)).collect(), ..Self::default() }
     }
 
     pub(super) fn set(&mut self, key: &str, source: Source) {
-        self.0.insert(key.to_owned(), source);
+        self.by_key.insert(key.to_owned(), source);
     }
 }

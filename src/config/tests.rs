@@ -326,3 +326,15 @@ fn a_gateway_is_checked_as_a_whole_and_its_key_is_never_shown() {
     let message = refusal("[gateway]\nauthorization_validity = \"0s\"\n", &[], &[]);
     assert!(message.contains("`gateway.authorization_validity` = \"0s\""), "{message}");
 }
+
+#[test]
+fn owner_priority_is_never_ignored() {
+    let flag = |value| [Override::new(OWNER_PRIORITY, value, "--set")];
+    let loaded = Loaded::load(None, std::iter::empty(), flag("0")).expect("valid");
+    assert_eq!(loaded.owner_priority(), 0);
+    assert!(loaded.config.show(&loaded.sources).contains("owner_priority = 0"));
+    for (value, words) in [("0", "`Loaded::load`"), ("-1", "not a whole number"), ("high", "not a whole number")] {
+        let error = Config::load(None, std::iter::empty(), flag(value)).expect_err("refused");
+        assert!(error.to_string().contains(words), "{error}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Access tokens on a real node, from the configuration to the command-line client.
 
-use crate::harness::{Cluster, run, run_with};
+use crate::harness::{Cluster, PATIENCE, run, run_with, wait_until};
 use std::{fs, process::Output};
 
 const READ: &str = "token-of-the-one-who-reads";
@@ -42,9 +42,10 @@ async fn the_command_line_brings_the_token_that_a_node_asks_for() {
     // A client may put the token in the query by mistake.
     let in_query = node.http_get(&format!("/v1/orders?access_token={ADMIN}")).await;
     assert_eq!(in_query.status, 401, "{}", in_query.text());
+    let is_logged = || async { node.log_text().contains("path=/v1/orders status=401") };
+    wait_until("the last answer is in the log", PATIENCE, is_logged).await;
     let log = node.log_text();
     assert!(log.contains("an admin's request") && log.contains("token=\"ops\""), "{log}");
-    assert!(log.contains("path=/v1/orders status=401"), "each answer is in the log: {log}");
     for text in [log, stderr(&refused)] {
         assert!(!text.contains(READ) && !text.contains(ADMIN), "{text}");
     }

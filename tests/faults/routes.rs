@@ -109,6 +109,9 @@ const TABLE: &[Line] = &[
     ("PUT /admin/v1/hold", Of::Nothing, r#"{"held": false}"#, 200),
     // It names another node, so no replica is barred. `wrong_replicas.rs` covers the success case.
     ("PUT /admin/v1/replicas/{shard}/refill", Of::Nothing, r#"{"node": "nobody"}"#, 409),
+    // These nodes ask for no tokens. `tests/deploy/hosts` covers the success cases.
+    ("PUT /admin/v1/tokens/{name}", Of::Nothing, r#"{"role": "read", "sha256": ""}"#, 409),
+    ("DELETE /admin/v1/tokens/{name}", Of::Nothing, "", 404),
     ("POST /admin/v1/backup", Of::Nothing, "{}", 200),
     // The body is not a backup. `backup.rs` covers the success case.
     ("POST /admin/v1/restore", Of::Nothing, "{}", 415),

@@ -111,6 +111,12 @@ async fn shards_move_on_the_map_when_a_node_dies() {
     cluster.node(0).put("/v1/inventory/mug", &json!({"on_hand": 9})).await;
     place(cluster.node(0), "ada").await;
     browser.wait(&format!("Number({chart}) > 0")).await;
+    // Behind a load balancer, samples of two nodes alternate. One answers 1 request per second, and the other 2.
+    let two_nodes = r#"lastSamples.clear();
+        [["a", 0], ["b", 9000], ["a", 2], ["b", 9004]].forEach(([node, count], second) => sample(
+            `quorate_http_requests_total{route="/v1/tasks",status="201"} ${count}\n# NODE ${node}\n`, second * 1000));
+        charts.find((chart) => chart.title === "Requests per second").series[0].points.at(-1).value"#;
+    assert_eq!(browser.evaluate(two_nodes).await, 3);
 
     // Record the elements that are animated.
     let lost = browser

@@ -3,11 +3,12 @@
 use axum::{
     Router,
     body::{Body, Bytes, to_bytes},
+    extract::ConnectInfo,
     http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header},
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 use tonic::{
     Code, Request, Response, Status,
     metadata::{AsciiMetadataValue, MetadataMap},
@@ -57,11 +58,11 @@ impl Gateway {
         path: &str,
         request: Request<Q>,
     ) -> Result<Response<R>, Status> {
-        let (metadata, _, message) = request.into_parts();
+        let (metadata, mut extensions, message) = request.into_parts();
         let mut body = Vec::new();
         serde_path_to_error::serialize(&message, &mut serde_json::Serializer::new(&mut body))
             .map_err(|error| invalid(&format!("{}: {}", error.path(), error.inner())))?;
-        parse(self.send(method, path, metadata, body).await?)
+        parse(self.send_for(extensions.remove(), method, path, metadata, body).await?)
     }
 
     /// Sends a request with the metadata of the call as its headers. Returns the headers of the response as metadata.
@@ -72,7 +73,22 @@ impl Gateway {
         metadata: MetadataMap,
         body: Vec<u8>,
     ) -> Result<Response<Bytes>, Status> {
+        self.send_for(None, method, uri, metadata, body).await
+    }
+
+    /// The log names the address of the `client` for sensitive requests.
+    async fn send_for(
+        &self,
+        client: Option<ConnectInfo<SocketAddr>>,
+        method: Method,
+        uri: &str,
+        metadata: MetadataMap,
+        body: Vec<u8>,
+    ) -> Result<Response<Bytes>, Status> {
         let mut request = axum::http::Request::new(Body::from(body));
+        if let Some(client) = client {
+            request.extensions_mut().insert(client);
+        }
         *request.uri_mut() =
             Uri::try_from(uri).map_err(|error| invalid(&format!("the request is too long: {error}")))?;
         // All of them: some protect against requests that other web sites have a browser send.

@@ -1,4 +1,4 @@
-//! The standard health service, `grpc.health.v1.Health`. It answers as `/readyz` does, and needs no token either.
+//! The standard health service, `grpc.health.v1.Health`. It answers as `/readyz?serving=true` does, and needs no token.
 //!
 //! The server of `tonic-health` does not fit: its `Watch` never ends, so it would delay each stop of a node, and it fails
 //! for an unknown service instead of sending `SERVICE_UNKNOWN`.
@@ -42,7 +42,7 @@ impl Health {
 
     async fn readyz(&self) -> http::Response<Body> {
         let mut request = http::Request::new(Body::empty());
-        *request.uri_mut() = Uri::from_static("/readyz");
+        *request.uri_mut() = Uri::from_static("/readyz?serving=true");
         self.http.clone().oneshot(request).await.unwrap_or_else(|never| match never {})
     }
 }

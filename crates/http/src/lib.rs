@@ -44,6 +44,17 @@ pub use options::{Options, tls};
 pub use routes::{App, Routes};
 pub use server::serve;
 
+/// For Quorate's own crates. It is no API, and may change in any release.
+#[doc(hidden)]
+pub mod __private {
+    pub use crate::{
+        api::rights::{Area, Rights, check_scope},
+        auth::scoped::{ScopedRoute, Target},
+        options::tokens::{check_name as check_token_name, hash as token_hash},
+    };
+}
+
+use auth::{Guard, scoped::ScopedRoute};
 use axum::Router;
 use middleware::{fallback, request};
 use quorate_runtime::Cluster;
@@ -78,13 +89,23 @@ pub struct Interface {
     app: App,
     body_memory: body::Memory,
     shares_access: bool,
+    /// `None` if the tokens that the cluster stores do not count.
+    scoped_routes: Option<Vec<ScopedRoute>>,
 }
 
 impl Interface {
     /// An interface without the routes of an app.
     pub fn new(cluster: Cluster, options: Options) -> Self {
         let body_memory = body::Memory::new(options.body_memory_max.as_u64());
-        Self { cluster, options, config: Value::Null, app: App::default(), body_memory, shares_access: false }
+        Self {
+            cluster,
+            options,
+            config: Value::Null,
+            app: App::default(),
+            body_memory,
+            shares_access: false,
+            scoped_routes: None,
+        }
     }
 
     /// The response of `/admin/v1/config`. It must not contain secrets.
@@ -98,6 +119,13 @@ impl Interface {
     #[must_use]
     pub fn sharing_access(self) -> Self {
         Self { shares_access: true, ..self }
+    }
+
+    /// Also accepts the tokens that the cluster stores. Those with scopes may use only these routes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stored_tokens(self, scoped_routes: Vec<ScopedRoute>) -> Self {
+        Self { scoped_routes: Some(scoped_routes), ..self }
     }
 
     /// Adds the routes of an app.
@@ -159,9 +187,13 @@ impl Interface {
         // Before the first request is counted.
         quorate_telemetry::metrics();
         let has_feed = self.has_feed();
-        let Self { cluster, options, config, app, body_memory, shares_access } = self;
+        let Self { cluster, options, config, app, body_memory, shares_access, scoped_routes } = self;
+        let mut guard = Guard::of(&options.tokens);
+        if let Some(routes) = scoped_routes {
+            guard = guard.map(|guard| guard.with_stored(cluster.known_tokens(), routes));
+        }
         let shared = shares_access.then(|| cluster.shared_settings().clone());
-        let gate = request::Gate::new(cluster.phase(), &options, shared);
+        let gate = request::Gate::new(cluster.phase(), &options, guard, shared);
         let texts = api::Texts {
             config,
             description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),

@@ -50,8 +50,10 @@ features! {
     HostedActors = 5, "a hosted actor, and the list of actors";
     IdleWatermarks = 5, "the watermark of an idle sender of tells";
     NoticesOfDeletion = 5, "the notice to a watcher that its entity is deleted";
+    OwnerPriorities = 5, "the priority of a node as an owner";
     PostponedTimers = 5, "a timer that waits for its entity";
     SharedSettings = 5, "the comparison of settings";
+    StoredTokens = 5, "a token that the cluster stores";
 
     // Erasures
     Erasures = 3, "an erasure";

@@ -46,7 +46,8 @@ pub use config::Config;
 #[doc(hidden)]
 pub mod __private {
     pub use crate::{
-        catalog::SharedSettings,
+        catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenRefusal},
+        config::sections::warn_of_loopback,
         features::{Feature, NotUpgraded},
         owner::{
             failures::{ActorKind, ActorQuery, ActorState, ActorStatus},

@@ -53,6 +53,7 @@ pub use dispatcher::{settle_runs, settle_tasks};
 /// For Quorate's own crates. It is no API, and may change in any release.
 #[doc(hidden)]
 pub mod __private {
+    pub use crate::api::scopes::SCOPED_ROUTES;
     pub mod raw {
         pub use crate::json::raw::{Field, fields, is_named, value_of};
     }

@@ -13,6 +13,7 @@ mod erasure;
 mod feed;
 mod queues;
 mod runs;
+mod tokens;
 
 pub use erasure::CURRENCY as ERASURE_CURRENCY;
 
@@ -26,6 +27,7 @@ use queues::Queues;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use runs::Runs;
 use std::{sync::Arc, time::Duration};
+use tokens::Tokens;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
@@ -54,6 +56,7 @@ enum Load {
     Runs(Runs),
     Erasure(Erasure),
     Feed(Feed),
+    Tokens(Tokens),
     /// It checks while it runs.
     Attempts,
 }
@@ -72,6 +75,7 @@ impl Loads {
             ("RUNS", Load::Runs(Runs::default())),
             ("ERASURE", Load::Erasure(Erasure::default())),
             ("ATTEMPTS", Load::Attempts),
+            ("TOKENS", Load::Tokens(Tokens::default())),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
             let is_chosen = match load {
@@ -139,6 +143,7 @@ impl Load {
             Self::Runs(load) => load.run(&client).await,
             Self::Erasure(load) => load.run(&client).await,
             Self::Feed(load) => load.run(&client).await,
+            Self::Tokens(load) => load.run(&client).await,
             Self::Attempts => attempts::run(&client).await,
         }
     }
@@ -149,6 +154,7 @@ impl Load {
             Self::Queues(load) => load.check(client).await,
             Self::Runs(load) => load.check(client).await,
             Self::Erasure(load) => load.check(client).await,
+            Self::Tokens(load) => load.check(client).await,
             // The feed's check needs the writes of all other loads.
             Self::Feed(_) | Self::Attempts => {}
         }
@@ -161,7 +167,8 @@ impl Load {
             Self::Runs(load) => load.check_restored(client, requested).await,
             Self::Erasure(load) => load.check_reads(client, requested).await,
             Self::Feed(load) => load.check_restored(client).await,
-            Self::Attempts => {}
+            // A backup has no tokens.
+            Self::Tokens(_) | Self::Attempts => {}
         }
     }
 }

@@ -143,7 +143,7 @@ pub(super) async fn restore(args: &args::Restore) -> Result<(), Failure> {
 }
 
 async fn take(args: &args::Backup, to: &str) -> Result<Summary, Failure> {
-    let client = client(&args.operator.target)?;
+    let client = client(&args.operator.target).await?;
     // Open the target before the request, so that the node does not make a backup that cannot be stored.
     let mut target = match Store::is_store(to) {
         true => Target::Store(source::open_store(to)?),
@@ -227,7 +227,7 @@ fn interrupted(bytes: u64) -> Failure {
 /// Returns a summary of the backup, and the answer of the node. If there is a record of erasures, the answer gets the
 /// number of those that were repeated.
 async fn put_back(args: &args::Restore) -> Result<(Summary, Value), Failure> {
-    let client = client(&args.operator.target)?;
+    let client = client(&args.operator.target).await?;
     let source = Source::choose(&args.source, !args.operator.json).await?;
     let summary = check(&source).await?;
     let erased = erasures::read(&source, args.erasures.as_deref(), &summary.contents.header).await?;

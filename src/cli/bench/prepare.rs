@@ -32,8 +32,12 @@ pub(super) fn run_id() -> String {
 
 /// The URLs of the nodes to measure: the given ones. If only one is given, all members that it lists.
 pub(super) async fn nodes(args: &Bench) -> Result<Vec<String>, Failure> {
-    let given: Vec<String> =
-        args.urls.iter().map(|url| http::base_url(url)).collect::<Result<_, _>>().map_err(|error| failure(&error))?;
+    let given: Vec<String> = args
+        .urls
+        .iter()
+        .map(|url| http::base_url(url.trim()))
+        .collect::<Result<_, _>>()
+        .map_err(|error| failure(&error))?;
     let [only] = given.as_slice() else { return Ok(given) };
     let answer = client(only, args)?.get("/admin/v1/members").await.map_err(|error| failure(&error))?;
     let members = expect_success("listing the members", &answer).map(|()| answer.json())?;

@@ -14,7 +14,7 @@ struct Page {
 }
 
 pub(super) async fn run(args: &Export) -> Result<(), Failure> {
-    let collection = Collection::new(&args.collection, &args.operator)?;
+    let collection = Collection::new(&args.collection, &args.operator).await?;
     collection.check().await?;
     let (mut progress, mut exported, mut after) = (Progress::new("exported"), 0, String::new());
     loop {

@@ -67,7 +67,7 @@ pub(super) async fn run(args: &Import) -> Result<(), Failure> {
         Some("-") => Box::new(io::stdin()),
         _ => Box::new(File::open(&args.file).map_err(unreadable)?),
     };
-    Collection::new(&args.collection, &args.operator)?.check().await?;
+    Collection::new(&args.collection, &args.operator).await?.check().await?;
     let progress = Progress::new("imported");
     let report = Arc::new(Mutex::new(Report { stored: Stored::default(), bad_lines: 0, errors: Vec::new(), progress }));
     let (senders, receivers): (Vec<_>, Vec<_>) = (0..LANES).map(|_| mpsc::channel(1)).unzip();
@@ -112,7 +112,7 @@ fn fill_lanes(
 }
 
 async fn send_lane(args: &Import, mut batches: mpsc::Receiver<Batch>, report: &Mutex<Report>) -> Result<(), Failure> {
-    let collection = Collection::new(&args.collection, &args.operator)?;
+    let collection = Collection::new(&args.collection, &args.operator).await?;
     let mut size = FIRST_REQUEST_DOCUMENTS;
     while let Some(batch) = batches.recv().await {
         let mut rest = batch.as_slice();

@@ -95,8 +95,8 @@ pub(super) async fn run(args: &Documents) -> Result<(), Failure> {
 }
 
 impl Collection {
-    fn new(name: &str, operator: &Operator) -> Result<Self, Failure> {
-        Ok(Self { client: client(&operator.target)?, path: format!("/v1/documents/{}", segment(name)) })
+    async fn new(name: &str, operator: &Operator) -> Result<Self, Failure> {
+        Ok(Self { client: client(&operator.target).await?, path: format!("/v1/documents/{}", segment(name)) })
     }
 
     /// Fails at once if the address, the token or the name is wrong.

@@ -24,12 +24,12 @@ pub(super) struct Members {
 
 impl Members {
     pub async fn find(target: &Target) -> Result<Self, Failure> {
-        let given = client(target)?;
+        let given = client(target).await?;
         let members = get(&given, "/admin/v1/members").await?;
         // The member that answered is kept if it has another address, because `--url` may be a proxy.
         let listed = list(&members).iter().filter_map(|member| {
-            let url = http::member_url(&target.url, member["http"].as_str()?).ok()?;
-            client(&Target { url, ..target.clone() }).ok().filter(|other| other.url() != given.url())
+            let url = http::member_url(&given.url(), member["http"].as_str()?).ok()?;
+            target.credentials.client(&url, target.timeout).ok().filter(|other| other.url() != given.url())
         });
         let mut clients: Vec<Client> = listed.collect();
         clients.insert(0, given);

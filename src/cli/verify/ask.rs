@@ -30,8 +30,12 @@ pub(super) struct Verdicts {
 
 /// The URLs of the given nodes. If only one is given, of all members that it lists.
 pub(super) async fn nodes(args: &Verify) -> Result<Vec<String>, Failure> {
-    let given: Vec<String> =
-        args.urls.iter().map(|url| http::base_url(url)).collect::<Result<_, _>>().map_err(|error| failure(&error))?;
+    let given: Vec<String> = args
+        .urls
+        .iter()
+        .map(|url| http::base_url(url.trim()))
+        .collect::<Result<_, _>>()
+        .map_err(|error| failure(&error))?;
     let [only] = given.as_slice() else { return Ok(given) };
     let members = get(&client(only, args)?, "/admin/v1/members").await?;
     // Include members that are reported as down: they may be back.

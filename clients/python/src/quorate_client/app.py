@@ -37,6 +37,7 @@ from .tasks.task import AsyncResult, Signature, Task, encode_all, send_or_defer
 from .transport.batches import Batches
 from .transport.http import AsyncIO, BlockingIO, Caller, run_blocking
 from .transport.retries import Nodes
+from .transport.trust import trust_for
 from .types import TaskInfo
 from .values.envelopes import BlockingCodec, ValueCodec
 from .values.keys import resource_name
@@ -63,8 +64,8 @@ class Quorate:
 
     `nodes` are one or more addresses. Requests go to one of them, and to the next one when it fails. By default they
     come from the environment: `QUORATE_URL`, separated by commas, or else http://127.0.0.1:8080. `timeout` limits a
-    request with all its retries. `verify` is that of httpx: for an authority of your own, give
-    `ssl.create_default_context(cafile="ca.crt")`. `codec` encodes the values of tasks, workflows and actors.
+    request with all its retries. `verify` is that of httpx: by default, it trusts the authority in the file
+    `QUORATE_CA_FILE`, or else the public ones. `codec` encodes the values of tasks, workflows and actors.
     """
 
     def __init__(
@@ -80,7 +81,7 @@ class Quorate:
             nodes = os.environ.get("QUORATE_URL", "http://127.0.0.1:8080")
         self.nodes = [node.strip() for node in nodes.split(",")] if isinstance(nodes, str) else list(nodes)
         self.token = token or os.environ.get("QUORATE_TOKEN")
-        self._verify = verify if any(node.startswith("https:") for node in self.nodes) else False
+        self._verify = trust_for(self.nodes, verify)
         self.caller = Caller(Nodes(self.nodes), AsyncIO(verify=self._verify), token=self.token, timeout=timeout)
         self.caller.codec = codec
         self.orders = Orders(self.caller)

@@ -71,7 +71,8 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
     let hold = cluster.hold_status().await.map(SeenHold::from);
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
     let growing_to = cluster.growing_to();
-    let warnings = too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()).into_iter().collect();
+    let mut warnings = cluster.network_warnings();
+    warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
     let notices = cluster.notices().iter().map(ToString::to_string).collect();
     let differences = cluster.setting_differences().into_iter();
     let differing_settings = differences.map(|(node, key)| DifferingSetting { node, key }).collect();

@@ -12,6 +12,7 @@ mod jobs;
 pub mod probes;
 mod readiness;
 mod replicas;
+mod tokens;
 
 pub use readiness::Readiness;
 
@@ -28,5 +29,6 @@ pub fn routes() -> Routes {
         .and(jobs::routes())
         .and(audit::routes())
         .and(replicas::routes())
+        .and(tokens::routes())
         .and(faults::routes())
 }

@@ -56,7 +56,7 @@ struct Check {
     responses((status = 200, description = "Alive", body = Health))
 )]
 pub async fn livez(uri: Uri) -> Result<Response, Problem> {
-    answer(&uri, vec![Check { name: "process", ok: true, detail: "answers".into() }])
+    answer(Params::of(&uri)?, vec![Check { name: "process", ok: true, detail: "answers".into() }])
 }
 
 /// The same as `/livez`.
@@ -70,18 +70,44 @@ pub async fn healthz(uri: Uri) -> Result<Response, Problem> {
 
 /// Check whether this node can get traffic: it has joined, its shards are recovered, and it is not draining.
 #[utoipa::path(
-    get, operation_id = "check_readiness", path = "/readyz", tag = "operations", params(("verbose" = Option<bool>, Query, description = "List the checks")),
+    get, operation_id = "check_readiness", path = "/readyz", tag = "operations",
+    params(
+        ("verbose" = Option<bool>, Query, description = "List the checks"),
+        ("serving" = Option<bool>, Query, description = "Also fail while the node cannot reach the cluster's majority"),
+    ),
     responses((status = 200, description = "Ready", body = Health))
 )]
 pub async fn readyz(State(api): State<Api>, uri: Uri) -> Response {
+    let answer = Params::of(&uri).and_then(|mut params| {
+        let checks = checks_for_traffic(&api, params.flag("serving")?);
+        answer(params, checks)
+    });
+    (Extension(Readiness(api)), answer).into_response()
+}
+
+/// True if `/readyz?serving=true` succeeds.
+pub(super) fn is_serving(api: &Api) -> bool {
+    let is_ready = *api.cluster.phase().borrow() == Phase::Ready;
+    is_ready && !lacks_tokens(api) && api.cluster.reaches_majority()
+}
+
+fn checks_for_traffic(api: &Api, needs_majority: bool) -> Vec<Check> {
     let mut checks = readiness(&api.cluster.status());
-    // Such a node refuses all clients, so a load balancer must send it none.
-    if api.options.tokens.is_empty() && api.cluster.check_settings(&[crate::auth::agreement::TOKENS]).is_err() {
+    if lacks_tokens(api) {
         let detail = "the cluster has `http.tokens`, and this node has none".into();
         checks.push(Check { name: "settings", ok: false, detail });
     }
-    let answer = answer(&uri, checks);
-    (Extension(Readiness(api)), answer).into_response()
+    if needs_majority {
+        let ok = api.cluster.reaches_majority();
+        let detail = if ok { "reached" } else { "this node cannot reach the majority of its cluster" };
+        checks.push(Check { name: "majority", ok, detail: detail.into() });
+    }
+    checks
+}
+
+/// Such a node refuses all clients, so a load balancer must send it none.
+fn lacks_tokens(api: &Api) -> bool {
+    api.options.tokens.is_empty() && api.cluster.check_settings(&[crate::auth::agreement::TOKENS]).is_err()
 }
 
 /// Check whether this node has joined its cluster.
@@ -90,7 +116,7 @@ pub async fn readyz(State(api): State<Api>, uri: Uri) -> Response {
     responses((status = 200, description = "Started", body = Health))
 )]
 pub async fn startupz(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
-    answer(&uri, vec![joined(api.cluster.status().phase)])
+    answer(Params::of(&uri)?, vec![joined(api.cluster.status().phase)])
 }
 
 fn joined(phase: Phase) -> Check {
@@ -116,8 +142,7 @@ fn readiness(status: &NodeStatus) -> Vec<Check> {
     ]
 }
 
-fn answer(uri: &Uri, checks: Vec<Check>) -> Result<Response, Problem> {
-    let mut params = Params::of(uri)?;
+fn answer(mut params: Params, checks: Vec<Check>) -> Result<Response, Problem> {
     let verbose = params.flag("verbose")?;
     params.finish()?;
     if let Some(failing) = checks.iter().find(|check| !check.ok) {
@@ -133,9 +158,10 @@ fn answer(uri: &Uri, checks: Vec<Check>) -> Result<Response, Problem> {
     get, operation_id = "read_metrics", path = "/metrics", tag = "operations",
     responses((status = 200, description = "Metrics in the Prometheus text format", body = String, content_type = "text/plain"))
 )]
-pub async fn metrics_text(uri: Uri) -> Result<Response, Problem> {
+pub async fn metrics_text(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     Params::none(&uri)?;
-    let text = telemetry::metrics().render();
+    // Behind a load balancer, the console must know whose counters these are.
+    let text = format!("{}# NODE {}\n", telemetry::metrics().render(), api.cluster.name());
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response())
 }
 

@@ -12,6 +12,7 @@ pub mod lists;
 pub mod problem;
 pub mod reply;
 pub mod resource;
+pub mod rights;
 pub mod schemas;
 pub mod sse;
 mod state;

@@ -19,6 +19,8 @@ const DIAGNOSIS: [&str; 5] =
 #[derive(Clone, Copy)]
 pub struct Admission {
     pub token: Option<u64>,
+    /// The cluster itself stores the token.
+    pub is_stored: bool,
     pub origin: Option<u64>,
 }
 
@@ -27,7 +29,7 @@ impl Admission {
     pub fn objection(self, settings: &SharedSettings) -> Option<&'static str> {
         let has_token =
             settings.allows(TOKENS, |all| all.is_empty() || self.token.is_some_and(|one| all.contains(&one)));
-        if !has_token {
+        if !has_token && !self.is_stored {
             return Some(TOKENS);
         }
         let has_origin = self.origin.is_none_or(|one| settings.allows(ORIGINS, |all| all.contains(&one)));
@@ -37,7 +39,7 @@ impl Admission {
 
 pub fn share(settings: &SharedSettings, guard: Option<&Guard>, origins: &[String]) {
     let tokens = guard.map(|guard| guard.tokens.clone());
-    settings.add_list(TOKENS, move || tokens.iter().flat_map(|tokens| tokens.current().fingerprints()).collect());
+    settings.add_list(TOKENS, move || tokens.iter().flat_map(|tokens| tokens.lock().fingerprints()).collect());
     let origins: Vec<u64> = origins.iter().map(|origin| SharedSettings::fingerprint(origin.as_bytes())).collect();
     settings.add_list(ORIGINS, move || origins.iter().copied().collect());
 }

@@ -1,22 +1,25 @@
 //! Access tokens: they decide who can use the HTTP interface, and for what.
 //!
 //! ```text
-//! http.tokens ─▶ options (entries, as written) ─▶ tokens (digests) ─┐
-//! request ─▶ access (what the route needs) ─▶ check ◀───────────────┘ ─▶ route, or 401, or 403
+//! http.tokens ─▶ tokens ─┬─ the catalog's stored tokens
+//!                        ▼
+//! request ─▶ access (the role that the route needs) ─▶ scoped ─▶ audit ─▶ route, or 401, or 403
 //! ```
 //!
 //! - `access` is the table of the access that each route requires. The probes and the console's page require none.
 //! - The check runs inside the middleware for request ids, and before everything else. Nothing of a request is read before
 //!   the caller is known, and all paths get the same answer, except for axum's `allow` header.
 //!
-//! Invariants: requests are compared with digests, in constant time; a token is never shown; tokens that
+//! Invariants: requests are compared only as digests; a token is never shown; tokens that
 //! cannot be used let nobody in, unless others were in use before. Without tokens there is no such check,
 //! and `local` guards administration.
 
 #[doc(hidden)]
 pub mod access;
 pub(crate) mod agreement;
+pub(crate) mod audit;
 pub(crate) mod local;
+pub(crate) mod scoped;
 mod tokens;
 
 pub use crate::options::{
@@ -25,7 +28,13 @@ pub use crate::options::{
 };
 pub use tokens::Tokens;
 
-use crate::api::problem::{Code, Problem};
+use crate::{
+    api::{
+        problem::{Code, Problem},
+        rights::Rights,
+    },
+    options::tokens::{LEN_MAX, LEN_MIN, hash},
+};
 use access::Access;
 use axum::{
     extract::{Request, State},
@@ -33,8 +42,11 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use parking_lot::Mutex;
 use quorate_net::{__private::supervision::spawn_restarting, files::Reloaded};
+use quorate_runtime::__private::KnownTokens;
 use quorate_telemetry::names;
+use scoped::ScopedRoute;
 use serde_json::json;
 use std::{path::PathBuf, sync::Arc};
 use tokio::runtime::Handle;
@@ -43,9 +55,22 @@ use tokio_util::task::AbortOnDropHandle;
 /// Decides which requests are accepted. Cheap to clone.
 #[derive(Clone)]
 pub struct Guard {
-    tokens: Reloaded<Tokens>,
+    tokens: Arc<Mutex<Arc<Tokens>>>,
+    /// `None` if only the tokens of the configuration count.
+    stored: Option<Arc<KnownTokens>>,
+    scoped_routes: Arc<[ScopedRoute]>,
     /// Checks the files as long as there is a guard.
     _watch: Option<Arc<AbortOnDropHandle<()>>>,
+}
+
+/// The token of a request.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub name: Arc<str>,
+    role: Role,
+    /// `None` for a token that the cluster stores.
+    pub fingerprint: Option<u64>,
+    rights: Rights,
 }
 
 impl Guard {
@@ -57,36 +82,69 @@ impl Guard {
         let files: Vec<PathBuf> = entries.iter().filter_map(|entry| entry.token_file.clone()).collect();
         let (has_files, entries) = (!files.is_empty(), entries.to_vec());
         // Tokens that cannot be used let nobody in.
-        let tokens = Reloaded::open_or(Tokens::none(), "access tokens", files, move || {
-            Tokens::resolve(&entries).map_err(|invalid| invalid.to_string())
+        let tokens = Arc::new(Mutex::new(Arc::new(Tokens::none())));
+        let shared = tokens.clone();
+        let watched = Reloaded::open_or((), "access tokens", files, move || {
+            let before = shared.lock().clone();
+            let (now, problems) = before.reread(&entries);
+            *shared.lock() = Arc::new(now);
+            let mut problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
+            problems.dedup();
+            if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
         });
         // Outside of a runtime there is nobody to check the files, and no request either.
         let runtime = Handle::try_current().ok().filter(|_| has_files);
-        let watched = tokens.clone();
         let watch = runtime.map(|runtime| spawn_restarting(&runtime, move || watched.clone().watch(|_| {})));
-        Some(Self { tokens, _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))) })
+        Some(Self {
+            tokens,
+            stored: None,
+            scoped_routes: Arc::default(),
+            _watch: watch.map(|task| Arc::new(AbortOnDropHandle::new(task))),
+        })
     }
 
-    /// Removes the token of a request that may pass, and returns its fingerprint. The error is the refusal.
-    pub(crate) fn pass(&self, request: &mut Request) -> Result<Option<u64>, Box<Response>> {
+    /// Also accepts the tokens that the cluster stores.
+    pub(crate) fn with_stored(self, stored: Arc<KnownTokens>, scoped_routes: Vec<ScopedRoute>) -> Self {
+        Self { stored: Some(stored), scoped_routes: scoped_routes.into(), ..self }
+    }
+
+    /// Replaces the token of a request that may pass by its [`Rights`]. The error is the refusal.
+    pub(crate) fn pass(&self, request: &mut Request) -> Result<Option<Caller>, Box<Response>> {
         let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return Ok(None) };
-        let (name, fingerprint) = self.admit(request.headers(), needs).map_err(|refusal| refusal.answer(request))?;
-        if needs == Role::Admin {
-            log_admin(&name, request);
+        let caller = self.admit(request.headers(), needs).map_err(|refusal| refusal.answer(request))?;
+        if caller.rights.is_limited() {
+            scoped::check(&self.scoped_routes, &caller.rights, request).map_err(IntoResponse::into_response)?;
+            request.extensions_mut().insert(caller.rights.clone());
         }
         // Nothing after this needs the token, so nothing can show it.
         request.headers_mut().remove(header::AUTHORIZATION);
-        Ok(Some(fingerprint))
+        Ok(Some(caller))
     }
 
-    /// The name and the fingerprint of the token, if its role suffices.
-    fn admit(&self, headers: &HeaderMap, needs: Role) -> Result<(Arc<str>, u64), Refusal> {
-        let tokens = self.tokens.current();
-        let known = tokens.find(presented(headers)?).ok_or(Refusal::UnknownToken)?;
-        match known.role >= needs {
-            true => Ok((known.name.clone(), known.fingerprint)),
-            false => Err(Refusal::Role { name: known.name.to_string(), has: known.role, needs }),
+    /// The token of a request, if its role suffices.
+    fn admit(&self, headers: &HeaderMap, needs: Role) -> Result<Caller, Refusal> {
+        let token = presented(headers)?;
+        let caller = self.find_configured(token).or_else(|| self.find_stored(token)).ok_or(Refusal::UnknownToken)?;
+        if caller.role < needs {
+            return Err(Refusal::Role { name: caller.name.to_string(), has: caller.role, needs });
         }
+        Ok(caller)
+    }
+
+    fn find_configured(&self, token: &[u8]) -> Option<Caller> {
+        let tokens = self.tokens.lock().clone();
+        let known = tokens.find(token)?;
+        let fingerprint = Some(known.fingerprint);
+        Some(Caller { name: known.name.clone(), role: known.role, fingerprint, rights: Rights::default() })
+    }
+
+    fn find_stored(&self, token: &[u8]) -> Option<Caller> {
+        if !(LEN_MIN..=LEN_MAX).contains(&token.len()) {
+            return None;
+        }
+        let stored = self.stored.as_ref()?.find(&hash(token))?;
+        let role = Role::parse(&stored.role)?;
+        Some(Caller { name: stored.name.as_str().into(), role, fingerprint: None, rights: Rights::of_token(stored) })
     }
 }
 
@@ -94,13 +152,11 @@ impl Guard {
 pub async fn check(State(guard): State<Guard>, mut request: Request, next: Next) -> Response {
     match guard.pass(&mut request) {
         Err(refusal) => *refusal,
-        Ok(_) => next.run(request).await,
+        Ok(caller) => {
+            audit::log(caller.as_ref().map(|caller| &*caller.name), &request);
+            next.run(request).await
+        }
     }
-}
-
-/// Logs who changed the cluster as an administrator.
-fn log_admin(token: &str, request: &Request) {
-    tracing::info!(token, method = %request.method(), path = request.uri().path(), "an admin's request");
 }
 
 /// The token of a request. Any scheme other than `Bearer` counts as no token.
@@ -197,7 +253,7 @@ mod tests {
     }
 
     fn admitted(values: &[&str], needs: Role) -> Result<String, Refusal> {
-        guard().admit(&headers(values), needs).map(|(name, _)| name.to_string())
+        guard().admit(&headers(values), needs).map(|caller| caller.name.to_string())
     }
 
     #[test]
@@ -243,7 +299,7 @@ mod tests {
         let missing = TokenOptions { token: None, ..missing };
         let guard = Guard::of(&[TokenOptions::new("reader", Role::Read, READER), missing]).expect("there are tokens");
         let refused = guard.admit(&headers(&[&format!("Bearer {READER}")]), Role::Read);
-        assert_eq!(refused, Err(Refusal::UnknownToken));
+        assert_eq!(refused.err(), Some(Refusal::UnknownToken));
     }
 
     #[test]
@@ -300,8 +356,32 @@ mod tests {
         };
         tokio::time::timeout(Duration::from_secs(10), replaced).await.expect("the new token");
         assert!(!is_known(READER), "the old one is no longer accepted");
-        write("short");
-        guard.tokens.reload();
-        assert!(is_known(WRITER), "a bad file changes nothing");
+    }
+
+    #[test]
+    fn each_token_file_is_read_again_by_itself() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let names = ["deleted", "damaged", "copied", "replaced"];
+        let first = |name: &str| format!("first-token-of-{name}");
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("written");
+        let entries = names.map(|name| {
+            write(name, &first(name));
+            TokenOptions {
+                token: None,
+                token_file: Some(dir.path().join(name)),
+                ..TokenOptions::new(name, Role::Read, "")
+            }
+        });
+        let entries = [&entries[..], &[TokenOptions::new("shop", Role::Write, WRITER)]].concat();
+        let before = Tokens::resolve(&entries).expect("valid tokens");
+        std::fs::remove_file(dir.path().join("deleted")).expect("deleted");
+        write("damaged", "short");
+        write("copied", WRITER);
+        write("replaced", READER);
+        let (tokens, problems) = before.reread(&entries);
+        let name_of = |token: &str| tokens.find(token.as_bytes()).map(|known| &*known.name);
+        assert_eq!(names.map(|name| name_of(&first(name))), [None, Some("damaged"), Some("copied"), None]);
+        assert_eq!([name_of(READER), name_of(WRITER)], [Some("replaced"), Some("shop")]);
+        assert!(problems[0].to_string().contains("`damaged`") && problems[1].to_string().contains("`copied`"));
     }
 }

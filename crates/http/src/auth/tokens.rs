@@ -16,13 +16,18 @@ use quorate_runtime::{__private::SharedSettings, config::Invalid};
 use ring::hmac;
 use std::sync::Arc;
 
-/// All tokens of a node.
+const WITHDRAWN: &str = "an access token is withdrawn, because its file is deleted; remove it from `http.tokens`, or the \
+    node will not start again";
+
+/// The tokens in the configuration of a node.
 pub struct Tokens {
     key: hmac::Key,
-    known: Vec<Known>,
+    /// One for each entry of the configuration. `None` while its file is deleted.
+    known: Vec<Option<Known>>,
 }
 
 /// One token.
+#[derive(Clone)]
 pub(super) struct Known {
     pub name: Arc<str>,
     pub role: Role,
@@ -50,16 +55,53 @@ impl Tokens {
             return Err(problem);
         }
         let mut tokens = Self::none();
-        for (entry, digest) in entries.iter().zip(digests) {
-            let tag = hmac::sign(&tokens.key, &digest);
-            let fingerprint = SharedSettings::fingerprint(&[&digest[..], entry.role.to_string().as_bytes()].concat());
-            tokens.known.push(Known { name: entry.name.as_str().into(), role: entry.role, fingerprint, tag });
-        }
+        tokens.known = entries.iter().zip(digests).map(|(entry, digest)| Some(tokens.know(entry, digest))).collect();
         Ok(tokens)
     }
 
+    /// Reads each token again by itself. A deleted file withdraws its token, and an unusable one changes nothing. Also
+    /// returns the problems.
+    pub(super) fn reread(&self, entries: &[TokenOptions]) -> (Self, Vec<Invalid>) {
+        if self.known.is_empty() {
+            return Self::resolve(entries)
+                .map_or_else(|problem| (Self::none(), vec![problem]), |all| (all, Vec::new()));
+        }
+        let digests: Vec<Result<Digest, Invalid>> = entries.iter().map(TokenOptions::digest).collect();
+        let mut known = self.known.clone();
+        let mut problems = Vec::new();
+        for ((entry, digest), known) in entries.iter().zip(&digests).zip(&mut known) {
+            let unique = digest.clone().and_then(|own| {
+                let equal = entries.iter().zip(&digests).filter(|(_, other)| other.as_ref().ok() == Some(&own));
+                same(equal.map(|(entry, _)| (entry, own))).map_or(Ok(own), Err)
+            });
+            match unique {
+                Ok(digest) => {
+                    let new = self.know(entry, digest);
+                    if known.as_ref().is_none_or(|old| old.fingerprint != new.fingerprint) {
+                        tracing::info!(token = entry.name, "an access token was replaced");
+                    }
+                    *known = Some(new);
+                }
+                Err(_) if entry.token_file.as_ref().is_some_and(|file| matches!(file.try_exists(), Ok(false))) => {
+                    if known.take().is_some() {
+                        tracing::warn!(token = entry.name, "{WITHDRAWN}");
+                    }
+                }
+                Err(problem) => problems.push(problem),
+            }
+        }
+        (Self { key: self.key.clone(), known }, problems)
+    }
+
+    fn know(&self, entry: &TokenOptions, digest: Digest) -> Known {
+        let fingerprint = SharedSettings::fingerprint(&[&digest[..], entry.role.name().as_bytes()].concat());
+        Known { name: entry.name.as_str().into(), role: entry.role, fingerprint, tag: hmac::sign(&self.key, &digest) }
+    }
+
     pub(super) fn fingerprints(&self) -> Vec<u64> {
-        self.known.iter().map(|known| known.fingerprint).collect()
+        let all: Vec<u64> = self.known.iter().flatten().map(|known| known.fingerprint).collect();
+        // An empty list would say that the cluster needs no tokens.
+        if all.is_empty() { vec![0] } else { all }
     }
 
     /// The entry of this token. Takes the same time for a known token as for an unknown one.
@@ -69,7 +111,7 @@ impl Tokens {
         }
         let digest = sha256(token);
         let is = |known: &Known| hmac::verify(&self.key, &digest, known.tag.as_ref()).is_ok();
-        self.known.iter().fold(None, |found, known| if is(known) { Some(known) } else { found })
+        self.known.iter().flatten().fold(None, |found, known| if is(known) { Some(known) } else { found })
     }
 }
 

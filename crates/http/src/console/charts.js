@@ -1,11 +1,14 @@
-// Live charts of this node's metrics: rates of counters, and quantiles of histograms.
+// Live charts of metrics: rates of counters, and quantiles of histograms.
+// Behind a load balancer, the samples come from several nodes. Each is compared only with the last one of its own node.
 
 /* global attempt, call, draw, figure, frame, h, millis, of, svg */
-/* exported addChart, charts, parse, showChart, watchMetrics */
+/* exported addChart, chartedNodes, charts, parse, showChart, watchMetrics */
 
 const SAMPLE_MS = 2000;
 const SAMPLES_MAX = 150;
 const SPAN_MS = SAMPLE_MS * SAMPLES_MAX;
+// The rates of a node count for this long after its last sample.
+const CURRENT_MS = 30_000;
 const APP = "/v1/";
 
 /**
@@ -42,7 +45,7 @@ function addChart(chart) {
 async function watchMetrics() {
   if (!document.hidden && !of("page").hidden) {
     const { value } = await attempt(call("GET /metrics")).catch(() => ({}));
-    if (value !== undefined) sample(parse(value));
+    if (value !== undefined) sample(value);
     if (frame.page?.path === "cluster") draw();
   }
   setTimeout(watchMetrics, SAMPLE_MS);
@@ -60,23 +63,47 @@ function parse(text) {
   return samples;
 }
 
-function sample(metrics) {
-  const at = Date.now();
+/** By the name of a node: the time of its last sample, and the counts and rates of each series. */
+const lastSamples = new Map();
+const chartedNodes = () => [...lastSamples.keys()].sort();
+
+function sample(text, at = Date.now()) {
+  const metrics = parse(text);
+  const node = /^# NODE (.+)$/m.exec(text)?.[1];
+  // An older node does not say who it is.
+  if (node === undefined) return;
+  const before = lastSamples.get(node);
+  const now = { at, counts: new Map(), rates: new Map() };
+  lastSamples.set(node, now);
+  for (const [name, last] of lastSamples) {
+    if (last.at < at - CURRENT_MS) lastSamples.delete(name);
+  }
   for (const series of charts.flatMap((chart) => chart.series)) {
-    const now = { at, ...(series.counter ? { total: total(metrics, series) } : { buckets: buckets(metrics, series) }) };
-    const value = series.last === undefined ? null : series.counter ? rate(series.last, now) : quantile(series, now);
-    series.last = now;
+    now.counts.set(series, series.counter ? new Map([[Infinity, total(metrics, series)]]) : buckets(metrics, series));
+    now.rates.set(series, before === undefined ? [] : rates(before, now, series));
+    const sums = ratesOfAllNodes(series);
+    const value = series.counter ? (sums.get(Infinity) ?? null) : quantile(series, sums);
     series.points = [...(series.points ?? []), { at, value }].filter((point) => point.at > at - SPAN_MS);
   }
+}
+
+function ratesOfAllNodes(series) {
+  const sums = new Map();
+  for (const last of lastSamples.values()) {
+    for (const [bound, rate] of last.rates.get(series)) sums.set(bound, (sums.get(bound) ?? 0) + rate);
+  }
+  return sums;
 }
 
 function total(metrics, series) {
   return metrics.reduce((sum, [name, labels, value]) => (series.counter(name, labels) ? sum + value : sum), 0);
 }
 
-/** Counters start again when the node does. */
-function rate(before, now) {
-  return now.total < before.total ? null : ((now.total - before.total) * 1000) / (now.at - before.at);
+/** The rate of each bucket. There are none after a restart of the node, because its counters have started again. */
+function rates(before, now, series) {
+  const seconds = (now.at - before.at) / 1000;
+  const all = [...now.counts.get(series)].map(([bound, count]) => [bound, (count - (before.counts.get(series).get(bound) ?? 0)) / seconds]);
+  return all.some(([, rate]) => rate < 0) ? [] : all;
 }
 
 function buckets(metrics, series) {
@@ -90,8 +117,8 @@ function buckets(metrics, series) {
 }
 
 /** Linear within a bucket, like `histogram_quantile` of Prometheus. `null` without requests. */
-function quantile(series, now) {
-  const counts = [...now.buckets].sort(([a], [b]) => a - b).map(([bound, upTo]) => [bound, upTo - (series.last.buckets.get(bound) ?? 0)]);
+function quantile(series, sums) {
+  const counts = [...sums].sort(([a], [b]) => a - b);
   const all = counts.at(-1)?.[1] ?? 0;
   if (all <= 0) return null;
   const wanted = series.quantile * all;

@@ -1,6 +1,6 @@
 // For operators: traffic, where the shards are, and the jobs that wait.
 
-/* global addPage, attempt, badge, call, card, CATALOG, charts, count, duration, empty, facts, h, isUp, isWrong, LIST_MAX, parse */
+/* global addPage, attempt, badge, call, card, CATALOG, chartedNodes, charts, count, duration, empty, facts, h, isUp, isWrong, LIST_MAX, parse */
 /* global problem, readClusterEvents, showChart, table, time, words */
 
 const NEWS_MAX = 10;
@@ -47,7 +47,7 @@ addPage({
         ["Broken invariants", node.violations, node.violations > 0 ? "bad" : ""],
         ["Missing replicas", node.shards_under_replicated.length, node.shards_under_replicated.length > 0 ? "bad" : ""],
         ["Version", node.version],
-      ]), h("p", { class: "quiet" }, "The charts show the requests that this node answered."))),
+      ]), h("p", { class: "quiet" }, `The charts show the requests that ${chartedNodes().join(", ") || "this node"} answered.`))),
     h("details", { class: "card", "data-key": "shards" }, h("summary", {}, "All shards"), showShards(members, shards)),
   ],
 });

@@ -16,8 +16,9 @@ use crate::{
         problem::{Code, MEDIA_TYPE, Problem, RawMember, body_text},
     },
     auth::{
-        Guard,
+        Caller, Guard,
         agreement::{self, Admission},
+        audit,
     },
     options::Options,
 };
@@ -68,8 +69,12 @@ enum Checked {
 }
 
 impl Gate {
-    pub fn new(phase: watch::Receiver<Phase>, options: &Options, shared: Option<SharedSettings>) -> Arc<Self> {
-        let guard = Guard::of(&options.tokens);
+    pub fn new(
+        phase: watch::Receiver<Phase>,
+        options: &Options,
+        guard: Option<Guard>,
+        shared: Option<SharedSettings>,
+    ) -> Arc<Self> {
         if let Some(shared) = &shared {
             agreement::share(shared, guard.as_ref(), &options.trusted_origins);
         }
@@ -89,19 +94,30 @@ impl Gate {
         if cors.is_some_and(|cors| cors.is_preflight) {
             return Checked::Answered(StatusCode::NO_CONTENT.into_response());
         }
-        let token = match self.guard.as_ref().map_or(Ok(None), |guard| guard.pass(request)) {
-            Ok(token) => token,
+        let caller = match self.guard.as_ref().map_or(Ok(None), |guard| guard.pass(request)) {
+            Ok(caller) => caller,
             Err(refusal) => return Checked::Answered(*refusal),
         };
         if let Some(refusal) = cors::cross_site_refusal(&self.trusted, request) {
             return Checked::Answered(refusal);
         }
+        let checked = self.check_agreement(request, caller.as_ref());
+        if !matches!(checked, Checked::Answered(_)) {
+            audit::log(caller.as_ref().map(|caller| &*caller.name), request);
+        }
+        checked
+    }
+
+    fn check_agreement(&self, request: &Request, caller: Option<&Caller>) -> Checked {
         if self.shared.is_none() || agreement::is_exempt(request) {
             return Checked::Passed;
         }
         let origin = request.headers().get(header::ORIGIN).filter(|_| self.trusted.includes(request.headers()));
-        let admission =
-            Admission { token, origin: origin.map(|origin| SharedSettings::fingerprint(origin.as_bytes())) };
+        let admission = Admission {
+            token: caller.and_then(|caller| caller.fingerprint),
+            is_stored: caller.is_some_and(|caller| caller.fingerprint.is_none()),
+            origin: origin.map(|origin| SharedSettings::fingerprint(origin.as_bytes())),
+        };
         if *self.phase.borrow() == Phase::Joining {
             return Checked::BeforeJoin(admission);
         }
@@ -264,7 +280,7 @@ mod tests {
             .route("/bare", get(|| async { (StatusCode::IM_A_TEAPOT, "short and stout") }))
             .method_not_allowed_fallback(fallback::method_not_allowed)
             .fallback(fallback::route_not_found);
-        Gate::new(watch::channel(phase).1, &Options::default(), None).around(routes).with_state(limits)
+        Gate::new(watch::channel(phase).1, &Options::default(), None, None).around(routes).with_state(limits)
     }
 
     fn panic_in_handler() -> &'static str {

@@ -14,7 +14,7 @@ use std::{
 };
 
 /// Minimum length of a token, in characters.
-const LEN_MIN: usize = 16;
+pub(crate) const LEN_MIN: usize = 16;
 /// Maximum length of a token, in characters. A longer one is not compared.
 pub(crate) const LEN_MAX: usize = 512;
 /// Maximum number of tokens. Each request is compared with all of them.
@@ -98,9 +98,7 @@ impl TokenOptions {
     /// The first problem that can be found without opening a file.
     fn problem(&self) -> Option<Invalid> {
         let name = &self.name;
-        let good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
-        if name.is_empty() || name.len() > NAME_LEN_MAX || !name.chars().all(good) {
-            let fix = "use 1 to 31 of a-z, 0-9, `-`, `_`, `.`";
+        if let Err(fix) = check_name(name) {
             return Some(invalid("an invalid `name`".into(), fix));
         }
         match (&self.token, &self.token_file, &self.sha256) {
@@ -196,6 +194,21 @@ pub fn read_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Token
     entries.map(read).collect()
 }
 
+/// Checks the name of a token. The error says how to write one.
+pub fn check_name(name: &str) -> Result<(), &'static str> {
+    let good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
+    if name.is_empty() || name.len() > NAME_LEN_MAX || !name.chars().all(good) {
+        return Err("use 1 to 31 of a-z, 0-9, `-`, `_`, `.`");
+    }
+    Ok(())
+}
+
+/// The SHA-256 of a token in hexadecimal, with small letters.
+pub fn hash(token: &[u8]) -> String {
+    let digits = sha256(token).into_iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}
+
 fn role(name: &str) -> Result<Role, String> {
     Role::parse(name).ok_or_else(|| "has a `role` other than `metrics`, `read`, `write` and `admin`".into())
 }
@@ -221,7 +234,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> Digest {
     of
 }
 
-fn unhex(text: &str) -> Option<Digest> {
+pub(crate) fn unhex(text: &str) -> Option<Digest> {
     let mut digest = Digest::default();
     if text.len() != 2 * digest.len() || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;

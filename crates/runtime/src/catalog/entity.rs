@@ -14,6 +14,7 @@ use super::{
     Incarnation, Layouts, Member, Move, MoveStep, Placement, Start,
     agreements::{Agreements, Declaration},
     plan,
+    tokens::{TokenChange, TokenRefusal, Tokens},
 };
 use quorate_entity::{ClusterId, Codec, Context, Decision, Entity, GroupId, InstanceId, NodeId, codec::Tail};
 use serde::{Deserialize, Serialize};
@@ -69,13 +70,17 @@ pub struct Later {
     /// Needs format 5 unless it has its default value.
     #[serde(default)]
     pub settings: Arc<Agreements>,
+    /// Needs format 5 unless it is empty.
+    #[serde(default, skip_serializing_if = "Tokens::is_empty")]
+    pub tokens: Tokens,
 }
 
 impl Catalog {
-    /// Removes the settings from a state that an operator reads. A fingerprint would let its reader test guesses of a secret.
-    pub fn hide_settings(state: &mut serde_json::Value) {
+    /// Removes the hashes from a state that an operator reads. They would let the reader test guesses of a secret.
+    pub fn hide_hashes(state: &mut serde_json::Value) {
         if let Some(serde_json::Value::Object(later)) = state.get_mut("layouts") {
             later.remove("settings");
+            later.remove("tokens");
         }
     }
 }
@@ -114,6 +119,8 @@ pub enum Command {
     StepMove { layout: u16, step: MoveStep },
     /// The shared settings of a member. Needs protocol 5.
     Declare { node: NodeId, declaration: Declaration },
+    /// Needs protocol 5.
+    ChangeTokens(TokenChange),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -155,6 +162,7 @@ pub enum Event {
         node: NodeId,
         declaration: Declaration,
     },
+    TokensChanged(TokenChange),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,6 +195,7 @@ pub enum Rejection {
     },
     /// Another move is under way, the number is no multiple, or the numbers of layouts are used up.
     CannotGrow,
+    Token(TokenRefusal),
 }
 
 impl fmt::Display for Rejection {
@@ -194,6 +203,7 @@ impl fmt::Display for Rejection {
         match self {
             Self::AlreadyFounded => f.write_str("the cluster exists already"),
             Self::CannotGrow => f.write_str("the cluster cannot grow to this number of shards now"),
+            Self::Token(refusal) => refusal.fmt(f),
             Self::NotFounded => f.write_str("the cluster is not founded yet"),
             Self::NameTaken { name, by } => write!(
                 f,
@@ -244,6 +254,11 @@ impl Entity for Catalog {
             Command::Grow { shards } => moves::begin(state, shards, context.now_ms),
             Command::StepMove { layout, step } => moves::step(state, layout, step),
             Command::Declare { node, declaration } => declare(state, node, declaration),
+            Command::ChangeTokens(change) => match state.later.tokens.check(&change) {
+                Ok(true) => Decision::accept(vec![Event::TokensChanged(change)], Reply::Done),
+                Ok(false) => Decision::accept(Vec::new(), Reply::Done),
+                Err(refusal) => Decision::Reject(Rejection::Token(refusal)),
+            },
         }
     }
 
@@ -285,6 +300,7 @@ impl Entity for Catalog {
                 let members = state.members.keys().copied().collect();
                 Arc::make_mut(&mut state.later.settings).declare(*node, declaration, &members);
             }
+            Event::TokensChanged(change) => state.later.tokens.apply(change),
             Event::Left { node } => state.strike_off(*node),
             Event::Started { node, incarnation } => {
                 state.incarnations.insert(*node, *incarnation);

@@ -13,12 +13,14 @@ mod layouts;
 mod placement;
 mod shared_settings;
 pub mod strangers;
+mod tokens;
 mod types;
 
 pub use callers::Callers;
 pub use entity::{CATALOG_ID, Catalog, Command, Founding, Later, OLD_DIRECTORY_FIX, Rejection, Reply};
 pub use identity::{Identity, LastStart, View, load_instance};
 pub use layouts::{Layout, Layouts, MOVES_MAX, Move, MoveStep};
-pub use placement::plan;
+pub use placement::{affinity, plan};
 pub use shared_settings::SharedSettings;
+pub use tokens::{KnownTokens, StoredToken, TokenChange, TokenRefusal};
 pub use types::{Incarnation, LogEnd, Member, Placement, Start};

@@ -52,7 +52,7 @@ struct Draft<'a> {
 impl<'a> Draft<'a> {
     fn hashed(group: GroupId, members: &[&'a Member], count: usize) -> Self {
         let mut ranked = members.to_vec();
-        ranked.sort_by_cached_key(|member| std::cmp::Reverse(score(group, member.node)));
+        ranked.sort_by_cached_key(|member| std::cmp::Reverse(affinity(group, member.node)));
         Self { replicas: spread(ranked.clone(), count), ranked }
     }
 
@@ -127,7 +127,8 @@ fn ids(members: &[&Member]) -> Vec<NodeId> {
     members.iter().map(|member| member.node).collect()
 }
 
-fn score(group: GroupId, node: NodeId) -> u64 {
+/// The weight of a node for a group in rendezvous hashing.
+pub fn affinity(group: GroupId, node: NodeId) -> u64 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&group.0.to_le_bytes()).update(&node.0.to_le_bytes());
     let mut first = [0; 8];

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     catalog::Catalog,
     clock::Clock,
-    config::{self, Config},
+    config::{self, Config, sections::warn_of_loopback},
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
     owner::hosted::Lease,
     replica::{
@@ -251,6 +251,12 @@ impl Builder {
         self
     }
 
+    /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
+    pub fn owner_priority(mut self, priority: u32) -> Self {
+        self.registry.owner_priority = Some(priority);
+        self
+    }
+
     /// Lets the node start although it misreads stored entities of this type, and only logs that. Use it if those
     /// entities are no longer needed.
     pub fn accept_misread(mut self, entity_type: &str) -> Self {
@@ -439,7 +445,12 @@ fn networked(config: &Config, fault_points: FaultPoints) -> Result<Engines, Star
     let failed = |e: std::io::Error| StartError::Failed(format!("`node.listen` = {listen}: {e}"));
     let tcp = TcpListener::bind(listen.as_str()).map_err(failed)?;
     tcp.set_nonblocking(true).map_err(failed)?;
-    let udp = UdpSocket::bind(listen.as_str()).map_err(failed)?;
+    let bound = tcp.local_addr().map_err(failed)?;
+    let version = env!("CARGO_PKG_VERSION");
+    let advertise = config.node.advertised();
+    tracing::info!(node = config.node.name, version, listen = %bound, advertise, "starting");
+    warn_of_loopback("node.listen", listen, bound);
+    let udp = UdpSocket::bind(bound).map_err(failed)?;
     udp.set_nonblocking(true).map_err(failed)?;
     let secret = secret(config)?;
     let tls = Tls::open(&config.transport.tls, &config.node.name).map_err(StartError::Config)?;

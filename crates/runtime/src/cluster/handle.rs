@@ -170,6 +170,24 @@ impl Cluster {
         self.node().reaches(member)
     }
 
+    /// True if this node has neither failed nor left, and reaches most members or a quorum of every shard.
+    #[doc(hidden)]
+    pub fn reaches_majority(&self) -> bool {
+        self.node().reaches_majority()
+    }
+
+    /// Sentences for an operator about faults of the network that stop no request.
+    #[doc(hidden)]
+    pub fn network_warnings(&self) -> Vec<String> {
+        self.node().network_warnings()
+    }
+
+    /// The value from [`Builder::owner_priority`].
+    #[doc(hidden)]
+    pub fn owner_priority(&self) -> u32 {
+        self.node().registry().owner_priority()
+    }
+
     /// The cut links of this node, and of the members that it is linked with.
     pub fn cut_links(&self) -> Vec<CutLink> {
         self.node().cut_links()
@@ -267,7 +285,7 @@ impl Cluster {
         let mut state = state.map_err(|error| Unavailable::caller_too_old(&key, error))?.unwrap_or_default();
         let group = router.group_of(&key)?;
         if group == quorate_entity::GroupId::CATALOG {
-            crate::catalog::Catalog::hide_settings(&mut state);
+            crate::catalog::Catalog::hide_hashes(&mut state);
         }
         let (owner, StoredState { version, applied_index, stopped, .. }) = (router.owner(group), stored);
         let status = EntityStatus { key, shard: group.shard(), owner, version, applied_index, stopped };

@@ -6,7 +6,7 @@ use super::{
     types::{AskError, AskOptions},
 };
 use crate::{
-    catalog::{CATALOG_ID, Catalog, Command, Rejection, Reply},
+    catalog::{CATALOG_ID, Catalog, Command, Rejection, Reply, View},
     request::{Idempotency, Unavailable},
 };
 use quorate_entity::{__private::invariant, GroupId, ShardId};
@@ -67,15 +67,17 @@ impl Cluster {
 
     /// Waits until the catalog exists, which takes a moment after the cluster was founded. A refusal before that
     /// would be stored under the idempotency key.
-    async fn founded(&self) -> Result<(), Unavailable> {
+    pub(super) async fn founded(&self) -> Result<View, Unavailable> {
         let deadline = Instant::now() + self.config().shard.command_timeout;
-        while self.node().read_catalog().await.is_none() {
+        loop {
+            if let Some(view) = self.node().read_catalog().await {
+                return Ok(view);
+            }
             if Instant::now() >= deadline {
                 return Err(Unavailable::NoQuorum { shard: ShardId(GroupId::CATALOG.0) });
             }
             tokio::time::sleep(FOUNDED_TICK).await;
         }
-        Ok(())
     }
 
     /// Completes when this node has left its cluster, after [`Cluster::remove`] on any node. The node still runs:

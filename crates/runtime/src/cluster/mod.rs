@@ -22,6 +22,7 @@ mod replicas;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod types;
 
 pub use crate::{

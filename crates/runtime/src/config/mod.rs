@@ -4,7 +4,7 @@ mod extremes;
 mod memory;
 mod rules;
 mod secret;
-mod sections;
+pub(crate) mod sections;
 
 pub use memory::MemoryShares;
 pub(crate) use memory::memory_needed;

@@ -5,7 +5,7 @@ use bytesize::ByteSize;
 use serde::{Deserialize, Serialize};
 use std::{
     io,
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -163,6 +163,16 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
         None => !host.is_empty() && !host.contains(|c: char| c == ':' || c == '/' || c.is_whitespace()),
     };
     well_formed.then(|| port.parse().ok()).flatten().map(|port| (host, port))
+}
+
+/// Warns if a host name has bound a port to loopback. Debian gives the machine's own name such an address.
+pub fn warn_of_loopback(key: &str, address: &str, bound: SocketAddr) {
+    if bound.ip().is_loopback() && split_address(address).is_some_and(|(host, _)| !is_loopback(host)) {
+        tracing::warn!(
+            "`{key}` = {address} resolves to the loopback address {bound}, which no other machine reaches; correct \
+             /etc/hosts, or write the IP address"
+        );
+    }
 }
 
 fn ip_of(host: &str) -> Option<IpAddr> {

@@ -69,8 +69,8 @@ fn shards_have_owners(me: &InCluster, view: &View, links: &LinkView, member: Nod
 async fn mark_away(me: &InCluster, view: &View, member: NodeId) {
     let name = view.members.iter().find(|known| known.node == member).map(|known| &known.name);
     match me.ask_catalog(&Command::Away { node: member, incarnation: view.incarnation(member) }).await {
-        Ok(_) => tracing::warn!(node = %member, name, "down for `cluster.replace_after`: others take its replicas"),
-        Err(error) => tracing::warn!(node = %member, name, error, "its replicas cannot be given to others yet"),
+        Ok(_) => tracing::warn!(node = name, "down for `cluster.replace_after`: others take its replicas"),
+        Err(error) => tracing::warn!(node = name, error, "its replicas cannot be given to others yet"),
     }
 }
 

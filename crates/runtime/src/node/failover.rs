@@ -44,6 +44,7 @@ async fn replace_leader(member: InCluster, host: Arc<ShardHost>, lost: NodeId, i
     let has_crashed = group.may_end_lease() && is_refused.await;
     let mut followers = member.router.placement(group.id()).map(|placement| placement.replicas).unwrap_or_default();
     followers.retain(|node| *node != lost);
+    member.sort_by_priority(&mut followers);
     let (own_turn, began) = (followers.iter().position(|node| *node == group.me()).unwrap_or(0), Instant::now());
     for turn in (0..followers.len().max(1)).cycle() {
         // An append that arrived before the crash can renew the lease, so each turn ends it again.

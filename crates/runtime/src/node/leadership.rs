@@ -1,19 +1,18 @@
-//! Moves the leadership of shards to their preferred owners, and away from a node that stops, whose clock is wrong,
-//! or whose settings differ.
+//! Moves the leadership of shards to the replicas with the highest priority, and among those to the preferred owners.
+//! It moves it away from a node that stops, whose clock is wrong, or whose settings differ.
 
 use super::{clocks::Comparison, comparison::compare, every_second::every_second, parts::InCluster};
 use crate::{
-    catalog::Placement,
+    catalog::{Placement, affinity},
     owner::{FINISH_MAX, ShardHost},
     replication::Capacity,
-    routing::Router,
 };
 use futures::future::join_all;
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::transport::{LinkView, is_up};
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
 /// Time limit for asking another node for the owners of shards.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -26,7 +25,7 @@ const DRAIN_MAX: Duration = FINISH_MAX.saturating_mul(4);
 const HAND_OVER_PATIENCE: Duration = Duration::from_millis(500);
 const DRAIN_TICK: Duration = Duration::from_millis(20);
 
-/// Hands shards to their preferred owners, once those are up and almost caught up. A node with a wrong clock or with other
+/// Hands each shard to its best replica, once that one is up and almost caught up. A node with a wrong clock or with other
 /// settings gets no shards, and hands its own to any replica that can take them. Until then it keeps serving them. With
 /// `compares`, a replica is compared before it gets a shard.
 pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, compares: bool) {
@@ -42,16 +41,19 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
             is_settled && clocks.is_right(*peer) && settings.may_own(*peer)
         };
         for host in member.router.hosts().into_iter().filter(|host| host.is_serving()) {
-            let Some(Placement { preferred, replicas, .. }) = member.router.placement(host.group().id()) else {
+            let Some(placement) = member.router.placement(host.group().id()) else {
                 continue;
             };
             let can_own = |peer: &NodeId| can_own(peer) && host.group().hears(*peer) && !host.group().is_full(*peer);
             let next = if clocks.is_wrong(member.node) || !settings.may_own(member.node) {
                 // Take turns, so that a replica that does not take over is not asked first forever.
-                let others: Vec<NodeId> = replicas.into_iter().filter(can_own).collect();
+                let others: Vec<NodeId> = placement.replicas.into_iter().filter(can_own).collect();
                 others.get(turn % others.len().max(1)).copied()
+            } else if host.is_kept() || host.group().is_sending() {
+                None
             } else {
-                Some(preferred).filter(|preferred| can_own(preferred) && !host.is_kept() && !host.group().is_sending())
+                let is_fit = |peer: &NodeId| can_own(peer) && host.can_take_over(*peer);
+                better_owner(&placement, member.node, |node| member.priority_of(node), is_fit)
             };
             let Some(next) = next else { continue };
             if compares {
@@ -66,6 +68,23 @@ pub(super) async fn balance(member: InCluster, clocks: Arc<RwLock<Comparison>>, 
             }
         }
     }
+}
+
+/// The replica to which `owner` should hand its shard. All nodes rank the replicas alike, so a shard never goes in circles.
+fn better_owner(
+    placement: &Placement,
+    owner: NodeId,
+    priority: impl Fn(NodeId) -> Option<u32>,
+    is_fit: impl Fn(&NodeId) -> bool,
+) -> Option<NodeId> {
+    let Placement { group, replicas, preferred, .. } = placement;
+    let rank = |node: NodeId| (priority(node), node == *preferred, affinity(*group, node));
+    let own_rank = rank(owner);
+    // The shards of a preferred owner with a low priority are spread over the others. Those of one that is only down stay.
+    let spreads = priority(*preferred).is_some() && priority(*preferred) < priority(owner);
+    let is_worth_it = |node: &NodeId| spreads || node == preferred || priority(*node) > priority(owner);
+    let better = replicas.iter().copied().filter(is_worth_it).filter(|node| rank(*node) > own_rank);
+    better.filter(is_fit).max_by_key(|node| rank(*node))
 }
 
 /// Hands over the shards that accept no writes because this node's disk is full, if other replicas have space.
@@ -113,7 +132,9 @@ fn note_links(linked_since: &mut HashMap<NodeId, Instant>, links: &LinkView) {
 
 /// Hands every shard that this node leads to another replica, within a bounded time. Peers that go down meanwhile are
 /// no longer candidates, because several nodes may be stopping.
-pub(super) async fn drain(router: &Router, links: &watch::Receiver<LinkView>) {
+pub(super) async fn drain(member: &InCluster) {
+    let router = &member.router;
+    let links = member.watch_links();
     let (hosts, started) = (router.hosts(), Instant::now());
     hosts.iter().for_each(|host| host.note_node_stopping());
     loop {
@@ -132,6 +153,7 @@ pub(super) async fn drain(router: &Router, links: &watch::Receiver<LinkView>) {
             let placement = router.placement(host.group().id());
             let mut others = placement.map(|placement| placement.replicas).unwrap_or_default();
             others.retain(|replica| up.contains(replica));
+            member.sort_by_priority(&mut others);
             if !others.is_empty() {
                 hand_overs.push(hand_over_to_any(host, others, turn));
             }
@@ -148,5 +170,40 @@ async fn hand_over_to_any(host: &ShardHost, replicas: Vec<NodeId>, turn: usize) 
         if host.hand_over(replicas[(turn + i) % replicas.len()]).await {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_entity::GroupId;
+
+    /// The owner at which the hand-overs of a shard end. Node 0 is its preferred owner.
+    fn last_owner(shard: u16, first: u64, priorities: [u32; 3], down: Option<u64>) -> u64 {
+        let replicas = (0..3).map(NodeId).collect();
+        let placement = Placement { group: GroupId(shard), replicas, preferred: NodeId(0), epoch: 0 };
+        let next = |owner| {
+            better_owner(&placement, owner, |node| Some(priorities[node.0 as usize]), |node| Some(node.0) != down)
+        };
+        let owner = next(NodeId(first)).unwrap_or(NodeId(first));
+        assert_eq!(next(owner), None, "one hand-over is enough");
+        owner.0
+    }
+
+    #[test]
+    fn reachable_replica_with_the_highest_priority_owns_the_shard() {
+        for shard in 0..16 {
+            assert_eq!(last_owner(shard, 1, [1, 1, 1], None), 0);
+            assert_eq!(last_owner(shard, 1, [1, 1, 1], Some(0)), 1);
+            assert_eq!(last_owner(shard, 0, [1, 2, 3], None), 2);
+            assert_eq!(last_owner(shard, 0, [1, 2, 3], Some(2)), 1);
+            assert_eq!(last_owner(shard, 2, [1, 1, 0], Some(0)), 1);
+        }
+    }
+
+    #[test]
+    fn shards_of_a_low_priority_are_spread_over_the_others() {
+        let at_first = (0..100).filter(|shard| last_owner(*shard, 1, [0, 1, 1], None) == 1).count();
+        assert!((35..=65).contains(&at_first), "{at_first}");
     }
 }

@@ -9,8 +9,8 @@
 //! needs: see `parts`.
 
 mod addresses;
-mod app_versions;
 pub mod audit;
+mod blocked_gossip;
 mod clocks;
 mod closable_storage;
 pub mod common_protocol;
@@ -29,17 +29,19 @@ mod leadership;
 mod lifetime;
 mod parts;
 mod peer_requests;
+mod processes;
 mod purge;
 mod replicas;
 mod restart;
 mod roster;
 mod settings;
 mod status;
+mod tokens;
 pub mod types;
 
 use self::{
     addresses::Addresses,
-    app_versions::AppVersions,
+    blocked_gossip::BlockedGossip,
     clocks::Comparison,
     closable_storage::ClosableStorage,
     events::{Fault, Feed},
@@ -47,13 +49,14 @@ use self::{
     health::Health,
     parts::{InCluster, KnownView},
     peer_requests::PeerRequestHandler,
+    processes::Processes,
     purge::Purger,
     restart::UsedDirectory,
     types::Phase,
 };
 use crate::{
     catalog::{
-        Callers, Catalog, Identity, Rejection, Start, View,
+        Callers, Catalog, Identity, KnownTokens, Rejection, Start, View,
         bootstrap::{Bootstrap, Hello, LISTEN_BEFORE_FOUNDING, Opinions},
         load_instance,
     },
@@ -118,7 +121,9 @@ pub struct Node {
     /// The last comparison of the members' clocks.
     clocks: Arc<RwLock<Comparison>>,
     health: Health,
-    app_versions: AppVersions,
+    processes: Processes,
+    blocked_gossip: BlockedGossip,
+    pub(super) tokens: Arc<KnownTokens>,
     queues: Queues,
     quiet: Quiet,
     /// The services and tasks that apps run at the owner of each shard.
@@ -210,7 +215,9 @@ impl Node {
                 clock: ClusterClock::new(clock),
                 clocks: Arc::default(),
                 health: Health::default(),
-                app_versions: AppVersions::default(),
+                processes: Processes::default(),
+                blocked_gossip: BlockedGossip::default(),
+                tokens: Arc::default(),
                 queues,
                 quiet: Quiet::for_node(),
                 services,
@@ -337,9 +344,11 @@ impl Node {
         let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE, measure);
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
+        self.tokens.update(&identity.view);
         self.registry.settings.compare_with(&identity.view);
         let (view, command_timeout) = (self.view.clone(), self.config.shard.command_timeout);
-        let in_cluster = InCluster { node: me, peers, router, view, command_timeout };
+        let in_cluster =
+            InCluster { node: me, peers, router, view, processes: self.processes.clone(), command_timeout };
         if self.member.set(in_cluster.clone()).is_err() {
             return Err("this node entered a cluster twice".into());
         }
@@ -358,10 +367,11 @@ impl Node {
         if let Some(open) = gossip {
             let gossip = Arc::new(open(me, cluster)?);
             self.spawn(self.clone().follow_gossip(gossip.view()));
+            self.spawn(self.blocked_gossip.clone().watch(in_cluster.clone(), gossip.view()));
             *self.gossip.lock() = Some(gossip);
         }
         self.start_loops(&in_cluster, &identity);
-        tracing::info!(node = %me, %cluster, name = self.config.node.name, "member of the cluster");
+        tracing::info!(node = self.config.node.name, number = %me, %cluster, "member of the cluster");
         Ok(())
     }
 
@@ -375,7 +385,8 @@ impl Node {
         self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone()));
         self.spawn(health::watch(member.clone(), self.health.clone()));
         self.spawn(common_protocol::remember(members.clone(), self.storage.clone()));
-        self.spawn(app_versions::learn(member.clone(), self.app_versions.clone()));
+        self.spawn(processes::learn(member.clone()));
+        self.spawn(tokens::follow(member.clone(), self.tokens.clone()));
         self.spawn(failover::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));
         self.spawn(leadership::balance(member.clone(), self.clocks.clone(), !config.shard.audit_interval.is_zero()));
         self.spawn(leadership::learn_owners(member.clone()));
@@ -434,6 +445,7 @@ impl Node {
         self.phase.send_if_modified(|phase| {
             let recovered = *phase == Phase::Recovering;
             if recovered {
+                tracing::info!(node = self.config.node.name, "ready for requests");
                 *phase = Phase::Ready;
             }
             recovered
@@ -573,7 +585,7 @@ impl Node {
             self.begin_draining();
             self.let_services_finish().await;
             if let Some(member) = self.member.get() {
-                leadership::drain(&member.router, &self.transport.links()).await;
+                leadership::drain(member).await;
                 join_all(member.router.hosts().iter().map(|host| host.finish_work())).await;
                 // The services of a later session could not send commands, and their callers would get errors.
                 member.router.hosts().iter().for_each(|host| host.stop_serving());

@@ -1,6 +1,6 @@
 //! The parts of a node that its background loops share. Each is cheap to clone, and none keeps the node alive.
 
-use super::peer_requests::decode_view;
+use super::{peer_requests::decode_view, processes::Processes};
 use crate::{
     catalog::{CATALOG_ID, Catalog, Command, Member, View},
     replication::PeerClient,
@@ -23,6 +23,7 @@ pub struct InCluster {
     pub peers: PeerClient,
     pub router: Router,
     pub view: KnownView,
+    pub processes: Processes,
     /// Time limit for requests to the catalog.
     pub command_timeout: Duration,
 }

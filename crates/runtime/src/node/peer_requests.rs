@@ -54,9 +54,7 @@ impl PeerRequestHandler {
             Service::Owners => Box::pin(ready(router.handle_owners())),
             Service::Time => Box::pin(ready(Ok(clocks::system_time(&node.clock)))),
             Service::Tells => router.handle_tells(body)?,
-            Service::AppVersion => {
-                Box::pin(ready(Ok(node.registry.app_version().unwrap_or_default().to_owned().into())))
-            }
+            Service::AppVersion => Box::pin(ready(Ok(node.describe_process(&body)))),
         })
     }
 }
@@ -162,7 +160,7 @@ pub(super) async fn join(
         let is_counted = latest.next(start) == Some(latest) && !view.away.contains(&known.node);
         // A founding member, or a member without changes, may join before there is a quorum.
         if is_counted && *known == (Member { node: known.node, ..joining.clone() }) {
-            return Welcome::Joined { node: known.node, view };
+            return Welcome::Joined { node: known.node, view: view.without_tokens() };
         }
         if known.instance != joining.instance && replace && is_up(node, known.node) {
             return Welcome::NotYet(format!("the old node {} is up: stop it permanently", known.name));
@@ -199,7 +197,7 @@ async fn propose_join(node: &Arc<Node>, join: Command) -> Welcome {
     match reply {
         CommandReply::Done { reply, .. } => match codec::decode_as::<Catalog, _>("reply", &reply) {
             Ok(Reply::Member(id)) => match node.read_catalog().await {
-                Some(view) => Welcome::Joined { node: id, view },
+                Some(view) => Welcome::Joined { node: id, view: view.without_tokens() },
                 None => Welcome::NotYet("the catalog cannot be read at the moment".into()),
             },
             _ => Welcome::NotYet("the catalog sent an unexpected reply".into()),

@@ -69,10 +69,10 @@ impl Node {
 
     async fn adopt(&self, identity: &Identity, view: View) {
         if !view.is_member(identity.node) {
-            let (node, name) = (identity.node, &identity.name);
+            let name = &identity.name;
             return match view.member_named(name) {
                 Some(_) => self.fail(format!(
-                    "node {node} ({name}) was replaced by another with its name: this data directory is of no use any more"
+                    "{name} was replaced by another with its name: this data directory is of no use any more"
                 )),
                 None => self.handle_removal(not_a_member(name)).await,
             };
@@ -92,6 +92,7 @@ impl Node {
             member.router.set_routes(Routes::from(&view));
         }
         self.registry.settings.compare_with(&view);
+        self.tokens.update(&view);
         self.view.set(view);
         self.feed.roster_changed();
     }

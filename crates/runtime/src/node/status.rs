@@ -2,6 +2,7 @@
 
 use super::{
     Node,
+    blocked_gossip::{self, BlockedGossip},
     clocks::Comparison,
     health::{self, Health, Problem},
     parts::{InCluster, KnownView},
@@ -71,11 +72,31 @@ impl Node {
             gossip: self.gossip.lock().as_ref().map(|gossip| gossip.view()),
             view: self.view.clone(),
             clocks: self.clocks.clone(),
+            blocked_gossip: self.blocked_gossip.clone(),
         }
     }
 
     pub fn reaches(&self, member: NodeId) -> bool {
         self.membership_of_cluster().is_some_and(|me| me.node == member) || is_up(&self.links(), member)
+    }
+
+    /// True if this node works, and reaches most members or a quorum of every shard. Members whose replicas have moved away
+    /// do not count.
+    pub fn reaches_majority(&self) -> bool {
+        let Some(me) = self.member.get() else { return false };
+        if self.has_left() || self.failure.borrow().is_some() {
+            return false;
+        }
+        let view = self.view();
+        let links = self.links();
+        let counted = || view.members.iter().map(|member| member.node).filter(|node| !view.away.contains(node));
+        let reached = counted().filter(|node| *node == me.node || is_up(&links, *node)).count();
+        2 * reached > counted().count() || self.shards().iter().all(|shard| shard.without_quorum_ms.is_none())
+    }
+
+    pub fn network_warnings(&self) -> Vec<String> {
+        let blocked = self.known_members().into_iter().filter(|member| self.blocked_gossip.is_blocked(member.node));
+        blocked.map(|member| blocked_gossip::warning(&member.name)).collect()
     }
 
     pub fn cut_links(&self) -> Vec<CutLink> {
@@ -104,6 +125,7 @@ pub(super) struct MemberStatuses {
     pub gossip: Option<watch::Receiver<membership::View>>,
     view: KnownView,
     clocks: Arc<RwLock<Comparison>>,
+    blocked_gossip: BlockedGossip,
 }
 
 impl MemberStatuses {
@@ -142,7 +164,7 @@ impl MemberStatuses {
             // Without gossip (in one process), only the link shows the state.
             let gossip = match (is_self, gossip.is_empty()) {
                 (true, _) => "alive",
-                (false, true) if is_up(&links, member.node) => "alive",
+                (false, true) if is_up(&links, member.node) && !self.blocked_gossip.is_blocked(member.node) => "alive",
                 _ => seen,
             };
             MemberStatus {

@@ -249,7 +249,7 @@ impl ShardHost {
             let host = self.clone();
             self.spawn(async move {
                 if let Err(error) = host.group().refill(to).await {
-                    tracing::warn!(shard = %host.shard(), %to, %error, "a barred replica is not refilled yet");
+                    tracing::warn!(shard = %host.shard(), to = host.group().name_of(to), %error, "a barred replica is not refilled yet");
                 }
             });
         }

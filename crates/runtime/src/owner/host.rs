@@ -581,7 +581,7 @@ impl ShardHost {
 
     /// Hands leadership to `to`. Returns `false` if that replica does not vote, is too far behind, or may be wrong.
     pub async fn hand_over(&self, to: NodeId) -> bool {
-        if !self.may_succeed(to) {
+        if !self.can_take_over(to) {
             return false;
         }
         probe::pause(Point::HandsOver, self.group.me()).await;
@@ -594,7 +594,7 @@ impl ShardHost {
         let was_heard = self.group.hears(to);
         let finished = Box::pin(session.finish_work(true)).await;
         // That may have taken seconds.
-        let is_fit = self.may_succeed(to) && (self.group.hears(to) || !was_heard);
+        let is_fit = self.can_take_over(to) && (self.group.hears(to) || !was_heard);
         if is_fit {
             Box::pin(session.drain_and_transfer(to)).await;
         }
@@ -602,7 +602,8 @@ impl ShardHost {
         is_fit
     }
 
-    fn may_succeed(&self, to: NodeId) -> bool {
+    /// True if the replica votes, is sound, and has almost caught up.
+    pub fn can_take_over(&self, to: NodeId) -> bool {
         let may_be_wrong = self.machine.standing(|own| own.barred_peers.contains(&to) || own.differs_from(to));
         if may_be_wrong && !self.machine.is_barred() || !self.group.voters().contains(&to) {
             return false;

@@ -371,6 +371,11 @@ impl Group {
     pub fn me(&self) -> NodeId {
         self.me
     }
+
+    /// The name of another replica's node, for the log.
+    pub(crate) fn name_of(&self, peer: NodeId) -> String {
+        self.network.peers.transport.name_of(peer)
+    }
 }
 
 fn config(id: GroupId, options: &Options) -> Result<Config, String> {

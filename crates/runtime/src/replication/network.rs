@@ -71,7 +71,7 @@ pub enum Service {
     Time = 7,
     /// A batch of tells.
     Tells = 8,
-    /// The version of the app that the node runs. Since protocol 3.
+    /// The version of the app that the node runs. Since protocol 3. With a body, its owner priority, since protocol 5.
     AppVersion = 9,
     /// One heartbeat for many resting groups. Since protocol 3.
     Heartbeats = 10,

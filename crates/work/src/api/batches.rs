@@ -22,6 +22,7 @@ use axum::{
 use futures::future::join_all;
 use quorate_entity::EntityKey;
 use quorate_http::{
+    __private::{Area, Rights},
     Api, Routes,
     conditions::Conditions,
     extract::{Json, Params},
@@ -65,9 +66,11 @@ pub struct EnqueuedTasks {
 pub async fn enqueue(
     State(api): State<Api>,
     uri: Uri,
+    rights: Rights,
     conditions: Conditions,
     Json { value, bytes }: Json<EnqueueTasks>,
 ) -> Result<Response, Problem> {
+    value.tasks.iter().try_for_each(|task| rights.require(Area::Queues, &task.queue))?;
     Params::none(&uri)?;
     conditions.refuse_version("new tasks have no version")?;
     check_count(value.tasks.len())?;

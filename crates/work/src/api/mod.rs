@@ -12,6 +12,7 @@ mod queue_view;
 mod queues;
 mod runs;
 mod schedules;
+pub mod scopes;
 mod sweeps;
 mod task_lists;
 mod tasks;

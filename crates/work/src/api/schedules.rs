@@ -16,6 +16,7 @@ use axum::{
 };
 use quorate_entity::Place;
 use quorate_http::{
+    __private::{Area, Rights},
     Api, Routes,
     change::{Change, OptionalChange},
     extract::{Nothing, Params},
@@ -65,7 +66,8 @@ fn checked(name: String) -> Result<String, Problem> {
         (status = 201, description = "The schedule was created", body = ScheduleView),
     )
 )]
-pub async fn put(Path(name): Path<String>, change: Change<PutSchedule>) -> Result<Response, Problem> {
+pub async fn put(Path(name): Path<String>, rights: Rights, change: Change<PutSchedule>) -> Result<Response, Problem> {
+    rights.require(Area::Queues, &change.value.task.queue)?;
     if change.value.task.key.is_some() {
         change.api.cluster.require(Feature::TaskKeys)?;
     }
@@ -75,10 +77,23 @@ pub async fn put(Path(name): Path<String>, change: Change<PutSchedule>) -> Resul
     }
     let now_ms = change.api.cluster.now_ms();
     let put = |schedule: PutSchedule| schedule.into_plan(now_ms).map(|plan| Command::Put(Box::new(plan)));
-    write(&checked(name)?, change.try_map(put)?).await
+    write(&checked(name)?, &rights, change.try_map(put)?).await
 }
 
-async fn write(name: &str, change: Change<Command>) -> Result<Response, Problem> {
+/// A schedule belongs to the queue of its task.
+fn require_plan(rights: &Rights, schedule: &schedules::State) -> Result<(), Problem> {
+    schedule.plan.as_ref().map_or(Ok(()), |plan| rights.require(Area::Queues, &plan.task.queue))
+}
+
+async fn require_stored(rights: &Rights, api: &Api, name: &str) -> Result<(), Problem> {
+    if !rights.is_limited() {
+        return Ok(());
+    }
+    require_plan(rights, &api.cluster.entity::<Schedule>(name).state(Consistency::Linearizable).await?.state)
+}
+
+async fn write(name: &str, rights: &Rights, change: Change<Command>) -> Result<Response, Problem> {
+    require_stored(rights, &change.api, name).await?;
     let shown = |reply| match reply {
         Reply::Created(state) => Some((StatusCode::CREATED, *state)),
         Reply::Is(state) => Some((StatusCode::OK, *state)),
@@ -105,9 +120,10 @@ fn rejected(name: &str, reason: &Rejection) -> Problem {
         (status = 422, response = ProblemResponse),
     )
 )]
-pub async fn read(Path(name): Path<String>, get: Get) -> Result<Response, Problem> {
+pub async fn read(Path(name): Path<String>, rights: Rights, get: Get) -> Result<Response, Problem> {
     let name = checked(name)?;
     let found = get.api.cluster.entity::<Schedule>(name.as_str()).state(get.consistency).await?;
+    require_plan(&rights, &found.state)?;
     let view = ScheduleView::at(&name, &found.state, found.version, get.api.cluster.now_ms());
     let view = view.ok_or_else(|| Problem::not_found("schedule", &name))?;
     Ok(get.respond(&view, found.version, found.applied_index))
@@ -145,9 +161,11 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<Schedule
 )]
 pub async fn delete(
     Path(name): Path<String>,
+    rights: Rights,
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
     let name = checked(name)?;
+    require_stored(&rights, &change.api, &name).await?;
     expiry::wake_for_condition::<Schedule>(&change.api, &change.headers, &name, Command::Due).await?;
     let (options, condition) = (change.ask_options(), change.conditions.condition());
     let asked = change.api.cluster.entity::<Schedule>(name.as_str()).ask_if(Command::Delete, options, &condition).await;
@@ -166,9 +184,10 @@ pub async fn delete(
 )]
 pub async fn pause(
     Path(name): Path<String>,
+    rights: Rights,
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
-    write(&checked(name)?, change.map(|_| Command::Pause)).await
+    write(&checked(name)?, &rights, change.map(|_| Command::Pause)).await
 }
 
 /// Resume a schedule with its next time.
@@ -180,9 +199,10 @@ pub async fn pause(
 )]
 pub async fn resume(
     Path(name): Path<String>,
+    rights: Rights,
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
-    write(&checked(name)?, change.map(|_| Command::Resume)).await
+    write(&checked(name)?, &rights, change.map(|_| Command::Resume)).await
 }
 
 /// Enqueue the task of a schedule now.
@@ -196,10 +216,11 @@ pub async fn resume(
 )]
 pub async fn trigger(
     Path(name): Path<String>,
+    rights: Rights,
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
     let (name, cluster) = (checked(name)?, change.api.cluster.clone());
-    let response = write(&name, change.map(|_| Command::Trigger)).await?;
+    let response = write(&name, &rights, change.map(|_| Command::Trigger)).await?;
     // The schedule creates the task a moment later, and the client may ask for it next.
     let schedule = cluster.entity::<Schedule>(name).state(Consistency::Linearizable).await;
     if let Some(last) = schedule.ok().and_then(|found| found.state.last) {

@@ -15,6 +15,7 @@ use axum::{
     response::Response,
 };
 use quorate_http::{
+    __private::{Area, Rights},
     Api, Routes,
     change::{Change, OptionalChange},
     conditions::Conditions,
@@ -65,9 +66,11 @@ impl From<Refused> for Problem {
 pub async fn enqueue(
     State(api): State<Api>,
     uri: Uri,
+    rights: Rights,
     conditions: Conditions,
     Json { value, bytes }: Json<EnqueueTask>,
 ) -> Result<Response, Problem> {
+    rights.require(Area::Queues, &value.queue)?;
     Params::none(&uri)?;
     conditions.refuse_version("a new task has no version")?;
     let mut errors = Vec::new();

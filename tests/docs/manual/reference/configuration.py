@@ -10,6 +10,8 @@ from .markdown import table
 from .source import Binary, SourceError, comment_text, rust_files
 
 STRUCT = re.compile(r"deny_unknown_fields.*\n(?:#\[.*\n)*pub struct \w+ \{\n((?:.*\n)*?)\}")
+# These keys of `[node]` are in a struct of their own, because the released struct gets no new fields.
+LATER_NODE_KEYS = re.compile(r"struct LaterNodeKeys \{\n((?:.*\n)*?)\}")
 FIELD = re.compile(r"((?:^    (?:///|#\[).*\n)*)    (?:pub\S* )?(\w+):", re.MULTILINE)
 # The binary lowers this default on a machine that allows few open files, so the page takes it from the source.
 FITTED_TO_MACHINE = "http.connections_max"
@@ -54,9 +56,12 @@ def blocks(root: Path, known: list[Struct], section: Section, prefix: str) -> It
 
 
 def structs(root: Path) -> Iterator[Struct]:
-    for file, text in rust_files(root):
+    files = list(rust_files(root))
+    later = "".join(body for _, text in files for body in LATER_NODE_KEYS.findall(text))
+    for file, text in files:
         for body in STRUCT.findall(text):
-            fields = [(name, above) for above, name in FIELD.findall(body) if "#[serde(skip)]" not in above]
+            whole = body + later if f"struct Node {{\n{body}" in text else body
+            fields = [(name, above) for above, name in FIELD.findall(whole) if "#[serde(skip)]" not in above]
             yield Struct(file, {name: comment_text(above) for name, above in fields})
 
 

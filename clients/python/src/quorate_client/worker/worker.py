@@ -167,7 +167,12 @@ class Worker:
         try:
             self._former_queues = await declarations.register(self.app)
         except QuorateError as error:
-            log.warning("the declarations of the tasks cannot be compared with the earlier ones: %s", error)
+            # A token with the least rights does not get this one later.
+            is_final = isinstance(error, ApiError) and error.code == "forbidden"
+            if is_final:
+                self._former_queues = set()
+            level = logging.INFO if is_final else logging.WARNING
+            log.log(level, "the declarations of the tasks cannot be compared with the earlier ones: %s", error)
 
     @staticmethod
     async def _end(tasks: list[asyncio.Task[Any]]) -> None:
@@ -356,6 +361,6 @@ async def _log_refusal(what: str, request: Awaitable[object]) -> None:
     try:
         await request
     except ApiError as error:
-        if not isinstance(error, InvalidRequestError) and error.code != "upgrading":
+        if not isinstance(error, InvalidRequestError) and error.code not in ("upgrading", "forbidden"):
             raise
         log.error("%s is not registered, because the cluster refuses it: %s", what, error)

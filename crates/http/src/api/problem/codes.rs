@@ -81,8 +81,8 @@ codes! {
     /// If only one node refuses the token, its `http.tokens` differ from those of the other nodes. See
     /// docs/operate/security.md#access-tokens.
     Unauthorized "unauthorized" UNAUTHORIZED "An access token is required"
-        "Send `Authorization: Bearer …` with a token from the node's `http.tokens`. The command `quorate` takes the \
-         token from `--token`, `--token-file` or `QUORATE_TOKEN`.";
+        "Send `Authorization: Bearer …` with a token from `quorate tokens create` or the node's `http.tokens`. The \
+         command `quorate` takes the token from `--token`, `--token-file` or `QUORATE_TOKEN`.";
 
     /// A browser sent this write for a page of another site. The node sees that from the header `Sec-Fetch-Site`, or
     /// from an `Origin` that differs from the `Host`. It refuses such a write even with a valid token, because any web
@@ -91,11 +91,11 @@ codes! {
         "Add the page's origin to `http.trusted_origins`. Or serve the page from the node's address, perhaps through \
          a proxy, or send the request from a program other than a browser.";
 
-    /// The token is valid, but its role, which the field `role` names, lacks the right for this request. See
-    /// docs/operate/security.md#access-tokens.
+    /// The token is valid, but its role, which the field `role` names, lacks the right for this request. Or its
+    /// scopes do not cover the request, and `detail` names the scope that is missing. See docs/operate/security.md#access-tokens.
     Forbidden "forbidden" FORBIDDEN "The token's role does not allow this"
-        "Send a token with the role that `needs` names. The roles are `metrics`, `read`, `write` and `admin`, and \
-         each includes those before it.";
+        "Send a token with the role that `needs` names, or with the missing scope. The roles are `metrics`, `read`, \
+         `write` and `admin`, and each includes those before it.";
 
     /// A node without `http.tokens` serves `/admin/v1` only to requests from a loopback address, such as 127.0.0.1.
     /// This request came through a proxy, or from another address. Another address of the node's own machine does not

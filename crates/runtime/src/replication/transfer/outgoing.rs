@@ -206,7 +206,8 @@ impl Sender<'_> {
     async fn open(&self, vote: VoteOf<Types>) -> io::Result<Box<dyn SnapshotSource>> {
         self.check()?;
         probe::pause(Point::SendsSnapshot, NodeId(vote.leader_id.voted_for)).await;
-        tracing::info!(group = self.network.factory.group.0, to = %self.network.target, "sending a snapshot");
+        let to = self.network.factory.peers.transport.name_of(self.network.target);
+        tracing::info!(group = self.network.factory.group.0, to, "sending a snapshot");
         let source = self.machine.snapshot().await.map_err(io::Error::other)?;
         source.ok_or_else(|| io::Error::other("there is no checkpoint to send"))
     }

@@ -2,7 +2,7 @@
 
 use super::{not_found, refuse_conditions, rejected, require_runs, unexpected_reply};
 use crate::{
-    api::forwarded,
+    api::{forwarded, scopes::require_run},
     dispatcher::{
         runs as owner,
         runs::{Committed, Refusal, Request},
@@ -10,7 +10,7 @@ use crate::{
     json::JsonText,
     queues::{Queue, Settings},
     runs::{
-        commit::Commit,
+        commit::{Commit, NewChild, Op},
         id,
         journal::Cancellation,
         limits::{COMMIT_BYTES_MAX, COMMITS_MAX},
@@ -23,6 +23,7 @@ use crate::{
 use axum::response::Response;
 use futures::future::join_all;
 use quorate_http::{
+    __private::{Area, Rights},
     Api, Routes,
     change::Change,
     problem::{Code, Problem},
@@ -92,13 +93,13 @@ struct Group {
 /// Record the steps of workflows and the turns of actors.
 ///
 /// Each commit is one decision, and is answered by itself. It extends its lease. The last commit of a lease may be repeated,
-/// so this route needs no idempotency key.
+/// so this route needs no idempotency key. The status is 403 if the token's scopes allow none of the commits.
 #[utoipa::path(
     post, operation_id = "commit_runs", path = "/v1/runs/commit", tag = "workers",
     request_body = CommitRuns,
     responses((status = 200, description = "An answer for each commit", body = CommitResults, headers(("x-forwarded-to-owner" = String)))),
 )]
-async fn commit(change: Change<CommitRuns>) -> Result<Response, Problem> {
+async fn commit(rights: Rights, change: Change<CommitRuns>) -> Result<Response, Problem> {
     refuse_conditions(&change.conditions)?;
     let Change { api, value: CommitRuns { commits }, .. } = change;
     if !(1..=COMMITS_MAX).contains(&commits.len()) {
@@ -108,10 +109,18 @@ async fn commit(change: Change<CommitRuns>) -> Result<Response, Problem> {
     let ids: Vec<String> = commits.iter().map(|commit| commit.id.clone()).collect();
     let (mut answers, mut groups, mut queues) = (Vec::with_capacity(ids.len()), Vec::<Group>::new(), HashMap::new());
     for (place, commit) in commits.into_iter().enumerate() {
-        match prepare(&api, commit, &mut queues).await {
+        match prepare(&api, &rights, commit, &mut queues).await {
             Ok((kind, commit, bytes)) => add_to_group(&mut groups, kind, place, (ids[place].clone(), commit), bytes),
             Err(problem) => answers.push((place, Err(problem))),
         }
+    }
+    let is_forbidden =
+        |answer: &Result<_, Problem>| answer.as_ref().is_err_and(|problem| problem.code == Code::Forbidden);
+    if groups.is_empty()
+        && answers.iter().all(|(_, answer)| is_forbidden(answer))
+        && let Some((_, Err(refusal))) = answers.first()
+    {
+        return Err(refusal.clone());
     }
     let first_kind = groups.first().map(|group| group.kind.clone());
     let sends: Vec<_> = groups.into_iter().map(|group| send(&api, group)).collect();
@@ -128,11 +137,14 @@ async fn commit(change: Change<CommitRuns>) -> Result<Response, Problem> {
 /// Checks a commit, and gives its tasks the rules of their queues. Returns its kind and its size, too.
 async fn prepare(
     api: &Api,
+    rights: &Rights,
     commit: RunCommit,
     queues: &mut HashMap<String, Settings>,
 ) -> Result<(String, Commit, usize), Problem> {
     let kind = id::parse(&commit.id).ok_or_else(|| not_found(&commit.id))?.1.to_owned();
+    require_run(rights, &commit.id)?;
     let (mut commit, bytes) = commit.checked(api.cluster.now_ms())?;
+    commit.ops.iter().try_for_each(|op| require_target(rights, op))?;
     if let Some(feature) = commit.new_feature() {
         api.cluster.require(feature)?;
     }
@@ -145,6 +157,26 @@ async fn prepare(
         task.policy = queues[&task.queue].policy(task.policy.retry);
     }
     Ok((kind, commit, bytes))
+}
+
+/// Refuses an op that reaches a queue or a kind outside the token's scopes.
+fn require_target(rights: &Rights, op: &Op) -> Result<(), Problem> {
+    match op {
+        Op::Child { child: NewChild::Task(task), .. } => rights.require(Area::Queues, &task.queue),
+        Op::Child { child: NewChild::Workflow { kind, .. }, .. } => rights.require(Area::Workflows, kind),
+        Op::Send { to, .. } => require_run(rights, to),
+        Op::Step { .. }
+        | Op::Wait { .. }
+        | Op::Cancelled { .. }
+        | Op::CancelChild { .. }
+        | Op::Progress(_)
+        | Op::Turn { .. }
+        | Op::SetTimer { .. }
+        | Op::RemoveTimer { .. }
+        | Op::Emit { .. }
+        | Op::Reply { .. }
+        | Op::Carry(_) => Ok(()),
+    }
 }
 
 fn add_to_group(groups: &mut Vec<Group>, kind: String, place: usize, commit: (String, Commit), bytes: usize) {

@@ -6,6 +6,7 @@ use crate::{
         forwarded,
         long_poll::{self, Leases},
         openapi::KeyHeader,
+        scopes::require_run,
     },
     dispatcher::{
         LeaseRequest,
@@ -17,7 +18,14 @@ use crate::{
     tasks::{id::checked, request::LeaseTasks},
 };
 use axum::{Extension, response::Response};
-use quorate_http::{Api, Draining, Routes, change::Change, identity::random_id, problem::Problem, reply, routes};
+use quorate_http::{
+    __private::{Area, Rights},
+    Api, Draining, Routes,
+    change::Change,
+    identity::random_id,
+    problem::Problem,
+    reply, routes,
+};
 use quorate_runtime::cluster::Idempotency;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -62,16 +70,30 @@ struct LeasedRuns {
     request_body = LeaseRuns,
     responses((status = 200, description = "The runs", body = LeasedRuns, headers(("x-forwarded-to-owner" = String)))),
 )]
-async fn lease(draining: Option<Extension<Draining>>, change: Change<LeaseRuns>) -> Result<Response, Problem> {
+async fn lease(
+    rights: Rights,
+    draining: Option<Extension<Draining>>,
+    change: Change<LeaseRuns>,
+) -> Result<Response, Problem> {
     refuse_conditions(&change.conditions)?;
     // With a key, the next owner finds the leases whose answer a failed one could not send.
     let fresh = || Idempotency { key: random_id(""), fingerprint: [0; 16] };
     let idempotency = change.ask_options().idempotency.unwrap_or_else(fresh);
     let Change { api, value: LeaseRuns { kind, worker, max, wait, lease }, .. } = change;
     let kind = checked("kind", kind)?;
+    if !rights.allows(Area::Actors, &kind) {
+        rights.require(Area::Workflows, &kind)?;
+    }
     require_runs(&api)?;
     let asked = LeaseTasks { worker, max, wait, lease };
     let runs: Vec<owner::LeasedRun> = long_poll::lease(&api, &kind, asked, Some(idempotency), draining).await?;
+    // Workflows and actors may share the name of a kind.
+    if rights.is_limited()
+        && let Err(refusal) = runs.iter().try_for_each(|run| require_run(&rights, &run.id))
+    {
+        release(&api, &kind, runs).await;
+        return Err(refusal);
+    }
     let mut response = reply::json(&LeasedRuns { runs: runs.into_iter().map(|run| run.json).collect() });
     forwarded::mark(&api, &kind, &mut response).await;
     Ok(response)
@@ -99,10 +121,13 @@ impl Leases for Vec<owner::LeasedRun> {
     }
 
     async fn give_back(self, api: &Api, request: &LeaseRequest) {
-        let releases: Vec<_> = self.into_iter().map(|run| (run.id, Commit::release(run.token))).collect();
-        if !releases.is_empty() {
-            _ = owner::ask_owner(&api.cluster, &request.queue, &Request::Commit(releases), api.options.write_timeout)
-                .await;
-        }
+        release(api, &request.queue, self).await;
+    }
+}
+
+async fn release(api: &Api, kind: &str, runs: Vec<owner::LeasedRun>) {
+    let releases: Vec<_> = runs.into_iter().map(|run| (run.id, Commit::release(run.token))).collect();
+    if !releases.is_empty() {
+        _ = owner::ask_owner(&api.cluster, kind, &Request::Commit(releases), api.options.write_timeout).await;
     }
 }

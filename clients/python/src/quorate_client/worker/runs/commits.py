@@ -6,7 +6,7 @@ import asyncio
 import time
 from typing import Any
 
-from ...errors import InvalidRequestError, UnavailableError
+from ...errors import InvalidRequestError, NotAllowedError, UnavailableError
 from ...transport.batches import Batches
 from ...transport.http import Caller, decode, encode
 from ...transport.retries import Retries
@@ -22,7 +22,7 @@ OPS_MAX = 500
 ERROR_BYTES_MAX = 8 * 1024
 
 LOST = frozenset({"lease-lost", "not-found", "journal-full"})
-REFUSED = frozenset({"conflict", "validation-failed", "payload-too-large", "decision-too-large"})
+REFUSED = frozenset({"conflict", "forbidden", "validation-failed", "payload-too-large", "decision-too-large"})
 
 
 class LeaseLostError(Exception):
@@ -47,6 +47,10 @@ class Commits:
                 answer = await self._batches.add(kind, content)
             except InvalidRequestError as error:
                 raise RefusedError(f"{error.detail} {error.problem.get('errors', '')}".strip()) from error
+            except NotAllowedError as error:
+                if error.code not in REFUSED:
+                    raise
+                raise RefusedError(error.detail) from error
             if "code" not in answer:
                 return answer
             if answer["code"] in LOST:

@@ -1,0 +1,108 @@
+//! `quorate tokens`. A token is made here, and only its hash leaves this process.
+
+use super::{
+    Failure,
+    args::Operator,
+    operator::{accept, ask, client, failure, list, new_key, text},
+    output,
+    table::Table,
+};
+use hyper::Method;
+use quorate_http::{
+    __private::{check_scope, check_token_name, token_hash},
+    auth::Role,
+};
+use serde_json::{Value, json};
+
+const TOKENS: &str = "/admin/v1/tokens";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+  quorate tokens create mailer --role write --only queues:mail      for the worker of one queue
+  quorate tokens create web --role write --only checkout --only 'documents:*'
+  quorate tokens revoke mailer
+A change takes effect within 2 s, without a restart. It needs a token with the role `admin`.")]
+pub(super) struct Tokens {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Create a token, and print it once
+    Create {
+        /// The name under which the log shows the token
+        name: String,
+        /// Each role includes those before it
+        #[arg(long, value_parser = Role::ALL.map(Role::name))]
+        role: String,
+        /// Allow only this: queues:NAME, workflows:KIND, actors:KIND, documents:COLLECTION or checkout. A name may end
+        /// in `*`; the flag may be repeated
+        #[arg(long, value_name = "SCOPE", value_parser = scope)]
+        only: Vec<String>,
+        #[command(flatten)]
+        operator: Operator,
+    },
+    /// List the tokens with their roles and scopes
+    List(Operator),
+    /// Revoke a token
+    Revoke {
+        /// Its name, as `quorate tokens list` shows it
+        name: String,
+        #[command(flatten)]
+        operator: Operator,
+    },
+}
+
+pub(super) async fn run(args: &Tokens) -> Result<(), Failure> {
+    match &args.command {
+        Command::Create { name, role, only, operator } => {
+            let token = new_secret();
+            let body = json!({"role": role, "scopes": only, "sha256": token_hash(token.as_bytes())});
+            let mut answer = send(operator, Method::PUT, name, Some(body.to_string())).await?;
+            if operator.json {
+                answer["token"] = token.into();
+                return output::answer(&answer.to_string());
+            }
+            output::note(&format!("This is the token `{name}`. Save it now, because the cluster keeps only its hash."));
+            output::answer(&token)
+        }
+        Command::List(operator) => {
+            let answer = ask(&operator.target, TOKENS).await?;
+            output::answer(&if operator.json { answer.to_string() } else { render(&answer) })
+        }
+        Command::Revoke { name, operator } => {
+            let answer = send(operator, Method::DELETE, name, None).await?;
+            output::answer(&if operator.json { answer.to_string() } else { format!("the token `{name}` is revoked") })
+        }
+    }
+}
+
+/// 256 bits from a cryptographic generator, in hexadecimal.
+pub(super) fn new_secret() -> String {
+    format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
+}
+
+async fn send(operator: &Operator, method: Method, name: &str, body: Option<String>) -> Result<Value, Failure> {
+    // The message does not quote the name, which may be a token by mistake.
+    check_token_name(name).map_err(|fix| Failure::usage(format!("that is not the name of a token; {fix}")))?;
+    let client = client(&operator.target).await?;
+    let path = format!("{TOKENS}/{name}");
+    let sent = client.send(method, &path, &[("idempotency-key", &new_key())], body).await;
+    accept(&client.url(), &path, &sent.map_err(|error| failure(&error))?)
+}
+
+fn scope(text: &str) -> Result<String, &'static str> {
+    check_scope(text).map(|()| text.to_owned())
+}
+
+fn render(tokens: &Value) -> String {
+    let mut table = Table::new(&["NAME", "ROLE", "CREATED", "ONLY"]);
+    for token in list(tokens) {
+        let created = token["created_at"].as_str().unwrap_or("in http.tokens").to_owned();
+        let scopes: Vec<String> = list(&token["scopes"]).iter().map(text).collect();
+        let scopes = if scopes.is_empty() { "-".into() } else { scopes.join(" ") };
+        table.row(vec![text(&token["name"]), text(&token["role"]), created, scopes]);
+    }
+    table.render()
+}
