@@ -187,7 +187,7 @@ pub(super) fn refusal(url: &str, path: &str, response: &Response) -> Failure {
     let text = format!("{code}: {}", detail.unwrap_or("no detail given"));
     match response.status {
         401 | 403 if ["unauthorized", "forbidden"].contains(&code) => Failure::refused(format!(
-            "{text}; use a token with the required role: --token-file, --token or QUORATE_TOKEN"
+            "{text}; use a token with the required rights: --token-file, --token or QUORATE_TOKEN"
         )),
         503 | 504 => Failure::unavailable(text),
         _ => Failure::operation(text),

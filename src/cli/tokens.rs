@@ -18,6 +18,7 @@ const TOKENS: &str = "/admin/v1/tokens";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+Examples:
   quorate tokens create mailer --role write --only queues:mail      for the worker of one queue
   quorate tokens create web --role write --only checkout --only 'documents:*'
   quorate tokens revoke mailer

@@ -98,7 +98,7 @@ async fn an_order_is_one_trace_from_its_client_to_the_card_gateway() {
     let nodes: BTreeSet<String> = received.lock().iter().map(|span| span.node.clone()).collect();
     assert!(nodes.len() > 1, "{nodes:?}");
     for node in cluster.nodes().iter().filter(|node| nodes.contains(&node.name)) {
-        assert!(node.log_text().contains(TRACE), "the log of {} does not name the trace", node.name);
+        wait_until("each log names the trace", PATIENCE, || async { node.log_text().contains(TRACE) }).await;
     }
     collecting.abort();
 }

@@ -20,7 +20,8 @@ use std::{collections::BTreeMap, fs::DirBuilder, os::unix::fs::DirBuilderExt, pa
 const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(3650);
 const LIFETIME: Duration = DAY.saturating_mul(365);
 const BALANCER_CERTIFICATE: &str = "haproxy/https.pem";
-const PLAN_COMMENT: &str = "# `quorate init` makes the files of further nodes from this one. No node reads it.";
+const PLAN_COMMENT: &str = "# `quorate init` makes the files of further nodes from this one. No node reads it.\n\
+    # A change here changes no existing file. Write each key whole and in quotes, as in \"cluster.shards\" = 6.";
 
 struct Folders<'a> {
     dir: &'a Path,
@@ -38,6 +39,11 @@ pub fn write(dir: &Path, before: &Plan, plan: &mut Plan) -> Result<Vec<String>, 
     let root = folders.read("authority/ca.crt")?;
     let authority = Authority::load(&root, &folders.read("authority/ca.key")?);
     let authority = authority.map_err(|why| Failure::operation(format!("{}/authority: {why}", dir.display())))?;
+    if folders.read("admin/ca.crt").is_ok_and(|trusted| !trusted.contains(root.trim())) {
+        return Err(Failure::operation(
+            "admin/ca.crt lacks authority/ca.crt; put the cluster's authority back, or first give the new ca.crt to every folder",
+        ));
+    }
     let stored = toml::to_string(&*plan).map_err(|error| Failure::operation(error.to_string()))?;
     folders.replace(plan::FILE, &format!("{PLAN_COMMENT}\n\n{stored}"), SECRET)?;
 

@@ -21,6 +21,7 @@ use templates::{BALANCER_PORT, quoted};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+Examples:
   quorate init shop --node n1=10.0.0.1 --node n2=10.0.0.2 --node n3=10.0.0.3
   quorate init shop --node n4=10.0.0.4 --set node.owner_priority=0      later: the folder of one more node
 Copy each node's folder to its machine, and run there:
@@ -72,8 +73,10 @@ fn next_steps(dir: &str, before: &Plan, plan: &Plan, written: &[String]) -> Stri
     if added.is_empty() {
         return format!("These files in {dir} are new. Copy them to their machines:\n  {}", written.join("\n  "));
     }
+    let names = added.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    let done = if before.nodes.is_empty() { "has a new cluster of" } else { "now also has" };
     let mut text = format!(
-        "The cluster's files are in {dir}. Keep this directory, and keep it secret: you need it to add nodes.\n\n\
+        "{dir} {done} {names}. Keep this directory, and keep it secret: you need it to add nodes.\n\n\
          1. Copy each node's folder to its machine, and start the node there. Open port 7101 (TCP and UDP) to the other\n   \
          nodes, and port 8080 to clients. For systemd, see quorate.service in the folder.\n"
     );

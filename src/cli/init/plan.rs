@@ -63,7 +63,10 @@ impl Plan {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(unusable(&error)),
             // The whole error would quote a line, which may have a secret.
-            Ok(text) => toml::from_str(&text).map_err(|error| unusable(&error.message())),
+            Ok(text) => toml::from_str(&text).map_err(|error| {
+                let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
+                unusable(&format_args!("line {}: {}", before.matches('\n').count() + 1, error.message()))
+            }),
         }
     }
 
@@ -84,6 +87,12 @@ impl Plan {
         }
         if nodes.is_empty() && !of_nodes.is_empty() {
             return Err(Failure::usage("keys of `node` apply only to new nodes; name those with --node NAME=HOST"));
+        }
+        let on_loopback = self.nodes.iter().filter(|node| is_loopback(&node.host.0)).count();
+        if (1..self.nodes.len()).contains(&on_loopback) {
+            return Err(Failure::usage(
+                "other machines cannot reach a loopback address; use those for all nodes, or for none",
+            ));
         }
         // An added node is not among its own seeds, so it can never found a second cluster.
         let seeds = if known == 0 { &self.nodes[..] } else { &self.nodes[..known] };
@@ -159,9 +168,15 @@ impl Plan {
     fn check(&self, node: &Node) -> Result<(), Failure> {
         check_name(&node.name).map_err(Failure::usage)?;
         let flag = |(key, value): (String, Value)| {
-            Override::new(key, value.as_str().map_or_else(|| value.to_string(), str::to_owned), "--set")
+            Override::new(
+                key,
+                value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+                "--set, --config or DIR/cluster.toml",
+            )
         };
-        let own = Loaded::load(None, std::iter::empty(), self.settings_of(node).into_iter().map(flag))?.config.node;
+        // The nodes may get this key from their environment. It is then in no file.
+        let gateway_key = crate::cli::config::variables().filter(|(name, _)| name == "QUORATE__GATEWAY__API_KEY");
+        let own = Loaded::load(None, gateway_key, self.settings_of(node).into_iter().map(flag))?.config.node;
         for (key, address, port) in [("node.listen", own.listen, CLUSTER_PORT), ("node.http", own.http, HTTPS_PORT)] {
             if !address.ends_with(&format!(":{port}")) {
                 return Err(Failure::usage(format!("`{key}` = {address}: the other files expect the port {port}")));

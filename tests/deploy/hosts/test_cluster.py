@@ -1,5 +1,6 @@
 """The life of a cluster from `quorate init`, behind its HAProxy."""
 
+import re
 import sys
 from pathlib import Path
 
@@ -76,13 +77,14 @@ def test_worker_and_clients_go_on_while_a_node_joins_and_another_is_cut_off(lab)
 
     lab.drop(1, f"ip saddr != {HERE_ADDRESS}")
     cut_off = lab.client(url(1))
-    lab.wait_logged("haproxy", "nodes/n1 is DOWN", "503")
+    wait_status(cut_off, "/readyz?serving=true", 503)
+    wait_until("HAProxy skips n1", lambda: re.findall(r"nodes/n1 is (\w+)", lab.log("haproxy"))[-1:] == ["DOWN"])
     assert [cut_off.get(path).status_code for path in ("/readyz", "/readyz?serving=true")] == [200, 503]
     with lab.channel("192.0.2.1:8080") as channel:
         assert next(HealthStub(channel).Watch(HealthCheckRequest())).status == HealthCheckResponse.NOT_SERVING
         assert HealthStub(channel).Check(HealthCheckRequest()).status == HealthCheckResponse.NOT_SERVING
     assert lab.run("ready").returncode == 3
-    assert '"name":"n2"' in lab.run("status", "--json").stdout
+    assert re.match(r"node +n[234]", lab.run("status").stdout)
     second = lab.client(url(2))
     wait_until("the nodes with the higher priority own all shards", lambda: owners(second) <= {"n2", "n3"})
     # HAProxy repeats none of these writes, because they have no idempotency key.

@@ -99,6 +99,7 @@ def test_node_that_waits_for_its_seeds_passes_no_check_and_warns_of_loopback(lab
     status = lab.run("status", "--url", url(1))
     assert (status.returncode, "`joining`" in status.stderr) == (1, True), status.stderr
     assert lab.run("ready", "--url", url(1)).returncode == 3
+    assert lab.client(url(1), "a-token-that-the-cluster-may-have").get("/v1/orders").status_code == 503
     assert "--url" in lab.run("leave").stderr
 
 

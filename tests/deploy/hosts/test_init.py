@@ -22,7 +22,7 @@ def test_secrets_are_private_and_no_node_has_the_authority_or_the_admin_token(la
 
 
 def test_each_program_accepts_its_files(lab):
-    lab.init("--node=a.1=localhost", "--node=n10=2001:db8::1", *nodes(1))
+    lab.init("--node=a.1=192.0.2.9", "--node=n10=2001:db8::1", *nodes(1))
     for name in ("a.1", "n10", "n1"):
         assert lab.ask("config", "check", lab.files / name / "node.toml")["valid"]
     assert "WARNING" not in output("haproxy", "-c", "-f", lab.files / "haproxy/haproxy.cfg")
@@ -73,6 +73,7 @@ def test_deleted_certificate_is_renewed_and_a_lost_authority_is_not(lab):
         (["--node=n2=192.0.2.300"], "IP address"),
         (["--node=n2=a\nb"], "host name"),
         (["--node=admin=a"], "another one"),
+        (["--node=n2=localhost"], "loopback"),
         (["--node=..=a"], "another one"),
         (["--node=n1=192.0.2.2"], "conflicts"),
         (["--node=n2=192.0.2.1"], "conflicts"),

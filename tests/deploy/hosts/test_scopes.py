@@ -111,6 +111,7 @@ def test_each_grpc_call(lab, scope):
         ("queues:own", "/v1/tasks?queue=own", 200),
         ("queues:own", "/v1/tasks?queue=other", 403),
         ("queues:own", "/v1/tasks?queue=own&queue=other", 400),
+        ("queues:own", "/v1/tasks?queue=own&starting_after=tsk_other.1", 403),
         ("queues:own", "/v1/tasks/tsk_own.eu%2E1", 403),
         ("workflows:own", "/v1/workflows?kind=own", 200),
         ("workflows:own", "/v1/workflows?kind=own&starting_after=w:other:1", 403),
@@ -131,6 +132,10 @@ def test_schedule_cannot_change_sides(lab):
     for old, new in [("own", "other"), ("other", "own")]:
         admin.put("/v1/schedules/nightly", json=schedule(old)).raise_for_status()
         assert client.put("/v1/schedules/nightly", json=schedule(new)).status_code == 403
+    key = {"idempotency-key": "known"}
+    admin.post("/v1/schedules/nightly/pause", headers=key).raise_for_status()
+    admin.put("/v1/schedules/nightly", json=schedule("own")).raise_for_status()
+    assert client.post("/v1/schedules/nightly/pause", headers=key).json()["task"]["queue"] == "own"
 
 
 def test_run_reaches_only_the_scopes_of_its_worker(lab):

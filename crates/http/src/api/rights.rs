@@ -79,6 +79,14 @@ impl Rights {
         if self.has(|scope| scope == CHECKOUT) { Ok(()) } else { Err(self.refusal("the scope `checkout`")) }
     }
 
+    /// Makes an idempotency key the token's own, so that it cannot replay the answer to another client.
+    pub fn own_key(&self, key: String) -> String {
+        match &self.0 {
+            Some(token) => super::identity::derived_id("scoped_", &token.name, &key),
+            None => key,
+        }
+    }
+
     /// The 403 for a request that `needs` more.
     pub fn refusal(&self, needs: &str) -> Problem {
         metrics::counter!(names::HTTP_REFUSED, "reason" => "scope").increment(1);

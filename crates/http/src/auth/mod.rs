@@ -111,7 +111,16 @@ impl Guard {
     /// Replaces the token of a request that may pass by its [`Rights`]. The error is the refusal.
     pub(crate) fn pass(&self, request: &mut Request) -> Result<Option<Caller>, Box<Response>> {
         let Access::Needs(needs) = access::of(request.method(), request.uri().path()) else { return Ok(None) };
-        let caller = self.admit(request.headers(), needs).map_err(|refusal| refusal.answer(request))?;
+        let knows_all = self.stored.as_ref().is_none_or(|stored| stored.is_complete());
+        let caller = self.admit(request.headers(), needs).map_err(|refusal| match refusal {
+            // After a 401, a client would not try another node.
+            Refusal::UnknownToken if !knows_all => {
+                Problem::new(Code::NotReady, "this new node does not know all tokens yet")
+                    .retry_after(1)
+                    .into_response()
+            }
+            refusal => refusal.answer(request),
+        })?;
         if caller.rights.is_limited() {
             scoped::check(&self.scoped_routes, &caller.rights, request).map_err(IntoResponse::into_response)?;
             request.extensions_mut().insert(caller.rights.clone());

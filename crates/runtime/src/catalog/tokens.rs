@@ -6,7 +6,13 @@
 use super::View;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 use tokio::sync::Notify;
 
 /// Maximum number of tokens. Every node reads the whole catalog each second.
@@ -57,6 +63,7 @@ pub struct Tokens(Arc<BTreeMap<String, Arc<StoredToken>>>);
 pub struct KnownTokens {
     /// The version of the catalog, and its tokens.
     latest: RwLock<(u64, Tokens)>,
+    is_complete: AtomicBool,
     /// A node follows the changes only if its HTTP interface asks for tokens.
     pub(crate) wanted: Notify,
 }
@@ -105,6 +112,15 @@ impl KnownTokens {
     /// The token with this hash.
     pub fn find(&self, hash: &str) -> Option<Arc<StoredToken>> {
         self.latest.read().1.0.get(hash).cloned()
+    }
+
+    /// False while a new node may not have read the tokens yet.
+    pub fn is_complete(&self) -> bool {
+        self.is_complete.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_complete(&self) {
+        self.is_complete.store(true, Ordering::Release);
     }
 
     pub(crate) fn version(&self) -> u64 {

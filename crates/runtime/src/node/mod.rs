@@ -345,6 +345,9 @@ impl Node {
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
         self.tokens.update(&identity.view);
+        if self.stored_cluster.is_some() {
+            self.tokens.set_complete();
+        }
         self.registry.settings.compare_with(&identity.view);
         let (view, command_timeout) = (self.view.clone(), self.config.shard.command_timeout);
         let in_cluster =
@@ -442,6 +445,7 @@ impl Node {
                 tokio::time::sleep(READY_TICK).await;
             }
         }
+        self.tokens.set_complete();
         self.phase.send_if_modified(|phase| {
             let recovered = *phase == Phase::Recovering;
             if recovered {

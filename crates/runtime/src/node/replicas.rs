@@ -233,7 +233,12 @@ async fn step(member: &InCluster, host: &ShardHost) {
             }
         }
         Ok(Ok(None)) => {}
-        Ok(Ok(Some(change))) => tracing::info!(group = id, "{change}"),
+        Ok(Ok(Some(change))) => {
+            let name = |node| view.members.iter().find(|member| member.node == node).map(|member| member.name.clone());
+            tracing::info!(group = id, "{}", change.describe(|node| name(node).unwrap_or_else(|| node.to_string())));
+        }
+        // The next owner goes on.
+        Ok(Err(_)) if !host.leadership().is_me => {}
         Ok(Err(error)) => tracing::warn!(group = id, error, "the group's replicas cannot be changed yet"),
         Err(_) => tracing::warn!(group = id, "a change of the group's replicas is not committed yet"),
     }

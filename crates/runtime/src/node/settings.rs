@@ -55,7 +55,10 @@ impl Node {
                 _ = member.ask_catalog(&Command::Declare { node: member.node, declaration }).await;
                 member.read_catalog(Consistency::Linearizable).await
             };
-            settings.compare_with(&view.unwrap_or_else(|| self.view()));
+            let view = view.unwrap_or_else(|| self.view());
+            // A new node waits for the settings before it is ready, so it then has the tokens, too.
+            self.tokens.update(&view);
+            settings.compare_with(&view);
             if settings.version() == version {
                 sleep(RETRY_PAUSE).await;
             }

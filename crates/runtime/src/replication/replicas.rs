@@ -34,13 +34,19 @@ pub enum Change {
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe(|node| node.to_string()))
+    }
+}
+
+impl Change {
+    pub(crate) fn describe(&self, name_of: impl Fn(NodeId) -> String) -> String {
         let (what, nodes) = match self {
             Self::Adding(nodes) => ("filling new replicas on nodes", nodes),
             Self::Settled(nodes) => ("the voters are now nodes", nodes),
             Self::Dropped(nodes) => ("no replicas any more on nodes", nodes),
         };
-        write!(f, "{what}")?;
-        nodes.iter().try_for_each(|node| write!(f, " {node}"))
+        let names: Vec<String> = nodes.iter().copied().map(name_of).collect();
+        format!("{what} {}", names.join(" "))
     }
 }
 

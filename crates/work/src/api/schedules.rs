@@ -92,8 +92,10 @@ async fn require_stored(rights: &Rights, api: &Api, name: &str) -> Result<(), Pr
     require_plan(rights, &api.cluster.entity::<Schedule>(name).state(Consistency::Linearizable).await?.state)
 }
 
-async fn write(name: &str, rights: &Rights, change: Change<Command>) -> Result<Response, Problem> {
+async fn write(name: &str, rights: &Rights, mut change: Change<Command>) -> Result<Response, Problem> {
     require_stored(rights, &change.api, name).await?;
+    // An earlier schedule with this name may have had another queue.
+    change.conditions.key = change.conditions.key.map(|key| rights.own_key(key));
     let shown = |reply| match reply {
         Reply::Created(state) => Some((StatusCode::CREATED, *state)),
         Reply::Is(state) => Some((StatusCode::OK, *state)),

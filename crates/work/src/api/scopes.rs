@@ -28,7 +28,7 @@ pub const SCOPED_ROUTES: &[ScopedRoute] = &[
     ("POST /v1/runs/lease", any_kind),
     ("POST /v1/runs/commit", any_kind),
     // Tasks
-    ("GET /v1/tasks", |rights, target| rights.require(Queues, &target.filter("queue")?)),
+    ("GET /v1/tasks", task_list),
     ("GET /v1/tasks/{id}", task),
     ("DELETE /v1/tasks/{id}", task),
     ("POST /v1/tasks/{id}/cancel", task),
@@ -123,6 +123,12 @@ fn collection(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
 fn all_runs(rights: &Rights) -> Result<(), Problem> {
     rights.require(Workflows, "*")?;
     rights.require(Actors, "*")
+}
+
+/// The answer to `starting_after` shows whether that task exists.
+fn task_list(rights: &Rights, target: &Target<'_>) -> Result<(), Problem> {
+    rights.require(Queues, &target.filter("queue")?)?;
+    queue_of(&target.filter("starting_after")?).map_or(Ok(()), |queue| rights.require(Queues, queue))
 }
 
 /// The answer to `starting_after` shows whether that run exists.

@@ -111,7 +111,7 @@ fn members_without_a_zone_and_members_of_as_many_zones_are_placed_alike() {
 fn replicas_that_hashing_spreads_evenly_stay_where_it_puts_them() {
     for placement in &plan(&members(7), 128, 3)[1..] {
         let mut ranked: Vec<NodeId> = (1..=7).map(NodeId).collect();
-        ranked.sort_by_key(|node| std::cmp::Reverse(score(placement.group, *node)));
+        ranked.sort_by_key(|node| std::cmp::Reverse(affinity(placement.group, *node)));
         assert!(ranked[..3].iter().all(|node| placement.is_on(*node)), "{placement:?}");
     }
 }
