@@ -57,7 +57,7 @@ async def check_payment(order_id: str) -> None:
 async def cancel_order(order_id: str) -> None:
     order = await app.orders.get(order_id)
     if "reason" not in order and order["fulfillment_status"] != "fulfilled":
-        await app.orders.cancel(order_id, wait=10, idempotency_key=current_step().idempotency_key)
+        await app.orders.cancel(order_id, strict=True, wait=10, idempotency_key=current_step().idempotency_key)
 
 
 def buy_label(order_id: str) -> str:

@@ -5,9 +5,10 @@ use quorate::shop::gateway::{
     Error, PaymentGateway, attempt_through,
     messages::{GatewayRequest, GatewayResponse, Operation, operation_of},
 };
-use quorate_test_gateway::{Ledger, Request};
+use quorate_test_gateway::{Intent, Ledger, Request};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -23,16 +24,33 @@ const SLOW_MS: std::ops::RangeInclusive<u64> = 1_000..=8_000;
 pub struct Gateway {
     ledger: Arc<Mutex<Ledger>>,
     random: Arc<Mutex<StdRng>>,
+    /// The intents with an open dispute. Their refunds are declined.
+    disputed: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Gateway {
     pub fn new(seed: u64) -> Self {
-        Self { ledger: Arc::default(), random: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))) }
+        Self {
+            ledger: Arc::default(),
+            disputed: Arc::default(),
+            random: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))),
+        }
     }
 
     /// A copy of the ledger.
     pub fn ledger(&self) -> Ledger {
         lock(&self.ledger).clone()
+    }
+
+    /// Changes or reads an intent, as staff do in the gateway's dashboard.
+    pub fn with_intent<T>(&self, id: &str, visit: impl FnOnce(&mut Intent) -> T) -> T {
+        visit(lock(&self.ledger).intents.get_mut(id).expect("the gateway has made the intent"))
+    }
+
+    pub fn set_disputed(&self, intent: &str, is_open: bool) {
+        let mut disputed = lock(&self.disputed);
+        disputed.retain(|other| other != intent);
+        disputed.extend(is_open.then(|| intent.to_owned()));
     }
 
     fn draw(&self, probability: f64) -> bool {
@@ -51,9 +69,12 @@ impl Gateway {
                 ledger.offences.push(format!("it cannot be read: {request:?}"));
                 return (400, form);
             };
-            let (status, answer) = match declined && request.operation == Operation::Authorize {
-                true => ledger.decline(&call, "card_declined"),
-                false => ledger.carry_out(&call),
+            let (status, answer) = match request.operation {
+                Operation::Authorize if declined => ledger.decline(&call, "card_declined"),
+                Operation::Refund if lock(&self.disputed).contains(call.intent()) => {
+                    ledger.decline(&call, "charge_disputed")
+                }
+                _ => ledger.carry_out(&call),
             };
             (status, answer.to_string().into())
         })

@@ -36,6 +36,8 @@ const ANSWERS_BEFORE_A_KILL: usize = 20;
 const LETTERS: usize = 2 * (3 * 2 + 3) + 1;
 
 const ORDER: &str = r#"{"customer_id": "cus_1", "currency": "USD", "payment_method": "pm_card_ok", "items": [{"sku": "mug", "quantity": 1, "unit_price": 1999}]}"#;
+const INVOICE: &str = r#"{"customer_id": "cus_1", "currency": "USD", "payment": "external", "items": [{"sku": "fee", "quantity": 1, "unit_price": 500, "stocked": false}]}"#;
+const TRANSFER: &str = r#"{"amount": {"amount": 500, "currency": "USD"}}"#;
 const PAYMENT: &str = r#"{"amount": {"amount": 2000, "currency": "USD"}, "payment_method": "pm_card_ok"}"#;
 const RESERVATION: &str = r#"{"items": [{"sku": "mug", "quantity": 1}], "ttl": "15m"}"#;
 /// A webhook endpoint with no listener, subscribed to an event that never occurs here.
@@ -47,6 +49,10 @@ enum Of {
     Nothing,
     Confirmed,
     Fulfilled,
+    /// An order that is paid outside the gateway.
+    Due,
+    /// Such an order whose customer is owed money.
+    Owing,
     Authorized,
     Captured,
     Held,
@@ -73,6 +79,9 @@ const TABLE: &[Line] = &[
     ("POST /v1/orders/{id}/fulfillments", Of::Confirmed, "{}", 200),
     ("POST /v1/orders/{id}/returns", Of::Fulfilled, "{}", 200),
     ("POST /v1/orders/{id}/refunds", Of::Confirmed, "{}", 200),
+    ("POST /v1/orders/{id}/payments", Of::Due, TRANSFER, 200),
+    ("POST /v1/orders/{id}/resolve", Of::Owing, r#"{"action": "refunded_outside"}"#, 200),
+    ("DELETE /v1/orders/{id}/fulfillments/{fulfillment}", Of::Fulfilled, "", 200),
     ("POST /v1/payments", Of::Nothing, PAYMENT, 201),
     ("GET /v1/payments/{id}", Of::Authorized, "", 200),
     ("POST /v1/payments/{id}/capture", Of::Authorized, "{}", 200),
@@ -241,6 +250,7 @@ impl<'a> Clients<'a> {
         let id = self.made(of).await;
         let path = template.replace("{id}", &id).replace("{sku}", "mug").replace("{type}", "order");
         let path = path.replace("{code}", "no-quorum").replace("{file}", "swagger-ui.css").replace("{name}", "nobody");
+        let path = path.replace("{fulfillment}", &format!("{}_1", id.replace("ord_", "ful_")));
         // Any other parameter has its own name as its value.
         path.replace("{receipt}", "0-1-1-00000000").replace("{shard}", "0").replace(['{', '}'], "")
     }
@@ -274,6 +284,15 @@ impl<'a> Clients<'a> {
                 self.send("PUT /v1/inventory/{sku}", "/v1/inventory/mug", r#"{"on_hand": 1000000}"#, 200, None).await;
                 let id = self.make("/v1/orders", ORDER).await;
                 self.wait_status("/v1/orders/{id}", &id, "confirmed").await;
+                id
+            }
+            Of::Due => self.make("/v1/orders", INVOICE).await,
+            Of::Owing => {
+                let id = self.make("/v1/orders", INVOICE).await;
+                for action in ["payments", "refunds"] {
+                    let route = format!("POST /v1/orders/{{id}}/{action}");
+                    self.send(&route, &format!("/v1/orders/{id}/{action}"), TRANSFER, 200, None).await;
+                }
                 id
             }
             Of::Fulfilled => {

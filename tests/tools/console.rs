@@ -64,17 +64,17 @@ async fn staff_run_a_shop_from_the_console() {
     browser.press("Mark as shipped").await;
     browser.read("Tracking JJD000390007").await;
     browser.press("Return and refund").await;
+    browser.press("All").await;
     browser.wait("document.querySelector('dialog')?.innerText.includes('The customer gets €25.00 back')").await;
-    browser.press("Refund").await;
+    browser.press("Return and refund €25.00").await;
     browser.read("Refund paid").await;
 
-    // Find the order by number. The second "Cancel order" is the one in the dialog.
+    // Find the order by number.
     browser.press("Orders").await;
     browser.fill("Customer or order number", &number(&second)).await;
     browser.press(&number(&second)).await;
     browser.press("Cancel order").await;
-    browser.wait("document.querySelector('dialog') !== null").await;
-    browser.press("Cancel order").await;
+    browser.press("Cancel and refund €25.00").await;
     browser.read("Payment returned").await;
 
     // Two were taken and came back twice, so there are six again. One is broken.

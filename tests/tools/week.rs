@@ -97,7 +97,7 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     browser.press("Mark as shipped").await;
     browser.press("Cancel the rest").await;
     browser.wait("document.querySelector('dialog')?.innerText.includes('2 × mug will not be sent')").await;
-    browser.press("Cancel the rest").await;
+    browser.press("Cancel and refund €25.00").await;
     browser.read("Items cancelled").await;
     browser.read("Refund paid").await;
 
@@ -106,11 +106,11 @@ async fn a_week_in_a_small_shop_ends_with_books_that_agree() {
     browser.press("Return and refund").await;
     browser.fill("mug", "1").await;
     browser.read_in("dialog", "The customer gets €11.50 back").await;
-    browser.press("Refund").await;
+    browser.press("Return and refund €11.50").await;
     browser.read("Refund paid").await;
     browser.press("Refund money").await;
     browser.fill("Amount in EUR", "3.00").await;
-    browser.press("Refund").await;
+    browser.press("Refund €3.00").await;
     browser.read_in("[data-key=Refunds]", "€3.00 Succeeded").await;
 
     // Saturday: pots are delivered, and cy gets the first one.

@@ -48,6 +48,33 @@ async def test_a_confirmation_token_pays_and_a_tracking_number_is_corrected(app)
     assert (payment["status"], payment["reason"]) == ("declined", "card_declined")
 
 
+async def test_a_cart_becomes_an_order_that_is_paid_by_invoice(app):
+    await app.inventory.put("vase", on_hand=2)
+    cart = await app.inventory.reserve([{"sku": "vase", "quantity": 2}], ttl="1h")
+    order = await app.orders.place(
+        customer_id="dora",
+        currency="USD",
+        payment="external",
+        reservation=cart["id"],
+        items=[
+            {"sku": "vase", "quantity": 2, "unit_price": 1000},
+            {"sku": "wrapping", "quantity": 1, "unit_price": 300, "stocked": False},
+        ],
+        adjustments=[{"type": "tax", "amount": 200, "included": True}],
+        wait=30,
+    )
+    order = await app.orders.record_payment(order["id"], amount=USD_20, reference="transfer 1")
+    assert (order["payment_status"], order["amount_due"]["amount"]) == ("due", 300)
+    [mistake] = (await app.orders.fulfill(order["id"]))["fulfillments"]
+    assert (await app.orders.undo_fulfillment(order["id"], mistake["id"]))["status"] == "confirmed"
+    await app.orders.fulfill(order["id"], items=[{"sku": "vase", "quantity": 1}])
+    await app.orders.take_back(order["id"], refund={"amount": 100, "currency": "USD"})
+    order = await app.orders.cancel(order["id"], restock=False, strict=True)
+    assert (order["cancellations"][0]["restock"], order["actions"]) == (False, ["refunded_outside"])
+    order = await app.orders.resolve(order["id"], "refunded_outside")
+    assert (order["status"], order["refunded"]["amount"]) == ("returned", 1100)
+
+
 async def test_orders_have_what_is_on_an_invoice(app):
     await app.inventory.put("bowl", on_hand=10)
     order = await app.orders.place(

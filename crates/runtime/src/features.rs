@@ -75,6 +75,10 @@ features! {
     ShopIds = 4, "the id of the shop in a charge";
     StripeNotices = 4, "this event of Stripe";
     TrackingCorrection = 4, "a change of a tracking number";
+    Baskets = 5, "an order or a reservation of more than 100 lines";
+    DisputeAmounts = 5, "a dispute about a part of a payment";
+    OrderTerms = 5, "an order with `payment`, `reservation`, `included` or `stocked`";
+    StaffRequests = 5, "this change of an order";
 
     // Tasks, workflows and documents
     CollectionList = 3, "the list of collections";

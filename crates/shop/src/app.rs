@@ -5,7 +5,9 @@ pub use crate::{payment::routes::AuthorizationValidity, problem::invalid};
 use crate::{
     Order, Payment, Reservation, Stock, console,
     gateway::{self, HttpGateway, PaymentGateway, Sandbox, StripeGateway},
-    in_progress, openapi, routes, webhooks,
+    in_progress, openapi, routes,
+    stock::batch::Batch,
+    webhooks,
 };
 use quorate_client::outbound::{self, Trust};
 use quorate_http::App;
@@ -28,6 +30,7 @@ pub fn register_trusting(builder: Builder, gateway: impl PaymentGateway, trust: 
         .publish::<Payment>()
         .publish::<Stock>()
         .publish::<Reservation>()
+        .entity::<Batch>()
         .extend(|node| node.owner_task(in_progress::metrics::measure));
     webhooks::register(gateway::task::register(builder, gateway), trust)
 }

@@ -4,7 +4,7 @@ use crate::{
     Money, OrderView, StockView,
     lists::{OrderSearch, StockSearch},
     openapi::{ConsistencyParam, ExportParams, OrderFilters, StockFilters},
-    order::AdjustmentKind,
+    order::{AdjustmentKind, additions::Additions},
 };
 use axum::{extract::State, http::Uri, response::Response};
 use quorate_http::{
@@ -104,6 +104,12 @@ impl Columns for OrderView {
         "discount_major",
         "total_major",
         "refunded_major",
+        "tax_included",
+        "amount_due",
+        "tax_included_major",
+        "amount_due_major",
+        "payment",
+        "reservation",
     ];
 
     fn figures(&self) -> Vec<String> {
@@ -112,7 +118,16 @@ impl Columns for OrderView {
         let [subtotal, total, refunded] = [&self.subtotal, &self.total, &self.refunded].map(Money::amount);
         let amounts = [subtotal].into_iter().chain(sums).chain([total, refunded]);
         let majors = amounts.map(|amount| major(amount, self.currency.exponent()));
-        sums.iter().map(i64::to_string).chain(majors).collect()
+        let mut cells: Vec<_> = sums.iter().map(i64::to_string).chain(majors).collect();
+        let Additions { terms, members, .. } = Additions::of_view(self);
+        let included = terms.included.iter().map(|(_, amount)| amount).sum::<i64>();
+        let due = members.amount_due.map_or(0, |due| due.amount());
+        cells.extend([included, due].map(|amount| amount.to_string()));
+        cells.extend([included, due].map(|amount| major(amount, self.currency.exponent())));
+        cells.push(if terms.is_external { "external" } else { "gateway" }.to_owned());
+        // An order's request accepts only ids that begin with `res_`, so a spreadsheet reads this cell as text.
+        cells.push(terms.reservation.unwrap_or_default());
+        cells
     }
 }
 

@@ -142,6 +142,7 @@ impl Shop {
             .entity::<Order>()
             .entity::<Payment>()
             .entity::<Stock>()
+            .entity::<crate::stock::batch::Batch>()
             .entity::<Reservation>()
             .entity::<Endpoints>()
             .entity::<Copies>()

@@ -57,7 +57,12 @@ impl Published for Stock {
     }
 
     fn event(event: &stock::Event) -> Option<(String, Value)> {
-        parts(event)
+        match event {
+            stock::Event::ReservedTentatively { owner, quantity } => {
+                parts(&stock::Event::Reserved { owner: owner.clone(), quantity: *quantity })
+            }
+            event => parts(event),
+        }
     }
 
     fn public_id(id: &str) -> Cow<'_, str> {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::{Instant, sleep};
 
-/// Only these orders have this currency. The shop's checks do not know them, and leave their charges out.
+/// Only the orders of this folder have this currency. The shop's checks do not know them, and leave their charges out.
 pub const CURRENCY: &str = "EUR";
 /// Each marked text begins with this.
 const MARK: &str = "Zq7-";

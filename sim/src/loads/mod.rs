@@ -13,6 +13,7 @@ mod erasure;
 mod feed;
 mod queues;
 mod runs;
+mod staff;
 
 pub use erasure::CURRENCY as ERASURE_CURRENCY;
 
@@ -33,7 +34,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 const WORLDS_SHARE: f64 = 0.85;
 /// The time that a healed cluster has for the work in progress of a load, and again for each check.
 const ENDS_WITHIN: Duration = Duration::from_secs(180);
-/// The same for an erasure. It waits for its order, and a lost gateway response is retried minutes later.
+/// The same for erasures and staff. They wait for orders, and a lost gateway response is retried minutes later.
 const ERASED_WITHIN: Duration = Duration::from_secs(1_200);
 
 /// The loads of one world.
@@ -56,13 +57,15 @@ enum Load {
     Feed(Feed),
     /// It checks while it runs.
     Attempts,
+    /// So does this one.
+    Staff,
 }
 
 impl Loads {
     /// Starts the loads that the seed chooses. Call it before the first fault.
     pub async fn start(world: &Arc<World>, seed: u64) -> Self {
         let names = [client::COUNTERS, documents::COUNTERS, queues::COUNTERS, runs::COUNTERS, erasure::COUNTERS];
-        names.concat().iter().chain(feed::COUNTERS).for_each(|name| counters::declare(name));
+        names.concat().iter().chain(feed::COUNTERS).chain(staff::COUNTERS).for_each(|name| counters::declare(name));
         let (mut random, stop, mut all) = (StdRng::seed_from_u64(seed ^ 0x10AD), CancellationToken::new(), Vec::new());
         // The feed is first, because it must be on before the other loads write.
         for (name, load) in [
@@ -72,10 +75,12 @@ impl Loads {
             ("RUNS", Load::Runs(Runs::default())),
             ("ERASURE", Load::Erasure(Erasure::default())),
             ("ATTEMPTS", Load::Attempts),
+            ("STAFF", Load::Staff),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
             let is_chosen = match load {
                 Load::Attempts => world.settings.is_planned,
+                Load::Staff => seed % 5 == 2,
                 _ => random.random_bool(WORLDS_SHARE),
             };
             if !is_chosen {
@@ -99,7 +104,7 @@ impl Loads {
     /// Waits for the end of each load, and checks it. Call it when the cluster has settled.
     pub async fn check(&mut self) {
         let checks = self.all.iter_mut().map(|Running { load, client, task }| async move {
-            let time = if matches!(**load, Load::Erasure(_)) { ERASED_WITHIN } else { ENDS_WITHIN };
+            let time = if matches!(**load, Load::Erasure(_) | Load::Staff) { ERASED_WITHIN } else { ENDS_WITHIN };
             within(time, client, async { _ = (&mut *task).await }).await;
             task.abort();
             // A check demands only what was acknowledged before its own instant.
@@ -140,6 +145,7 @@ impl Load {
             Self::Erasure(load) => load.run(&client).await,
             Self::Feed(load) => load.run(&client).await,
             Self::Attempts => attempts::run(&client).await,
+            Self::Staff => staff::run(&client).await,
         }
     }
 
@@ -150,7 +156,7 @@ impl Load {
             Self::Runs(load) => load.check(client).await,
             Self::Erasure(load) => load.check(client).await,
             // The feed's check needs the writes of all other loads.
-            Self::Feed(_) | Self::Attempts => {}
+            Self::Feed(_) | Self::Attempts | Self::Staff => {}
         }
     }
 
@@ -161,7 +167,7 @@ impl Load {
             Self::Runs(load) => load.check_restored(client, requested).await,
             Self::Erasure(load) => load.check_reads(client, requested).await,
             Self::Feed(load) => load.check_restored(client).await,
-            Self::Attempts => {}
+            Self::Attempts | Self::Staff => {}
         }
     }
 }

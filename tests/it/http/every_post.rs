@@ -78,6 +78,14 @@ async fn ready(shop: &Shop, post: &str, tag: &str) -> Ready {
             Ready::new(&(order + "/returns"), parcel(1), parcel(2))
         }
         "/v1/orders/{id}/refunds" => Ready::new(&(confirmed(shop, tag).await + "/refunds"), part(300), part(299)),
+        "/v1/orders/{id}/payments" => Ready::new(&(invoiced(shop, tag).await + "/payments"), part(300), part(299)),
+        "/v1/orders/{id}/resolve" => {
+            let order = invoiced(shop, tag).await;
+            for action in ["payments", "refunds"] {
+                insist(shop, &format!("{order}/{action}"), action, &part(300)).await;
+            }
+            Ready::new(&(order + "/resolve"), json!({"action": "refunded_outside"}), json!({"action": "retry"}))
+        }
         "/v1/inventory/import" => {
             let rows = |on_hand: u64| json!({"items": [{"sku": tag, "on_hand": on_hand}]});
             Ready::new(post, rows(5), rows(6))
@@ -280,6 +288,12 @@ async fn made(shop: &Shop, route: &str, tag: &str, body: &Value, status: &str) -
 async fn confirmed(shop: &Shop, tag: &str) -> String {
     put(shop, tag).await;
     made(shop, "/v1/orders", tag, &order(tag, 2), "confirmed").await
+}
+
+async fn invoiced(shop: &Shop, tag: &str) -> String {
+    let items = json!([{"sku": "fee", "quantity": 1, "unit_price": 1000, "stocked": false}]);
+    let body = json!({"customer_id": "ada", "currency": "USD", "payment": "external", "items": items});
+    made(shop, "/v1/orders", tag, &body, "confirmed").await
 }
 
 async fn authorized(shop: &Shop, tag: &str) -> String {

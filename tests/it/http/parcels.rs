@@ -191,3 +191,42 @@ async fn tracking_number_is_corrected_or_removed() {
     }
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn basket_on_invoice_is_exported_and_refuses_wrong_requests_with_their_reason() {
+    let shop = Shop::start(1).await;
+    let skus = ["a", "b", "c", "d"];
+    for sku in skus {
+        shop.stock(sku, 1).await;
+    }
+    let body = json!({
+        "customer_id": "ada", "currency": "EUR", "payment": "external",
+        "items": skus.map(|sku| json!({"sku": sku, "quantity": 1, "unit_price": 119})),
+        "adjustments": [{"type": "tax", "amount": 76, "included": true}],
+    });
+    let placed = shop.send("POST", "/v1/orders").key("k").json(&body).await_answer().await.is(201);
+    let path = format!("/v1/orders/{}", placed.text("id"));
+    shop.wait_until(&path, "the order is confirmed", |order| order["payment_status"] == "due").await;
+    let table = shop.get("/v1/orders/export").await_answer().await.is(200).text;
+    assert!(table.trim_end().ends_with(",76,476,0.76,4.76,external,"), "{table}");
+
+    let sent = shop.send("POST", &format!("{path}/fulfillments")).await_answer().await.is(200);
+    let money = |amount: i64, currency: &str| json!({"amount": amount, "currency": currency});
+    for (action, body, status, said) in [
+        ("payments", json!({"amount": money(477, "EUR")}), 409, "more-than-due"),
+        ("payments", json!({"amount": money(1, "USD")}), 422, "amount.currency"),
+        ("returns", json!({"refund": money(477, "EUR")}), 409, "more-than-paid"),
+        ("returns", json!({"refund": money(1, "USD")}), 422, "refund.currency"),
+        ("returns", json!({"refund": money(-1, "EUR")}), 422, "refund.amount"),
+        ("resolve", json!({"action": "close"}), 409, "action-not-possible"),
+        ("cancel", json!({"strict": true}), 409, "illegal-transition"),
+    ] {
+        let refused = shop.send("POST", &format!("{path}/{action}")).json(&body).await_answer().await.is(status);
+        assert!(refused.text.contains(said), "{}", refused.text);
+    }
+    let parcel = format!("{path}/fulfillments/{}", sent.body["fulfillments"][0]["id"].as_str().expect("an id"));
+    for (key, status) in [("undo", 200), ("undo", 200), ("again", 404)] {
+        shop.send("DELETE", &parcel).key(key).await_answer().await.is(status);
+    }
+    shop.stop().await;
+}

@@ -77,12 +77,12 @@ async fn amounts_have_the_servers_digits() {
     }
 
     browser.press("Refund money").await;
-    browser.read_in("dialog", "The customer gets IQD 2.500 back").await;
+    browser.read_in("dialog", "IQD 2.500 of IQD 2.500 can still be refunded").await;
     browser.fill("Amount in IQD", "1,500").await;
     browser.read_in("dialog", "1,500 can mean two amounts").await;
     browser.fill("Amount in IQD", "1,5").await;
     browser.read_in("dialog", "The customer gets IQD 1.500 back").await;
-    confirm(&mut browser, "Refund").await;
+    confirm(&mut browser, "Refund IQD\u{a0}1.500").await;
     assert_eq!(amounts(cluster.node(0), &id, "refunds").await, [1500]);
     close(browser).await;
 }
@@ -130,7 +130,7 @@ async fn dialogs_announce_the_amount_that_is_refunded() {
     browser.press("Cancel items").await;
     browser.fill("lamp", "1").await;
     browser.read_in("dialog", "The customer gets €119.00 back. 1 × lamp will not be sent.").await;
-    confirm(&mut browser, "Cancel items").await;
+    confirm(&mut browser, "Cancel and refund €119.00").await;
     assert_eq!(amounts(node, &id, "cancellations").await, [11_900]);
 
     browser.press("Ship").await;
@@ -138,12 +138,13 @@ async fn dialogs_announce_the_amount_that_is_refunded() {
     confirm(&mut browser, "Mark as shipped").await;
 
     browser.press("Return and refund").await;
+    browser.press("All").await;
     browser.fill("lamp", "0").await;
     browser.read_in("dialog", "The customer gets €107.00 back. 1 item will be added to the stock.").await;
     browser.toggle("Refund shipping").await;
     browser.toggle("Put back into stock").await;
     browser.read_in("dialog", "The customer gets €112.95 back. 1 item will stay out of the stock.").await;
-    confirm(&mut browser, "Refund").await;
+    confirm(&mut browser, "Return and refund €112.95").await;
     assert_eq!(amounts(node, &id, "returns").await, [11_295]);
     assert_eq!(node.http_get("/v1/inventory/book").await.json()["on_hand"], 99);
 
@@ -168,9 +169,40 @@ async fn partly_shipped_order_takes_a_return_and_another_tracking_number() {
     browser.read_in("[data-key=Parcels]", "Tracking <b>1Z999</b>").await;
 
     browser.press("Return and refund").await;
+    browser.fill("mug", "1").await;
     browser.read_in("dialog", "The customer gets €12.50 back. 1 item will be added to the stock.").await;
-    confirm(&mut browser, "Refund").await;
+    confirm(&mut browser, "Return and refund €12.50").await;
     assert_eq!(amounts(node, &id, "returns").await, [1250]);
+    close(browser).await;
+}
+
+#[tokio::test]
+async fn long_invoice_is_paid_and_returned_with_the_amount_in_view() {
+    let _turn = turn().await;
+    let (cluster, mut browser) = shop().await;
+    let node = cluster.node(0);
+    let line = |at| json!({"sku": format!("song{at}"), "quantity": 2, "unit_price": 210, "stocked": false});
+    let items: Value = (0..40).map(line).collect();
+    let id = place(node, json!({"items": items, "payment": "external", "payment_method": ""})).await;
+    act(node, &id, "fulfillments", json!({})).await;
+    browser.visit(&format!("orders/{id}")).await;
+    browser.press("Undo").await;
+    confirm(&mut browser, "Undo shipment").await;
+    browser.press("Ship").await;
+    confirm(&mut browser, "Mark as shipped").await;
+    browser.press("Record payment").await;
+    browser.fill("Amount in EUR", "167").await;
+    confirm(&mut browser, "Record €167.00").await;
+
+    browser.press("Return and refund").await;
+    browser.read_in("dialog", "Choose at least one item").await;
+    browser.fill("song0", "1").await;
+    browser.read_in("dialog", "The amount due falls by €1.00. You have to pay €1.10 back.").await;
+    browser.wait("named('button', 'Return and credit €2.10').getBoundingClientRect().bottom < innerHeight").await;
+    confirm(&mut browser, "Return and credit €2.10").await;
+    browser.press("Mark as paid back").await;
+    confirm(&mut browser, "Mark €1.10 as paid back").await;
+    browser.read_in(ITEMS, "Paid €167.00 Refunded -€1.10 Net paid €165.90 Due €0.00").await;
     close(browser).await;
 }
 
@@ -201,15 +233,14 @@ async fn a_dialog_shows_a_changed_order_and_can_be_confirmed_again() {
     browser.read_in("dialog", "The customer gets €25.00 back").await;
 
     act(node, &id, "refunds", json!({"amount": {"amount": 500, "currency": "EUR"}})).await;
-    browser.press("Cancel order").await;
+    browser.press("Cancel and refund €25.00").await;
     browser.read_in("dialog", "The order has changed").await;
     browser.read_in("dialog", "The customer gets €20.00 back").await;
     // The second half of a double click does not confirm the new amount.
-    let click =
-        "named('button', 'Cancel order').dispatchEvent(new MouseEvent('click', { detail: 2, cancelable: true }))";
+    let click = "named('button', 'Cancel and refund €20.00').dispatchEvent(new MouseEvent('click', { detail: 2, cancelable: true }))";
     assert_eq!(browser.evaluate(click).await, false);
     assert_eq!(node.http_get(&format!("/v1/orders/{id}")).await.json()["status"], "confirmed");
-    confirm(&mut browser, "Cancel order").await;
+    confirm(&mut browser, "Cancel and refund €20.00").await;
     browser.read_in(ITEMS, "Refunded -€25.00 Net paid €0.00").await;
 
     // A colleague ships one mug, and then the other one.
@@ -234,10 +265,10 @@ async fn a_lost_answer_does_not_refund_twice() {
     browser.press("Refund money").await;
     browser.fill("Amount in EUR", "5").await;
     browser.evaluate(LOSE_NEXT_ANSWER).await;
-    browser.press("Refund").await;
+    browser.press("Refund €5.00").await;
     browser.read_in("dialog", "It may have been done").await;
     browser.fill("Reason (optional)", "another text").await;
-    confirm(&mut browser, "Refund").await;
+    confirm(&mut browser, "Refund €5.00").await;
     assert_eq!(amounts(cluster.node(0), &id, "refunds").await, [500]);
     close(browser).await;
 }

@@ -20,11 +20,12 @@ const FILL: &str = r#"
         'refunds', CASE n % 50 WHEN 0 THEN '[{"status": "succeeded", "amount": {"amount": 5}}]'::jsonb ELSE '[]' END)
     FROM new.payment, generate_series(1, 2000) AS n"#;
 
-/// A hash of the copied rows in each view.
+/// A hash of the copied rows in each view, without the columns that the earlier release lacks.
 fn contents(postgres: &Postgres) -> [String; 4] {
     VIEWS.map(|view| {
         let hash = "count(*) > 0, md5(string_agg(v::text, '' ORDER BY v::text))";
-        postgres.sql(&format!("SELECT {hash} FROM (TABLE quorate.{view} EXCEPT TABLE new.{view}) AS v"))
+        let rows = "SELECT to_jsonb(r) - '{payment,amount_due,tax_included,reservation,stocked}'::text[] FROM";
+        postgres.sql(&format!("SELECT {hash} FROM ({rows} quorate.{view} AS r EXCEPT {rows} new.{view} AS r) AS v"))
     })
 }
 
@@ -76,6 +77,20 @@ async fn a_copy_of_an_earlier_release_gets_the_indexes_in_place() {
         let plan = postgres.sql(&format!("EXPLAIN {question}"));
         assert!(plan.contains(scan), "{question}{plan}");
     }
+
+    // A copy that has the indexes gets new columns, too.
+    postgres.sql(
+        "DROP VIEW quorate.order_items; CREATE VIEW quorate.order_items AS SELECT id AS order_id FROM quorate.orders;
+         ALTER VIEW quorate.order_items OWNER TO shop",
+    );
+    let invoice = json!({"customer_id": "bo", "currency": "EUR", "payment": "external",
+        "items": [{"sku": "song", "quantity": 1, "unit_price": 119, "stocked": false}],
+        "adjustments": [{"type": "tax", "amount": 19, "included": true}]});
+    assert!(node.post("/v1/orders", &invoice, &[("idempotency-key", "invoice")]).await.is_success());
+    once(&cluster, &postgres, &[]).await;
+    let terms = "SELECT payment, payment_status, amount_due, tax_included, stocked \
+                 FROM quorate.orders JOIN quorate.order_items ON order_id = id WHERE customer_id = 'bo'";
+    assert_eq!(postgres.sql(terms), "external|due|119|19|f");
 
     // An app's own type with one of these names may have any JSON.
     let odd = r#"'{"created_at": "2026-13-45T00:00Z", "captured": {"amount": "all"}}'"#;

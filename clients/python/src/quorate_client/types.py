@@ -39,6 +39,7 @@ class OrderItem(TypedDict):
     quantity: int
     unit_price: int
     name: NotRequired[str]
+    stocked: NotRequired[bool]
 
 
 class Units(TypedDict):
@@ -83,10 +84,19 @@ class OrderRefund(TypedDict):
     reason: NotRequired[str]
 
 
+class RecordedPayment(TypedDict):
+    """Money that has arrived outside the gateway."""
+
+    amount: Money
+    created_at: str
+    reference: NotRequired[str]
+
+
 class Adjustment(TypedDict):
     """`shipping`, `tax` or `discount`. A discount is subtracted from the total.
 
     A tax or discount belongs to the lines of `sku`, to shipping if `on` is `"shipping"`, or else to the whole order.
+    A tax that is `included` in the prices does not add to the total.
     """
 
     type: str
@@ -94,6 +104,7 @@ class Adjustment(TypedDict):
     name: NotRequired[str]
     sku: NotRequired[str]
     on: NotRequired[str]
+    included: NotRequired[bool]
 
 
 class Address(TypedDict):
@@ -137,6 +148,12 @@ class Order(TypedDict):
     return_url: NotRequired[str]
     reason: NotRequired[Reason]
     attention: NotRequired[str]
+    actions: NotRequired[list[str]]
+    amount_owed: NotRequired[Money]
+    payment: NotRequired[str]
+    amount_due: NotRequired[Money]
+    payments: NotRequired[list[RecordedPayment]]
+    reservation: NotRequired[str]
     redacted_at: NotRequired[str]
     version: int
     created_at: str

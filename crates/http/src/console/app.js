@@ -140,7 +140,8 @@ function moving(change) {
 
 /**
  * Asks before a change, and says what it does. `act` gets the form's data. If it fails, the dialog stays open with the
- * reason. `preview` returns what the change does with the present input.
+ * reason. `preview` returns what the change does with the present input. `confirm` is the name of the button, or a
+ * function that returns it for that input.
  *
  * Returns `redraw(content)`, which shows the preview again and replaces the content if one is given, and `warn(text)`.
  */
@@ -152,13 +153,14 @@ function ask({ title, content = [], preview = null, confirm, isDanger = false, i
   const redraw = (changed) => {
     if (changed !== undefined) patch(fields, nodes(changed));
     if (preview !== null) patch(effect, nodes(preview(new FormData(form))));
+    submit.textContent = typeof confirm === "function" ? confirm(new FormData(form)) : confirm;
   };
   const warn = (text) => patch(message, nodes(text && h("p", { class: "notice bad" }, text)));
   // A double click or a held key confirms once: the dialog may show other facts by the second time.
   const once = (event) => {
     if (event.detail > 1 || (event.repeat && event.key === "Enter")) event.preventDefault();
   };
-  const submit = h("button", { class: isDanger ? "danger" : "main", onclick: once }, confirm);
+  const submit = h("button", { class: isDanger ? "danger" : "main", onclick: once });
   const onsubmit = async (event) => {
     event.preventDefault();
     if (submit.getAttribute("aria-disabled") === "true") return;

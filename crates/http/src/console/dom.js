@@ -4,7 +4,7 @@
 /* exported time, words */
 
 const SVG = "http://www.w3.org/2000/svg";
-const HANDLERS = ["onclick", "onsubmit", "oninput", "onchange", "onkeydown", "onpointermove", "onpointerleave"];
+const HANDLERS = ["onclick", "onsubmit", "oninput", "onchange", "onfocus", "onkeydown", "onpointermove", "onpointerleave"];
 
 /** An element. `props` holds attributes and handlers; `null`, `false` and absent children are left out. */
 function h(tag, props = {}, ...children) {

@@ -1,4 +1,5 @@
 //! Adds the generated columns and the indexes to a copy that lacks them. A new copy gets them in the same way.
+//! The views of an older copy also get their new columns.
 //!
 //! The copy is correct without them. So a failure is reported, and never ends the mirror.
 
@@ -16,12 +17,12 @@ use tokio_postgres::{Client, Error, error::SqlState, types::Type};
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout TO '3s'";
 /// The pause after an attempt that did not get its locks.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// The last column of each view that has gained columns.
+const LAST_COLUMNS: [(&str, &str); 2] = [("orders", "reservation"), ("order_items", "stocked")];
 
 impl Database {
     pub async fn upgrade_if_due(&mut self, progress: &mut Progress<'_>) -> Result<(), Setback> {
-        if self.upgrade_at.take_if(|at| *at <= Instant::now()).is_none()
-            || self.connection.version < indexes::VERSION_MIN
-        {
+        if self.upgrade_at.take_if(|at| *at <= Instant::now()).is_none() {
             return Ok(());
         }
         self.begin_as_writer(progress).await?;
@@ -31,15 +32,21 @@ impl Database {
         let is_locked = [SqlState::LOCK_NOT_AVAILABLE, SqlState::T_R_DEADLOCK_DETECTED].contains(response.code());
         self.upgrade_at = is_locked.then(|| Instant::now() + RETRY_PAUSE);
         let again = if is_locked { "in a minute" } else { "at its next start" };
-        progress.note(&format!("the indexes were not added: {}; the mirror tries again {again}", response.message()));
+        progress.note(&format!(
+            "the new columns and indexes were not added: {}; the mirror tries again {again}",
+            response.message()
+        ));
         Ok(())
     }
 
     /// Ends the open transaction, unless it fails.
     async fn upgrade(&self, progress: &Progress<'_>) -> Result<(), Error> {
         let (client, names) = (self.client(), INDEXES.map(|(name, _)| name));
+        extend_views(client).await?;
         let missing = "SELECT FROM unnest($1) AS name WHERE to_regclass(name) IS NULL";
-        if client.execute_typed(missing, &[(&names.as_slice(), Type::TEXT_ARRAY)]).await? == 0 {
+        if self.connection.version < indexes::VERSION_MIN
+            || client.execute_typed(missing, &[(&names.as_slice(), Type::TEXT_ARRAY)]).await? == 0
+        {
             return client.batch_execute("COMMIT").await;
         }
         // PostgreSQL 18 refuses to update such a table if a publication leaves out its generated columns.
@@ -100,13 +107,27 @@ async fn add_columns(client: &Client) -> Result<(), Error> {
     let names: Vec<&str> = views.iter().map(|(name, _)| *name).collect();
     client.batch_execute(&format!("LOCK {}; {}", names.join(", "), indexes::add_columns())).await?;
     for (name, query) in views {
-        // A replaced view would lose options such as `security_invoker`.
-        let options = "SELECT coalesce('WITH (' || array_to_string(reloptions, ', ') || ')', '') FROM pg_class \
-                       WHERE oid = to_regclass($1)";
-        let options: String = client.query_typed_one(options, &[(&name, Type::TEXT)]).await?.try_get(0)?;
-        client
-            .batch_execute(&format!("CREATE OR REPLACE VIEW {name} {options} AS {}", indexes::view(query, true)))
-            .await?;
+        replace_view(client, name, &indexes::view(query, true)).await?;
     }
     Ok(())
+}
+
+async fn extend_views(client: &Client) -> Result<(), Error> {
+    let present = "SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname::text = $2";
+    for (name, query) in VIEWS {
+        let Some((_, column)) = LAST_COLUMNS.iter().find(|(view, _)| *view == name) else { continue };
+        if client.execute_typed(present, &[(&name, Type::TEXT), (column, Type::TEXT)]).await? == 0 {
+            client.batch_execute(LOCK_TIMEOUT).await?;
+            replace_view(client, name, &indexes::view(query, has_columns(client).await?)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn replace_view(client: &Client, name: &str, query: &str) -> Result<(), Error> {
+    // A replaced view would lose options such as `security_invoker`.
+    let options = "SELECT coalesce('WITH (' || array_to_string(reloptions, ', ') || ')', '') FROM pg_class \
+                   WHERE oid = to_regclass($1)";
+    let options: String = client.query_typed_one(options, &[(&name, Type::TEXT)]).await?.try_get(0)?;
+    client.batch_execute(&format!("CREATE OR REPLACE VIEW {name} {options} AS {query}")).await
 }

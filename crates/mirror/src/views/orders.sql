@@ -16,5 +16,11 @@ SELECT id,
        _created_at AS created_at,
        (data->>'updated_at')::timestamptz AS updated_at,
        version,
-       data
+       data,
+       coalesce(data->>'payment', 'gateway') AS payment,
+       coalesce((data->'amount_due'->>'amount')::bigint, 0) AS amount_due,
+       (SELECT coalesce(sum((line->>'amount')::bigint), 0)::bigint
+        FROM jsonb_array_elements(data->'adjustments') AS line
+        WHERE line->>'included' = 'true') AS tax_included,
+       data->>'reservation' AS reservation
 FROM {order} AS o

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 pub struct PlaceOrder {
     /// The client's own id for the customer.
     pub customer_id: String,
-    /// 1 to 100 lines. A SKU may be on several of them.
+    /// 1 to 1,500 lines. A SKU may be on several of them.
     pub items: Vec<PlaceItem>,
     /// Shipping, tax and discounts: at most 20.
     #[serde(default)]
@@ -96,7 +96,7 @@ impl PlaceOrder {
             gateway_customer: None,
             return_url: None,
         };
-        form.check(Checks::default()).map(|(order, _)| order)
+        form.check(Checks::default(), false).map(|(order, _)| order)
     }
 }
 

@@ -4,7 +4,7 @@ use crate::currencies;
 use std::sync::LazyLock;
 
 /// The files share one scope, so they can use each other's functions. Pages are listed in this order.
-const FILES: [&str; 13] = [
+const FILES: [&str; 15] = [
     include_str!("money.js"),
     include_str!("parts.js"),
     include_str!("order_lines.js"),
@@ -12,6 +12,8 @@ const FILES: [&str; 13] = [
     include_str!("order_timeline.js"),
     include_str!("order_page.js"),
     include_str!("order_dialog.js"),
+    include_str!("order_inputs.js"),
+    include_str!("order_resolutions.js"),
     include_str!("order_actions.js"),
     include_str!("orders.js"),
     include_str!("payments.js"),

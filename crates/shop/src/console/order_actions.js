@@ -1,124 +1,120 @@
 // The changes that staff make to an order. `OrderDialog` describes the members of an action.
 
-/* global button, checkbox, count, field, h, itemList, leftToReturn, leftToShip, money, OrderDialog, parseAmount */
-/* global typedAmount, unitsIn, withNames */
-/* exported orderActions, trackingButton */
+/* global amountField, button, checkbox, chosenAmount, chosenItems, count, field, h, itemList, leftToReturn, leftToShip */
+/* global money, moneyButton, moneyText, optional, OrderDialog, parseAmount, quantities, reasonField, RESOLUTIONS, unitsIn */
+/* global withNames */
+/* exported orderActions, trackingButton, undoButton */
 
 const hasStatus = (...statuses) => (order) => statuses.includes(order.status);
 /** True for an order that needs attention and is not being cancelled. */
 const isInterrupted = (order) => order.status === "needs_attention" && order.reason === undefined;
-const hasLostDispute = (order) => isInterrupted(order) && order.attention?.startsWith("the dispute is lost") === true;
+const isConfirmed = hasStatus("confirmed", "partially_fulfilled", "fulfilled", "partially_returned", "returned");
+const isSold = (order) => isConfirmed(order) || isInterrupted(order);
+const hasUnshipped = (order) => isSold(order) && unitsIn(leftToShip(order)) > 0;
 /** Trouble with a refund stops no shipment. */
-const isShippable = (order) => hasStatus("confirmed", "partially_fulfilled")(order)
-  || (isInterrupted(order) && owesMoney(order) && !hasLostDispute(order) && unitsIn(leftToShip(order)) > 0);
-const isPaid = hasStatus("confirmed", "partially_fulfilled", "fulfilled", "partially_returned", "returned");
+const isShippable = (order) => hasUnshipped(order) && !order.actions?.some((action) => ["acknowledge", "close"].includes(action));
 
 const SHIP = {
   name: "Ship", isMain: true, title: "Ship items", confirm: "Mark as shipped", done: "The items are marked as shipped.",
   route: "POST /v1/orders/{id}/fulfillments",
   isPossible: isShippable,
-  fields: (order, form) => [quantities(leftToShip(order), form), field("Tracking number (optional)", "tracking", { maxlength: 64 })],
+  fields: (order, form) => [quantities(leftToShip(order), form, Infinity), field("Tracking number (optional)", "tracking", { maxlength: 64 })],
   bodyOf: (order, form) => ({ items: chosenItems(leftToShip(order), form), tracking: optional(form, "tracking") }),
   describe: (order, { items }) => {
     const rest = unitsIn(leftToShip(order)) - unitsIn(items);
-    return `${count(unitsIn(items), "item")} will be marked as shipped. ${rest > 0 ? `${count(rest, "item")} will be left to ship. ` : ""}Shipped items can no longer be cancelled.`;
+    return `${count(unitsIn(items), "item")} will be marked as shipped. ${rest > 0 ? `${count(rest, "item")} will be left to ship.` : ""}`;
   },
 };
 
 const RETURN = {
-  name: "Return and refund", title: "Return and refund", confirm: "Refund", done: "The return is recorded, and the refund has started.",
-  route: "POST /v1/orders/{id}/returns", hasDryRun: true,
-  isPossible: (order) => (isPaid(order) || isInterrupted(order)) && unitsIn(leftToReturn(order)) > 0,
+  name: "Return and refund", title: "Return and refund", confirm: "Return", done: "The return is recorded.",
+  route: "POST /v1/orders/{id}/returns", hasDryRun: true, confirmWith: moneyButton("Return"),
+  isPossible: (order) => isSold(order) && unitsIn(leftToReturn(order)) > 0,
   fields: (order, form) => [
     quantities(leftToReturn(order), form),
-    h("div", {}, checkbox("Put back into stock", "restock", { checked: true }), canRefundShipping(order) && checkbox("Refund shipping", "shipping")),
+    h("div", {}, restockBox(), canRefundShipping(order) && checkbox("Refund shipping", "shipping")),
+    amountField(`Another refund in ${order.currency} (optional)`, form),
     reasonField(),
   ],
   bodyOf: (order, form) => ({
     items: chosenItems(leftToReturn(order), form), reason: optional(form, "reason"),
     ...(!form.has("restock") && { restock: false }), ...(form.has("shipping") && { refund_shipping: true }),
+    ...(optional(form, "amount") && { refund: { amount: parseAmount(form.get("amount"), order.currency), currency: order.currency } }),
   }),
-  describe: (_, { items, restock = true }, refund) =>
-    `${getsBack(refund)} ${count(unitsIn(items), "item")} will ${restock ? "be added to" : "stay out of"} the stock.`,
+  describe: (order, body, after) => `${moneyText(order, after)} ${stockText(order, body)}`,
 };
 
 const REFUND = {
-  name: "Refund money", title: "Refund money", confirm: "Refund", done: "The refund has started.",
+  name: "Refund money", title: "Refund money", confirm: "Refund", done: "The refund is recorded.",
   route: "POST /v1/orders/{id}/refunds",
-  isPossible: (order) => isPaid(order) && order.refundable.amount > 0,
-  fields: ({ currency, refundable, total }, form) => [
-    field(`Amount in ${currency}`, "amount", { inputmode: "decimal", value: form?.get("amount") ?? typedAmount(refundable), required: true },
-      `${money(refundable)} of ${money(total)} can still be refunded.`),
-    reasonField(),
-  ],
-  bodyOf: ({ currency, refundable }, form) => {
-    const amount = parseAmount(form.get("amount"), currency);
-    if (amount === 0) throw new Error("Enter an amount above zero.");
-    if (amount > refundable.amount) throw new Error(`At most ${money(refundable)} can be refunded.`);
-    return { amount: { amount, currency }, reason: optional(form, "reason") };
-  },
-  describe: (_, { amount }) => `The customer gets ${money(amount)} back and keeps the items.`,
+  isPossible: (order) => isConfirmed(order) && order.refundable.amount > 0,
+  fields: ({ currency, refundable, total }, form) =>
+    [amountField(`Amount in ${currency}`, form, `${money(refundable)} of ${money(total)} can still be refunded.`), reasonField()],
+  bodyOf: ({ refundable }, form) => ({ amount: chosenAmount(form, refundable, "can be refunded"), reason: optional(form, "reason") }),
+  describe: (order, { amount }) => `${moneyText(order, { ...order, would_refund: amount })} The customer keeps the items.`,
+  confirmWith: (_, { amount }) => `Refund ${money(amount)}`,
+};
+
+const RECORD_PAYMENT = {
+  name: "Record payment", title: "Record a payment", confirm: "Record", done: "The payment is recorded.",
+  route: "POST /v1/orders/{id}/payments",
+  isPossible: (order) => order.payment_status === "due",
+  fields: ({ currency, amount_due }, form) =>
+    [amountField(`Amount in ${currency}`, form, `${money(amount_due)} is due.`), field("Reference (optional)", "reference", { maxlength: 140 })],
+  bodyOf: ({ amount_due }, form) => ({ amount: chosenAmount(form, amount_due, "is due"), reference: optional(form, "reference") }),
+  describe: ({ amount_due }, { amount }) =>
+    `${money(amount)} has arrived, and ${money({ ...amount, amount: amount_due.amount - amount.amount })} stays due. This cannot be undone.`,
+  confirmWith: (_, { amount }) => `Record ${money(amount)}`,
+};
+
+const CANCEL = {
+  route: "POST /v1/orders/{id}/cancel", hasDryRun: true, isDanger: true,
+  fields: (order) => [isSold(order) && restockBox(), reasonField()],
+  bodyOf: (order, form) => ({ strict: true, reason: optional(form, "reason"), ...(isSold(order) && !form.has("restock") && { restock: false }) }),
+  describe: (order, { items = leftToShip(order), restock }, after) => (isSold(order)
+    ? `${moneyText(order, after)} ${itemList(withNames(order, items), 3)} will not be sent. ${stockText(order, { items, restock })} This cannot be undone.`
+    : "The customer is not charged. The items will be available for other orders. This cannot be undone."),
+  confirmWith: (order, body, after) => isSold(order) && moneyButton("Cancel")(order, body, after),
 };
 
 const CANCEL_ITEMS = {
-  name: "Cancel items", title: "Cancel items", confirm: "Cancel items", isDanger: true, done: "The items are cancelled.",
-  route: "POST /v1/orders/{id}/cancel", hasDryRun: true,
-  isPossible: (order) => isShippable(order) && unitsIn(leftToShip(order)) > 1,
-  fields: (order, form) => [quantities(leftToShip(order), form, 0), reasonField()],
-  bodyOf: (order, form) => ({ items: chosenItems(leftToShip(order), form), reason: optional(form, "reason") }),
-  describe: (order, { items }, refund) => `${getsBack(refund)} ${itemList(withNames(order, items))} will not be sent. This cannot be undone.`,
+  ...CANCEL, name: "Cancel items", title: "Cancel items", confirm: "Cancel items", done: "The items are cancelled.",
+  isPossible: (order) => isSold(order) && unitsIn(leftToShip(order)) > 1,
+  fields: (order, form) => [quantities(leftToShip(order), form), CANCEL.fields(order)],
+  bodyOf: (order, form) => ({ ...CANCEL.bodyOf(order, form), items: chosenItems(leftToShip(order), form) }),
 };
 
-/** `/cancel` without items. Its effect depends on the order's status. */
-const WITHOUT_INPUT = { route: "POST /v1/orders/{id}/cancel", fields: () => [], bodyOf: () => ({}) };
-
 const CANCEL_ORDER = {
-  ...WITHOUT_INPUT, hasDryRun: true,
-  name: "Cancel order", title: "Cancel this order?", confirm: "Cancel order", isDanger: true, done: "The order is being cancelled.",
-  isPossible: hasStatus("pending", "backordered", "reserved", "authorized", "confirmed"),
-  describe: (order, _, refund) =>
-    `${isPaid(order) ? getsBack(refund) : "The customer is not charged."} ${itemList(leftToShip(order))} will be available for other orders. This cannot be undone.`,
+  ...CANCEL, name: "Cancel order", title: "Cancel this order?", confirm: "Cancel order", done: "The order is being cancelled.",
+  isPossible: (order) => hasStatus("pending", "backordered", "reserved", "authorized")(order) || (isSold(order) && order.fulfillments.length === 0),
 };
 
 const CANCEL_REST = {
-  ...WITHOUT_INPUT, hasDryRun: true,
-  name: "Cancel the rest", title: "Cancel the rest?", confirm: "Cancel the rest", isDanger: true, done: "The rest of the order is cancelled.",
-  isPossible: hasStatus("partially_fulfilled"),
-  describe: (order, _, refund) => `${getsBack(refund)} ${itemList(leftToShip(order))} will not be sent. This cannot be undone.`,
+  ...CANCEL, name: "Cancel the rest", title: "Cancel the rest?", confirm: "Cancel the rest", done: "The rest of the order is cancelled.",
+  isPossible: (order) => hasUnshipped(order) && order.fulfillments.length > 0,
 };
 
-const RETRY = {
-  ...WITHOUT_INPUT,
-  name: "Try again", isMain: true, title: "Try again?", confirm: "Try again", done: "The order is being tried again.",
-  isPossible: (order) => order.status === "needs_attention" && owesMoney(order) && !hasLostDispute(order),
-  fields: (order) => h("p", {}, order.attention),
-  describe: () => "The payment gateway is asked again to return the customer's money. No money is returned twice.",
-};
-
-const ACKNOWLEDGE = {
-  ...WITHOUT_INPUT,
-  name: "Acknowledge", isMain: true, title: "Acknowledge this?", confirm: "Acknowledge", done: "The order no longer needs attention.",
-  isPossible: (order) => order.status === "needs_attention" && !owesMoney(order) && !hasLostDispute(order),
-  fields: (order) => h("p", {}, order.attention),
-  describe: () => "The order gets its previous status again. No money is moved.",
-};
-
-const CLOSE = {
-  ...WITHOUT_INPUT,
-  name: "Close order", isMain: true, title: "Close this order?", confirm: "Close order", isDanger: true, done: "The order is closed.",
-  isPossible: hasLostDispute,
-  describe: (order) => {
-    const left = leftToShip(order);
-    return `The customer's bank has taken the money back, so nothing is refunded.${left.length > 0 ? ` ${itemList(left)} will be available for other orders.` : ""}`;
-  },
-};
+function undoButton(order, { id, items }) {
+  const action = {
+    title: "Undo this shipment?", confirm: "Undo shipment", isDanger: true, done: "The shipment is undone.",
+    route: "DELETE /v1/orders/{id}/fulfillments/{fulfillment}", partId: id,
+    isPossible: (now) => {
+      const kept = new Map(leftToReturn(now).map(({ sku, quantity }) => [sku, quantity]));
+      return hasParcel(now, id) && items.every(({ sku, quantity }) => quantity <= kept.get(sku));
+    },
+    fields: () => h("p", {}, "Do this only if the parcel has not left. For a parcel that came back, record a return."),
+    bodyOf: () => undefined,
+    describe: () => `${itemList(withNames(order, items), 3)} will be left to ship again. No money is moved.`,
+  };
+  return action.isPossible(order) && button("Undo", () => new OrderDialog(order, action).open());
+}
 
 function trackingButton(order, { id, tracking }) {
   const name = tracking === undefined ? "Add tracking" : "Correct tracking";
   const action = {
     title: name, confirm: "Save", done: "The tracking number is saved.",
     route: "PATCH /v1/orders/{id}/fulfillments/{fulfillment}", partId: id,
-    isPossible: ({ redacted_at }) => redacted_at === undefined,
+    isPossible: (now) => now.redacted_at === undefined && hasParcel(now, id),
     fields: ({ fulfillments }, form) =>
       field("Tracking number", "tracking", { maxlength: 64, value: form?.get("tracking") ?? fulfillments.find((parcel) => parcel.id === id).tracking ?? "" }),
     bodyOf: (_, form) => ({ tracking: optional(form, "tracking") ?? null }),
@@ -128,7 +124,7 @@ function trackingButton(order, { id, tracking }) {
 }
 
 function orderActions(order) {
-  const possible = [SHIP, RETURN, REFUND, CANCEL_ITEMS, CANCEL_ORDER, CANCEL_REST, RETRY, ACKNOWLEDGE, CLOSE].filter((action) => action.isPossible(order));
+  const possible = [...RESOLUTIONS, SHIP, RECORD_PAYMENT, RETURN, REFUND, CANCEL_ITEMS, CANCEL_ORDER, CANCEL_REST].filter((action) => action.isPossible(order));
   // With a key, a button never turns into another action while somebody is about to press it.
   return possible.map((action) => {
     const element = button(action.name, () => new OrderDialog(order, action).open(), { style: action.isMain ? "main" : "" });
@@ -137,33 +133,13 @@ function orderActions(order) {
   });
 }
 
-/** True if a refund or a cancellation could not return the customer's money. */
-function owesMoney(order) {
-  const statuses = [...order.returns, ...order.cancellations].map((back) => back.refund_status).concat(order.refunds.map((refund) => refund.status));
-  return order.reason !== undefined || statuses.some((status) => ["declined", "unresolved"].includes(status));
-}
-
 const canRefundShipping = (order) =>
   order.adjustments.some((line) => line.type === "shipping" && line.amount > 0) && !order.returns.some((back) => back.refund_shipping);
-const getsBack = (refund) => `The customer gets ${money(refund)} back.`;
-const reasonField = () => field("Reason (optional)", "reason", { maxlength: 256 });
-const optional = (form, name) => form.get(name).trim() || undefined;
+const hasParcel = (order, id) => order.fulfillments.some((parcel) => parcel.id === id);
+const restockBox = () => checkbox("Put back into stock", "restock", { checked: true });
 
-/** An input per SKU. It keeps the value of `form`; at first it has the value `first`, or all units. */
-function quantities(items, form, first = Infinity) {
-  return h("div", { class: "quantities" }, items.map(({ sku, name, quantity }) => {
-    const value = Math.min(quantity, Number(form?.get(`sku ${sku}`) ?? first));
-    const label = name === undefined ? sku : [name, h("small", {}, sku)];
-    return h("div", { "data-key": sku }, field(label, `sku ${sku}`, { type: "number", min: 0, max: quantity, value, required: true }, `of ${quantity}`));
-  }));
-}
-
-function chosenItems(items, form) {
-  const chosen = items.map(({ sku, name = sku, quantity: most }) => {
-    const quantity = Number(form.get(`sku ${sku}`));
-    if (!Number.isInteger(quantity) || quantity < 0 || quantity > most) throw new Error(`Enter 0 to ${most} units of ${name}.`);
-    return { sku, quantity };
-  });
-  if (unitsIn(chosen) === 0) throw new Error("Choose at least one item.");
-  return chosen.filter((item) => item.quantity > 0);
+function stockText(order, { items, restock = true }) {
+  const unstocked = new Set(order.items.filter((line) => line.stocked === false).map((line) => line.sku));
+  const units = unitsIn(items.filter((item) => !unstocked.has(item.sku)));
+  return units === 0 ? "" : `${count(units, "item")} will ${restock ? "be added to" : "stay out of"} the stock.`;
 }

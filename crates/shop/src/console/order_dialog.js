@@ -11,19 +11,20 @@
 const ORDER_CHANGED = "The order has changed, so nothing was done. Check the new facts, then confirm again.";
 
 /**
- * `action` has the `title`, `confirm` and `isDanger` of the dialog, the `route`, the text for when it is `done`, and:
+ * `action` has the `title` and `isDanger` of the dialog, the `route`, the text for when it is `done`, and:
  * - `partId`, if the route has a second id;
  * - `isPossible(order)`;
  * - `fields(order, form)`: the inputs, with the values of `form`, which is null at first;
  * - `bodyOf(order, form)`: the request. It throws if the input is wrong;
- * - `describe(order, body, refund)`: the announcement. `refund` is the amount of the dry run, if `hasDryRun` is set.
+ * - `describe(order, body, after)`: the announcement. `after` is the order of the dry run, if `hasDryRun` is set;
+ * - `confirm`: the name of the button, and `confirmWith(order, body, after)`: its name with the amount, if money moves.
  */
 class OrderDialog {
   #action;
   #order;
   #dialog = null;
   #form = null;
-  /** The latest dry run: `{name, finished}`, and then `refund` or `error`. */
+  /** The latest dry run: `{name, finished}`, and then `after` or `error`. */
   #dryRun = null;
   /** The plan of a request that has no answer yet. */
   #sent = null;
@@ -35,7 +36,7 @@ class OrderDialog {
 
   /** Opens the dialog once its first announcement is known. */
   async open() {
-    const { title, confirm, isDanger } = this.#action;
+    const { title, isDanger } = this.#action;
     await this.#readOrder();
     this.#plan(new FormData(h("form", {}, this.#fields())));
     await this.#dryRun?.finished;
@@ -44,6 +45,7 @@ class OrderDialog {
       const { text, obstacle } = this.#plan(form);
       return text ?? obstacle;
     };
+    const confirm = (form) => this.#plan(form).confirm || this.#action.confirm;
     this.#dialog = ask({ title, confirm, isDanger, content: this.#fields(), preview, act: (form) => this.#confirm(form) });
   }
 
@@ -52,16 +54,15 @@ class OrderDialog {
     return h("div", { class: "fields", inert: this.#sent !== null }, isPossible(this.#order) && fields(this.#order, this.#form));
   }
 
-  /** The request and its announcement, as `{body, text}`, or the `obstacle` to sending one. */
+  /** The request and its announcement, as `{body, text, confirm}`, or the `obstacle` to sending one. */
   #plan(form) {
-    const [order, { isPossible, bodyOf, describe, hasDryRun }] = [this.#order, this.#action];
+    const [order, { isPossible, bodyOf, describe, confirmWith, hasDryRun }] = [this.#order, this.#action];
     if (this.#sent !== null) return this.#sent;
     if (!isPossible(order)) return { obstacle: `This is no longer possible. The order's status is now "${words(order.status)}".` };
     try {
       const body = bodyOf(order, form);
-      if (!hasDryRun) return { body, text: describe(order, body) };
-      const { refund, error } = this.#dryRunOf(body);
-      if (refund !== undefined) return { body, text: describe(order, body, refund) };
+      const { after, error } = hasDryRun ? this.#dryRunOf(body) : { after: null };
+      if (after !== undefined) return { body, text: describe(order, body, after), confirm: confirmWith?.(order, body, after) };
       return { obstacle: error?.message ?? "Calculating the refund …", needsDryRun: true };
     } catch (error) {
       return { obstacle: error.message };
@@ -83,7 +84,7 @@ class OrderDialog {
     const { id, version } = this.#order;
     try {
       const answer = await call(this.#action.route, { id, body, query: { dry_run: true } });
-      if (answer.version === version) dryRun.refund = answer.would_refund;
+      if (answer.version === version) dryRun.after = answer;
       else dryRun.error = new Error(ORDER_CHANGED);
     } catch (error) {
       dryRun.error = error;

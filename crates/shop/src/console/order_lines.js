@@ -1,6 +1,6 @@
 // The units of an order: those that were shipped, cancelled or returned, and those that are left.
 
-/* exported leftToReturn, leftToShip, linesOf, unitsIn, withNames */
+/* exported leftToReturn, leftToShip, linesOf, productNames, unitsIn, withNames */
 
 const unitsIn = (items) => items.reduce((all, item) => all + item.quantity, 0);
 
@@ -24,7 +24,7 @@ function linesOf(order) {
   spread("shipped", order.fulfillments, lines);
   spread("returned", order.returns, lines);
   spread("cancelled", order.cancellations, lines.toReversed());
-  const hasEnded = ["rejected", "expired", "compensating", "cancelled"].includes(order.status);
+  const hasEnded = order.reason !== undefined;
   return lines.map((line) => ({ ...line, left: hasEnded ? 0 : line.quantity - line.shipped - line.cancelled }));
 }
 
@@ -38,5 +38,10 @@ const leftToShip = (order) => itemsOf(order, (line) => line.left);
 const leftToReturn = (order) => itemsOf(order, (line) => line.shipped - line.returned);
 
 /** Adds the order's product names to items that have only a SKU. */
-const withNames = (order, items) =>
-  items.map((item) => ({ name: order.items.find((line) => line.sku === item.sku)?.name, ...item }));
+function withNames(order, items) {
+  const names = productNames(order);
+  return items.map((item) => ({ name: names.get(item.sku), ...item }));
+}
+
+/** The name on the first line of each SKU. */
+const productNames = (order) => new Map(order.items.toReversed().map((line) => [line.sku, line.name]));

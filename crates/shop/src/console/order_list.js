@@ -82,8 +82,8 @@ function orderTable(orders) {
   return table("Orders, newest first", orders, (order) => order.id, [
     ["Order", (order) => h("a", { href: link(["orders", order.id]), class: "id" }, order.number)],
     ["Customer", (order) => [h("span", { class: "line" }, order.customer_id), order.email && h("small", { class: "line" }, order.email)], "medium"],
-    ["Items", (order) => h("span", { class: "line" }, itemList(order.items)), "wide"],
-    ["Status", (order) => statusBadge(order.status)],
+    ["Items", (order) => h("span", { class: "line" }, itemList(order.items, 10)), "wide"],
+    ["Status", (order) => [statusBadge(order.status), order.payment_status === "due" && [" ", statusBadge("due")]]],
     ["Total", (order) => money(order.total), "number end"],
     ["Placed", (order) => time(order.created_at), "number end"],
   ], "linked");

@@ -1,7 +1,7 @@
 // One order: its customer, its lines and sums, and its parcels and refunds.
 
 /* global call, card, disputeText, disputeTone, facts, h, itemList, linesOf, link, money, orderActions, readTimeline */
-/* global reasonText, showTimeline, statusBadge, table, time, trackingButton, withNames, words */
+/* global attentionText, productNames, reasonText, showTimeline, statusBadge, table, time, trackingButton, undoButton, withNames, words */
 /* exported orderHead, readOrder, showOrder */
 
 async function readOrder(id) {
@@ -26,12 +26,12 @@ function orderHead(order) {
 
 function showOrder({ order, payment, timeline }) {
   return [
-    order.attention && h("p", { class: "notice bad", "data-key": "attention" }, h("b", {}, "Needs attention: "), order.attention),
+    order.attention && h("p", { class: "notice bad", "data-key": "attention" }, h("b", {}, "Needs attention: "), attentionText(order)),
     customerCard(order),
     card("Items", lineTable(order), totals(order, payment)),
     h("div", { class: "columns", "data-key": "columns" },
       card("Timeline", showTimeline(order, timeline)),
-      h("div", { class: "stack" }, parcelCard(order), refundCard(order), detailCard(order, payment))),
+      h("div", { class: "stack" }, parcelCard(order), paymentCard(order), refundCard(order), detailCard(order, payment))),
   ];
 }
 
@@ -52,7 +52,7 @@ function lineTable(order) {
   const price = (amount) => money({ amount, currency: order.currency });
   const units = (name, key) => [name, (line) => line[key].toLocaleString(), "number labelled"];
   return table("Items", lines, (line) => line.sku, [
-    ["Product", (line) => [h("b", {}, line.name ?? line.sku), line.name && h("small", {}, line.sku)], "wide"],
+    ["Product", (line) => [h("b", {}, line.name ?? line.sku), line.name && h("small", {}, line.sku), line.stocked === false && h("small", {}, "Needs no stock")], "wide"],
     units("Shipped", "shipped"),
     units("Left to ship", "left"),
     order.cancellations.length > 0 && units("Cancelled", "cancelled"),
@@ -64,27 +64,38 @@ function lineTable(order) {
 
 function totals(order, payment) {
   const row = (name, amount, style = null) => h("div", { class: style }, h("dt", {}, name), h("dd", {}, money({ amount, currency: order.currency })));
-  const [paid, refunded] = [payment?.captured?.amount ?? 0, payment?.refunded?.amount ?? 0];
+  const names = productNames(order);
+  const paid = order.payments?.reduce((sum, one) => sum + one.amount.amount, 0) ?? payment?.captured?.amount ?? 0;
+  const refunded = (payment?.refunded ?? order.refunded).amount;
   const lost = payment?.dispute?.status === "lost" ? Math.min(paid - refunded, payment.dispute.amount?.amount ?? paid) : 0;
   return h("dl", { class: "totals" },
     order.adjustments.length > 0 && row("Subtotal", order.subtotal.amount),
-    order.adjustments.map((line) => row(adjustmentName(order, line), line.type === "discount" ? 0 - line.amount : line.amount)),
+    order.adjustments.map((line) => row(adjustmentName(names, line), line.type === "discount" ? 0 - line.amount : line.amount)),
     row("Total", order.total.amount, "sum"),
     refunded + lost > 0 && row("Paid", paid),
     refunded > 0 && row("Refunded", -refunded),
     lost > 0 && row("Lost in a dispute", -lost),
-    row("Net paid", paid - refunded - lost, "sum"));
+    row("Net paid", paid - refunded - lost, "sum"),
+    order.amount_due && row("Due", order.amount_due.amount, "sum"),
+    order.amount_owed?.amount > 0 && row("Owed to the customer", order.amount_owed.amount, "sum"));
 }
 
-function adjustmentName(order, { type, name, sku, on }) {
-  const subject = sku === undefined ? on : (withNames(order, [{ sku }])[0].name ?? sku);
-  return [name ?? words(type), subject && h("span", { class: "quiet" }, ` on ${subject}`)];
+function adjustmentName(names, { type, name, sku, on, included }) {
+  const subject = sku === undefined ? on : (names.get(sku) ?? sku);
+  return [name ?? words(type), subject && h("span", { class: "quiet" }, ` on ${subject}`), included && " (included)"];
 }
 
 function parcelCard(order) {
   return order.fulfillments.length > 0 && card("Parcels", table("Parcels", order.fulfillments, (parcel) => parcel.id, [
     ["Items", (parcel) => [itemList(withNames(order, parcel.items)), parcel.tracking && h("small", {}, `Tracking ${parcel.tracking}`)]],
-    ["Shipped", (parcel) => [h("div", {}, time(parcel.created_at)), trackingButton(order, parcel)], "number end"],
+    ["Shipped", (parcel) => [h("div", {}, time(parcel.created_at)), trackingButton(order, parcel), " ", undoButton(order, parcel)], "number end"],
+  ]));
+}
+
+function paymentCard({ payments = [] }) {
+  return payments.length > 0 && card("Payments", table("Payments", payments, (payment) => payment.created_at, [
+    ["Recorded", (payment) => [time(payment.created_at), h("small", {}, payment.reference)]],
+    ["Amount", (payment) => money(payment.amount), "number end"],
   ]));
 }
 
@@ -104,10 +115,11 @@ function refundCard(order) {
 }
 
 function detailCard(order, payment) {
-  const paymentStatus = words(order.payment_status);
+  const paymentStatus = `${words(order.payment_status)}${order.payment === "external" ? ", outside the gateway" : ""}`;
   return card("Details", facts([
     ["Payment", payment === null ? paymentStatus : h("a", { href: link(["payments", payment.id]) }, paymentStatus)],
     ["Shipping", words(order.fulfillment_status)],
+    order.reservation && ["Reservation", h("span", { class: "code" }, order.reservation)],
     payment?.dispute && ["Dispute", disputeText(payment.dispute), disputeTone(payment.dispute)],
     order.reason && ["Reason", [reasonText(order.reason), h("small", {}, order.reason.detail)]],
     ...Object.entries(order.metadata),

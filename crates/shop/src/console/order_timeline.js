@@ -66,13 +66,23 @@ const STEPS = {
   rest_cancelled: ["Items cancelled", "warn"],
   refund_requested: ["Refund without a return"],
   reversal_failed: ["A refund failed after it was paid", "bad"],
-  dispute_changed: ["The customer disputes the payment", "bad"],
+  dispute_changed: ["The order is held", "bad"],
   dispute_lost: ["The dispute is lost: the bank has taken the money back", "bad"],
   dispute_closed: ["Closed after the lost dispute"],
-  reversal_skipped: ["No refund, because the dispute is lost"],
+  reversal_skipped: ["No further refund, because the dispute is lost"],
   refunded_at_gateway: ["Refunded at the payment gateway", "warn"],
   refund_reduced: ["A failed refund was reduced"],
   refund_total_changed: ["The refunds have changed at the payment gateway"],
+  payment_deferred: ["The customer pays outside the gateway"],
+  payment_recorded: ["Payment recorded", "good"],
+  due_lowered: ["Amount due lowered"],
+  refund_owed: ["The customer is owed money", "warn"],
+  refund_chosen: ["Staff have chosen the refund"],
+  refunded_outside: ["Paid back outside the gateway", "good"],
+  stock_written_off: ["Items written off", "warn"],
+  shipping_ended: ["Nothing is left to ship"],
+  fulfillment_undone: ["Shipment undone", "warn"],
+  charged_back: ["The bank has taken money back", "bad"],
   tracking_corrected: ["Tracking number changed"],
   updated: ["Customer's details changed"],
   redacted: ["Personal data removed"],
@@ -91,16 +101,16 @@ function showTimeline(order, { events, owners }) {
 function stepOf({ step, data, at }, previous) {
   // A shipment states the trouble with a refund again.
   if (step.startsWith("refund_") && previous?.step === "fulfilled" && previous.at === at) return ["The refund still needs attention", "warn"];
-  if (step === "dispute_changed" && !data.attention) return ["The dispute needs no more attention"];
+  if (step === "dispute_changed" && !data.attention) return ["The order is no longer held"];
   return STEPS[step] ?? [words(step)];
 }
 
 /** The part of an event's data that tells staff more. */
 function eventDetail(order, { data }) {
   const parts = [
-    data.items && itemList(withNames(order, data.items)), data.tracking && `Tracking ${data.tracking}`, data.refund && `Refund ${money(data.refund)}`,
+    data.items && itemList(withNames(order, data.items), 10), data.tracking && `Tracking ${data.tracking}`, data.refund && `Refund ${money(data.refund)}`,
     data.refund_shipping && "With shipping", data.restock === false && "Not put back into stock", data.attention,
-    data.sku, data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
+    data.amount && money(data.amount), data.sku, data.reference, typeof data.reason === "string" && data.reason, data.ending && reasonText(data.ending.reason),
   ].filter(Boolean);
   return parts.length > 0 && h("small", {}, parts.join(" · "));
 }

@@ -1,7 +1,7 @@
 // Adds the page of orders, their chart, and the orders that do not go on.
 
 /* global addChart, addConcern, addPage, badge, call, figure, findOrders, h, link, orderHead, orderListHead */
-/* global readOrder, showOrder, showOrders, words */
+/* global attentionText, readOrder, showOrder, showOrders, words */
 
 addPage({
   path: "orders", group: "Shop", name: "Orders", icon: "M3 5h10l.8 8.8H2.2L3 5ZM5.5 7V4.6a2.5 2.5 0 0 1 5 0V7",
@@ -29,7 +29,7 @@ addConcern({
     return sagas.data.filter((saga) => saga.needs_attention || isStuck(saga)).map((saga) => ({
       key: saga.id, since: saga.since,
       what: saga.type === "order" ? h("a", { href: link(["orders", saga.id]), class: "id" }, saga.id) : `${words(saga.type)} ${saga.id}`,
-      why: [saga.needs_attention ? badge("Needs attention", "bad") : badge("Slow", "warn"), " ", saga.reason ?? `Waits for ${saga.waits_for.map((step) => words(step).toLowerCase()).join(", ")}.`],
+      why: [saga.needs_attention ? badge("Needs attention", "bad") : badge("Slow", "warn"), " ", saga.reason ? attentionText({ attention: saga.reason }) : `Waits for ${saga.waits_for.map((step) => words(step).toLowerCase()).join(", ")}.`],
       actions: saga.type === "order" && h("a", { href: link(["orders", saga.id]) }, "Open"),
     }));
   },

@@ -1,19 +1,23 @@
 // Parts that several of the shop's pages use.
 
-/* global ask, badge, choice, download, h, words */
+/* global ask, badge, choice, count, download, h, words */
 /* exported askToExport, checkbox, itemList, statusBadge, statusChoice */
 
 const TONES = {
   confirmed: "accent", partially_fulfilled: "accent", authorized: "accent",
   fulfilled: "good", captured: "good", succeeded: "good",
-  backordered: "warn", compensating: "warn", requires_action: "warn",
+  backordered: "warn", due: "warn", compensating: "warn", requires_action: "warn",
   rejected: "bad", needs_attention: "bad", declined: "bad", failed: "bad", unknown: "bad", unresolved: "bad",
 };
 
 /** The status of an order, a payment or a refund. */
 const statusBadge = (status) => badge(words(status), TONES[status]);
 
-const itemList = (items) => items.map((item) => `${item.quantity} × ${item.name ?? item.sku}`).join(", ");
+/** Names the first `most` items, and counts the others. */
+function itemList(items, most = Infinity) {
+  const named = items.slice(0, most).map((item) => `${item.quantity} × ${item.name ?? item.sku}`).join(", ");
+  return items.length > most ? `${named} and ${count(items.length - most, "more line")}` : named;
+}
 
 const statusChoice = (statuses, chosen) =>
   choice("Status", "status", [["", "Any"], ...statuses.map((status) => [status, words(status)])], chosen);

@@ -18,8 +18,8 @@ use quorate_runtime::{
 use quorate_telemetry::names::GATEWAY_ERRORS;
 use std::sync::Arc;
 
-/// Events that are read to find out whether an order has waited. It has at most two for each line before its payment.
-const ORDER_EVENTS_MAX: usize = 3 * order::LINES_MAX;
+/// Events that are read to find out whether an order has waited. Only updates can come before its first wait.
+const ORDER_EVENTS_MAX: usize = 300;
 
 /// Wraps a gateway in a task handler that calls [`PaymentGateway::attempt`]. [`crate::register_with`] also serves
 /// gateways that need the [`Progress`] of an operation.

@@ -49,6 +49,8 @@ pub(crate) fn front() -> utoipa::openapi::OpenApi {
     let mut description = Description::openapi();
     let webhooks = Extensions::from_iter([(WEBHOOKS, webhook_endpoints::events::description())]);
     description.extensions.get_or_insert_default().merge(webhooks);
+    // It takes the place of the schema that the routes derive.
+    description.components.get_or_insert_default().schemas.insert("Order".into(), crate::order::additions::schema());
     description
 }
 

@@ -4,7 +4,7 @@
 //! total = goods + shipping + tax − discounts
 //! ```
 
-use super::{Details, Item, LINES_MAX, Target};
+use super::{Item, LINES_MAX, Target};
 use crate::{fields::Checks, money::AMOUNT_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -87,7 +87,7 @@ pub fn goods(items: &[Item]) -> Option<i64> {
 /// The total in minor units.
 pub(super) fn total(items: &[Item], adjustments: &[Adjustment]) -> Result<i64, String> {
     let goods = goods(items).ok_or_else(|| format!("the total must be at most {AMOUNT_MAX} minor units"))?;
-    // A few hundred amounts of at most AMOUNT_MAX: far from 2^63.
+    // At most 3,020 amounts of at most AMOUNT_MAX: a third of 2^63.
     let total = goods + adjustments.iter().map(Adjustment::signed).sum::<i64>();
     match total {
         0..=AMOUNT_MAX => Ok(total),
@@ -138,18 +138,15 @@ impl Adjustment {
     }
 }
 
-impl Details {
-    /// The price of `quantity` units of a SKU after the first `before` units, in minor units. If a SKU is on several lines
-    /// at different prices, units count from the first line on.
-    pub(super) fn price(&self, sku: &str, before: u32, quantity: u32) -> i64 {
-        let (mut skip, mut left, mut sum) = (before, quantity, 0);
-        for item in self.items.iter().filter(|item| item.sku == sku) {
-            let skipped = skip.min(item.quantity);
-            let taken = left.min(item.quantity - skipped);
-            skip -= skipped;
-            left -= taken;
-            sum += item.unit_price * i64::from(taken);
-        }
-        sum
+/// The price of `quantity` units after the first `before` units, in minor units. `lines` are those of one SKU.
+pub(super) fn price(lines: &[&Item], before: u32, quantity: u32) -> i64 {
+    let (mut skip, mut left, mut sum) = (before, quantity, 0);
+    for item in lines {
+        let skipped = skip.min(item.quantity);
+        let taken = left.min(item.quantity - skipped);
+        skip -= skipped;
+        left -= taken;
+        sum += item.unit_price * i64::from(taken);
     }
+    sum
 }

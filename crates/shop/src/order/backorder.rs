@@ -12,18 +12,46 @@
 //! Effects arrive in any order: the message that a leg is served can arrive before the message that it
 //! waits. A message about a leg that is already held is late and changes nothing.
 
-use super::{Command, Ending, Fact, Order, PaymentTrack, ReservationStatus, State, Status, StockTrack, saga::Saga};
-use crate::{payment, stock};
+use super::{
+    Command, Ending, Fact, Order, PaymentTrack, Reason, ReservationStatus, State, Status, StockTrack, saga::Saga,
+};
+use crate::{
+    Reservation, payment, reservation,
+    stock::{self, Owner, batch::Work},
+};
 use quorate_entity::Effect;
 
 const DUE_TIMER: &str = "reservation";
+/// The code of an order that could not take over its reservation.
+pub(super) const NOT_HELD: &str = "reservation-not-held";
 
 impl Saga<'_> {
     /// Requests the legs after the first `done`.
     pub(super) fn reserve_from(&mut self, done: u16) {
         let Some(details) = self.details() else { return };
-        let Some((sku, route)) = self.draft.state.route_from(self.context.id, done) else { return };
-        self.draft.effect(stock::tell(sku, &stock::Command::Reserve { route, may_wait: details.backorder }));
+        let state = &self.draft.state;
+        let route = state.route_from(self.context.id, done);
+        let may_wait = details.backorder;
+        let request = match (state.annex().terms.reservation, state.stocked().get(usize::from(done))) {
+            (Some(id), _) if done == 0 => {
+                Effect::tell::<Reservation>(id, &reservation::Command::HandOver { route, may_wait })
+            }
+            (_, None) => return self.stock_reserved(),
+            _ if state.is_batched() => Work::Reserve { route, may_wait, cart: None }.begin(),
+            (_, Some(first)) => stock::tell(&first.sku, &stock::Command::Reserve { route, may_wait }),
+        };
+        self.draft.effect(request);
+    }
+
+    pub(super) fn reservation_not_held(&mut self, detail: String) {
+        let ending = Ending { status: Status::Rejected, reason: Reason::new(NOT_HELD, detail) };
+        self.stock_settles(StockTrack::Reserving, Fact::StockRefused { done: 0, ending });
+    }
+
+    pub(super) fn keep_stock(&mut self) {
+        if self.draft.state.stock == StockTrack::Held {
+            self.tell_stocks(&stock::Command::Keep(Owner::order(self.context.id)));
+        }
     }
 
     pub(super) fn stock_backordered(&mut self, done: u16, sku: String) {
@@ -103,7 +131,7 @@ impl State {
 
     pub(super) fn leg_served(&mut self, done: usize, now_ms: u64) {
         self.mark_held(done + 1);
-        if done + 1 >= self.reservations.len() {
+        if done + 1 >= self.stocked().len() {
             self.reserved(now_ms);
         } else if self.ending.is_some() {
             // The order is being unwound: the legs that it holds are returned.
@@ -125,7 +153,7 @@ impl State {
         leg.is_some_and(|leg| matches!(leg.status, ReservationStatus::Requested | ReservationStatus::Backordered))
     }
 
-    fn mark_held(&mut self, legs: usize) {
+    pub(super) fn mark_held(&mut self, legs: usize) {
         self.reservations.iter_mut().take(legs).for_each(|leg| leg.status = ReservationStatus::Held);
     }
 }

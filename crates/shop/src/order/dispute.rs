@@ -1,21 +1,47 @@
-//! Disputes. An open one holds the order until staff acknowledge it. After a lost one nothing is refundable, and a cancel
-//! closes the order: what is not shipped goes back into stock.
+//! Disputes. An open one holds the order until staff acknowledge it. After a lost one, staff close the order: what is not
+//! shipped goes back into stock.
+//!
+//! The money that the bank takes back is the *chargeback*. It counts as the refund for units that come back or are
+//! cancelled. The shop refunds only what it has beyond the value of all that the customer keeps.
 //!
 //! `Later::dispute` has the text of an open dispute, or one of two codes for a lost one. A redaction keeps codes.
 
-use super::{Command, Fact, PaymentTrack, State, Status, StockTrack, saga::Saga};
+use super::{
+    Command, Fact, PaymentTrack, Refund, Rejection, ReturnKind, State, Status, StockTrack, outside::REFUNDED,
+    saga::Saga, shipping::return_id,
+};
 
 const LOST: &str = "dispute_lost";
 /// Staff have closed the order after the loss.
 const CLOSED: &str = "dispute_lost_and_closed";
-/// The console recognises a lost dispute by the first four words.
+/// Replicas of all versions must derive the same text.
 const LOST_ATTENTION: &str = "the dispute is lost, and the bank has taken the money back; cancel the order to close it";
-const WON_LATE: &str = "the dispute was won after the order had ended; cancel the order again to refund the customer";
+const STILL_OWED: &str = "the dispute has left the shop with money for goods that the customer does not have";
 
 impl State {
     /// True if the customer's bank has taken the money back.
     pub(crate) fn has_lost_dispute(&self) -> bool {
         matches!(self.later.dispute.as_deref(), Some(LOST | CLOSED))
+    }
+
+    /// The minor units that the customer's bank has taken back.
+    pub(crate) fn charged_back(&self) -> i64 {
+        if self.has_lost_dispute() { self.annex().charged_back.unwrap_or(self.total()) } else { 0 }
+    }
+
+    /// The minor units that the customer has got back neither from the shop nor from their bank.
+    pub(super) fn unreturned(&self) -> i64 {
+        (self.paid() - self.refunded() - self.charged_back()).max(0)
+    }
+
+    pub(super) fn is_paid_back_by_bank(&self) -> bool {
+        self.has_lost_dispute() && self.unreturned() == 0
+    }
+
+    /// The minor units that the shop has beyond the value of all that the customer keeps. It can be negative.
+    fn surplus(&self) -> Result<i64, Rejection> {
+        let (_, value) = self.value_given_back(&[], ReturnKind::Return, self.later.shipping_refund.is_some())?;
+        Ok(value - self.annex().withheld - self.shipping.refunds() - self.charged_back())
     }
 
     /// The reason why a dispute needs attention.
@@ -52,7 +78,7 @@ impl Saga<'_> {
             _ if state.has_lost_dispute() => {}
             (Some(_), _) => {}
             (None, StockTrack::Committed) if state.later.dispute == attention => {}
-            (None, StockTrack::Committed) => self.emit(Fact::DisputeChanged { attention }),
+            (None, StockTrack::Committed) => self.change_hold(attention),
             // The dispute has overtaken the report of the capture.
             (None, _) => {
                 let (needs_attention, reason) = (attention.is_some(), attention.unwrap_or_default());
@@ -61,18 +87,84 @@ impl Saga<'_> {
         }
     }
 
-    pub(super) fn dispute_lost(&mut self, refunded: i64) {
-        if self.draft.state.is_charged() && !self.draft.state.has_lost_dispute() {
+    /// `amount` is the chargeback. The report of format 4 has none.
+    pub(super) fn dispute_lost(&mut self, amount: Option<i64>, refunded: i64) {
+        let state = &self.draft.state;
+        if !state.is_charged() {
+            return;
+        }
+        let before = state.charged_back();
+        if let Some(Ok(amount)) = amount.map(|amount| self.money(amount))
+            && amount.amount() != state.annex().charged_back.unwrap_or(state.total())
+        {
+            self.emit(Fact::ChargedBack { amount });
+        }
+        if !self.draft.state.has_lost_dispute() {
             self.emit(Fact::DisputeLost);
-            self.drop_needless_refunds();
-            self.follow_total(refunded, None);
+        }
+        // The chargeback takes the place of refunds that the gateway has declined.
+        self.reduce_declined(self.draft.state.charged_back() - before);
+        self.drop_needless_refunds();
+        self.owe_surplus();
+        self.follow_total(refunded, None);
+    }
+
+    /// Ends the hold of an order whose money has gone back. Nothing more is shipped.
+    pub(super) fn close(&mut self, reason: String) -> Result<(), Rejection> {
+        if matches!(self.draft.state.goods_status(), Status::Confirmed | Status::PartiallyFulfilled) {
+            self.cancel_items(Vec::new(), reason, true)?;
+        }
+        if self.draft.state.has_lost_dispute() && self.draft.state.dispute_attention().is_some() {
+            self.emit(Fact::DisputeClosed);
+            if let Some(at) = self.return_at(|_, back| back.refund == Refund::Declined) {
+                let return_id = return_id(self.context.id, at);
+                self.emit(Fact::RefundDeclined { return_id, reason: STILL_OWED.to_owned() });
+            }
+        }
+        Ok(())
+    }
+
+    /// The part of the value of a return or a cancellation that a chargeback does not cover.
+    pub(super) fn after_chargeback(&self, value: i64) -> Result<i64, Rejection> {
+        let state = &self.draft.state;
+        Ok(if state.has_lost_dispute() { (value + state.surplus()?).min(value).max(0) } else { value })
+    }
+
+    /// Lets an order that is unwound need attention only while a chargeback leaves some of its money with the shop.
+    pub(super) fn follow_chargeback(&mut self) {
+        let state = &self.draft.state;
+        match state.status {
+            Status::NeedsAttention if state.is_paid_back_by_bank() => self.emit(Fact::CompensationResumed),
+            Status::Cancelled | Status::Expired if state.has_lost_dispute() && state.unreturned() > 0 => {
+                self.emit(Fact::AttentionNeeded { reason: STILL_OWED.to_owned() });
+            }
+            _ => {}
+        }
+    }
+
+    /// The end of a dispute does not release an order that was refunded in full.
+    fn change_hold(&mut self, attention: Option<String>) {
+        let state = &self.draft.state;
+        let attention = attention.or_else(|| state.is_refunded_before_shipping().then(|| REFUNDED.to_owned()));
+        if state.later.dispute != attention {
+            self.emit(Fact::DisputeChanged { attention });
+        }
+    }
+
+    fn owe_surplus(&mut self) {
+        let state = &self.draft.state;
+        let owed = state.surplus().unwrap_or(0).min(state.refundable());
+        if owed > 0
+            && let Ok(refund) = self.money(owed)
+        {
+            self.owe(refund, STILL_OWED.to_owned());
         }
     }
 
     /// Lets an order that is being unwound go on without its refund. Returns true if the payment needs nothing more.
     pub(super) fn skip_reversal(&mut self) -> bool {
         let state = &self.draft.state;
-        if !state.has_lost_dispute() || state.payment == PaymentTrack::Reversing || state.shipping.is_refunding() {
+        if !state.is_paid_back_by_bank() || state.payment == PaymentTrack::Reversing || state.shipping.is_refunding() {
             return false;
         }
         if matches!(state.payment, PaymentTrack::Unknown | PaymentTrack::Refunding) {
@@ -83,14 +175,15 @@ impl Saga<'_> {
 
     /// A bank can change its decision. The shop then has the money again, also that of an order which has ended.
     fn dispute_won_late(&mut self) {
-        self.emit(Fact::DisputeChanged { attention: None });
+        self.change_hold(None);
+        self.owe_surplus();
         let state = &self.draft.state;
         if state.ending.is_some()
             && state.status != Status::NeedsAttention
             && state.payment != PaymentTrack::Reversing
             && !state.payment.is_clear()
         {
-            self.emit(Fact::AttentionNeeded { reason: WON_LATE.to_owned() });
+            self.emit(Fact::AttentionNeeded { reason: STILL_OWED.to_owned() });
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     Order,
     history::Event,
     timeline::unfold,
-    webhooks::events::{apply, type_of},
+    webhooks::events::{UPDATED, apply, type_of},
 };
 use quorate_http::problem::Problem;
 use quorate_runtime::cluster::{Consistency, EntityRef, Recorded};
@@ -65,7 +65,9 @@ impl Events {
 
     fn shown(&mut self, recorded: &Recorded<Decided>) -> Result<Event, Problem> {
         let Recorded { sequence, at_ms, event } = recorded;
-        let word = apply::<Order>(&mut self.state, event);
+        // Releases have listed a cancellation of items under the name of its step.
+        let is_cancellation = matches!(event.fact, Fact::RestCancelled(_) | Fact::RestWrittenOff(_));
+        let word = apply::<Order>(&mut self.state, event).filter(|word| !is_cancellation || *word != UPDATED);
         self.read = *sequence;
         let mut shown = Event::of(self.order.id(), *sequence, *at_ms, &fact_json(&event.fact))?;
         let kind = type_of::<Order>(word.unwrap_or(&shown.kind));
@@ -81,6 +83,17 @@ pub(crate) fn fact_json(fact: &Fact) -> Value {
             let mut data = json!(details);
             extras.add_to(&mut data);
             json!({"placed": data})
+        }
+        Fact::PlacedOnTerms(details, extras, terms) => {
+            let mut data = json!(details);
+            extras.add_to(&mut data);
+            terms.add_to(&mut data);
+            json!({"placed": data})
+        }
+        Fact::RestWrittenOff(given) => {
+            let mut data = json!(given);
+            data["restock"] = false.into();
+            json!({"rest_cancelled": data})
         }
         Fact::ReturnedWith(given, terms) => {
             let mut data = json!(given);

@@ -7,7 +7,8 @@ use serde_json::Value;
 /// The product names, adjustment targets and payer of an order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extras {
-    /// The product name of each line of the items. Lines beyond its end have none.
+    /// The product name of each line of the items. Lines beyond its end have none. In a state or a view,
+    /// an entry after those of the lines is the shop's own.
     pub names: Vec<Option<String>>,
     /// What each adjustment belongs to. Adjustments beyond its end belong to the whole order.
     pub targets: Vec<Target>,

@@ -1,7 +1,8 @@
 //! Fulfillment of an order, in one or several shipments.
 
 use super::{
-    Action, FULFILLMENTS_MAX, Fact, Refund, Rejection,
+    Action, FULFILLMENTS_MAX, Fact, Fulfillment, Refund, Rejection,
+    conflict::Conflict,
     redaction::NO_TRACKING,
     saga::Saga,
     shipping::{fulfillment_id, return_id},
@@ -12,6 +13,9 @@ use std::collections::BTreeMap;
 /// The rejection of a change to a shipment that the order does not have.
 pub(super) const NO_FULFILLMENT: &str = "the order has no fulfillment with this id";
 
+/// Maximum number of shipments of one order that can be undone.
+const UNDONE_MAX: usize = 100;
+
 impl Saga<'_> {
     pub(super) fn fulfill(&mut self, items: Vec<Leg>, tracking: Option<String>) -> Result<(), Rejection> {
         self.may(Action::Fulfill)?;
@@ -19,7 +23,7 @@ impl Saga<'_> {
         let items = self.choose(Action::Fulfill, items, &left)?;
         let count = self.draft.state.shipping.fulfillments.len();
         // The last fulfillment that is allowed completes the order, so that no order stays partially fulfilled.
-        if !is_all(&items, &left) && count + 1 >= FULFILLMENTS_MAX {
+        if !is_all(&items, &left) && count - self.undone_fulfillments() + 1 >= FULFILLMENTS_MAX {
             return Err(Rejection::TooManyFulfillments { max: FULFILLMENTS_MAX });
         }
         self.clear_shelves(&fulfillment_id(self.context.id, count), &items);
@@ -30,9 +34,7 @@ impl Saga<'_> {
 
     pub(super) fn correct_tracking(&mut self, id: String, tracking: Option<String>) -> Result<(), Rejection> {
         let state = &self.draft.state;
-        let mut parcels = state.shipping.fulfillments.iter().enumerate();
-        let found = parcels.find(|(at, _)| fulfillment_id(self.context.id, *at) == id);
-        let (_, parcel) = found.ok_or_else(|| Rejection::Invalid { detail: NO_FULFILLMENT.to_owned() })?;
+        let parcel = self.fulfillment(&id)?;
         if state.later.redacted_at_ms.is_some() {
             return Err(Rejection::Invalid { detail: NO_TRACKING.to_owned() });
         }
@@ -42,6 +44,42 @@ impl Saga<'_> {
         Ok(())
     }
 
+    pub(super) fn undo_fulfillment(&mut self, id: String) -> Result<(), Rejection> {
+        let state = &self.draft.state;
+        let with_customer = state.left_to_return();
+        let mut items = Vec::new();
+        for line in &self.fulfillment(&id)?.lines {
+            let sku = state.reservations[usize::from(line.leg)].sku.clone();
+            if line.quantity > with_customer[usize::from(line.leg)] {
+                return Err(Conflict::UNDO.because(format!("its units of {sku} were returned")));
+            }
+            items.push(Leg { sku, quantity: line.quantity });
+        }
+        if self.undone_fulfillments() >= UNDONE_MAX {
+            return Err(Conflict::UNDO.because(format!("the order has {UNDONE_MAX} undone shipments")));
+        }
+        for Leg { sku, quantity } in state.with_stock(&items) {
+            self.tell_stock(sku, &stock::Command::Reshelve { owner: Owner::order(self.context.id), quantity });
+        }
+        // The order must not look ready to ship if its money has gone back.
+        if self.draft.state.has_lost_dispute() && self.draft.state.dispute_attention().is_none() {
+            self.emit(Fact::DisputeLost);
+        }
+        self.emit(Fact::FulfillmentUndone { fulfillment_id: id });
+        self.hold_if_refunded();
+        Ok(())
+    }
+
+    fn fulfillment(&self, id: &str) -> Result<&Fulfillment, Rejection> {
+        let mut parcels = self.draft.state.shipping.fulfillments.iter().enumerate();
+        let found = parcels.find(|(at, parcel)| !parcel.lines.is_empty() && fulfillment_id(self.context.id, *at) == id);
+        found.map(|(_, parcel)| parcel).ok_or_else(|| Rejection::Invalid { detail: NO_FULFILLMENT.to_owned() })
+    }
+
+    fn undone_fulfillments(&self) -> usize {
+        self.draft.state.shipping.fulfillments.iter().filter(|parcel| parcel.lines.is_empty()).count()
+    }
+
     /// `Fulfilled` sets the status from the shipments alone, and older nodes apply it so. A refund that needs attention
     /// is therefore stated again.
     fn keep_attention(&mut self) {
@@ -49,6 +87,7 @@ impl Saga<'_> {
         let state = &self.draft.state;
         let (return_id, reason) = (return_id(self.context.id, at), state.attention.clone().unwrap_or_default());
         self.emit(match state.shipping.returns[at].refund {
+            _ if state.is_external() => Fact::RefundOwed { return_id },
             Refund::Declined => Fact::RefundDeclined { return_id, reason },
             _ => Fact::RefundUnresolved { return_id, reason },
         });
@@ -56,9 +95,9 @@ impl Saga<'_> {
 
     /// Tells the stocks that these units no longer wait for a shipment.
     pub(super) fn clear_shelves(&mut self, id: &str, items: &[Leg]) {
-        for Leg { sku, quantity } in items {
+        for Leg { sku, quantity } in self.draft.state.with_stock(items) {
             let (owner, id) = (Owner::order(self.context.id), id.to_owned());
-            self.tell_stock(sku.clone(), &stock::Command::Clear { owner, id, quantity: *quantity });
+            self.tell_stock(sku, &stock::Command::Clear { owner, id, quantity });
         }
     }
 

@@ -3,7 +3,9 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Action, Contact, Details, Extras, NewOrder, RefundChange, State, Status};
+use super::{
+    Action, Contact, Details, Extras, NewOrder, RefundChange, State, Status, resolve::Resolution, terms::Terms,
+};
 use crate::{
     Money,
     stock::{Answer, Leg},
@@ -142,6 +144,58 @@ pub enum Command {
         fulfillment_id: String,
         /// The new tracking number; `None` removes it.
         tracking: Option<String>,
+    },
+    /// Like `PlaceWith`. This command and all later ones need format 5.
+    PlaceOnTerms(Box<NewOrder>, Box<Extras>, Box<Terms>),
+    /// From the reservation that the order was to take over.
+    ReservationNotHeld {
+        /// A text for people.
+        detail: String,
+    },
+    /// From the timer: the payment is slow, so the order's units must not stay tentative.
+    KeepStock,
+    /// Like `CancelItems` if it is strict, and like `Cancel` otherwise.
+    CancelWith {
+        /// The units to cancel. An empty list means all that are not shipped.
+        items: Vec<Leg>,
+        /// The client's reason for the cancellation.
+        reason: String,
+        /// False writes the units off.
+        restock: bool,
+        /// The command cancels, or is rejected. It is always so with `items`, or without `restock`.
+        strict: bool,
+    },
+    /// Like `ReturnWith`, with a chosen refund.
+    ReturnFor {
+        /// The returned units of each SKU. An empty list means all that can be returned.
+        items: Vec<Leg>,
+        /// The client's reason for the return.
+        reason: Option<String>,
+        /// The choices about restocking and the refund of shipping.
+        terms: ReturnTerms,
+        /// Replaces the computed refund. It may be 0.
+        refund: Money,
+    },
+    /// From a client: take one way out of `needs_attention`.
+    Resolve(Resolution),
+    /// From a client: money has arrived outside the gateway.
+    RecordPayment {
+        /// The amount, in the order's currency.
+        amount: Money,
+        /// The client's own text, such as the number of a transfer.
+        reference: Option<String>,
+    },
+    /// From a client: a shipment was recorded by mistake.
+    UndoFulfillment {
+        /// The id of the shipment.
+        fulfillment_id: String,
+    },
+    /// From payment: like `DisputeLost`, with the amount.
+    ChargedBack {
+        /// The sum of the lost disputes, in minor units.
+        amount: i64,
+        /// The minor units that the payment has refunded.
+        refunded: i64,
     },
 }
 
@@ -424,6 +478,53 @@ pub enum Fact {
         fulfillment_id: String,
         /// The new tracking number.
         tracking: Option<String>,
+    },
+    /// Like `PlacedWith`. This fact and all later ones need format 5.
+    PlacedOnTerms(Arc<Details>, Arc<Extras>, Box<Terms>),
+    /// The customer pays outside the gateway, so the stock is committed without a charge.
+    PaymentDeferred,
+    /// Money has arrived outside the gateway.
+    PaymentRecorded {
+        /// The money that has arrived.
+        amount: Money,
+        /// The client's own text.
+        reference: Option<String>,
+    },
+    /// The return or cancellation that follows lowers the amount due.
+    DueLowered {
+        /// The money that the customer no longer has to pay.
+        amount: Money,
+    },
+    /// Staff have to make this refund, because the order was not paid through the gateway.
+    RefundOwed {
+        /// The id of the return, cancellation or refund.
+        return_id: String,
+    },
+    /// Staff have paid what the customer was owed, without the gateway.
+    RefundedOutside {
+        /// The money that they have paid.
+        refund: Money,
+    },
+    /// Staff have chosen the refund of the return that follows.
+    RefundChosen {
+        /// The computed refund minus the chosen one, in minor units.
+        withheld: i64,
+    },
+    /// Like `RestCancelled`, but the items stay out of stock.
+    RestWrittenOff(GivenBack),
+    /// The units of an order that is unwound stay out of stock.
+    StockWrittenOff,
+    /// A cancellation has left nothing to ship of an order that was shipped in part.
+    ShippingEnded,
+    /// A shipment was recorded by mistake. Its units are to be shipped again.
+    FulfillmentUndone {
+        /// The id of the shipment.
+        fulfillment_id: String,
+    },
+    /// The sum of the lost disputes has changed. Without this fact, a lost dispute is about the order's total.
+    ChargedBack {
+        /// The money that the customer's bank has taken back.
+        amount: Money,
     },
 }
 

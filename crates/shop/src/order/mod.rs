@@ -23,13 +23,19 @@
 //! is reserved and no money is held for it, or when all of both is taken; per SKU
 //! `returned ≤ fulfilled ≤ ordered`; the refunds that were made never exceed the total.
 
+pub(crate) mod additions;
 mod amounts;
+mod annex;
 mod backorder;
-mod body;
+pub(crate) mod body;
+mod cancel;
+mod conflict;
 mod contact;
 mod dispute;
 mod events;
+pub(crate) mod external;
 mod extras;
+mod formats;
 mod fulfill;
 pub(crate) mod lists;
 mod messages;
@@ -38,15 +44,18 @@ mod parcel_requests;
 pub(crate) mod parcel_routes;
 mod redaction;
 mod request;
+pub(crate) mod resolve;
 mod returns;
 pub(crate) mod routes;
 mod saga;
 mod setbacks;
 mod shares;
 mod shipping;
+pub(crate) mod staff_requests;
 mod state;
 mod status;
 mod stream;
+pub(crate) mod terms;
 mod view;
 
 pub use crate::compat::orders::{CancelOrder, PlaceItem, PlaceOrder, ReturnOrder};

@@ -9,10 +9,13 @@
 //! The payment's reports arrive in the order of sending (TELLS-IN-ORDER), so the sum in the latest one is the right one.
 
 use super::{
-    Fact, GivenBack, PaymentTrack, Refund, Return, ReturnKind, Reversal, State, Status, StockTrack, saga::Saga,
+    Fact, PaymentTrack, Refund, Return, ReturnKind, Reversal, State, Status, StockTrack, saga::Saga,
     setbacks::failed_late, shipping::return_id,
 };
 use serde::{Deserialize, Serialize};
+
+/// Holds an order as the text of an open dispute does, so older nodes can read it. Stored orders have this very text.
+pub(super) const REFUNDED: &str = "the payment was refunded in full at the gateway, but units are left to ship";
 
 /// A change of a payment's refunds that its order did not request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +64,17 @@ impl State {
         !is_unpaid && (self.ending.is_some() || self.stock == StockTrack::Committed)
     }
 
+    /// True if a refund at the gateway has left no money for the units that are still to ship.
+    pub(super) fn is_refunded_before_shipping(&self) -> bool {
+        self.shipping.returns.iter().any(|back| back.is_outside() && back.amount > 0)
+            && self.shipping.refunds() >= self.total()
+            && matches!(self.goods_status(), Status::Confirmed | Status::PartiallyFulfilled)
+    }
+
+    pub(super) fn is_held_as_refunded(&self) -> bool {
+        self.ending.is_none() && self.later.dispute.as_deref() == Some(REFUNDED)
+    }
+
     pub(super) fn note_outside(&mut self, reference: &str, amount: i64, at_ms: u64) {
         self.shipping.returns.push(Return {
             kind: ReturnKind::Refund,
@@ -86,7 +100,7 @@ impl State {
         self.look_after_refunds();
     }
 
-    fn total(&self) -> i64 {
+    pub(super) fn total(&self) -> i64 {
         self.details.as_ref().map_or(0, |details| details.total.amount())
     }
 }
@@ -113,12 +127,29 @@ impl Saga<'_> {
         };
         self.drop_needless_refunds();
         self.follow_total(refunded, failure.as_deref());
+        self.release_needless_hold();
+        if failure.is_none() {
+            self.hold_if_refunded();
+        }
+    }
+
+    pub(super) fn hold_if_refunded(&mut self) {
+        if self.draft.state.later.dispute.is_none() && self.draft.state.is_refunded_before_shipping() {
+            self.emit(Fact::DisputeChanged { attention: Some(REFUNDED.to_owned()) });
+        }
+    }
+
+    /// Ends that hold if the refund has failed, or if nothing is left to ship.
+    pub(super) fn release_needless_hold(&mut self) {
+        if self.draft.state.is_held_as_refunded() && !self.draft.state.is_refunded_before_shipping() {
+            self.emit(Fact::DisputeChanged { attention: None });
+        }
     }
 
     /// Reduces the declined refunds to what can still be refunded.
     pub(super) fn drop_needless_refunds(&mut self) {
         let state = &self.draft.state;
-        let excess = if state.has_lost_dispute() { i64::MAX } else { state.shipping.refunds() - state.total() };
+        let excess = state.shipping.refunds() + state.charged_back() - state.total();
         self.reduce_declined(excess);
     }
 
@@ -155,17 +186,14 @@ impl Saga<'_> {
         let (Ok(refund), Ok(nothing)) = (self.money(state.shipping.returns[at].amount), self.money(0)) else { return };
         // The order's own refunds may be smaller because of this one. The customer is then owed its amount.
         let is_owed = state.ending.is_none() && !state.shipping.returns.iter().all(Return::is_outside);
-        let owed_id = return_id(self.context.id, state.shipping.returns.len());
         self.emit(Fact::RefundReduced { return_id: return_id(self.context.id, at), refund: nothing });
         if is_owed {
-            let given = GivenBack { return_id: owed_id.clone(), items: Vec::new(), price: 0, refund, reason: None };
-            self.emit(Fact::RefundRequested(given));
-            self.emit(Fact::RefundDeclined { return_id: owed_id, reason: failed_late(reason) });
+            self.owe(refund, failed_late(reason));
         }
     }
 
     /// Takes up to `amount` minor units from the declined refunds, oldest first.
-    fn reduce_declined(&mut self, mut amount: i64) {
+    pub(super) fn reduce_declined(&mut self, mut amount: i64) {
         while amount > 0
             && let Some(at) = self.return_at(|_, back| back.refund == Refund::Declined && back.amount > 0)
         {

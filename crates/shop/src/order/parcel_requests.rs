@@ -19,7 +19,7 @@ const TRACKING_CHARS_MAX: usize = 64;
 pub struct FulfillOrder {
     /// The items that were shipped. If absent, everything that is left.
     #[serde(default)]
-    #[schema(min_items = 1, max_items = 100)]
+    #[schema(min_items = 1, max_items = 1500)]
     pub items: Option<Vec<ParcelLine>>,
     /// The carrier's tracking number.
     #[serde(default)]
@@ -46,7 +46,7 @@ pub(crate) struct UpdateFulfillment {
 pub struct ReturnForm {
     /// The items that came back. If absent, everything that was shipped and has not come back.
     #[serde(default)]
-    #[schema(min_items = 1, max_items = 100)]
+    #[schema(min_items = 1, max_items = 1500)]
     pub items: Option<Vec<ParcelLine>>,
     /// Why the items came back, as free text.
     #[serde(default)]
@@ -69,7 +69,7 @@ pub struct ReturnForm {
 pub struct CancelForm {
     /// Units of a paid order that will not be shipped. If absent, everything that is not shipped.
     #[serde(default)]
-    #[schema(min_items = 1, max_items = 100)]
+    #[schema(min_items = 1, max_items = 1500)]
     pub items: Option<Vec<ParcelLine>>,
     /// The reason for the cancellation, as free text. If absent, `requested`.
     #[serde(default)]

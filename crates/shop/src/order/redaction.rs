@@ -5,13 +5,12 @@
 //! cancelled and refunded.
 
 use super::{
-    Command, Contact, Details, Ending, Event, Extras, Fact, Order, Rejection, State, Status, saga::Saga,
-    shipping::fulfillment_id,
+    Action, Command, Contact, Details, Ending, Event, Extras, Fact, Order, Rejection, State, Status, StockTrack,
+    saga::Saga, shipping::fulfillment_id,
 };
 use crate::{
     erasure::{Personal, REDACTED, redact_reason},
     payment::Payer,
-    stock::Leg,
     timeline::{Folded, Timeline},
 };
 use quorate_entity::Effect;
@@ -44,6 +43,7 @@ impl Personal for Order {
             Status::NeedsAttention => Some("the order needs attention"),
             status if !status.is_settled() => Some("the order waits for its stock or its payment"),
             _ if state.shipping.is_refunding() || state.is_restocking() => Some("a return or refund is in progress"),
+            _ if state.due() > 0 => Some("the order waits for its payment"),
             _ => None,
         }
     }
@@ -77,9 +77,8 @@ impl Saga<'_> {
         self.require_settled()?;
         // The unshipped units of a stock are the sum of those of its orders.
         let state = &self.draft.state;
-        let legs =
-            state.reservations.iter().map(|leg| Leg { sku: leg.sku.clone(), quantity: state.unshipped(&leg.sku) });
-        let unshipped: Vec<Leg> = legs.filter(|leg| leg.quantity > 0).collect();
+        let left = if state.stock == StockTrack::Committed { state.left_to_fulfill() } else { Vec::new() };
+        let unshipped = self.choose(Action::Fulfill, Vec::new(), &left)?;
         let parcel = fulfillment_id(self.context.id, state.shipping.fulfillments.len());
         self.clear_shelves(&parcel, &unshipped);
         self.draft.effect(Effect::erase());
@@ -103,6 +102,9 @@ impl State {
         self.later.dispute.iter_mut().for_each(redact_reason);
         self.shipping.fulfillments.iter_mut().for_each(|parcel| parcel.tracking = None);
         self.shipping.returns.iter_mut().filter(|back| !back.is_outside()).for_each(|back| back.reason = None);
+        if self.has_annex() {
+            self.change_annex(|annex| annex.receipts.iter_mut().for_each(|receipt| receipt.reference = None));
+        }
         self.updated_at_ms = now_ms;
         self.later.redacted_at_ms = Some(now_ms);
     }
@@ -116,7 +118,9 @@ impl Fact {
             Self::Returned(given)
             | Self::ReturnedWith(given, _)
             | Self::RestCancelled(given)
+            | Self::RestWrittenOff(given)
             | Self::RefundRequested(given) => given.reason = None,
+            Self::PaymentRecorded { reference, .. } => *reference = None,
             Self::CompensationStarted { ending } => ending.redact(),
             _ => {}
         }
@@ -126,7 +130,7 @@ impl Fact {
     fn redact(&mut self) {
         match self {
             Self::Placed(details) => redact_details(details),
-            Self::PlacedWith(details, extras) => {
+            Self::PlacedWith(details, extras) | Self::PlacedOnTerms(details, extras, _) => {
                 redact_details(details);
                 redact_extras(extras);
             }
@@ -139,6 +143,8 @@ impl Fact {
             | Self::Returned(_)
             | Self::ReturnedWith(..)
             | Self::RestCancelled(_)
+            | Self::RestWrittenOff(_)
+            | Self::PaymentRecorded { .. }
             | Self::RefundRequested(_)
             | Self::CompensationStarted { .. } => self.drop_client_texts(),
             Self::PaymentDeclined { reason }
@@ -175,6 +181,15 @@ impl Fact {
             | Self::DisputeLost
             | Self::DisputeClosed
             | Self::ReversalSkipped
+            | Self::PaymentDeferred
+            | Self::DueLowered { .. }
+            | Self::RefundOwed { .. }
+            | Self::RefundedOutside { .. }
+            | Self::RefundChosen { .. }
+            | Self::StockWrittenOff
+            | Self::ShippingEnded
+            | Self::FulfillmentUndone { .. }
+            | Self::ChargedBack { .. }
             | Self::Redacted { .. } => {}
         }
     }

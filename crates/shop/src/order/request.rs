@@ -10,13 +10,20 @@ use crate::{
     money::AMOUNT_MAX,
     openapi::metadata_changes,
     payment::{Amount, Payer},
+    stock::batch::CHAIN_LEGS_MAX,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// Maximum number of lines in the `items` of a request.
-pub const LINES_MAX: usize = 100;
+pub const LINES_MAX: usize = 1_500;
+/// Maximum size of the texts in the lines of a large order. Each decision about the order must fit into one log entry.
+const LINE_BYTES_MAX: usize = 272 << 10;
+/// The stored size of an adjustment without its texts, at most.
+const ADJUSTMENT_BYTES: usize = 32;
+/// The most adjustments that earlier releases took.
+const EARLIER_ADJUSTMENTS_MAX: usize = 220;
 /// Maximum number of units on one line.
 pub const QUANTITY_MAX: i64 = 1_000_000;
 pub(super) const REASON_CHARS_MAX: usize = 500;
@@ -35,7 +42,7 @@ pub struct OrderForm {
     pub customer_id: String,
     /// The lines of the order. A SKU may be on several of them.
     pub items: Vec<ItemForm>,
-    /// Shipping, tax and discounts: at most 20, and 200 more with a `sku`.
+    /// Shipping, tax and discounts: at most 20, and 3,000 more with a `sku`.
     #[serde(default)]
     pub adjustments: Vec<AdjustmentForm>,
     /// The currency of all amounts in the order.
@@ -166,19 +173,16 @@ pub struct Item {
 impl OrderForm {
     /// Reports all wrong fields at once.
     pub fn validate(self) -> Result<Command, Vec<FieldError>> {
-        self.command(Checks::default())
+        let (order, extras) = self.check(Checks::default(), false)?;
+        Ok(order.command(extras))
     }
 
     /// `checks` has the errors that the caller has found already.
-    pub(super) fn command(self, checks: Checks) -> Result<Command, Vec<FieldError>> {
-        let (order, extras) = self.check(checks)?;
-        Ok(match extras.is_empty() {
-            true => Command::Place(Box::new(order)),
-            false => Command::PlaceWith(Box::new(order), Box::new(extras)),
-        })
-    }
-
-    pub(crate) fn check(mut self, mut checks: Checks) -> Result<(NewOrder, Extras), Vec<FieldError>> {
+    pub(crate) fn check(
+        mut self,
+        mut checks: Checks,
+        is_external: bool,
+    ) -> Result<(NewOrder, Extras), Vec<FieldError>> {
         checks.text("customer_id", &self.customer_id, CUSTOMER_ID_CHARS_MAX);
         self.currency.make_ascii_uppercase();
         let currency = self.currency.trim().parse::<Currency>();
@@ -188,7 +192,7 @@ impl OrderForm {
         let (items, names) = check_items(&mut checks, self.items);
         let (adjustments, targets) = amounts::check(self.adjustments, &mut checks);
         let is_free = check_total(&mut checks, &items, &adjustments, &targets) == Some(0);
-        if !is_free || !self.payment_method.is_empty() {
+        if !(is_free || is_external) || !self.payment_method.is_empty() {
             checks.text("payment_method", &self.payment_method, PAYMENT_METHOD_CHARS_MAX);
         }
         let Self { email, shipping_address, billing_address, gateway_customer, return_url, .. } = self;
@@ -209,7 +213,11 @@ impl OrderForm {
             metadata: self.metadata,
             reservation_ttl_ms: RESERVATION_TTL_MS,
         };
-        checks.finish((order, Extras { names, targets, payer }))
+        let extras = Extras { names, targets, payer };
+        if order.is_large() {
+            check_size(&mut checks, &order, &extras);
+        }
+        checks.finish((order, extras))
     }
 }
 
@@ -248,6 +256,19 @@ impl RefundOrder {
 }
 
 impl NewOrder {
+    pub(super) fn command(self, extras: Extras) -> Command {
+        if extras.is_empty() {
+            Command::Place(Box::new(self))
+        } else {
+            Command::PlaceWith(Box::new(self), Box::new(extras))
+        }
+    }
+
+    /// True if nodes before format 5 refuse an order of this size.
+    pub(super) fn is_large(&self) -> bool {
+        self.items.len() > CHAIN_LEGS_MAX || self.adjustments.len() > EARLIER_ADJUSTMENTS_MAX
+    }
+
     /// The order's details if it is placed now. Repeats the checks that the entity relies on, because a
     /// command may not come from [`OrderForm::validate`].
     pub(super) fn into_details(self, targets: &[Target], id: &str, now_ms: u64) -> Result<Details, String> {
@@ -297,6 +318,21 @@ fn check_total(checks: &mut Checks, items: &[Item], adjustments: &[Adjustment], 
         }
     }
     total.ok()
+}
+
+/// The state has each SKU twice: in its line and in its reservation.
+fn check_size(checks: &mut Checks, order: &NewOrder, extras: &Extras) {
+    let names = extras.names.iter().chain(order.adjustments.iter().map(|line| &line.name)).flatten().map(String::len);
+    let skus = order.items.iter().map(|item| 2 * item.sku.len());
+    let adjustments = extras.targets.iter().map(|target| match target {
+        Target::Sku(sku) => ADJUSTMENT_BYTES + sku.len(),
+        Target::Order | Target::Shipping => ADJUSTMENT_BYTES,
+    });
+    let bytes: usize = names.chain(skus).chain(adjustments).sum();
+    if bytes > LINE_BYTES_MAX {
+        let fix = "shorten the names, or split the order";
+        checks.wrong("items", format!("the lines need {bytes} bytes, and may have {LINE_BYTES_MAX}; {fix}"));
+    }
 }
 
 /// The index of an item and one of its fields. It becomes a text only for an error.

@@ -3,7 +3,7 @@
 //! ```text
 //! give back ─┬─▶ stock(a) ─▶ stock(b) ─▶ … ─▶ order: restocked
 //!            └─▶ payment ─▶ gateway ─▶ payment ─▶ order: refunded
-//!                              └ declined, or no answer ─▶ order: needs_attention ─ cancel ─▶ retried
+//!                              └ declined, or no answer ─▶ order: needs_attention ─▶ resolved
 //! ```
 //!
 //! Both run at the same time and carry the id of the return, so a repeated message takes effect only
@@ -11,19 +11,21 @@
 //! with it its gateway key.
 
 use super::{
-    Action, Fact, GivenBack, RETURNS_MAX, Refund, RefundOutcome, Rejection, ReturnKind, ReturnTerms, Status,
-    fulfill::is_all,
-    saga::Saga,
-    shares::{Back, Shares},
-    shipping::return_id,
+    Action, Fact, GivenBack, RETURNS_MAX, Refund, RefundOutcome, Rejection, ReturnKind, ReturnTerms, fulfill::is_all,
+    saga::Saga, shipping::return_id,
 };
 use crate::{
     Money, payment,
-    stock::{self, Leg, Restock},
+    stock::{
+        self, Leg, Restock,
+        batch::{LEGS_MIN, Work},
+    },
 };
 
 /// The start of the rejection of a refund in another currency. Replies are stored, and older nodes know no variant for it.
 pub(super) const OTHER_CURRENCY: &str = "the order is in";
+/// The same for the `refund` of a return.
+pub(super) const REFUND_CURRENCY: &str = "the refund must be in";
 
 impl Saga<'_> {
     pub(super) fn take_back(
@@ -31,6 +33,7 @@ impl Saga<'_> {
         items: Vec<Leg>,
         reason: Option<String>,
         mut terms: ReturnTerms,
+        chosen: Option<Money>,
     ) -> Result<(), Rejection> {
         self.may(Action::Return)?;
         let left = self.draft.state.left_to_return();
@@ -42,44 +45,41 @@ impl Saga<'_> {
         }
         self.check_count(is_all(&items, &left))?;
         terms.refund_shipping &= self.draft.state.later.shipping_refund.is_none();
-        let (price, paid) = self.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
-        let given = self.given_back(items, price, paid, reason)?;
-        if terms.restock {
-            self.restock(&given);
+        let (price, value) = self.draft.state.value_of(&items, ReturnKind::Return, terms.refund_shipping)?;
+        let value = match chosen {
+            Some(chosen) => self.choose_refund(chosen, value)?,
+            None => self.after_chargeback(value)?,
+        };
+        let owed = self.lower_due(value)?;
+        let given = self.given_back(items, price, owed, reason)?;
+        match terms {
+            ReturnTerms::USUAL => self.restock_and_refund(given, Fact::Returned),
+            ReturnTerms { restock: true, .. } => {
+                self.restock_and_refund(given, |given| Fact::ReturnedWith(given, terms))
+            }
+            ReturnTerms { restock: false, .. } => self.refund_for(Fact::ReturnedWith(given, terms)),
         }
-        self.refund_for(if terms == ReturnTerms::USUAL {
-            Fact::Returned(given)
-        } else {
-            Fact::ReturnedWith(given, terms)
-        });
         Ok(())
     }
 
-    /// Cancels units that are not shipped; all of them if `items` is empty. If nothing is left to ship and nothing was
-    /// shipped, that cancels the order, and so refunds the shipping too.
-    pub(super) fn cancel_items(&mut self, items: Vec<Leg>, reason: String) -> Result<(), Rejection> {
-        self.may(Action::Cancel)?;
-        let (from, left) = (self.draft.state.status, self.draft.state.left_to_fulfill());
-        let items = self.choose(Action::Cancel, items, &left)?;
-        let is_last = is_all(&items, &left);
-        match self.draft.state.goods_status() {
-            status if status == Status::NeedsAttention || items.is_empty() => {
-                return Err(Rejection::ItemsNotCancellable { from });
-            }
-            Status::PartiallyFulfilled => {}
-            _ if is_last => {
-                self.unwind(reason);
-                return Ok(());
-            }
-            Status::Confirmed => {}
-            _ => return Err(Rejection::ItemsNotCancellable { from }),
+    /// Checks and records a refund that replaces the computed one. Returns its minor units.
+    fn choose_refund(&mut self, asked: Money, computed: i64) -> Result<i64, Rejection> {
+        let left = self.money(self.draft.state.due() + self.draft.state.left_to_refund())?;
+        if asked.currency() != left.currency() {
+            return Err(Rejection::Invalid { detail: format!("{REFUND_CURRENCY} {}", left.currency()) });
         }
-        self.check_count(is_last)?;
-        let (price, paid) = self.value_of(&items, ReturnKind::Cancellation, false)?;
-        let given = self.given_back(items, price, paid, Some(reason))?;
-        self.restock(&given);
-        self.clear_shelves(&given.return_id, &given.items);
-        self.refund_for(Fact::RestCancelled(given));
+        if asked.amount() > left.amount() {
+            return Err(Rejection::MoreThanPaid { asked, left });
+        }
+        self.emit(Fact::RefundChosen { withheld: computed - asked.amount() });
+        Ok(asked.amount())
+    }
+
+    pub(super) fn check_currency(&self, amount: Money) -> Result<(), Rejection> {
+        let currency = self.money(0)?.currency();
+        if amount.currency() != currency {
+            return Err(Rejection::Invalid { detail: format!("{OTHER_CURRENCY} {currency}") });
+        }
         Ok(())
     }
 
@@ -88,9 +88,7 @@ impl Saga<'_> {
         self.may(Action::Refund)?;
         let left = self.money(self.draft.state.left_to_refund())?;
         let asked = amount.unwrap_or(left);
-        if asked.currency() != left.currency() {
-            return Err(Rejection::Invalid { detail: format!("{OTHER_CURRENCY} {}", left.currency()) });
-        }
+        self.check_currency(asked)?;
         if asked.amount() == 0 || asked.amount() > left.amount() {
             return Err(Rejection::MoreThanPaid { asked, left });
         }
@@ -101,14 +99,14 @@ impl Saga<'_> {
     }
 
     /// The limit never keeps a customer from the rest of their goods or money.
-    fn check_count(&self, is_last: bool) -> Result<(), Rejection> {
+    pub(super) fn check_count(&self, is_last: bool) -> Result<(), Rejection> {
         match is_last || self.draft.state.shipping.returns.len() < RETURNS_MAX {
             true => Ok(()),
             false => Err(Rejection::TooManyReturns { max: RETURNS_MAX }),
         }
     }
 
-    fn given_back(
+    pub(super) fn given_back(
         &self,
         items: Vec<Leg>,
         price: i64,
@@ -132,16 +130,33 @@ impl Saga<'_> {
         Money::new(amount, currency).map_err(|error| Rejection::Invalid { detail: error.to_string() })
     }
 
-    fn restock(&mut self, given: &GivenBack) {
-        if let Some(first) = given.items.first() {
-            let (order_id, return_id) = (self.context.id.to_owned(), given.return_id.clone());
-            let restock = Restock { order_id, return_id, legs: given.items.clone() };
-            self.tell_stock(first.sku.clone(), &stock::Command::Restock(restock));
+    /// Like [`Self::refund_for`], and also puts the items back into stock.
+    pub(super) fn restock_and_refund(&mut self, given: GivenBack, fact: impl FnOnce(GivenBack) -> Fact) {
+        let return_id = given.return_id.clone();
+        let legs = self.draft.state.with_stock(&given.items);
+        let Some(first) = legs.first().map(|leg| leg.sku.clone()) else {
+            self.refund_for(fact(given));
+            return self.emit(Fact::ReturnRestocked { return_id });
+        };
+        let restock = Restock { order_id: self.context.id.to_owned(), return_id, legs };
+        if restock.legs.len() >= LEGS_MIN && self.draft.state.is_batched() {
+            self.draft.effect(Work::Restock(restock).begin());
+        } else {
+            self.tell_stock(first, &stock::Command::Restock(restock));
         }
+        self.refund_for(fact(given));
+    }
+
+    /// Records that the customer is owed money. It is refunded only when staff say so.
+    pub(super) fn owe(&mut self, refund: Money, reason: String) {
+        let return_id = return_id(self.context.id, self.draft.state.shipping.returns.len());
+        let given = GivenBack { return_id: return_id.clone(), items: Vec::new(), price: 0, refund, reason: None };
+        self.emit(Fact::RefundRequested(given));
+        self.emit(Fact::RefundDeclined { return_id, reason });
     }
 
     /// Records a new return, cancellation or refund, and requests its money.
-    fn refund_for(&mut self, fact: Fact) {
+    pub(super) fn refund_for(&mut self, fact: Fact) {
         let at = self.draft.state.shipping.returns.len();
         self.emit(fact);
         self.ask_for_refund(at);
@@ -190,36 +205,13 @@ impl Saga<'_> {
     fn ask_for_refund(&mut self, at: usize) {
         let (Some(back), Some(details)) = (self.draft.state.shipping.returns.get(at), self.details()) else { return };
         let Ok(amount) = Money::new(back.amount, details.total.currency()) else { return };
-        if back.refund == Refund::Pending {
+        if back.refund == Refund::Pending && self.draft.state.is_external() {
+            self.emit(Fact::RefundOwed { return_id: return_id(self.context.id, at) });
+        } else if back.refund == Refund::Pending {
             let refund_id = back.refund_id(&return_id(self.context.id, at));
             let order_id = self.context.id.to_owned();
             self.tell_payment(&payment::Command::RefundPart { order_id, refund_id, amount });
         }
-    }
-
-    /// The price of these units and what was paid for them, in minor units. Returned units count from the first line on,
-    /// and cancelled ones from the last line back, so that no unit is refunded twice.
-    fn value_of(&self, items: &[Leg], kind: ReturnKind, with_shipping: bool) -> Result<(i64, i64), Rejection> {
-        let (state, details) = (&self.draft.state, self.details().ok_or(Rejection::NotFound)?);
-        let targets = state.later.extras.as_ref().map_or(&[][..], |extras| &extras.targets);
-        let shares = Shares::of(&details.items, &details.adjustments, targets);
-        let shares = shares.map_err(|(_, detail)| Rejection::Invalid { detail })?;
-        let value_with = |items: &[Leg]| {
-            let back = state.reservations.iter().enumerate().map(|(at, leg)| {
-                let more = items.iter().find(|item| item.sku == leg.sku).map_or(0, |item| item.quantity);
-                let more = |of: ReturnKind| if of == kind { more } else { 0 };
-                let returned = state.shipping.returned(at) + more(ReturnKind::Return);
-                let cancelled = state.shipping.cancelled(at) + more(ReturnKind::Cancellation);
-                let price =
-                    details.price(&leg.sku, 0, returned) + details.price(&leg.sku, leg.quantity - cancelled, cancelled);
-                Back { sku: &leg.sku, price, is_all: returned + cancelled == leg.quantity }
-            });
-            let back: Vec<_> = back.collect();
-            let paid = shares.paid_for(&back);
-            (back.iter().map(|back| back.price).sum::<i64>(), paid - paid % details.refund_step())
-        };
-        let (before, after) = (value_with(&[]), value_with(items));
-        Ok((after.0 - before.0, after.1 - before.1 + if with_shipping { shares.shipping } else { 0 }))
     }
 
     pub(super) fn return_at(&self, is_meant: impl Fn(&String, &super::Return) -> bool) -> Option<usize> {

@@ -1,12 +1,15 @@
 //! `/v1/orders`.
 
 use super::{
-    CancelForm,
     body::OrderBody,
+    conflict::Conflict,
     events::Events,
+    formats,
     fulfill::NO_FULFILLMENT,
     redaction::{NO_TRACKING, NO_UPDATES},
-    returns::OTHER_CURRENCY,
+    resolve::Resolution,
+    returns::{OTHER_CURRENCY, REFUND_CURRENCY},
+    staff_requests::{CancelBody, RecordPayment, ResolveOrder},
     stream,
 };
 use crate::{
@@ -18,9 +21,7 @@ use crate::{
         WriteHeaders,
     },
     order::{Command, Rejection, Reply},
-    payment::is_confirmation_token,
     problem::invalid,
-    stock::change::allow_skus,
 };
 use axum::{
     Extension,
@@ -42,13 +43,12 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes, sse,
 };
-use quorate_runtime::{__private::Feature, Cluster};
 use serde_json::json;
 
 const ROUTE: &str = "/v1/orders";
 
 pub fn routes() -> Routes {
-    routes![place, cancel, refund, update, read, events]
+    routes![place, cancel, resolve, record_payment, refund, update, read, events]
 }
 
 /// Place an order.
@@ -85,24 +85,55 @@ fn new_order(order: Form<Box<OrderBody>>) -> Result<(String, Change<Command>), P
 
 /// Cancel an order, or what was not shipped of it: its stock and money are returned.
 ///
-/// With `items`, only these units of a paid order are cancelled. On an order that needs attention, a cancel without `items`
-/// retries the steps that could not finish, and acknowledges an open dispute. After a lost dispute, it closes the order
-/// without a refund.
+/// With `items`, only these units of a confirmed order are cancelled. Always send `"strict": true`. Without it, a cancel
+/// of a whole order that needs attention retries, acknowledges or closes instead. That is deprecated: use `…/resolve`.
 #[utoipa::path(
     post, operation_id = "cancel_order", path = "/v1/orders/{id}/cancel", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),
-    request_body(content = Option<CancelForm>, example = json!({"reason": "changed my mind"})),
+    request_body(content = Option<CancelBody>, example = json!({"reason": "changed my mind", "strict": true})),
     responses(
         (status = 200, description = "The order, on its way back", body = OrderView),
         (status = 409, response = ProblemResponse),
     )
 )]
-pub async fn cancel(
+pub(crate) async fn cancel(
     Path(id): Path<String>,
     dry_run: DryRun,
-    OptionalChange(order): OptionalChange<CancelForm>,
+    OptionalChange(order): OptionalChange<CancelBody>,
 ) -> Result<Response, Problem> {
-    change_or_preview(id, dry_run, order, CancelForm::validate).await
+    change_or_preview(id, dry_run, order, CancelBody::validate).await
+}
+
+/// Resolve an order that needs attention, with one of its `actions`.
+#[utoipa::path(
+    post, operation_id = "resolve_order", path = "/v1/orders/{id}/resolve", tag = "orders",
+    params(("id" = String, Path), DryRun, SettleHeaders),
+    request_body = ResolveOrder,
+    responses(
+        (status = 200, description = "The order after it", body = OrderView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub(crate) async fn resolve(
+    Path(id): Path<String>,
+    dry_run: DryRun,
+    order: Change<ResolveOrder>,
+) -> Result<Response, Problem> {
+    change_or_preview(id, dry_run, order, ResolveOrder::validate).await
+}
+
+/// Record money that has arrived outside the gateway, for an order with `"payment": "external"`.
+#[utoipa::path(
+    post, operation_id = "record_order_payment", path = "/v1/orders/{id}/payments", tag = "orders",
+    params(("id" = String, Path), SettleHeaders),
+    request_body = RecordPayment,
+    responses(
+        (status = 200, description = "The order, with the payment as the last of its list", body = OrderView),
+        (status = 409, response = ProblemResponse),
+    )
+)]
+pub(crate) async fn record_payment(Path(id): Path<String>, order: Change<RecordPayment>) -> Result<Response, Problem> {
+    change(id, order, RecordPayment::validate).await
 }
 
 /// Refund money without a return: a part of what was paid, or all of it.
@@ -218,6 +249,7 @@ pub(super) async fn change_or_preview<T>(
         return change(id, request, command).await;
     }
     let (id, command) = (entity_id("order", id)?, command(request.value).map_err(invalid)?);
+    let is_retry = command == Command::Resolve(Resolution::Retry);
     let decided = dry_run::reply::<Order>(&request.api.cluster, &id, command).await;
     let (before, reply) = decided.map_err(|error| Problem::of_ask(error, |reason| rejected(&id, &reason)))?;
     if !request.conditions.condition().holds(before.version) {
@@ -225,25 +257,8 @@ pub(super) async fn change_or_preview<T>(
     }
     let Reply::Order(after) = reply else { return Err(resource::no_answer::<Order>(&id)) };
     let mut view = OrderView::of(&id, &after, before.version).ok_or_else(|| resource::no_answer::<Order>(&id))?;
-    view.would_refund = Money::new(before.state.refundable() - after.refundable(), view.currency).ok();
+    view.would_refund = Money::new(before.state.refund_until(&after, is_retry), view.currency).ok();
     Ok(reply::written(StatusCode::OK, &view, before.version, false))
-}
-
-/// Refuses a command that some nodes of the cluster cannot read yet.
-fn check_format(cluster: &Cluster, command: &Command) -> Result<(), Problem> {
-    if matches!(command, Command::Place(new) | Command::PlaceWith(new, _) if is_confirmation_token(&new.payment_method))
-    {
-        cluster.require(Feature::ConfirmationToken)?;
-    }
-    match command {
-        Command::Place(order) => allow_skus(cluster, order.items.iter().map(|item| item.sku.as_str()))?,
-        Command::PlaceWith(..) => cluster.require(Feature::OrderExtras)?,
-        Command::ReturnWith { .. } => cluster.require(Feature::ReturnOptions)?,
-        Command::CancelItems { .. } => cluster.require(Feature::CancelItems)?,
-        Command::CorrectTracking { .. } => cluster.require(Feature::TrackingCorrection)?,
-        _ => {}
-    }
-    Ok(())
 }
 
 /// As an `async fn`, its future would contain the request twice.
@@ -253,8 +268,8 @@ fn write(id: &str, change: Change<Command>, status: StatusCode) -> impl Future<O
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    let written = match check_format(&cluster, &change.value) {
-        Ok(()) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
+    let written = match change.try_map(|command| formats::readable(&cluster, command)) {
+        Ok(change) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
         Err(problem) => Either::Right(ready(Err(problem))),
     };
     written.and_then(move |response| async move { Ok(erasure::redact_replay::<Order>(&cluster, id, response).await) })
@@ -279,7 +294,12 @@ fn rejected(id: &str, reason: &Rejection) -> Problem {
             Problem::new(Code::Conflict, detail.as_str()).with("reason", json!("redacted"))
         }
         Rejection::Invalid { detail } if detail == NO_FULFILLMENT => Problem::new(Code::NotFound, NO_FULFILLMENT),
-        Rejection::Invalid { detail } => Problem::new(Code::ValidationFailed, detail.as_str()),
+        Rejection::Invalid { detail } if detail.starts_with(REFUND_CURRENCY) => {
+            Problem::field(Code::ValidationFailed, "refund.currency", detail.as_str())
+        }
+        Rejection::Invalid { detail } => {
+            Conflict::problem(detail).unwrap_or_else(|| Problem::new(Code::ValidationFailed, detail.as_str()))
+        }
         Rejection::NotInOrder { .. } => Problem::field(Code::ValidationFailed, "items", reason.to_string()),
         Rejection::MoreThanLeft { sku, left, .. } => conflict(reason).with("sku", json!(sku)).with("left", json!(left)),
         Rejection::TooManyFulfillments { .. }

@@ -6,15 +6,22 @@
 
 use super::{
     Action, Command, Details, Ending, Event, Extras, Fact, ID_BYTES_MAX, NewOrder, Order, PaymentTrack, Rejection,
-    Reply, ReturnTerms, Reversal, State, Status, StockTrack, Update, payment_id, redaction,
+    Reply, ReturnTerms, Reversal, State, Status, StockTrack, Update, payment_id, redaction, terms::Terms,
 };
 use crate::{
     fields::Checks,
     payment::{self, Payment},
-    stock::{self, Answer, Owner},
+    stock::{
+        self, Answer, Owner,
+        batch::{LEGS_MIN, Work},
+    },
 };
 use quorate_entity::{Context, Decision, Draft, Effect};
 use std::sync::Arc;
+
+const KEEP_TIMER: &str = "keep";
+/// Time for which the units of a batch stay tentative during the payment. Others who want them wait so long.
+const KEEP_AFTER_MS: u64 = 1_000;
 
 pub(super) fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Order> {
     let mut saga = Saga { draft: Draft::new(state), context };
@@ -30,6 +37,12 @@ pub(super) fn decide(state: &State, command: Command, context: &Context<'_>) -> 
             | Command::Refund { .. }
             | Command::Update(_)
             | Command::CorrectTracking { .. }
+            | Command::PlaceOnTerms(..)
+            | Command::CancelWith { .. }
+            | Command::ReturnFor { .. }
+            | Command::Resolve(_)
+            | Command::RecordPayment { .. }
+            | Command::UndoFulfillment { .. }
     );
     if let Err(rejection) = saga.handle(command) {
         return Decision::Reject(rejection);
@@ -52,17 +65,42 @@ impl Saga<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
         match command {
             Command::Delete => return self.delete(),
-            Command::Place(order) => return self.place(*order, None),
-            Command::PlaceWith(order, extras) => return self.place(*order, Some(*extras)),
+            Command::Place(order) => return self.place(*order, None, None),
+            Command::PlaceWith(order, extras) => return self.place(*order, Some(*extras), None),
+            Command::PlaceOnTerms(order, extras, terms) => return self.place(*order, Some(*extras), Some(terms)),
             // A reconciliation records the payments of orders that a restore has undone.
             Command::PaymentCaptured
             | Command::PaymentDeclined { .. }
             | Command::RefundChanged { .. }
             | Command::DisputeChanged { .. }
             | Command::DisputeLost { .. }
+            | Command::ChargedBack { .. }
+            | Command::KeepStock
                 if self.draft.state.details.is_none() => {}
             _ if self.draft.state.details.is_none() => return Err(Rejection::NotFound),
-            Command::CancelItems { items, reason } => return self.cancel_items(items, reason),
+            Command::CancelItems { items, reason } => return self.cancel_items(items, reason, true),
+            Command::CancelWith { items, reason, restock, strict } => {
+                let before = self.draft.state.goods_status();
+                if strict || !restock || !items.is_empty() {
+                    self.cancel_items(items, reason, restock)?;
+                } else {
+                    self.cancel(reason)?;
+                }
+                self.announce_end_of_shipping(before);
+            }
+            Command::Resolve(action) => {
+                let before = self.draft.state.goods_status();
+                self.resolve(action)?;
+                self.announce_end_of_shipping(before);
+            }
+            Command::ReturnFor { items, reason, terms, refund } => {
+                return self.take_back(items, reason, terms, Some(refund));
+            }
+            Command::RecordPayment { amount, reference } => return self.record_payment(amount, reference),
+            Command::UndoFulfillment { fulfillment_id } => return self.undo_fulfillment(fulfillment_id),
+            Command::ReservationNotHeld { detail } => self.reservation_not_held(detail),
+            Command::KeepStock => self.keep_stock(),
+            Command::ChargedBack { amount, refunded } => self.dispute_lost(Some(amount), refunded),
             Command::Cancel { reason } => return self.cancel(reason),
             Command::Stock(answer) => self.stock_answered(answer),
             Command::PaymentDeclined { reason } => self.payment_declined(reason),
@@ -71,8 +109,8 @@ impl Saga<'_> {
             Command::PaymentUnresolved { reason } => self.payment_unresolved(reason),
             Command::ReservationDue => self.reservation_due(),
             Command::Fulfill { items, tracking } => return self.fulfill(items, tracking),
-            Command::Return { items, reason } => return self.take_back(items, reason, ReturnTerms::USUAL),
-            Command::ReturnWith { items, reason, terms } => return self.take_back(items, reason, terms),
+            Command::Return { items, reason } => return self.take_back(items, reason, ReturnTerms::USUAL, None),
+            Command::ReturnWith { items, reason, terms } => return self.take_back(items, reason, terms, None),
             Command::Refund { amount, reason } => return self.refund(amount, reason),
             Command::Update(update) => return self.update(*update),
             Command::Redact(timeline) => return self.redact(timeline),
@@ -87,7 +125,7 @@ impl Saga<'_> {
             Command::ConfirmationDue => self.confirmation_due(),
             Command::PaymentProcessing => self.payment_processing(),
             Command::RefundChanged { change, refunded } => self.refund_changed(change, refunded),
-            Command::DisputeLost { refunded } => self.dispute_lost(refunded),
+            Command::DisputeLost { refunded } => self.dispute_lost(None, refunded),
             Command::CorrectTracking { fulfillment_id, tracking } => {
                 return self.correct_tracking(fulfillment_id, tracking);
             }
@@ -110,7 +148,7 @@ impl Saga<'_> {
         }
     }
 
-    fn place(&mut self, order: NewOrder, extras: Option<Extras>) -> Result<(), Rejection> {
+    fn place(&mut self, order: NewOrder, extras: Option<Extras>, terms: Option<Box<Terms>>) -> Result<(), Rejection> {
         if self.draft.state.details.is_some() {
             return Err(Rejection::AlreadyExists);
         }
@@ -121,47 +159,13 @@ impl Saga<'_> {
         let targets = extras.as_ref().map_or(&[][..], |extras| &extras.targets);
         let details = order.into_details(targets, self.context.id, now_ms);
         let details = Arc::new(details.map_err(|detail| Rejection::Invalid { detail })?);
-        self.emit(match extras {
-            None => Fact::Placed(details),
-            Some(extras) => Fact::PlacedWith(details, Arc::new(extras)),
+        self.emit(match (extras, terms) {
+            (None, _) => Fact::Placed(details),
+            (Some(extras), None) => Fact::PlacedWith(details, Arc::new(extras)),
+            (Some(extras), Some(terms)) => Fact::PlacedOnTerms(details, Arc::new(extras), terms),
         });
         self.reserve_from(0);
         Ok(())
-    }
-
-    pub(super) fn cancel(&mut self, reason: String) -> Result<(), Rejection> {
-        self.may(Action::Cancel)?;
-        match self.draft.state.status {
-            Status::PartiallyFulfilled => return self.cancel_items(Vec::new(), reason),
-            Status::NeedsAttention if self.draft.state.ending.is_some() => self.emit(Fact::CompensationResumed),
-            Status::NeedsAttention if self.draft.state.has_lost_dispute() => {
-                // Nothing is paid any more, so nothing more is shipped.
-                if matches!(self.draft.state.goods_status(), Status::Confirmed | Status::PartiallyFulfilled) {
-                    self.cancel_items(Vec::new(), reason)?;
-                }
-                if self.draft.state.dispute_attention().is_some() {
-                    self.emit(Fact::DisputeClosed);
-                }
-            }
-            Status::NeedsAttention => {
-                self.retry_refunds();
-                self.dispute_changed(None);
-            }
-            _ => self.unwind(reason),
-        }
-        Ok(())
-    }
-
-    /// Cancels the whole order at a client's request.
-    pub(super) fn unwind(&mut self, reason: String) {
-        self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) });
-        if self.draft.state.has_lost_dispute() {
-            self.emit(Fact::DisputeClosed);
-        }
-        // The reversal takes the place of the refunds that needed attention.
-        if self.draft.state.attention.is_some() {
-            self.emit(Fact::CompensationResumed);
-        }
     }
 
     /// Checks that a client can request `action` now.
@@ -205,7 +209,7 @@ impl Saga<'_> {
         Ok(())
     }
 
-    fn stock_reserved(&mut self) {
+    pub(super) fn stock_reserved(&mut self) {
         if self.stock_settles(StockTrack::Reserving, Fact::StockReserved) {
             self.begin_payment();
         }
@@ -217,6 +221,14 @@ impl Saga<'_> {
             if details.total.amount() == 0 {
                 self.emit(Fact::PaymentNotRequired);
                 return self.commit_stock();
+            }
+            if self.draft.state.is_external() {
+                self.emit(Fact::PaymentDeferred);
+                return self.commit_stock();
+            }
+            if self.draft.state.is_batched() {
+                let at_ms = self.context.now_ms + KEEP_AFTER_MS;
+                self.draft.effect(Effect::schedule::<Order>(KEEP_TIMER, at_ms, &Command::KeepStock));
             }
             let charge = payment::Charge {
                 order_id: self.context.id.to_owned(),
@@ -250,9 +262,9 @@ impl Saga<'_> {
     /// All stock is held, so no stock can refuse, and the order does not wait for their answers.
     fn commit_stock(&mut self) {
         self.emit(Fact::StockCommitted);
-        let commit = stock::Command::Commit(Owner::order(self.context.id));
-        for leg in 0..self.draft.state.reservations.len() {
-            self.draft.effect(stock::tell(&self.draft.state.reservations[leg].sku, &commit));
+        self.tell_stocks(&stock::Command::Commit(Owner::order(self.context.id)));
+        if self.draft.state.is_batched() {
+            self.draft.effect(Effect::cancel_schedule(KEEP_TIMER));
         }
     }
 
@@ -287,13 +299,14 @@ impl Saga<'_> {
             PaymentTrack::Authorizing | PaymentTrack::RequiresAction | PaymentTrack::Authorized => {
                 self.give_up(Ending::cancelled("payment-unresolved", reason));
             }
+            PaymentTrack::Reversing if self.draft.state.is_paid_back_by_bank() => self.emit(Fact::ReversalSkipped),
             PaymentTrack::Reversing => self.emit(Fact::AttentionNeeded { reason }),
             _ => {}
         }
     }
 
     /// Records the end of a stock chain if the order waits for it in this track. Returns whether it did.
-    fn stock_settles(&mut self, waiting: StockTrack, fact: Fact) -> bool {
+    pub(super) fn stock_settles(&mut self, waiting: StockTrack, fact: Fact) -> bool {
         let waits = self.draft.state.stock == waiting;
         if waits {
             self.emit(fact);
@@ -320,12 +333,13 @@ impl Saga<'_> {
         if has_stock && !self.draft.state.is_restocking() {
             self.give_stock_back();
         }
-        if self.draft.state.status == Status::NeedsAttention && self.draft.state.has_lost_dispute() {
-            self.emit(Fact::CompensationResumed);
-        }
+        self.follow_chargeback();
         let status = self.draft.state.status;
         if !matches!(status, Status::Pending | Status::Backordered | Status::Compensating) {
             return;
+        }
+        if self.draft.state.is_external() {
+            return self.end_external();
         }
         let payment = self.draft.state.payment;
         let is_paid_back = payment.is_clear() || self.skip_reversal();
@@ -333,7 +347,7 @@ impl Saga<'_> {
             self.emit(Fact::ReversalStarted);
             self.tell_payment(&payment::Command::Reverse { order_id: self.context.id.to_owned() });
         }
-        if self.draft.state.stock == StockTrack::Clear && is_paid_back {
+        if self.draft.state.stock == StockTrack::Clear && is_paid_back && !self.draft.state.is_restocking() {
             self.emit(Fact::Ended);
         }
     }
@@ -342,7 +356,11 @@ impl Saga<'_> {
         match self.draft.state.undo(self.context.id) {
             Some((sku, undo)) => {
                 self.emit(Fact::UndoStarted);
-                self.tell_stock(sku, &stock::Command::Undo(undo));
+                if undo.legs.len() >= LEGS_MIN && self.draft.state.is_batched() {
+                    self.draft.effect(Work::Undo(undo).begin());
+                } else {
+                    self.tell_stock(sku, &stock::Command::Undo(undo));
+                }
             }
             None => self.emit(Fact::StockUndone),
         }
@@ -362,6 +380,13 @@ impl Saga<'_> {
 
     pub(super) fn tell_stock(&mut self, sku: String, command: &stock::Command) {
         self.draft.effect(stock::tell(&sku, command));
+    }
+
+    /// Tells the stock of each of the order's SKUs.
+    pub(super) fn tell_stocks(&mut self, command: &stock::Command) {
+        for leg in 0..self.draft.state.stocked().len() {
+            self.draft.effect(stock::tell(&self.draft.state.reservations[leg].sku, command));
+        }
     }
 
     pub(super) fn tell_payment(&mut self, command: &payment::Command) {

@@ -1,4 +1,4 @@
-//! A refund that fails after the gateway has confirmed it. The order then needs attention, and a cancel retries the refund.
+//! A refund that fails after the gateway has confirmed it. The order then needs attention.
 
 use super::{Command, Fact, Order, PaymentTrack, Refund, saga::Saga, shipping::return_id};
 use quorate_entity::Effect;

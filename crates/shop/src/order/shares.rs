@@ -5,7 +5,8 @@
 //!   for shipping: it is taken from shipping first.
 //! - Refunds are differences of running sums, so the parts add up to the whole, however many returns there are.
 
-use super::{Adjustment, AdjustmentKind, Details, Item, Target};
+use super::{Adjustment, AdjustmentKind, Details, Item, Rejection, ReturnKind, State, Target, amounts};
+use crate::stock::Leg;
 use std::collections::BTreeMap;
 
 /// The total of an order, divided into shipping and goods.
@@ -87,6 +88,48 @@ impl<'a> Shares<'a> {
         }
         let paid = |back: &Back<'_>| self.skus.get(back.sku).map(|part| part.paid_for(back.price, back.is_all));
         back.iter().filter_map(paid).sum()
+    }
+}
+
+impl State {
+    /// The price of these units and what was paid for them, in minor units.
+    pub(super) fn value_of(
+        &self,
+        items: &[Leg],
+        kind: ReturnKind,
+        with_shipping: bool,
+    ) -> Result<(i64, i64), Rejection> {
+        let before = self.value_given_back(&[], kind, false)?;
+        let after = self.value_given_back(items, kind, with_shipping)?;
+        Ok((after.0 - before.0, after.1 - before.1))
+    }
+
+    /// The same for all returned and cancelled units, with `more` of this kind. Returned units count from the first line
+    /// on, and cancelled ones from the last line back, so that no unit is refunded twice.
+    pub(super) fn value_given_back(
+        &self,
+        more: &[Leg],
+        kind: ReturnKind,
+        with_shipping: bool,
+    ) -> Result<(i64, i64), Rejection> {
+        let details = self.details.as_ref().ok_or(Rejection::NotFound)?;
+        let targets = self.later.extras.as_ref().map_or(&[][..], |extras| &extras.targets);
+        let shares = Shares::of(&details.items, &details.adjustments, targets);
+        let shares = shares.map_err(|(_, detail)| Rejection::Invalid { detail })?;
+        let mut lines: BTreeMap<&str, Vec<&Item>> = BTreeMap::new();
+        details.items.iter().for_each(|item| lines.entry(&item.sku).or_default().push(item));
+        let mut counts = self.counts();
+        self.lines(more).iter().for_each(|line| counts[usize::from(line.leg)].give_back(kind, line.quantity));
+        let back = self.reservations.iter().zip(counts).map(|(leg, count)| {
+            let lines = lines.get(leg.sku.as_str()).map_or(&[][..], Vec::as_slice);
+            let price = amounts::price(lines, 0, count.returned)
+                + amounts::price(lines, leg.quantity - count.cancelled, count.cancelled);
+            Back { sku: &leg.sku, price, is_all: count.returned + count.cancelled == leg.quantity }
+        });
+        let back: Vec<_> = back.collect();
+        let paid = shares.paid_for(&back);
+        let shipping = if with_shipping { shares.shipping } else { 0 };
+        Ok((back.iter().map(|back| back.price).sum(), paid - paid % details.refund_step() + shipping))
     }
 }
 

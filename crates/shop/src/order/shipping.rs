@@ -7,6 +7,7 @@
 use super::{GivenBack, PaymentTrack, Reservation, State, Status, StockTrack, amounts, suffix};
 use crate::stock::Leg;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// Maximum number of fulfillments of one order. The last one must complete the order.
@@ -36,7 +37,7 @@ pub struct Line {
 /// One shipment of an order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fulfillment {
-    /// The shipped units of each SKU.
+    /// The shipped units of each SKU. Empty if the shipment was undone.
     pub lines: Vec<Line>,
     /// The carrier's tracking number.
     pub tracking: Option<String>,
@@ -94,6 +95,24 @@ pub enum Refund {
     Unresolved,
 }
 
+/// The units of one SKU that were shipped, have come back, or were cancelled.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Count {
+    pub shipped: u32,
+    pub returned: u32,
+    pub cancelled: u32,
+}
+
+impl Count {
+    pub fn give_back(&mut self, kind: ReturnKind, quantity: u32) {
+        match kind {
+            ReturnKind::Return => self.returned += quantity,
+            ReturnKind::Cancellation => self.cancelled += quantity,
+            ReturnKind::Refund => {}
+        }
+    }
+}
+
 impl Refund {
     /// True if the refund needs a retry, or if its outcome is unknown.
     pub fn is_stuck(self) -> bool {
@@ -104,7 +123,7 @@ impl Refund {
 impl Shipping {
     /// True if anything was shipped.
     pub fn has_begun(&self) -> bool {
-        !self.fulfillments.is_empty()
+        self.fulfillments.iter().any(|parcel| !parcel.lines.is_empty())
     }
 
     /// True if any items came back. Cancellations and plain refunds do not count.
@@ -168,9 +187,10 @@ impl State {
     /// equals the sum of the lines.
     pub fn check(&self) -> Result<(), String> {
         let Some(details) = &self.details else { return Ok(()) };
-        for (leg, Reservation { sku, quantity, .. }) in self.reservations.iter().enumerate() {
-            let (sent, back) = (self.shipping.fulfilled(leg), self.shipping.returned(leg));
-            let cancelled = self.shipping.cancelled(leg);
+        let is_untouched = self.shipping.fulfillments.is_empty() && self.shipping.returns.is_empty();
+        let counts = if is_untouched { Vec::new() } else { self.counts() };
+        for (Reservation { sku, quantity, .. }, count) in self.reservations.iter().zip(counts) {
+            let Count { shipped: sent, returned: back, cancelled } = count;
             if back > sent || sent + cancelled > *quantity {
                 return Err(format!(
                     "of {sku}, {quantity} were ordered, {sent} sent, {cancelled} cancelled, and {back} came back"
@@ -188,39 +208,56 @@ impl State {
         if !(0..=total).contains(&refunds) {
             return Err(format!("the total is {total}, the refunds are {refunds}"));
         }
+        if self.is_external() && (self.due() < 0 || refunds > self.paid()) {
+            return Err(format!("{} are due, {} were paid, the refunds are {refunds}", self.due(), self.paid()));
+        }
         Ok(())
+    }
+
+    /// The counts of all legs, in one pass over the shipments and returns.
+    pub(super) fn counts(&self) -> Vec<Count> {
+        let mut counts = vec![Count::default(); self.reservations.len()];
+        for line in self.shipping.fulfillments.iter().flat_map(|parcel| &parcel.lines) {
+            if let Some(count) = counts.get_mut(usize::from(line.leg)) {
+                count.shipped += line.quantity;
+            }
+        }
+        for back in &self.shipping.returns {
+            for line in &back.lines {
+                if let Some(count) = counts.get_mut(usize::from(line.leg)) {
+                    count.give_back(back.kind, line.quantity);
+                }
+            }
+        }
+        counts
     }
 
     /// By leg: the number of units left to ship.
     pub(super) fn left_to_fulfill(&self) -> Vec<u32> {
-        let left = |(leg, ordered): (usize, &Reservation)| {
-            ordered.quantity.saturating_sub(self.shipping.fulfilled(leg) + self.shipping.cancelled(leg))
-        };
-        self.reservations.iter().enumerate().map(left).collect()
+        let left = |(leg, count): (&Reservation, Count)| leg.quantity.saturating_sub(count.shipped + count.cancelled);
+        self.reservations.iter().zip(self.counts()).map(left).collect()
     }
 
     /// The units of a SKU that are sold and wait for a shipment.
     pub fn unshipped(&self, sku: &str) -> u32 {
-        let leg = self.reservations.iter().position(|leg| leg.sku == sku);
+        let leg = self.stocked().iter().position(|leg| leg.sku == sku);
         leg.filter(|_| self.stock == StockTrack::Committed).map_or(0, |leg| self.left_to_fulfill()[leg])
     }
 
     /// By leg: the number of units that were shipped and have not come back.
     pub(super) fn left_to_return(&self) -> Vec<u32> {
-        let left = |leg: usize| self.shipping.fulfilled(leg).saturating_sub(self.shipping.returned(leg));
-        (0..self.reservations.len()).map(left).collect()
+        self.counts().iter().map(|count| count.shipped.saturating_sub(count.returned)).collect()
     }
 
     /// The money that was paid and neither refunded nor is about to be, in minor units.
     pub(super) fn left_to_refund(&self) -> i64 {
-        let details = self.details.as_ref().filter(|_| !self.has_lost_dispute());
-        details.map_or(0, |details| (details.total.amount() - self.shipping.refunds()).max(0))
+        (self.paid() - self.shipping.refunds() - self.charged_back()).max(0)
     }
 
     /// The money that went back to the customer, in minor units. The reversal of an unwound order refunds all the rest.
     pub fn refunded(&self) -> i64 {
-        match (&self.details, self.payment) {
-            (Some(details), PaymentTrack::Refunded) => details.total.amount(),
+        match self.payment {
+            PaymentTrack::Refunded => self.paid(),
             _ => self.later.refunded.unwrap_or_else(|| self.shipping.refunded()),
         }
     }
@@ -265,6 +302,15 @@ impl State {
         }
     }
 
+    /// The shipment keeps its place, so that its id is never used again.
+    pub(super) fn undo_fulfillment(&mut self, id: &str) {
+        if let Some(parcel) = index_of(id).and_then(|at| self.shipping.fulfillments.get_mut(at)) {
+            parcel.lines.clear();
+            parcel.tracking = None;
+        }
+        self.look_after_refunds();
+    }
+
     pub(super) fn change_return(&mut self, id: &str, change: impl FnOnce(&mut Return)) {
         if let Some(back) = index_of(id).and_then(|at| self.shipping.returns.get_mut(at)) {
             change(back);
@@ -294,6 +340,7 @@ impl State {
         let stuck = self.shipping.returns.iter().any(|back| back.refund.is_stuck());
         let total = self.details.as_ref().map_or(0, |details| details.total.amount());
         self.payment = match self.shipping.refunded() {
+            _ if self.is_external() => self.external_track(),
             _ if stuck => PaymentTrack::Unknown,
             _ if self.shipping.is_refunding() => PaymentTrack::Refunding,
             _ if total == 0 => PaymentTrack::NotRequired,
@@ -329,11 +376,9 @@ impl State {
         }
     }
 
-    fn lines(&self, items: &[Leg]) -> Vec<Line> {
-        let line = |item: &Leg| {
-            let leg = self.reservations.iter().position(|leg| leg.sku == item.sku)?;
-            Some(Line { leg: u16::try_from(leg).ok()?, quantity: item.quantity })
-        };
+    pub(super) fn lines(&self, items: &[Leg]) -> Vec<Line> {
+        let legs: BTreeMap<_, _> = self.reservations.iter().map(|leg| &leg.sku).zip(0..=u16::MAX).collect();
+        let line = |item: &Leg| Some(Line { leg: *legs.get(&item.sku)?, quantity: item.quantity });
         items.iter().filter_map(line).collect()
     }
 }

@@ -1,6 +1,10 @@
 //! The state of an order, and how each event changes it.
 
-use super::{Adjustment, Contact, Ending, Event, Extras, Fact, Item, Refund, ReturnKind, Reversal, Shipping, Status};
+use super::{
+    Adjustment, Contact, Ending, Event, Extras, Fact, Item, Refund, ReturnKind, Reversal, Shipping, Status,
+    backorder::NOT_HELD,
+    external::{OWED, Receipt},
+};
 use crate::{
     Money,
     stock::{Leg, Owner, Route, Undo, UndoLeg},
@@ -22,7 +26,7 @@ pub struct State {
     pub stock: StockTrack,
     /// The status of its payment, as the order knows it.
     pub payment: PaymentTrack,
-    /// One per SKU, sorted by SKU.
+    /// One per SKU, sorted by SKU. Those without a stock come last.
     pub reservations: Vec<Reservation>,
     /// The final status and its reason, once the order is being unwound.
     pub ending: Option<Ending>,
@@ -52,7 +56,7 @@ pub struct Later {
     pub shipping_refund: Option<usize>,
     /// The minor units that stay refunded after a refund of an unwound order has failed late.
     pub refunded: Option<i64>,
-    /// Why a dispute needs attention, or a code for a dispute that was lost.
+    /// Why a dispute or a full refund at the gateway holds the order, or a code for a dispute that was lost.
     pub dispute: Option<String>,
     /// The time at which the personal data was dropped, in milliseconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -110,8 +114,9 @@ pub enum StockTrack {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PaymentTrack {
-    /// Not requested yet.
+    /// Not requested yet. An order that is paid outside the gateway stays so while money is due, and its JSON has `due`.
     #[default]
+    #[serde(alias = "due")]
     Pending,
     /// The charge was requested and has no result yet.
     Authorizing,
@@ -185,9 +190,7 @@ impl State {
             Fact::Placed(details) => self.place(details),
             Fact::StockReserved => self.reserved(event.at_ms),
             Fact::StockRefused { done, ending } => {
-                self.reservations.truncate(usize::from(*done));
-                self.mark_all(ReservationStatus::Held);
-                self.stock = if *done == 0 { StockTrack::Clear } else { StockTrack::Held };
+                self.stock_refused(usize::from(*done), ending);
                 // If the order was cancelled first, that stays the reason.
                 self.ending.get_or_insert_with(|| ending.clone());
             }
@@ -198,7 +201,7 @@ impl State {
             Fact::StockCommitted => {
                 self.stock = StockTrack::Committed;
                 self.mark_all(ReservationStatus::Committed);
-                if self.payment == PaymentTrack::NotRequired {
+                if self.payment == PaymentTrack::NotRequired || self.is_external() {
                     self.status = Status::Confirmed;
                 }
             }
@@ -296,6 +299,38 @@ impl State {
                 self.payment =
                     if self.refunded() > 0 { PaymentTrack::PartiallyRefunded } else { PaymentTrack::Captured };
             }
+            Fact::PlacedOnTerms(details, extras, terms) => {
+                self.place(details);
+                self.later.extras = Some(Arc::clone(extras));
+                self.take_terms(terms);
+            }
+            Fact::PaymentDeferred => {
+                self.status = Status::Authorized;
+                self.payment = PaymentTrack::Pending;
+            }
+            Fact::PaymentRecorded { amount, reference } => {
+                let receipt = Receipt { amount: *amount, reference: reference.clone(), at_ms: event.at_ms };
+                self.change_annex(|annex| annex.receipts.push(receipt));
+                self.look_after_refunds();
+            }
+            Fact::DueLowered { amount } => self.change_annex(|annex| annex.waived += amount.amount()),
+            Fact::RefundOwed { return_id } => {
+                self.refund_becomes(return_id, Refund::Declined);
+                self.attention = Some(OWED.to_owned());
+            }
+            Fact::RefundChosen { withheld } => self.change_annex(|annex| annex.withheld += withheld),
+            Fact::RestWrittenOff(given) => {
+                self.later.written_off.push(self.shipping.returns.len());
+                self.give_back(ReturnKind::Cancellation, given, event.at_ms);
+            }
+            Fact::StockWrittenOff => {
+                self.stock = StockTrack::Clear;
+                self.mark_all(ReservationStatus::Committed);
+            }
+            Fact::FulfillmentUndone { fulfillment_id } => self.undo_fulfillment(fulfillment_id),
+            Fact::ChargedBack { amount } => self.change_annex(|annex| annex.charged_back = Some(amount.amount())),
+            // Only the history and the webhooks need them.
+            Fact::RefundedOutside { .. } | Fact::ShippingEnded => {}
             Fact::TrackingCorrected { fulfillment_id, tracking } => {
                 self.correct_tracking(fulfillment_id, tracking.clone())
             }
@@ -315,31 +350,45 @@ impl State {
     /// True if the order has a payment, or will have one if nothing fails.
     pub(super) fn has_payment(&self) -> bool {
         let is_free = self.details.as_ref().is_some_and(|details| details.total.amount() == 0);
-        !is_free && (self.payment != PaymentTrack::Pending || self.ending.is_none())
+        !is_free && !self.is_external() && (self.payment != PaymentTrack::Pending || self.ending.is_none())
     }
 
-    /// The next SKU after the first `done`, and the chain over the rest; `None` if there are none left.
-    pub(super) fn route_from(&self, order_id: &str, done: u16) -> Option<(&str, Route)> {
+    /// The legs after the first `done`.
+    pub(super) fn route_from(&self, order_id: &str, done: u16) -> Route {
         let leg = |r: &Reservation| Leg { sku: r.sku.clone(), quantity: r.quantity };
-        let legs: Vec<_> = self.reservations.iter().skip(usize::from(done)).map(leg).collect();
-        let first = &self.reservations.get(usize::from(done))?.sku;
-        Some((first, Route { owner: Owner::order(order_id), done, legs }))
+        let legs = self.stocked().iter().skip(usize::from(done)).map(leg).collect();
+        Route { owner: Owner::order(order_id), done, legs }
     }
 
     /// The chain that undoes every SKU that is held, backordered or committed; `None` if there is none. Units that were
     /// cancelled before are back in stock already.
     pub(super) fn undo(&self, order_id: &str) -> Option<(String, Undo)> {
+        let has_cart = self.annex().terms.reservation.is_some();
         let leg = |(r, quantity): (&Reservation, u32)| {
             let is_committed = match r.status {
                 ReservationStatus::Held | ReservationStatus::Backordered => false,
                 ReservationStatus::Committed => true,
+                ReservationStatus::Requested if has_cart => false,
                 _ => return None,
             };
             (quantity > 0).then(|| UndoLeg { sku: r.sku.clone(), quantity, is_committed })
         };
-        let legs: Vec<_> = self.reservations.iter().zip(self.left_to_fulfill()).filter_map(leg).collect();
+        let legs: Vec<_> = self.stocked().iter().zip(self.left_to_fulfill()).filter_map(leg).collect();
         let first = legs.first()?.sku.clone();
         Some((first, Undo { owner: Owner::order(order_id), legs }))
+    }
+
+    fn stock_refused(&mut self, done: usize, ending: &Ending) {
+        if self.has_annex() {
+            // Units from a reservation can be in any leg.
+            let has_cart = self.annex().terms.reservation.is_some() && ending.reason.code != NOT_HELD;
+            self.mark_held(done);
+            self.stock = if done > 0 || has_cart { StockTrack::Held } else { StockTrack::Clear };
+        } else {
+            self.reservations.truncate(done);
+            self.mark_all(ReservationStatus::Held);
+            self.stock = if done == 0 { StockTrack::Clear } else { StockTrack::Held };
+        }
     }
 
     fn need_attention(&mut self, reason: &str) {

@@ -1,8 +1,12 @@
 //! An order as the API shows it.
 
 use super::{
-    Address, Adjustment, AdjustmentForm, Extras, Fulfillment, Item, ItemForm, Line, Order, PaymentTrack, Reason,
-    Refund, ReservationStatus, Return, ReturnKind, State, Status, amounts, payment_id,
+    Address, Adjustment, Extras, Fulfillment, Item, Line, Order, PaymentTrack, Reason, Refund, ReservationStatus,
+    Return, ReturnKind, State, Status,
+    additions::Additions,
+    amounts,
+    body::{AdjustmentBody, ItemBody},
+    payment_id,
     shipping::{fulfillment_id, return_id},
     suffix,
 };
@@ -13,7 +17,10 @@ use crate::{
 use quorate_entity::wire;
 use quorate_http::{Api, resource::Shown, time::rfc3339};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::time::Instant;
 use utoipa::ToSchema;
 
@@ -40,20 +47,20 @@ pub struct OrderView {
     /// Your own id for the customer.
     pub customer_id: String,
     /// The lines as they were ordered.
-    #[schema(value_type = Vec<ItemForm>)]
+    #[schema(value_type = Vec<ItemBody>)]
     pub items: Vec<Item>,
     /// The currency of all amounts in the order.
     pub currency: Currency,
     /// The price of all items.
     pub subtotal: Money,
     /// Shipping, tax and discounts.
-    #[schema(value_type = Vec<AdjustmentForm>)]
+    #[schema(value_type = Vec<AdjustmentBody>)]
     pub adjustments: Vec<Adjustment>,
-    /// `subtotal` + shipping + tax − discounts.
+    /// `subtotal` + shipping + tax − discounts. A tax that is `included` does not count.
     pub total: Money,
     /// The money that went back to the customer, by refunds or because the order was cancelled.
     pub refunded: Money,
-    /// The money that was paid, and is neither refunded nor about to be. It is 0 after a lost dispute.
+    /// The money that was paid, and is neither refunded, nor about to be, nor lost in a dispute.
     #[serde(default)]
     pub refundable: Option<Money>,
     /// Only in the answer to a dry run: the money that the request would give back.
@@ -69,7 +76,8 @@ pub struct OrderView {
     pub cancellations: Vec<ReturnView>,
     /// Refunds without a return, oldest first. They include those that were made at the gateway.
     pub refunds: Vec<RefundView>,
-    /// Absent if there is no payment and never will be: the order is free, or it ended before its payment began.
+    /// Absent if there is no payment and never will be: the order is free, is paid outside the gateway, or ended
+    /// before its payment began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_id: Option<String>,
     /// True if the order may wait for stock.
@@ -241,7 +249,8 @@ impl OrderView {
         };
         let payer = state.later.extras.as_ref().map(|extras| &extras.payer);
         let refunds = returns(ReturnKind::Refund)?.into_iter().map(RefundView::of).collect();
-        Some(Self {
+        let parcels = state.shipping.fulfillments.iter().enumerate().filter(|(_, parcel)| !parcel.lines.is_empty());
+        let view = Self {
             id: id.to_owned(),
             number: details.number.clone(),
             status: state.status,
@@ -257,9 +266,7 @@ impl OrderView {
             refundable: money(state.refundable()),
             would_refund: None,
             reservations: reservations(id, state, state.held_until_ms()),
-            fulfillments: numbered(&state.shipping.fulfillments, |at, parcel| {
-                FulfillmentView::of(id, at, parcel, state)
-            }),
+            fulfillments: parcels.map(|(at, parcel)| FulfillmentView::of(id, at, parcel, state)).collect(),
             returns: returns(ReturnKind::Return)?,
             cancellations: returns(ReturnKind::Cancellation)?,
             refunds,
@@ -278,7 +285,8 @@ impl OrderView {
             version,
             created_at: rfc3339(details.created_at_ms),
             updated_at: rfc3339(state.updated_at_ms),
-        })
+        };
+        Some(view.with_additions(state))
     }
 
     /// True if the order makes no further progress by itself, or if the customer must act. `Prefer: wait`
@@ -297,6 +305,9 @@ impl Serialize for OrderView {
         let Some(extras) = &self.extras else { return Self::serialize(self, to) };
         let mut json = Self::serialize(self, serde_json::value::Serializer).map_err(ser::Error::custom)?;
         extras.add_to(&mut json);
+        if let Some(additions) = extras.annex::<Additions>() {
+            additions.add_to(&mut json);
+        }
         json.serialize(to)
     }
 }
@@ -322,12 +333,14 @@ impl Shown for Order {
 
     async fn others_follow(api: &Api, id: &str, view: &OrderView, deadline: Instant) {
         if view.status == Status::Confirmed {
-            let skus = view.items.iter().map(|item| item.sku.as_str());
+            let skus = view.reservations.iter().map(|leg| leg.sku.as_str());
             stock::until_committed::<Self>(&api.cluster, id, view.version, &Owner::order(id), skus, deadline).await;
         }
         if let Some(parcel) = view.fulfillments.last().filter(|parcel| parcel.created_at == view.updated_at) {
-            let skus = parcel.items.iter().map(|item| item.sku.as_str());
-            stock::until_cleared(&api.cluster, &parcel.id, skus, deadline).await;
+            let stocked: BTreeSet<_> = view.reservations.iter().map(|leg| leg.sku.as_str()).collect();
+            let mut skus: Vec<_> = parcel.items.iter().map(|item| item.sku.as_str()).collect();
+            skus.retain(|sku| stocked.contains(sku));
+            stock::until_cleared(&api.cluster, &parcel.id, skus.into_iter(), deadline).await;
         }
     }
 }
@@ -363,7 +376,7 @@ impl ReturnView {
             id: return_id(order_id, at),
             items: items(&back.lines, state),
             refund: Money::new(back.amount, state.details.as_ref()?.total.currency()).ok()?,
-            refund_status: back.refund,
+            refund_status: if back.refund.is_stuck() && state.is_external() { Refund::Pending } else { back.refund },
             restocked: back.restocked,
             restock: state.later.written_off.contains(&at).then_some(false),
             refund_shipping: (state.later.shipping_refund == Some(at)).then_some(true),
@@ -383,10 +396,6 @@ impl RefundView {
     }
 }
 
-fn numbered<T, V>(all: &[T], view: impl Fn(usize, &T) -> V) -> Vec<V> {
-    all.iter().enumerate().map(|(at, one)| view(at, one)).collect()
-}
-
 fn items(lines: &[Line], state: &State) -> Vec<ParcelItem> {
     let item = |line: &Line| {
         let sku = state.reservations.get(usize::from(line.leg))?.sku.clone();
@@ -397,7 +406,7 @@ fn items(lines: &[Line], state: &State) -> Vec<ParcelItem> {
 
 /// The reservations that were granted. One that is only requested does not exist yet.
 fn reservations(order_id: &str, state: &State, until_ms: Option<u64>) -> Vec<ReservationView> {
-    let granted = state.reservations.iter().enumerate();
+    let granted = state.stocked().iter().enumerate();
     let granted = granted.filter(|(_, reservation)| reservation.status != ReservationStatus::Requested);
     let view = |(at, reservation): (usize, &super::Reservation)| ReservationView {
         id: wire::text(format_args!("res_{}_{}", suffix(order_id), at + 1)),

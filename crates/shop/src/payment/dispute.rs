@@ -1,7 +1,7 @@
 //! Disputes: the customer asks their bank for the money back. A dispute changes neither `captured` nor `refunded`.
-//! After a lost one, nothing can be refunded.
+//! The amount of a lost one cannot be refunded.
 
-use super::{Fact, State, Step};
+use super::{Fact, State, Status, Step, refund::refund_id};
 use crate::{Money, order};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -24,7 +24,7 @@ pub struct Dispute {
     pub amount: Option<Money>,
 }
 
-/// A dispute only moves forward in this order: a lost one can still be won.
+/// A webhook moves a dispute only forward in this order: a lost one can still be won.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DisputeStatus {
@@ -47,9 +47,29 @@ impl State {
         self.tail.disputes.iter().any(|dispute| dispute.status == DisputeStatus::Lost)
     }
 
-    /// True if the payment has this status of the dispute, or a later one.
-    pub(crate) fn knows_dispute(&self, dispute: &Dispute) -> bool {
-        self.tail.disputes.iter().any(|known| known.id == dispute.id && known.status >= dispute.status)
+    /// The minor units that the customer's bank has taken back, up to the captured amount.
+    pub(crate) fn charged_back(&self) -> i64 {
+        let lost = self.tail.disputes.iter().filter(|dispute| dispute.status == DisputeStatus::Lost);
+        lost.map(|dispute| self.disputed_amount(dispute)).sum::<i64>().min(self.captured)
+    }
+
+    /// A dispute without an amount in the payment's currency is about all of it.
+    pub(crate) fn disputed_amount(&self, dispute: &Dispute) -> i64 {
+        match (dispute.amount, self.amount) {
+            (Some(amount), Some(own)) if amount.currency() == own.currency() => amount.amount(),
+            _ => self.captured,
+        }
+    }
+
+    /// True if the payment has nothing to record. `is_current` says that the dispute was read from the gateway just now.
+    /// Only then can it correct an amount, or open a dispute again. A lost one stays so during its appeal.
+    pub(crate) fn knows_dispute(&self, dispute: &Dispute, is_current: bool) -> bool {
+        let Some(known) = self.tail.disputes.iter().find(|known| known.id == dispute.id) else { return false };
+        match (known.status, dispute.status) {
+            (DisputeStatus::Lost, DisputeStatus::Open) => true,
+            (before, now) if is_current => before == now && known.amount == dispute.amount,
+            (before, now) => before >= now,
+        }
     }
 
     pub(super) fn note_dispute(&mut self, dispute: &Dispute) {
@@ -64,7 +84,7 @@ impl State {
 
 impl Step<'_> {
     pub(super) fn disputed(&mut self, dispute: Dispute) {
-        let is_new = !self.draft.state.knows_dispute(&dispute);
+        let is_new = !self.draft.state.knows_dispute(&dispute, false);
         if is_new {
             self.emit(Fact::DisputeChanged(dispute));
         }
@@ -73,6 +93,43 @@ impl Step<'_> {
             self.tell_order(order::Command::DisputeLost { refunded: self.draft.state.refunded });
         } else if is_new {
             self.tell_dispute();
+        }
+    }
+
+    /// Like [`Self::disputed`] in format 5, which tells the order the amount of a loss.
+    pub(super) fn dispute_reported(&mut self, dispute: Dispute, is_current: bool) {
+        let state = &self.draft.state;
+        let had_loss = state.has_lost_dispute();
+        let is_new = !state.knows_dispute(&dispute, is_current);
+        if is_new {
+            self.emit(Fact::DisputeChanged(dispute));
+        }
+        let state = &self.draft.state;
+        if state.has_lost_dispute() {
+            self.tell_order(order::Command::ChargedBack { amount: state.charged_back(), refunded: state.refunded });
+        } else if is_new {
+            // An order with a lost dispute ignores open ones, so it first has to hear of the win.
+            if had_loss && state.dispute().is_some_and(|other| other.status == DisputeStatus::Open) {
+                self.tell_order(order::Command::DisputeChanged { needs_attention: false, reason: String::new() });
+            }
+            self.tell_dispute();
+        }
+    }
+
+    /// A reversal refunds all that was captured. After a lost dispute, a partial refund takes its place.
+    pub(super) fn refund_undisputed_rest(&mut self) {
+        let state = &self.draft.state;
+        let is_idle = state.status == Status::Captured && state.all_awaited().next().is_none();
+        if is_idle && state.has_lost_dispute() {
+            // If it cannot be opened, the order hears that the charge is disputed.
+            _ = self.open_refund(refund_id(self.context.id, state), None);
+        }
+    }
+
+    /// Tells the order the sum of the refunds, because no reversal will.
+    pub(super) fn tell_refunded_after_loss(&mut self) {
+        if self.draft.state.has_lost_dispute() {
+            self.tell_order(order::Command::DisputeLost { refunded: self.draft.state.refunded });
         }
     }
 

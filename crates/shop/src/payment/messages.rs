@@ -90,6 +90,15 @@ pub enum Command {
     ConfirmationDue,
     /// From a reconciliation: the gateway has a charge for this payment, which the shop has forgotten.
     Record(Box<FoundCharge>),
+    /// From its order: staff have paid money back without the gateway. Needs format 5.
+    Repaid {
+        /// The order that sends the command.
+        order_id: String,
+        /// The order's id of the refund; `None` if the money takes the place of a reversal.
+        refund_id: Option<String>,
+        /// The money that staff have paid.
+        amount: Money,
+    },
 }
 
 /// A client's request for a standalone payment.
@@ -424,6 +433,7 @@ impl Command {
             Self::Charge(Charge { order_id, .. })
             | Self::ChargeFor(Charge { order_id, .. }, _)
             | Self::Reverse { order_id }
+            | Self::Repaid { order_id, .. }
             | Self::RefundPart { order_id, .. } => Some(order_id),
             Self::GatewayAnswered { .. }
             | Self::QueryDue { .. }

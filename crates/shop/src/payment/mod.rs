@@ -45,6 +45,7 @@ mod parts;
 mod payer;
 mod redaction;
 mod refund;
+mod repaid;
 mod report;
 mod request;
 pub(crate) mod routes;
@@ -84,6 +85,8 @@ pub const QUERIES_BEFORE_NOTICE: u32 = 3;
 const QUERY_WAIT_MIN_MS: u64 = 5_000;
 const QUERY_WAIT_MAX_MS: u64 = 600_000;
 const QUERY_TIMER: &str = "query";
+/// The start of every text that tells an order of an unknown outcome.
+pub(crate) const NO_OUTCOME: &str = "the gateway does not report the outcome";
 /// Timeout of one gateway attempt, in milliseconds.
 pub const ATTEMPT_TIMEOUT_MS: u64 = 10_000;
 /// The retries of one task: about a minute of attempts before the outcome counts as unknown.
@@ -142,6 +145,8 @@ impl Entity for Payment {
             Command::QueryDue { round } => step.query_due(round),
             Command::RefundQueryDue { number, round } => step.refund_query_due(number, round),
             Command::RefundPart { order_id, refund_id, amount } => step.refund_part(order_id, refund_id, amount),
+            Command::Repaid { refund_id: Some(refund_id), amount, .. } => step.part_repaid(refund_id, amount),
+            Command::Repaid { order_id, refund_id: None, amount } => step.rest_repaid(order_id, amount),
             Command::ExpiryDue => step.expiry_due(),
             Command::Redact(timeline) => return redaction::redact(state, timeline, context),
             Command::Delete => return redaction::delete(state),
@@ -224,7 +229,10 @@ impl Step<'_> {
             Some(in_flight) if self.draft.state.status == Status::Unknown => {
                 self.run(Operation::Query, in_flight);
             }
-            _ => self.advance_reversal(),
+            _ => {
+                self.refund_undisputed_rest();
+                self.advance_reversal();
+            }
         }
     }
 
@@ -294,7 +302,7 @@ impl Step<'_> {
         let at_ms = self.context.now_ms + query_wait_ms(round);
         self.draft.effect(Effect::schedule::<Payment>(QUERY_TIMER, at_ms, &Command::QueryDue { round }));
         if round.is_multiple_of(QUERIES_BEFORE_NOTICE) {
-            let reason = format!("the gateway does not report the outcome of the {operation}: {error}");
+            let reason = format!("{NO_OUTCOME} of the {operation}: {error}");
             self.tell_order(order::Command::PaymentUnresolved { reason });
         }
     }

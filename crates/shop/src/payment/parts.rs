@@ -2,7 +2,7 @@
 //!
 //! The order can repeat the request. A refund is opened once per id, and its result is reported again.
 
-use super::{Refund, RefundStatus, Status, Step};
+use super::{NO_OUTCOME, Refund, RefundStatus, Status, Step, refund::OWN_ID_START};
 use crate::{
     Money,
     gateway::messages::Operation,
@@ -37,7 +37,15 @@ impl Step<'_> {
     pub(super) fn report_refund(&mut self, refund_id: &str) {
         let Some(refund) = self.draft.state.refunds.iter().find(|refund| refund.id == refund_id) else { return };
         let outcome = outcome_of(refund);
-        self.tell_order(order::Command::RefundSettled { refund_id: refund_id.to_owned(), outcome });
+        // The payment of an order opens a refund itself only as its reversal, after a lost dispute.
+        let is_reversal = refund_id.starts_with(OWN_ID_START);
+        match outcome {
+            RefundOutcome::Succeeded if is_reversal => self.tell_refunded_after_loss(),
+            RefundOutcome::Declined { reason } | RefundOutcome::Unresolved { reason } if is_reversal => {
+                self.tell_order(order::Command::PaymentUnresolved { reason });
+            }
+            _ => self.tell_order(order::Command::RefundSettled { refund_id: refund_id.to_owned(), outcome }),
+        }
     }
 }
 
@@ -46,8 +54,8 @@ fn outcome_of(refund: &Refund) -> RefundOutcome {
     match refund.status {
         RefundStatus::Succeeded => RefundOutcome::Succeeded,
         RefundStatus::Failed => RefundOutcome::Declined { reason },
-        RefundStatus::Pending | RefundStatus::Unknown => RefundOutcome::Unresolved {
-            reason: format!("the gateway does not report the outcome of the refund: {reason}"),
-        },
+        RefundStatus::Pending | RefundStatus::Unknown => {
+            RefundOutcome::Unresolved { reason: format!("{NO_OUTCOME} of the refund: {reason}") }
+        }
     }
 }

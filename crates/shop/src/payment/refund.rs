@@ -11,6 +11,9 @@ use crate::{Money, gateway::messages::Operation};
 use quorate_entity::Effect;
 use serde::{Deserialize, Serialize};
 
+/// The start of the id of a refund that no order has named.
+pub(super) const OWN_ID_START: &str = "re_";
+
 /// One refund of a part of what was captured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refund {
@@ -71,9 +74,9 @@ impl State {
         self.refunds.iter().filter(|refund| refund.is_pending()).map(|refund| refund.amount).sum()
     }
 
-    /// Minor units that can still be refunded. After a lost dispute there are none.
+    /// Minor units that can still be refunded. Those of a lost dispute cannot.
     pub fn refundable(&self) -> i64 {
-        if self.has_lost_dispute() { 0 } else { self.unrefunded() }
+        (self.unrefunded() - self.charged_back()).max(0)
     }
 
     /// Minor units that were captured, and are neither refunded nor about to be.
@@ -196,5 +199,5 @@ impl Step<'_> {
 /// `re_`, the suffix of the payment's id, and the number of the refund from 1.
 pub(super) fn refund_id(payment_id: &str, state: &State) -> String {
     let suffix = payment_id.strip_prefix("pay_").unwrap_or(payment_id);
-    format!("re_{suffix}_{}", state.refunds.len() + 1)
+    format!("{OWN_ID_START}{suffix}_{}", state.refunds.len() + 1)
 }

@@ -3,7 +3,7 @@
 //! Reports can repeat and arrive in any order. A report that does not fit the payment yet is put off with a timer: the
 //! response or the report that makes it fit may still be on its way.
 
-use super::{Command, Notice, OutsideRefund, Payment, State, Status, Step};
+use super::{Command, Dispute, Notice, OutsideRefund, Payment, State, Status, Step};
 use crate::gateway::messages::Operation;
 use quorate_entity::Effect;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,13 @@ pub enum Report {
     Notice(Notice),
     /// A refund that the payment did not request.
     Refund(OutsideRefund),
+    /// Like `Notice::Disputed`, but the order learns the amount of a loss. Needs format 5.
+    Dispute {
+        /// The dispute as the gateway has reported it.
+        dispute: Dispute,
+        /// True if it was read from the gateway just now. A webhook can be days old.
+        is_current: bool,
+    },
 }
 
 impl Step<'_> {
@@ -32,6 +39,9 @@ impl Step<'_> {
         match (state.timer_for(&report), report) {
             (None, Report::Notice(notice)) => self.notified(authorization, notice),
             (None, Report::Refund(refund)) => self.record_refund(refund),
+            (None, Report::Dispute { dispute, is_current }) => {
+                self.dispute_reported(dispute, is_current && deferrals == 0);
+            }
             (Some(timer), report) if deferrals < DEFERRALS_MAX || state.all_awaited().next().is_some() => {
                 let deferrals = deferrals.saturating_add(1);
                 let at_ms = self.context.now_ms + super::query_wait_ms(deferrals.into());
@@ -52,7 +62,7 @@ impl State {
         // The amount of a reversal in progress follows from `refunded`, and must not change under its key.
         let is_busy = self.in_flight.is_some();
         match report {
-            Report::Notice(Notice::Disputed(dispute)) => {
+            Report::Notice(Notice::Disputed(dispute)) | Report::Dispute { dispute, .. } => {
                 awaits_capture.then(|| format!("dispute-{}-{:?}", dispute.id, dispute.status))
             }
             Report::Notice(Notice::RefundEnded { number, outcome: Err(_) }) => {

@@ -6,7 +6,7 @@
 use super::{NewReservation, State, Status};
 use crate::{
     order::Refusal,
-    stock::{Answer, Leg},
+    stock::{Answer, Leg, Route},
 };
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +31,15 @@ pub enum Command {
     Stock(Answer),
     /// From the retention: delete a reservation that has ended.
     Delete,
+    /// Like `Hold`, but all stocks are asked at once. Needs format 5.
+    HoldAtOnce(NewReservation),
+    /// From an order: give it the held units, and reserve what it needs beyond them.
+    HandOver {
+        /// The order and all its legs.
+        route: Route,
+        /// The order may wait for stock.
+        may_wait: bool,
+    },
 }
 
 /// An event of a reservation: a fact and its time.
@@ -82,6 +91,11 @@ pub enum Fact {
     StockUndone,
     /// Every stock has committed its units. Only in histories from format 1.
     StockCommitted,
+    /// An order has taken over the units.
+    HandedOver {
+        /// The id of that order.
+        order_id: String,
+    },
 }
 
 /// A reservation's reply to a command.

@@ -24,7 +24,13 @@ pub use request::{ExtendReservation, MakeReservation, NewReservation, ReserveIte
 pub use state::{Refused, State, Status, StockTrack};
 pub use view::ReservationView;
 
-use super::stock::{self, Answer, Owner};
+use crate::{
+    order::{self, Order},
+    stock::{
+        self, Answer, Owner, Route,
+        batch::{CHAIN_LEGS_MAX, Cart, Work},
+    },
+};
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity, Row};
 
 /// Maximum length of a reservation id, in bytes. It bounds what a stock stores per reservation.
@@ -53,7 +59,8 @@ impl Entity for Reservation {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let mut decider = ReservationDecider { draft: Draft::new(state), context };
-        let from_client = !matches!(command, Command::Due | Command::Stock(_) | Command::Delete);
+        let from_client =
+            !matches!(command, Command::Due | Command::Stock(_) | Command::Delete | Command::HandOver { .. });
         match decider.handle(command) {
             Err(rejection) => Decision::Reject(rejection),
             Ok(()) if from_client => decider.draft.accept_with(|after| Reply::Reservation(Box::new(after.clone()))),
@@ -81,14 +88,11 @@ struct ReservationDecider<'a> {
 
 impl ReservationDecider<'_> {
     fn handle(&mut self, command: Command) -> Result<(), Rejection> {
-        if let Command::Hold(wanted) = command {
-            return self.hold(wanted);
-        }
-        if !self.draft.state.exists() {
-            return Err(Rejection::NotFound);
-        }
         match command {
-            Command::Hold(_) => {}
+            Command::Hold(wanted) => self.hold(wanted, false)?,
+            Command::HoldAtOnce(wanted) => self.hold(wanted, true)?,
+            Command::HandOver { route, may_wait } => self.hand_over(route, may_wait),
+            _ if !self.draft.state.exists() => return Err(Rejection::NotFound),
             Command::Commit => self.commit()?,
             Command::Release => self.release()?,
             Command::Extend { ttl_ms } => self.extend(ttl_ms)?,
@@ -99,7 +103,7 @@ impl ReservationDecider<'_> {
         Ok(())
     }
 
-    fn hold(&mut self, wanted: NewReservation) -> Result<(), Rejection> {
+    fn hold(&mut self, wanted: NewReservation, is_batched: bool) -> Result<(), Rejection> {
         if self.draft.state.exists() {
             return Err(Rejection::AlreadyExists);
         }
@@ -109,10 +113,31 @@ impl ReservationDecider<'_> {
         let ttl_ms = wanted.ttl_ms;
         let items = wanted.into_legs().map_err(|detail| Rejection::Invalid { detail })?;
         self.emit(Fact::Requested { items, ttl_ms });
-        if let Some((sku, route)) = self.draft.state.route(self.context.id) {
+        let Some((sku, route)) = self.draft.state.route(self.context.id) else { return Ok(()) };
+        if is_batched || route.legs.len() > CHAIN_LEGS_MAX {
+            self.draft.effect(Work::Reserve { route, may_wait: false, cart: None }.begin());
+        } else {
             self.tell_stock(sku, &stock::Command::Reserve { route, may_wait: false });
         }
         Ok(())
+    }
+
+    fn hand_over(&mut self, route: Route, may_wait: bool) {
+        let id = self.context.id.to_owned();
+        let order_id = route.owner.id().to_owned();
+        let status = self.draft.state.status_at(self.context.now_ms);
+        if status != Status::Held {
+            let detail = if self.draft.state.exists() {
+                format!("the reservation {id} is {status}")
+            } else {
+                format!("there is no reservation {id}")
+            };
+            return self.draft.effect(Effect::tell::<Order>(order_id, &order::Command::ReservationNotHeld { detail }));
+        }
+        self.emit(Fact::HandedOver { order_id });
+        self.draft.effect(Effect::cancel_schedule(DUE_TIMER));
+        let cart = Cart { id, skus: self.draft.state.items.iter().map(|leg| leg.sku.clone()).collect() };
+        self.draft.effect(Work::Reserve { route, may_wait, cart: Some(cart) }.begin());
     }
 
     fn commit(&mut self) -> Result<(), Rejection> {
@@ -195,7 +220,10 @@ impl ReservationDecider<'_> {
 
     /// Releases the first `legs` of the requested legs.
     fn give_back(&mut self, legs: usize) {
-        if let Some((sku, undo)) = self.draft.state.undo(self.context.id, legs) {
+        let Some((sku, undo)) = self.draft.state.undo(self.context.id, legs) else { return };
+        if self.draft.state.items.len() > CHAIN_LEGS_MAX {
+            self.draft.effect(Work::Undo(undo).begin());
+        } else {
             self.tell_stock(sku, &stock::Command::Undo(undo));
         }
     }

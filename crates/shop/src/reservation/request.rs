@@ -22,7 +22,7 @@ pub const TTL_MAX_MS: u64 = 24 * 60 * 60 * 1000;
 #[schema(example = json!({"items": [{"sku": "mug-blue", "quantity": 2}], "ttl": "15m"}))]
 pub struct MakeReservation {
     /// Lines with the same SKU are merged.
-    #[schema(min_items = 1, max_items = 100)]
+    #[schema(min_items = 1, max_items = 1500)]
     pub items: Vec<ReserveItem>,
     /// Time for which the units are held: a duration such as `15m` or `1h 30m`, from `1s` to `24h`.
     #[schema(example = "15m", pattern = "^[0-9]+(ms|s|m|h|d)( ?[0-9]+(ms|s|m|h|d))*$")]

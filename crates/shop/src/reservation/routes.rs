@@ -56,9 +56,12 @@ pub fn routes() -> Routes {
     )
 )]
 pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Problem> {
-    let change = reservation.check(MakeReservation::validate)?;
+    let mut change = reservation.check(MakeReservation::validate)?;
     if let Command::Hold(wanted) = &change.value {
         stock::change::allow_skus(&change.api.cluster, wanted.items.iter().map(|leg| leg.sku.as_str()))?;
+        if stock::batch::is_used(&change.api.cluster, wanted.items.len(), false)? {
+            change.value = Command::HoldAtOnce(wanted.clone());
+        }
     }
     // The key determines the reservation's id, so a retry reaches the same reservation through any node.
     let id = match &change.conditions.key {
@@ -175,7 +178,7 @@ async fn change<T>(
             (ended.state, ended.version)
         }
     };
-    if state.status == Status::Committed {
+    if state.stock == reservation::StockTrack::Committed {
         let skus = state.items.iter().map(|leg| leg.sku.as_str());
         let deadline = Instant::now() + api.options.write_timeout;
         stock::until_committed::<Reservation>(&api.cluster, &id, version, &Owner::reservation(&id), skus, deadline)

@@ -51,7 +51,7 @@ pub enum Status {
     Pending,
     /// All units are held until the reservation is committed, is released or expires.
     Held,
-    /// The units were taken out of the stock.
+    /// The units were taken out of the stock, or an order has taken them over.
     Committed,
     /// A client gave the units back.
     Released,
@@ -179,6 +179,7 @@ impl State {
             Fact::Expired => (self.status, self.stock) = (Status::Expired, StockTrack::Undoing),
             Fact::StockUndone => self.stock = StockTrack::Clear,
             Fact::StockCommitted => {}
+            Fact::HandedOver { .. } => (self.status, self.stock) = (Status::Committed, StockTrack::Clear),
         }
     }
 
@@ -189,7 +190,7 @@ impl State {
         let fits = match self.status {
             Status::Pending => self.stock == Reserving,
             Status::Held => self.stock == Held && self.until_ms.is_some(),
-            Status::Committed => self.stock == Committed,
+            Status::Committed => matches!(self.stock, Committed | Clear),
             Status::Released | Status::Expired | Status::Rejected => matches!(self.stock, Undoing | Clear),
         };
         match fits {

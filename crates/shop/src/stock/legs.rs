@@ -1,8 +1,8 @@
 //! Decisions on one leg of an owner's chain: reserve, commit, undo.
 
 use super::{
-    Answer, Command, Event, Owner, Reply, Route, State, Stock, Undo, UndoLeg, serve::StockDraft, sku, state::Admission,
-    tell,
+    Answer, Command, Event, Owner, Reply, Route, State, Stock, Undo, serve::StockDraft, sku, state::Admission,
+    steps::put_off, tell,
 };
 use quorate_entity::{Context, Decision, Effect};
 
@@ -24,6 +24,7 @@ pub(super) fn reserve(state: &State, route: Route, may_wait: bool, context: &Con
             let next = next_reserve(route, may_wait);
             Decision::accept(vec![Event::Reserved { owner, quantity }], Reply::Ack).with(next)
         }
+        _ if state.is_contested(quantity, may_wait) => put_off(&owner, &Command::Reserve { route, may_wait }, context),
         Admission::Wait => {
             let answer = owner.tell(Answer::Backordered { done, sku: sku.into() });
             Decision::accept(vec![Event::Backordered { owner, quantity, done }], Reply::Ack).with(answer)
@@ -57,7 +58,7 @@ pub(super) fn give_back(state: &State, undo: Undo, context: &Context<'_>) -> Dec
         return Decision::reply(Reply::Ack);
     };
     let mut draft = StockDraft::of(state);
-    undo_leg(&mut draft, state, &undo, leg);
+    undo_leg(&mut draft, state, undo.owner.clone(), leg.quantity, leg.is_committed);
     draft.effects.push(match undo.next() {
         Ok((sku, undo)) => tell(&sku, &Command::Undo(undo)),
         Err(owner) => owner.tell(Answer::Undone),
@@ -65,18 +66,15 @@ pub(super) fn give_back(state: &State, undo: Undo, context: &Context<'_>) -> Dec
     draft.serve(context).accept()
 }
 
-fn undo_leg(draft: &mut StockDraft<'_>, state: &State, undo: &Undo, leg: &UndoLeg) {
-    let owner = undo.owner.clone();
-    if let Some(held) = state.open.get(&owner) {
-        draft.levels.release(u64::from(held));
-        draft.open -= 1;
-        draft.events.push(Event::Released { owner });
+pub(super) fn undo_leg(draft: &mut StockDraft<'_>, state: &State, owner: Owner, quantity: u32, is_committed: bool) {
+    if state.open.contains(&owner) {
+        draft.release(&owner);
     } else if let Some(waiting) = state.waiting.get(&owner) {
         draft.levels.backordered -= u64::from(waiting.quantity);
         draft.gone = Some(owner.clone());
         draft.events.push(Event::Withdrawn { owner });
-    } else if leg.is_committed && state.levels.committed >= u64::from(leg.quantity) {
-        draft.levels.restock(u64::from(leg.quantity));
-        draft.events.push(Event::Restocked { owner, quantity: leg.quantity });
+    } else if is_committed && state.levels.committed >= u64::from(quantity) {
+        draft.levels.restock(u64::from(quantity));
+        draft.events.push(Event::Restocked { owner, quantity });
     }
 }

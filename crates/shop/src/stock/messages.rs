@@ -3,7 +3,7 @@
 //! The order of variants and fields is the stored format: append, never reorder, and raise the entity's
 //! version when a shape changes (src/tests/fixtures/README.md).
 
-use super::{Levels, Owner, State, Survey};
+use super::{Levels, Owner, State, Survey, steps::Request};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -67,6 +67,17 @@ pub enum Command {
     Snapshot {
         /// The number of the last change by people that is archived.
         last_supply: u64,
+    },
+    /// From a batch, which asks many stocks at once.
+    Batched(Request),
+    /// The units of this owner are no longer tentative.
+    Keep(Owner),
+    /// From an order: a shipment was undone, so its units wait for a shipment again.
+    Reshelve {
+        /// The order that bought the units.
+        owner: Owner,
+        /// Number of units in that shipment.
+        quantity: u32,
     },
 }
 
@@ -283,6 +294,25 @@ pub enum Event {
     },
     /// The whole state. It replaces the events before it.
     Snapshot(Box<State>),
+    /// Like `Reserved`, for an owner that may still lack SKUs which sort before this one.
+    ReservedTentatively {
+        /// The order or reservation that holds the units.
+        owner: Owner,
+        /// Number of units that are held.
+        quantity: u32,
+    },
+    /// An owner's units are no longer tentative.
+    Kept {
+        /// The order or reservation that holds the units.
+        owner: Owner,
+    },
+    /// Sold units wait for a shipment again.
+    Reshelved {
+        /// The order that bought the units.
+        owner: Owner,
+        /// Number of units in the shipment that was undone.
+        quantity: u32,
+    },
 }
 
 /// A stock's reply to a command.
@@ -341,7 +371,8 @@ pub enum Rejection {
     },
     /// The count of the shelf is less than the units that are sold and not shipped.
     #[error(
-        "a count of {counted} is less than the {unshipped} that are sold and not shipped; cancel the missing units first"
+        "a count of {counted} is less than the {unshipped} that are sold and not shipped; cancel the missing units first, \
+         without putting them back into stock"
     )]
     BelowUnshipped {
         /// The count in the command.

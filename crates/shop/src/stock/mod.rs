@@ -4,10 +4,10 @@
 //! one *leg*. It sends a command to the stock of its first SKU, sorted by name. Each stock that grants
 //! its leg passes the rest on to the next stock, and the last one answers the owner. A stock that refuses
 //! answers the owner at once, and the owner then undoes the legs that were granted. A stock never waits
-//! for anything, so nothing can deadlock. Because all owners take SKUs in the same order, two of them
+//! for a chain, so nothing can deadlock. Because all owners take SKUs in the same order, two of them
 //! never refuse each other over the last units: the one that got the first contested SKU continues. A
-//! chain over n SKUs costs n + 1 replicated hops. A request to each SKU and an answer from each would
-//! cost 2n.
+//! chain over n SKUs costs n + 1 replicated hops. An owner with many SKUs uses a *batch* instead, which asks
+//! all stocks at once and gives the same answers.
 //!
 //! ```text
 //!            ┌────────────▶ refused
@@ -27,6 +27,7 @@
 //! | `snapshots`, `archive` | limit the history; keep the changes by people that it loses |
 //! | `sku` | valid SKUs, and their entity ids |
 //! | `legs` | decides one leg of a chain |
+//! | `batch`, `steps` | ask many stocks at once; decide those requests |
 //! | `commits` | waits for commits, for the responses to clients |
 //! | `restock` | decides returns from customers |
 //! | `serve` | serves the backorder queue |
@@ -38,6 +39,7 @@
 //! backorders, plus the cost of those that it opens or ends itself.
 
 pub(crate) mod archive;
+pub(crate) mod batch;
 #[doc(hidden)]
 pub mod change;
 mod commits;
@@ -55,6 +57,7 @@ mod shelf;
 pub mod sku;
 pub(crate) mod snapshots;
 mod state;
+pub(crate) mod steps;
 mod supply;
 mod survey;
 
@@ -120,6 +123,9 @@ impl Entity for Stock {
             Command::Commit(owner) => legs::commit(state, owner, context),
             Command::Undo(undo) => legs::give_back(state, undo, context),
             Command::Snapshot { last_supply } => return snapshots::decide(state, last_supply, context),
+            Command::Batched(request) => steps::decide(state, request, context),
+            Command::Keep(owner) => steps::keep(state, owner),
+            Command::Reshelve { owner, quantity } => shelf::reshelve(state, owner, quantity),
             Command::Serve => serve::go_on(state, context),
             Command::Restock(returned) => restock::restock(state, returned, context),
         };

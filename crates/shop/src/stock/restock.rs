@@ -18,12 +18,7 @@ pub(super) fn restock(state: &State, mut restock: Restock, context: &Context<'_>
     };
     let (order_id, return_id, quantity) = (restock.order_id.clone(), restock.return_id.clone(), leg.quantity);
     let mut draft = StockDraft::of(state);
-    // A cancellation can overtake the commit of its units.
-    draft.commit(Owner::order(&order_id));
-    if !state.returns.contains(&return_id) {
-        draft.levels.take_back(u64::from(quantity));
-        draft.events.push(Event::Returned { order_id: order_id.clone(), return_id: return_id.clone(), quantity });
-    }
+    restock_leg(&mut draft, state, &order_id, &return_id, quantity);
     restock.legs.remove(0);
     // Pass it on even if this stock knows the return: the next ones may not.
     draft.effects.push(match restock.legs.first().map(|leg| leg.sku.clone()) {
@@ -31,6 +26,15 @@ pub(super) fn restock(state: &State, mut restock: Restock, context: &Context<'_>
         None => Effect::tell::<Order>(order_id, &order::Command::ReturnRestocked { return_id }),
     });
     draft.serve(context).accept()
+}
+
+pub(super) fn restock_leg(draft: &mut StockDraft<'_>, state: &State, order_id: &str, return_id: &str, quantity: u32) {
+    // A cancellation can overtake the commit of its units.
+    draft.commit(Owner::order(order_id));
+    if !state.returns.iter().any(|known| known == return_id) {
+        draft.levels.take_back(u64::from(quantity));
+        draft.events.push(Event::Returned { order_id: order_id.to_owned(), return_id: return_id.to_owned(), quantity });
+    }
 }
 
 impl State {

@@ -34,6 +34,32 @@ impl<'a> StockDraft<'a> {
         }
     }
 
+    /// Releases the units that an owner holds, and returns their number.
+    pub fn release(&mut self, owner: &Owner) -> u32 {
+        let Some(held) = self.state.open.get(owner) else { return 0 };
+        self.levels.release(u64::from(held));
+        self.open -= 1;
+        self.events.push(Event::Released { owner: owner.clone() });
+        held
+    }
+
+    /// Holds free units for an owner, in place of those that it holds already.
+    pub fn hold(&mut self, owner: &Owner, quantity: u32) {
+        self.release(owner);
+        if quantity > 0 {
+            self.levels.reserved += u64::from(quantity);
+            self.open += 1;
+            self.events.push(Event::Reserved { owner: owner.clone(), quantity });
+        }
+    }
+
+    /// Holds free units for an owner that has none, and may release them again at once.
+    pub fn hold_tentatively(&mut self, owner: &Owner, quantity: u32) {
+        self.levels.reserved += u64::from(quantity);
+        self.open += 1;
+        self.events.push(Event::ReservedTentatively { owner: owner.clone(), quantity });
+    }
+
     /// Serves the queue in order, as far as the free units suffice. Never skips an owner.
     pub fn serve(mut self, context: &Context<'_>) -> Self {
         let mut owners = Vec::new();

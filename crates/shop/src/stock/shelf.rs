@@ -6,7 +6,7 @@
 use super::{Event, Owner, Reply, State, Stock, serve::StockDraft};
 use quorate_entity::{Context, Decision};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Number of parcels and cancellations that a stock remembers, for responses that wait for them.
 const RECENT_MAX: usize = 32;
@@ -19,6 +19,9 @@ pub struct Shelf {
     unshipped: Option<u64>,
     /// The ids of the last parcels and cancellations, oldest first.
     recent: VecDeque<String>,
+    /// The tentative units of each owner, by its id. They are here because [`State`] can get no new field.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) tentative: BTreeMap<String, u32>,
 }
 
 /// The unshipped units of a SKU, added up from its orders.
@@ -36,7 +39,7 @@ impl Shelf {
     }
 
     pub(super) fn without_parcels(&self) -> Self {
-        Self { unshipped: self.unshipped, recent: VecDeque::new() }
+        Self { unshipped: self.unshipped, ..Self::default() }
     }
 
     /// Begins to keep track, unless the stock does already.
@@ -81,6 +84,12 @@ pub(super) fn clear(state: &State, owner: Owner, id: String, quantity: u32, cont
         draft.events.push(Event::Cleared { id, quantity });
     }
     draft.serve(context).accept()
+}
+
+/// A shipment was undone.
+pub(super) fn reshelve(state: &State, owner: Owner, quantity: u32) -> Decision<Stock> {
+    let event = state.shelf.is_tracked().then_some(Event::Reshelved { owner, quantity });
+    Decision::accept(Vec::from_iter(event), Reply::Ack)
 }
 
 pub(super) fn track(state: &State, survey: Survey) -> Decision<Stock> {

@@ -127,6 +127,13 @@ impl State {
                 self.levels.reserved += u64::from(*quantity);
                 self.open.insert(owner.clone(), *quantity);
             }
+            Event::ReservedTentatively { owner, quantity } => {
+                self.levels.reserved += u64::from(*quantity);
+                self.open.insert(owner.clone(), *quantity);
+                self.shelf.tentative.insert(owner.id().to_owned(), *quantity);
+            }
+            Event::Kept { owner } => _ = self.shelf.tentative.remove(owner.id()),
+            Event::Reshelved { owner, quantity } => self.shelf.add(owner, i64::from(*quantity)),
             Event::Committed { owner } => {
                 let quantity = self.close(owner);
                 self.levels.commit(quantity);
@@ -214,6 +221,7 @@ impl State {
     }
 
     fn close(&mut self, owner: &Owner) -> u64 {
+        self.shelf.tentative.remove(owner.id());
         self.open.remove(owner).map_or(0, u64::from)
     }
 }

@@ -80,6 +80,14 @@ fn order_events() -> Vec<crate::order::Event> {
         payer: payment::Payer { gateway_customer: Some("cus_9".into()), return_url: None },
     };
     let placed_with = Fact::PlacedWith(Arc::new(details.clone()), Arc::new(extras));
+    let terms = order::terms::Terms {
+        is_batched: true,
+        is_external: true,
+        reservation: Some("res_1".into()),
+        unstocked: vec![0],
+        included: vec![(0, 78)],
+    };
+    let placed_on_terms = Fact::PlacedOnTerms(Arc::new(details.clone()), Arc::default(), Box::new(terms));
     let facts = vec![
         Fact::Placed(Arc::new(details)),
         Fact::StockReserved,
@@ -126,6 +134,18 @@ fn order_events() -> Vec<crate::order::Event> {
         Fact::DisputeClosed,
         Fact::ReversalSkipped,
         Fact::TrackingCorrected { fulfillment_id: "ful_1_1".into(), tracking: Some("1Z998".into()) },
+        placed_on_terms,
+        Fact::PaymentDeferred,
+        Fact::PaymentRecorded { amount: money(500), reference: Some("transfer".into()) },
+        Fact::DueLowered { amount: money(500) },
+        Fact::RefundOwed { return_id: return_id() },
+        Fact::RefundedOutside { refund: money(500) },
+        Fact::RefundChosen { withheld: -250 },
+        Fact::RestWrittenOff(given()),
+        Fact::StockWrittenOff,
+        Fact::ShippingEnded,
+        Fact::FulfillmentUndone { fulfillment_id: "ful_1_1".into() },
+        Fact::ChargedBack { amount: money(500) },
     ];
     facts.into_iter().map(|fact| crate::order::Event { at_ms: AT_MS, fact }).collect()
 }
@@ -225,6 +245,9 @@ fn stock_events() -> Vec<stock::Event> {
         Expired { owners: vec![order()] },
         Renumbered { number: 1 << 50 },
         Snapshot(Box::default()),
+        ReservedTentatively { owner: order(), quantity: 2 },
+        Kept { owner: order() },
+        Reshelved { owner: order(), quantity: 2 },
     ]
 }
 
@@ -243,6 +266,7 @@ fn reservation_events() -> Vec<reservation::Event> {
         Expired,
         StockUndone,
         StockCommitted,
+        HandedOver { order_id: "ord_1".into() },
     ];
     facts.into_iter().map(|fact| reservation::Event { at_ms: AT_MS, fact }).collect()
 }

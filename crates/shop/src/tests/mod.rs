@@ -2,9 +2,12 @@
 //! each entity, and the golden fixtures.
 
 mod backorders;
+mod baskets;
+mod disputes;
 mod entities;
 mod gateway;
 mod golden;
+mod invoices;
 mod notices;
 mod outside;
 mod parcels;
@@ -23,6 +26,7 @@ mod sagas;
 mod slow_payments;
 mod stock;
 mod stripe;
+mod warehouse;
 mod world;
 
 use super::order::{NewOrder, PlaceItem, PlaceOrder};

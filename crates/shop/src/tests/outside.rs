@@ -14,7 +14,7 @@ use crate::{
 use serde_json::{Value, json};
 
 /// A paid order of two mugs at 25.00 and a lamp at 80.00.
-fn paid() -> Shop {
+pub fn paid() -> Shop {
     let mut shop = unpaid();
     shop.settle();
     shop.receive_all();
@@ -25,23 +25,23 @@ fn unpaid() -> Shop {
     Shop::place(form(&[("mug", 2, 2500), ("lamp", 1, 8000)], json!([])), Method::Card)
 }
 
-fn act(shop: &mut Shop, route: &str, body: Value) {
+pub fn act(shop: &mut Shop, route: &str, body: Value) {
     shop.request(route, body).expect("accepted");
     shop.settle();
 }
 
-fn mugs(quantity: u32) -> Value {
+pub fn mugs(quantity: u32) -> Value {
     json!({"items": [{"sku": "mug", "quantity": quantity}]})
 }
 
 /// The order's status, and what it shows as refunded and refundable.
-fn shown(shop: &Shop) -> (Status, i64, i64) {
+pub fn shown(shop: &Shop) -> (Status, i64, i64) {
     let order = shop.order();
     (order.status, order.refunded.amount(), order.refundable.expect("an amount").amount())
 }
 
 /// An order with one shipped mug, which has come back. Its refund has failed.
-fn with_failed_refund() -> Shop {
+pub fn with_failed_refund() -> Shop {
     let mut shop = paid();
     act(&mut shop, "ship", mugs(1));
     act(&mut shop, "return", mugs(1));
@@ -188,7 +188,7 @@ fn failed_refund_stops_no_shipment_return_or_cancellation() {
     assert_eq!(shown(&shop), (Status::Returned, 13_000, 0));
     let goods: Vec<_> = shop.announced().into_iter().skip(4).filter(|name| *name != "needs_attention").collect();
     let twice = ["partially_fulfilled", "partially_returned"];
-    assert_eq!(goods, [&twice[..], &twice[..], &["returned", "resumed"]].concat());
+    assert_eq!(goods, [&twice[..], &twice[..], &["returned", "updated", "resumed"]].concat());
 }
 
 #[test]
@@ -208,6 +208,7 @@ fn order_that_is_placed_again_after_a_restore_takes_its_recorded_charge() {
     {
         let mut shop = unpaid();
         (shop.intent["status"], shop.intent["amount"]) = ("succeeded".into(), amount.into());
+        shop.intent["amount_received"] = amount.into();
         shop.intent["metadata"] = json!({"payment_id": PAYMENT, "order_id": ORDER, "quorate_shop": "shop"});
         assert_eq!(found_charge(&shop.intent, "another shop", 1), None);
         let (id, found) = found_charge(&shop.intent, "shop", 1).expect("our charge");

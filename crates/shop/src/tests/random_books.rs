@@ -3,13 +3,10 @@
 //! reconciliation, order, payment and Stripe agree, and no more has gone back than was paid.
 
 use super::{
-    random_refunds::{orders, requests},
+    random_refunds::{orders, staff_requests},
     stripe::{Luck, Method, ORDER, PAYMENT, Shop},
 };
-use crate::{
-    Order, Payment,
-    order::{OrderForm, Status},
-};
+use crate::{Order, Payment, order::Status};
 use proptest::{
     collection::vec,
     prelude::*,
@@ -49,7 +46,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => select(vec!["needs_response", "lost", "lost", "won"]).prop_map(Step::Dispute),
     ];
     prop_oneof![
-        5 => requests().prop_map(|(route, body)| Step::Request(route, body)),
+        8 => staff_requests().prop_map(|(route, body)| Step::Request(route, body)),
         8 => (any::<Index>(), luck).prop_map(|(at, luck)| Step::Deliver(at, luck)),
         3 => Just(Step::Settle),
         2 => select(vec![6_000, MINUTE_MS, 20 * MINUTE_MS]).prop_map(Step::Wait),
@@ -63,6 +60,8 @@ fn step() -> impl Strategy<Value = Step> {
 fn take(shop: &mut Shop, step: Step) {
     let (messages, events, refunds) = (shop.world.kit.messages().len(), shop.events.len(), shop.refunds.len());
     match step {
+        // Staff who also refund in the Dashboard would pay twice, so they pay outside only at the end.
+        Step::Request(_, body) if body["action"] == "refunded_outside" => {}
         // A request that does not fit the order is refused, and changes nothing.
         Step::Request(route, body) => _ = shop.request(route, body),
         Step::Deliver(at, luck) if messages > 0 => shop.deliver(at.index(messages), luck),
@@ -83,6 +82,8 @@ fn take(shop: &mut Shop, step: Step) {
         Step::Reconcile => _ = shop.reconcile(),
         Step::Deliver(..) | Step::Webhook(..) | Step::WebhookLost(_) | Step::Refund(..) => {}
     }
+    let order = shop.world.order(ORDER);
+    assert_eq!(order.status == Status::NeedsAttention, !order.resolutions().is_empty(), "no way out: {order:?}");
 }
 
 /// Stripe decides all that is open, and the shop ends what it has begun. No webhook arrives.
@@ -99,23 +100,36 @@ fn calm_down(shop: &mut Shop) {
     }
 }
 
-fn check_agreement(shop: &mut Shop) -> Result<(), TestCaseError> {
+/// `repaid` is the money that staff have paid back without Stripe.
+fn check_agreement(shop: &mut Shop, repaid: i64) -> Result<(), TestCaseError> {
     prop_assert_eq!(shop.reconcile(), [""; 0]);
     let (order, payment) = (shop.order(), shop.payment());
-    prop_assert_eq!((payment.captured, payment.refunded, payment.refunds_pending()), (shop.paid(), shop.refunded(), 0));
-    prop_assert_eq!(order.refunded.amount(), shop.refunded());
-    let left = if is_lost(shop) { 0 } else { shop.paid() - shop.refunded() };
+    let refunded = shop.refunded() + repaid;
+    prop_assert_eq!((payment.captured, payment.refunded, payment.refunds_pending()), (shop.paid(), refunded, 0));
+    prop_assert_eq!(order.refunded.amount(), refunded);
+    let left = (shop.paid() - refunded - shop.charged_back()).max(0);
     prop_assert_eq!(payment.refundable(), left);
     prop_assert!(order.refundable.is_some_and(|refundable| refundable.amount() <= left));
     Ok(())
 }
 
-fn is_lost(shop: &Shop) -> bool {
-    shop.dispute.as_ref().is_some_and(|dispute| dispute["status"] == "lost")
+/// Takes the first or the last of the order's actions until it has none. Returns the money that staff have paid back.
+fn resolve(shop: &mut Shop, takes_last: bool) -> i64 {
+    let mut repaid = 0;
+    for _ in 0..5 {
+        let order = json!(shop.order());
+        let Some(actions) = order["actions"].as_array() else { return repaid };
+        let action = &actions[if takes_last { actions.len() - 1 } else { 0 }];
+        if action == "refunded_outside" {
+            repaid += order["amount_owed"]["amount"].as_i64().expect("an amount");
+        }
+        shop.request("resolve", json!({"action": action})).expect("the order has offered it");
+        shop.settle();
+    }
+    panic!("the order still needs attention: {:?}", shop.order());
 }
 
-fn check_books(order: OrderForm, method: Method, steps: Vec<Step>, has_begun: bool) -> Result<Shop, TestCaseError> {
-    let mut shop = Shop::place(order, method);
+fn check_books(mut shop: Shop, steps: Vec<Step>, has_begun: bool, pays_outside: bool) -> Result<Shop, TestCaseError> {
     if has_begun {
         shop.settle();
     }
@@ -128,32 +142,30 @@ fn check_books(order: OrderForm, method: Method, steps: Vec<Step>, has_begun: bo
     let before = shop.refunds.clone();
     shop.reconcile();
     shop.settle();
-    check_agreement(&mut shop)?;
+    check_agreement(&mut shop, 0)?;
     // The webhooks that are still on their way, and the reports that were put off, change nothing any more.
     shop.events.reverse();
     shop.receive_all();
     shop.wait(30 * MINUTE_MS);
-    check_agreement(&mut shop)?;
+    check_agreement(&mut shop, 0)?;
     prop_assert_eq!(&shop.refunds, &before, "a reconciliation moves no money");
 
     // Staff give back everything that is left. Each request starts from the right amount, so Stripe refuses none.
     let refused = shop.refused.len();
-    for route in ["cancel", "cancel", "return", "refund"] {
+    let owed = (shop.paid() - shop.charged_back()).max(shop.refunded());
+    let repaid = resolve(&mut shop, pays_outside);
+    for route in ["cancel", "return", "refund"] {
         _ = shop.request(route, json!({}));
         shop.settle();
     }
-    check_agreement(&mut shop)?;
+    check_agreement(&mut shop, repaid)?;
     prop_assert_eq!(shop.refused.len(), refused);
     prop_assert!(
         shop.order().status.is_settled() && shop.order().status != Status::NeedsAttention,
         "{:?}",
         shop.order()
     );
-    if is_lost(&shop) {
-        prop_assert_eq!(&shop.refunds, &before, "the bank has returned the money already");
-    } else {
-        prop_assert_eq!(shop.refunded(), shop.paid());
-    }
+    prop_assert_eq!(shop.refunded() + repaid, owed, "the shop keeps nothing, and repeats no chargeback");
     prop_assert!(shop.announced().iter().filter(|name| **name == "confirmed").count() <= 1);
     shop.world.kit.check_histories();
     Ok(shop)
@@ -162,7 +174,7 @@ fn check_books(order: OrderForm, method: Method, steps: Vec<Step>, has_begun: bo
 #[test]
 fn books_agree_with_stripes_after_a_reconciliation() {
     let config = ProptestConfig {
-        cases: 500,
+        cases: std::env::var("N").map_or(500, |n| n.parse().expect("n")),
         rng_seed: RngSeed::Fixed(50),
         failure_persistence: None,
         ..ProptestConfig::default()
@@ -170,14 +182,17 @@ fn books_agree_with_stripes_after_a_reconciliation() {
     let methods =
         select(vec![Method::Card, Method::Card, Method::Card, Method::Confirmed, Method::Debit, Method::Voucher]);
     let seen = RefCell::new(BTreeSet::new());
-    let lives = (orders(), methods, vec(step(), 0..90), prop::bool::weighted(0.85));
-    let result = TestRunner::new(config).run(&lives, |(order, method, steps, has_begun)| {
-        let kit = check_books(order, method, steps, has_begun)?.world.kit;
-        let of_order = kit.events::<Order>(ORDER).into_iter().map(|event| json!(event.fact));
-        let facts = of_order.chain(kit.events::<Payment>(PAYMENT).into_iter().map(|event| json!(event.fact)));
-        seen.borrow_mut().extend(facts.map(|fact| crate::history::parts(&fact).expect("a fact").0));
-        Ok(())
-    });
+    let lives =
+        (orders(), methods, vec(step(), 0..90), prop::bool::weighted(0.85), select(vec![30, 100, 105]), any::<bool>());
+    let result =
+        TestRunner::new(config).run(&lives, |(order, method, steps, has_begun, disputed_percent, pays_outside)| {
+            let shop = Shop { disputed_percent, ..Shop::place(order, method) };
+            let kit = check_books(shop, steps, has_begun, pays_outside)?.world.kit;
+            let of_order = kit.events::<Order>(ORDER).into_iter().map(|event| json!(event.fact));
+            let facts = of_order.chain(kit.events::<Payment>(PAYMENT).into_iter().map(|event| json!(event.fact)));
+            seen.borrow_mut().extend(facts.map(|fact| crate::history::parts(&fact).expect("a fact").0));
+            Ok(())
+        });
     result.unwrap_or_else(|failure| panic!("{failure}"));
     let rare = [
         "customer_confirmed",
@@ -190,6 +205,12 @@ fn books_agree_with_stripes_after_a_reconciliation() {
         "dispute_closed",
         "reversal_skipped",
         "refund_unknown",
+        "charged_back",
+        "refunded_outside",
+        "refund_chosen",
+        "rest_written_off",
+        "stock_written_off",
+        "fulfillment_undone",
     ];
     for name in rare {
         assert!(seen.borrow().contains(name), "no case has reached {name}");

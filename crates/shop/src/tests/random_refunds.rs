@@ -3,7 +3,7 @@
 
 use super::{
     gateway::Mood,
-    refunds::{ON_HAND, command, form, placed, view},
+    refunds::{ON_HAND, command, euros, form, placed, view},
     world::World,
 };
 use crate::{
@@ -41,6 +41,20 @@ pub fn requests() -> impl Strategy<Value = (&'static str, Value)> {
         }),
         2 => items.prop_map(|items| ("cancel", json!({"items": items}))),
         1 => (1..900_i64).prop_map(|amount| ("refund", json!({"amount": {"amount": amount, "currency": "EUR"}}))),
+    ]
+}
+
+/// `requests`, and those after which the refunds need not add up to the total.
+pub fn staff_requests() -> impl Strategy<Value = (&'static str, Value)> {
+    let items = prop::option::of(prop::sample::select(&SKUS[..]).prop_map(|sku| json!([{"sku": sku, "quantity": 1}])));
+    let actions = prop::sample::select(&["retry", "acknowledge", "close", "refunded_outside"][..]);
+    prop_oneof![
+        9 => requests(),
+        1 => (items.clone(), any::<bool>())
+            .prop_map(|(items, restock)| ("cancel", json!({"items": items, "restock": restock, "strict": true}))),
+        2 => (items, 0..4_i64).prop_map(|(items, n)| ("return", json!({"items": items, "refund": euros(n * 300)}))),
+        2 => (1..3_u32).prop_map(|number| ("undo", json!(number))),
+        4 => actions.prop_map(|action| ("resolve", json!({"action": action}))),
     ]
 }
 

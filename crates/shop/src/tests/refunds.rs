@@ -3,7 +3,10 @@
 use super::{gateway::Mood, world::World};
 use crate::{
     Order, OrderView, RefundOrder, Stock,
-    order::{CancelForm, Command, FulfillOrder, OrderForm, RETURNS_MAX, Rejection, ReturnForm, Status},
+    order::{
+        Command, FulfillOrder, OrderForm, RETURNS_MAX, Rejection, Status,
+        staff_requests::{CancelBody, RecordPayment, ResolveOrder, ReturnBody},
+    },
     stock::{self, Setting, Supply, Units, sku},
 };
 use serde::de::DeserializeOwned;
@@ -29,13 +32,30 @@ pub fn form(lines: &[(&str, u32, i64)], adjustments: Value) -> OrderForm {
 
 /// A world with one order, which is placed and not yet reserved.
 pub fn placed(order: OrderForm) -> World {
-    let mut world = World::new();
-    let setting = Setting { units: Some(Units::OnHand(ON_HAND)), backorder_limit: None, create: true };
-    for item in &order.items {
-        world.supply(&sku::entity_id(&item.sku), &stock::Command::Supply(Supply::Set(setting))).expect("set");
-    }
+    let mut world = stocked(order.items.iter().map(|item| item.sku.as_str()), ON_HAND);
     world.ask::<Order>(ID, &order.validate().expect("valid")).expect("placed");
     world
+}
+
+/// A world with so many units of each SKU. Orders may wait for ten more.
+pub fn stocked<'a>(skus: impl IntoIterator<Item = &'a str>, on_hand: u64) -> World {
+    let mut world = World::new();
+    let setting = Setting { units: Some(Units::OnHand(on_hand)), backorder_limit: Some(10), create: true };
+    for sku in skus {
+        world.supply(&sku::entity_id(sku), &stock::Command::Supply(Supply::Set(setting))).expect("set");
+    }
+    world
+}
+
+/// The command for the body of a new order, with these members added.
+pub fn placement(order: &OrderForm, members: Value) -> Result<Command, Vec<crate::FieldError>> {
+    let mut body = json!(order);
+    body.as_object_mut().expect("an object").extend(read::<serde_json::Map<_, _>>(members));
+    read::<crate::order::body::OrderBody>(body).validate()
+}
+
+pub fn euros(amount: i64) -> Value {
+    json!({"amount": amount, "currency": "EUR"})
 }
 
 fn paid(lines: &[(&str, u32, i64)], adjustments: Value) -> World {
@@ -54,8 +74,11 @@ fn shipped(lines: &[(&str, u32, i64)], adjustments: Value) -> World {
 pub fn command(route: &str, body: Value) -> Command {
     match route {
         "ship" => read::<FulfillOrder>(body).validate(),
-        "return" => read::<ReturnForm>(body).validate(),
-        "cancel" => read::<CancelForm>(body).validate(),
+        "return" => read::<ReturnBody>(body).validate(),
+        "cancel" => read::<CancelBody>(body).validate(),
+        "resolve" => read::<ResolveOrder>(body).validate(),
+        "pay" => read::<RecordPayment>(body).validate(),
+        "undo" => Ok(Command::UndoFulfillment { fulfillment_id: format!("ful_1_{body}") }),
         _ => read::<RefundOrder>(body).validate(),
     }
     .expect("valid")

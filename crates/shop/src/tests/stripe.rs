@@ -53,6 +53,8 @@ pub struct Shop {
     pub intent: Value,
     pub refunds: Vec<Value>,
     pub dispute: Option<Value>,
+    /// The share of the payment that a dispute is about.
+    pub disputed_percent: i64,
     /// The webhooks that Stripe has not delivered yet.
     pub events: Vec<Value>,
     /// The keys of the refunds that Stripe has refused. It repeats the first response to a key.
@@ -64,7 +66,16 @@ impl Shop {
         let world = placed(order);
         let total = view(&world).total.amount();
         let intent = json!({"id": INTENT, "status": "requires_confirmation", "amount": total, "currency": "eur"});
-        Self { world, method, intent, refunds: Vec::new(), dispute: None, events: Vec::new(), refused: Vec::new() }
+        Self {
+            world,
+            method,
+            intent,
+            refunds: Vec::new(),
+            dispute: None,
+            disputed_percent: 100,
+            events: Vec::new(),
+            refused: Vec::new(),
+        }
     }
 
     pub fn order(&self) -> OrderView {
@@ -126,6 +137,9 @@ impl Shop {
     pub fn receive(&mut self, event: &Value) {
         let history = self.history();
         let reports = match Event::read(event).expect("an event about the intent").subject {
+            Subject::Payment(payment::Notice::Disputed(dispute)) => {
+                vec![Report::Dispute { dispute, is_current: false }]
+            }
             Subject::Payment(notice) => vec![Report::Notice(notice)],
             Subject::Refund(refund) => Vec::from_iter(refund.report(&history, Source::Webhook)),
             Subject::Refunds => {
@@ -173,8 +187,8 @@ impl Shop {
 
     /// Makes a refund if Stripe allows it, and returns its index. Without a key, staff make it in the Dashboard.
     pub fn refund(&mut self, amount: i64, key: Option<&str>, status: &str) -> Option<usize> {
-        let is_disputed = self.dispute.as_ref().is_some_and(|dispute| dispute["status"] != "won");
-        if is_disputed || amount > self.paid() - self.refunded() {
+        let is_disputed = self.dispute.as_ref().is_some_and(|dispute| dispute["status"] == "needs_response");
+        if is_disputed || amount > self.paid() - self.refunded() - self.charged_back() {
             return None;
         }
         let at = self.refunds.len();
@@ -201,7 +215,7 @@ impl Shop {
         if self.is("succeeded")
             && rank(status) > self.dispute.as_ref().and_then(|dispute| rank(dispute["status"].as_str()?))
         {
-            let dispute = json!({"id": "dp_1", "payment_intent": INTENT, "status": status, "amount": self.paid(), "currency": "eur"});
+            let dispute = json!({"id": "dp_1", "payment_intent": INTENT, "status": status, "amount": (self.paid() * self.disputed_percent / 100).max(1), "currency": "eur"});
             self.announce("charge.dispute.updated", dispute.clone());
             self.dispute = Some(dispute);
         }
@@ -220,12 +234,19 @@ impl Shop {
             .sum()
     }
 
+    /// The money that the bank has taken back.
+    pub fn charged_back(&self) -> i64 {
+        let lost = self.dispute.as_ref().filter(|dispute| dispute["status"] == "lost");
+        lost.and_then(|dispute| dispute["amount"].as_i64()).unwrap_or(0)
+    }
+
     fn is(&self, status: &str) -> bool {
         self.intent["status"] == status
     }
 
     fn set_status(&mut self, status: &str) {
         self.intent["status"] = status.into();
+        self.intent["amount_received"] = self.paid().into();
         self.announce(&format!("payment_intent.{status}"), self.intent.clone());
     }
 
@@ -243,7 +264,7 @@ impl Shop {
         history
     }
 
-    fn report(&mut self, report: Report) {
+    pub fn report(&mut self, report: Report) {
         let command = payment::Command::GatewayReported { authorization: INTENT.into(), report, deferrals: 0 };
         self.world.ask::<Payment>(PAYMENT, &command).expect("accepted");
     }

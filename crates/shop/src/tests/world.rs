@@ -26,6 +26,7 @@ impl World {
     pub fn new() -> Self {
         let kit = kit::World::new(0)
             .skew_clocks(Duration::from_millis(400))
+            .entity::<stock::batch::Batch>()
             .check_events::<Order>(check_order)
             .check_events::<Stock>(check_stock)
             .check_events::<Reservation>(check_reservation)
@@ -133,21 +134,22 @@ impl World {
         let mut returned: BTreeMap<Cow<str>, u64> = BTreeMap::new();
         for (id, state) in self.kit.states::<Order>() {
             self.order_verdict(id, state)?;
-            for (at, leg) in state.reservations.iter().enumerate() {
+            for (at, leg) in state.stocked().iter().enumerate() {
                 let sku = stock::sku::entity_id(&leg.sku);
                 let restocked =
                     state.shipping.returns.iter().filter(|back| back.restocked).flat_map(|back| &back.lines);
                 let back: u32 = restocked.filter(|line| usize::from(line.leg) == at).map(|line| line.quantity).sum();
                 // Units that were cancelled before the whole order was stay in `committed` and `returned`.
-                let sold = if state.stock == order::StockTrack::Committed { leg.quantity } else { back };
+                let is_sold = leg.status == order::ReservationStatus::Committed;
+                let sold = if is_sold { leg.quantity } else { state.shipping.cancelled(at) };
                 *taken.entry(sku.clone()).or_default() += u64::from(sold);
                 *returned.entry(sku).or_default() += u64::from(back);
             }
         }
-        for (id, state) in self.kit.states::<Reservation>() {
+        for (id, state) in self.kit.states::<Reservation>().into_iter().filter(|(_, state)| state.exists()) {
             let ended = state.status.allowed().is_empty() && state.is_settled();
             ensure(ended, || format!("{id} never ended: {state:?}"))?;
-            for leg in state.items.iter().filter(|_| state.status == reservation::Status::Committed) {
+            for leg in state.items.iter().filter(|_| state.stock == reservation::StockTrack::Committed) {
                 *taken.entry(stock::sku::entity_id(&leg.sku)).or_default() += u64::from(leg.quantity);
             }
         }
@@ -205,7 +207,7 @@ impl World {
 }
 
 fn check_order(before: &order::State, event: &order::Event, after: &order::State) {
-    use order::Fact::{AttentionNeeded, CompensationStarted, Fulfilled, ReversalFailed};
+    use order::Fact::{AttentionNeeded, CompensationStarted, Fulfilled, FulfillmentUndone, ReversalFailed};
     let (from, to) = (before.status, after.status);
     let is_allowed = match event.fact {
         // The gateway can reopen an order that has ended.
@@ -214,6 +216,7 @@ fn check_order(before: &order::State, event: &order::Event, after: &order::State
         }
         // An order that needs attention can be shipped or cancelled.
         Fulfilled { .. } | CompensationStarted { .. } => from.may_become(to),
+        FulfillmentUndone { .. } => matches!(to, order::Status::Confirmed | order::Status::PartiallyFulfilled),
         _ => before.next().contains(&to),
     };
     assert!(from == to || is_allowed, "no transition from {from} to {to}");

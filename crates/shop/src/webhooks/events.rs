@@ -21,6 +21,11 @@ pub trait Announced: Entity {
     fn mark(state: &Self::State) -> Mark;
     /// The name of an event that led from `before` to `after`; `None` if the event is internal.
     fn word(before: Mark, event: &Self::Event, after: Mark) -> Option<&'static str>;
+    /// True if an event that has a name changes nothing that the name stands for.
+    #[doc(hidden)]
+    fn is_silent(_before: &Self::State, _event: &Self::Event) -> bool {
+        false
+    }
     /// The subject as `GET` shows it.
     fn view(id: &str, state: &Self::State, version: u64) -> Option<Value>;
     /// The id of the entity's event number `sequence`.
@@ -32,8 +37,9 @@ pub trait Announced: Entity {
 /// Applies an event to a state. Returns the event's name, as [`Announced::word`] does.
 pub fn apply<E: Announced>(state: &mut E::State, event: &E::Event) -> Option<&'static str> {
     let before = E::mark(state);
+    let is_silent = E::is_silent(state, event);
     E::evolve(state, event);
-    E::word(before, event, E::mark(state))
+    if is_silent { None } else { E::word(before, event, E::mark(state)) }
 }
 
 /// The part of a state that shows whether an event changed what clients see.
@@ -60,6 +66,7 @@ pub const TEST: &str = "test";
 pub const TEST_TYPE: &str = "webhook.test";
 
 const CREATED: &str = "created";
+pub(crate) const UPDATED: &str = "updated";
 const RESUMED: &str = "resumed";
 const TRACKING_CORRECTED: &str = "tracking_corrected";
 const EXTENDED: &str = "extended";
@@ -73,7 +80,11 @@ const DISPUTE_LOST: &str = "dispute_lost";
 impl Announced for Order {
     fn words() -> Vec<&'static str> {
         let statuses = order::Status::ALL.into_iter().filter(|status| *status != order::Status::Pending);
-        [CREATED].into_iter().chain(statuses.map(order::Status::name)).chain([RESUMED, TRACKING_CORRECTED]).collect()
+        [CREATED]
+            .into_iter()
+            .chain(statuses.map(order::Status::name))
+            .chain([RESUMED, TRACKING_CORRECTED, UPDATED])
+            .collect()
     }
 
     fn mark(state: &order::State) -> Mark {
@@ -88,8 +99,10 @@ impl Announced for Order {
             (Fact::Fulfilled { .. }, _) => Status::Fulfilled,
             (Fact::Returned(_) | Fact::ReturnedWith(..), Some(Status::Returned)) => Status::Returned,
             (Fact::Returned(_) | Fact::ReturnedWith(..), _) => Status::PartiallyReturned,
-            (Fact::RestCancelled(_), Some(Status::Returned)) => Status::Returned,
-            (Fact::RestCancelled(_), _) if before.goods != after.goods => Status::Fulfilled,
+            (Fact::RestCancelled(_) | Fact::RestWrittenOff(_), Some(Status::Returned)) => Status::Returned,
+            (Fact::RestCancelled(_) | Fact::RestWrittenOff(_), _) if before.goods != after.goods => Status::Fulfilled,
+            (Fact::RestCancelled(_) | Fact::RestWrittenOff(_) | Fact::ShippingEnded, _)
+            | (Fact::FulfillmentUndone { .. } | Fact::Updated { .. }, _) => return Some(UPDATED),
             (Fact::TrackingCorrected { .. }, _) => return Some(TRACKING_CORRECTED),
             // The status that comes back was announced before. Warehouses would ship again on a second `order.confirmed`.
             (_, goods) if before.status == Status::NeedsAttention.name() && goods == before.goods => {
@@ -98,6 +111,13 @@ impl Announced for Order {
             _ => return before.change(after),
         };
         Some(status.name())
+    }
+
+    fn is_silent(before: &order::State, event: &order::Event) -> bool {
+        let (order::Fact::Updated { contact, .. }, Some(details)) = (&event.fact, &before.details) else {
+            return false;
+        };
+        contact.shipping_address == details.contact.shipping_address
     }
 
     fn view(id: &str, state: &order::State, version: u64) -> Option<Value> {

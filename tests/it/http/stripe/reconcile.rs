@@ -118,3 +118,42 @@ async fn reconciliation_refuses_wrong_input_and_reports_no_agreement_without_str
     at.shop.send("POST", ROUTE).json(&json!({})).await_answer().await.is(429);
     at.shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn internal_error_at_stripe_drops_no_date_filter() {
+    let at = Setup::start(Kind::Stripe).await;
+    at.stripe.books().filters_fail = true;
+    let mut page = at.shop.send("POST", ROUTE).json(&json!({})).await_answer().await;
+    while page.body["has_more"] == true {
+        let next = json!({"since": page.body["since"], "cursor": page.body["next_cursor"]});
+        page = at.shop.send("POST", ROUTE).json(&next).await_answer().await;
+    }
+    page.is(429);
+    at.shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closed_inquiry_becomes_a_chargeback_only_if_stripe_says_so_now() {
+    let at = Setup::start(Kind::Stripe).await;
+    at.shop.stock("mug", 1).await;
+    let path = at.confirmed(1).await;
+    let [closed, lost] = ["warning_closed", "lost"].map(|status| at_stripe("dp_1", "pi_1", 999, status));
+    at.event("charge.dispute.closed", &closed).await.is(200);
+    for (now, status) in [(&closed, "won"), (&lost, "lost")] {
+        at.stripe.books().disputes = vec![now.clone()];
+        at.event("charge.dispute.closed", &lost).await.is(200);
+        at.reaches(&path.replace("orders/ord_", "payments/pay_"), "/dispute/status", status).await;
+    }
+    at.reaches(&path, "/actions", json!(["close"])).await;
+    at.post(&path, "resolve", &json!({"action": "close"})).await.is(200);
+    assert_eq!(at.reaches(&path, "/status", "cancelled").await["refunded"]["amount"], 1000);
+
+    // Staff pay the rest by transfer after a late win. Stripe has no record of that, and needs none.
+    at.stripe.books().disputes[0]["status"] = "won".into();
+    assert_eq!(at.reconcile(json!({"apply": true})).await, ["dispute dp_1 resolved"]);
+    at.reaches(&path, "/amount_owed/amount", 999).await;
+    at.post(&path, "resolve", &json!({"action": "refunded_outside"})).await.is(200);
+    assert_eq!(at.reaches(&path, "/status", "cancelled").await["refunded"]["amount"], 1999);
+    assert_eq!(at.reconcile(json!({})).await, [""; 0]);
+    at.shop.stop().await;
+}

@@ -38,6 +38,8 @@ pub struct Books {
     pub faults: Vec<(&'static str, Fault)>,
     /// Every GET gets a 503.
     pub lookups_fail: bool,
+    /// Every list with a filter by date gets a 500.
+    pub filters_fail: bool,
     /// Payments stay `processing`, and refunds stay `pending`.
     pub decides_later: bool,
     pub posts: Vec<Request>,
@@ -106,6 +108,9 @@ impl Books {
         if self.lookups_fail {
             return error(503, "away");
         }
+        if self.filters_fail && request.form.contains_key("created[gte]") {
+            return error(500, "internal");
+        }
         let lists =
             [("/v1/refunds", &self.refunds), ("/v1/payment_intents", &self.intents), ("/v1/disputes", &self.disputes)];
         if let Some((_, objects)) = lists.iter().find(|(path, _)| request.path == *path) {
@@ -118,7 +123,7 @@ impl Books {
             return (200, json!({"has_more": data.len() > limit, "data": data[..limit.min(data.len())]}));
         }
         let id = request.path.rsplit('/').next().expect("an id");
-        let object = self.intents.iter().chain(&self.refunds).find(|object| object["id"] == id);
+        let object = self.intents.iter().chain(&self.refunds).chain(&self.disputes).find(|object| object["id"] == id);
         let found = object.map(|object| (200, object.clone())).or_else(|| self.keys.get(id).cloned());
         found.unwrap_or_else(|| error(404, "resource_missing"))
     }

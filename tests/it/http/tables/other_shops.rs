@@ -63,7 +63,7 @@ async fn odoo_is_read_by_its_internal_reference() {
     let mug = ["mug=8", "", "", ""];
     check(&[
         (products, ["mug=8 pot=0 tea=3", "=no-sku wrap=not-tracked", "tea=unit pot=negative", ""]),
-        (lots, ["mug=8", "mug=not-tracked =no-sku", "mug=locations", ""]),
+        (lots, ["mug=8", "mug=not-tracked =no-sku", "mug=committed mug=locations", ""]),
         (
             "id,default_code,barcode,is_storable,qty_available\n1,mug,41,True,8.0\n2,bag,42,,0.0\n",
             ["mug=8", "bag=not-tracked", "", ""],
@@ -130,5 +130,32 @@ async fn translated_woocommerce_is_read_like_the_english_one() {
     // In any other table, `Lager` can be the number of a warehouse.
     let shop = Shop::start(1).await;
     preview(&shop, "Artikelnummer;Lager;Stk\nmug;1;8\n").await.is(422);
+    shop.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn units_that_are_sold_or_set_aside_are_never_offered_silently() {
+    let shopify = "Handle,SKU,Location,Unavailable (not editable),Committed (not editable),Available (not editable),\
+                   On hand (current),On hand (new)\n\
+                   m,mug,A,1,4,3,8,\nm,mug,B,0,0,2,2,\nc,cup,A,0,2,3,5,9\np,pot,A,0,3,-2,1,\nj,jug,A,0,some,1,1,\n";
+    let warnings = "mug=committed mug=locations cup=committed pot=committed pot=negative";
+    check(&[
+        (shopify, ["mug=5 cup=7 pot=0", "", warnings, "jug=invalid-row"]),
+        ("Handle,SKU,Location,Available,On hand\nm,mug,A,3,8\n", ["mug=3", "", "mug=committed", ""]),
+        ("Handle,SKU,Location,Committed,Available\nm,mug,A,5,3\n", ["mug=3", "", "", ""]),
+        ("SKU,Stock,Reserved\nmug,8,5\ncup,2,0\n", ["mug=8 cup=2", "", "mug=committed", ""]),
+        ("sku,on_hand,committed\nmug,8,5\n", ["mug=8", "", "", ""]),
+        ("Handle,Variant SKU,Variant Inventory Qty\nm,mug,\n", ["", "mug=not-tracked", "=no-quantities", ""]),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn product_export_without_quantities_names_the_inventory_export() {
+    let shop = Shop::start(1).await;
+    for header in ["Handle,Variant SKU,Variant Price", "URL handle,SKU,Price"] {
+        let refused = preview(&shop, &format!("{header}\nm,mug,4.50\n")).await.is(422);
+        assert!(refused.text.contains("inventory export"), "{}", refused.text);
+    }
     shop.stop().await;
 }

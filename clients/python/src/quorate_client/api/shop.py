@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any, cast
+from typing import Any, Literal, cast
 from urllib.parse import quote
 
 from ..transport.http import Caller, conditions, encode
@@ -44,6 +44,8 @@ class Orders:
         currency: str,
         payment_method: str | None = None,
         confirmation_token: str | None = None,
+        payment: Literal["external"] | None = None,
+        reservation: str | None = None,
         adjustments: Sequence[Adjustment] = (),
         email: str | None = None,
         shipping_address: Address | None = None,
@@ -58,6 +60,8 @@ class Orders:
         """Returns the order once it is durable. It is `pending` then, unless `wait` lets it get further.
 
         `confirmation_token` comes from Stripe's Payment Element, and takes the place of `payment_method`.
+        So does `payment="external"`, for an invoice, a transfer or cash on delivery. `reservation` is the id of a held
+        reservation, whose units the order takes over.
         `gateway_customer` is the gateway's id of the customer who owns a saved payment method. The customer comes back
         to `return_url` after confirming the payment.
         """
@@ -67,6 +71,8 @@ class Orders:
             "currency": currency,
             "payment_method": payment_method,
             "confirmation_token": confirmation_token,
+            "payment": payment,
+            "reservation": reservation,
             "adjustments": list(adjustments),
             "email": email,
             "shipping_address": shipping_address,
@@ -121,11 +127,29 @@ class Orders:
         *,
         items: Sequence[Units] | None = None,
         reason: str | None = None,
+        restock: bool = True,
+        strict: bool = False,
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Order:
-        """Cancels and refunds units that are not shipped: `items`, or all of them."""
-        return await self._change(order_id, "cancel", {"items": items, "reason": reason}, idempotency_key, wait)
+        """Cancels and refunds units that are not shipped: `items`, or all of them. `restock=False` writes them off.
+
+        Pass `strict=True`. Without it, the call resolves an order that needs attention, and may not cancel it.
+        """
+        body = {"items": items, "reason": reason, "restock": None if restock else False, "strict": strict or None}
+        return await self._change(order_id, "cancel", body, idempotency_key, wait)
+
+    async def resolve(
+        self, order_id: str, action: str, *, wait: float = 0.0, idempotency_key: str | None = None
+    ) -> Order:
+        """Takes one of the order's `actions`: `retry`, `acknowledge`, `close` or `refunded_outside`."""
+        return await self._change(order_id, "resolve", {"action": action}, idempotency_key, wait)
+
+    async def record_payment(
+        self, order_id: str, *, amount: Money, reference: str | None = None, idempotency_key: str | None = None
+    ) -> Order:
+        """Records money that has arrived for an order with `payment="external"`."""
+        return await self._change(order_id, "payments", {"amount": amount, "reference": reference}, idempotency_key)
 
     async def fulfill(
         self,
@@ -148,6 +172,14 @@ class Orders:
         )
         return cast(Order, response.json())
 
+    async def undo_fulfillment(
+        self, order_id: str, fulfillment_id: str, *, idempotency_key: str | None = None
+    ) -> Order:
+        """Undoes one of the order's `fulfillments` that was recorded by mistake."""
+        path = f"/v1/orders/{quote(order_id, safe='')}/fulfillments/{quote(fulfillment_id, safe='')}"
+        response = await self._caller.send("DELETE", path, headers=conditions(idempotency_key, None))
+        return cast(Order, response.json())
+
     async def take_back(
         self,
         order_id: str,
@@ -156,16 +188,21 @@ class Orders:
         reason: str | None = None,
         restock: bool = True,
         refund_shipping: bool = False,
+        refund: Money | None = None,
         wait: float = 0.0,
         idempotency_key: str | None = None,
     ) -> Order:
-        """Refunds what came back: `items`, or all that was sent. With `restock=False` the items stay out of stock."""
+        """Refunds what came back: `items`, or all that was sent. With `restock=False` the items stay out of stock.
+
+        `refund` replaces the computed amount, and may be 0.
+        """
         # Defaults are left out, because older nodes refuse these members.
         body = {
             "items": items,
             "reason": reason,
             "restock": None if restock else False,
             "refund_shipping": refund_shipping or None,
+            "refund": refund,
         }
         return await self._change(order_id, "returns", body, idempotency_key, wait)
 

@@ -105,24 +105,9 @@ impl Failure {
         is_about_the_card && !self.says_nothing()
     }
 
-    /// True for a 404 that does not say whether the route or an object is missing.
-    pub fn is_bare_not_found(&self) -> bool {
-        self.status == StatusCode::NOT_FOUND && self.text("code").is_empty()
-    }
-
-    pub fn is_server_error(&self) -> bool {
-        self.status == StatusCode::INTERNAL_SERVER_ERROR
-    }
-
     /// True if the account has no such object.
     pub fn is_not_found(&self) -> bool {
         self.status == StatusCode::NOT_FOUND
-    }
-
-    /// True if the server does not know this parameter.
-    pub fn is_about_unknown(&self, parameter: &str) -> bool {
-        let is_unknown = ["", "parameter_unknown"].contains(&self.text("code"));
-        self.status == StatusCode::BAD_REQUEST && is_unknown && self.text("message").contains(parameter)
     }
 
     /// A decline, if Stripe definitely refuses this payment. `inputs` are the parameters whose values come from the
@@ -153,9 +138,8 @@ impl Failure {
     fn says_nothing(&self) -> bool {
         // Only the message tells that a test key was used for a live object, or the reverse.
         let is_other_mode = self.text("message").contains("a similar object exists in");
-        // Without a code, only the message tells that the server does not know a parameter. localstripe words it so.
-        let is_unknown =
-            ["Received unknown parameter", "Unexpected "].iter().any(|start| self.text("message").starts_with(start));
+        // Without a code, only the message tells that Stripe does not know a parameter.
+        let is_unknown = self.text("message").starts_with("Received unknown parameter");
         is_temporary(self.status) || is_own_fault(self.status, &self.error) || is_other_mode || is_unknown
     }
 
@@ -209,7 +193,7 @@ mod tests {
             (400, json!({"type": "idempotency_error"})),
             (400, json!({"code": "resource_missing", "param": "payment_method", "message": other_mode})),
             (400, json!({"type": "invalid_request_error", "code": "parameter_unknown"})),
-            (400, json!({"type": "invalid_request_error", "message": "Unexpected return_url"})),
+            (400, json!({"type": "invalid_request_error", "message": "Received unknown parameter: return_url"})),
             (400, Value::Null),
             (401, json!({"code": "api_key_expired"})),
             (402, json!({"code": "testmode_charges_only"})),

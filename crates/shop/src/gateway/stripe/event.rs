@@ -46,10 +46,7 @@ impl Event {
 /// `happened` is the last word of the event's type, or the status of the intent.
 pub(super) fn of_intent(happened: &str, intent: &Value) -> Notice {
     match happened {
-        "succeeded" => {
-            let received = if intent["amount_received"].is_null() { "amount" } else { "amount_received" };
-            money(intent, received).map_or(Notice::Changed, |amount| Notice::Captured { amount })
-        }
+        "succeeded" => money(intent, "amount_received").map_or(Notice::Changed, |amount| Notice::Captured { amount }),
         "canceled" => Notice::Cancelled {
             expired: matches!(intent["cancellation_reason"].as_str(), Some("automatic" | "expired")),
             reason: reason(&intent["last_payment_error"]).unwrap_or_else(|| "canceled".into()),

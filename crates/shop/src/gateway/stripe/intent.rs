@@ -48,18 +48,8 @@ impl Attempt<'_> {
             form.field(&format!("{AUTOMATIC_METHODS}[enabled]"), "true");
             form.field(&format!("{AUTOMATIC_METHODS}[allow_redirects]"), "never");
         }
-        let mut created = self.api.post(INTENTS.into(), form, &self.key("")).await?;
-        if created.as_ref().is_err_and(|failure| failure.is_about_unknown(AUTOMATIC_METHODS)) {
-            // A server without automatic payment methods, such as localstripe, demands no return URL either.
-            created = self.api.post(INTENTS.into(), self.intent_form()?, &self.key(":plain")).await?;
-        }
-        match created {
+        match self.api.post(INTENTS.into(), form, &self.key("")).await? {
             Ok(intent) => Ok(GatewayResponse::Prepared { reference: id_of(&intent)? }),
-            Err(failure) if failure.is_bare_not_found() => {
-                // If the route exists, then the payment method or the customer does not.
-                self.api.get(format!("{INTENTS}?limit=1")).await?;
-                Ok(GatewayResponse::Declined { reason: "resource_missing".into() })
-            }
             Err(failure) => failure.into_answer(&INPUTS),
         }
     }
@@ -92,12 +82,7 @@ impl Attempt<'_> {
         let (path, is_confirmation) = (format!("{path}/{action}"), self.operation == Operation::Authorize);
         if is_confirmation && self.progress.is_off_session {
             form.field(OFF_SESSION, "true");
-            let sent = self.api.post(path.clone(), form, &self.key(":confirm-off-session")).await?;
-            // localstripe takes this parameter only when it creates an intent.
-            if !sent.as_ref().is_err_and(|failure| failure.is_about_unknown(OFF_SESSION)) {
-                return Ok(sent);
-            }
-            form = self.change()?.1;
+            return self.api.post(path, form, &self.key(":confirm-off-session")).await;
         }
         self.api.post(path, form, &self.key(if is_confirmation { ":confirm" } else { "" })).await
     }

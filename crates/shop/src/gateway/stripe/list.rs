@@ -6,6 +6,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 pub(super) const REFUNDS: &str = "/v1/refunds";
+pub(super) const DISPUTES: &str = "/v1/disputes";
 /// Objects in one page. The page must fit into [`quorate_client::outbound::ANSWER_BYTES_MAX`].
 const PAGE_SIZE: usize = 25;
 /// The page sizes of further tries: much metadata can make a page too large, and Stripe can be busy.
@@ -14,7 +15,6 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Maximum number of pages of the refunds of one intent.
 const PAGES_MAX: usize = 40;
 
-#[derive(Default)]
 pub(super) struct Page {
     pub objects: Vec<Value>,
     /// The id after which the next page starts; `None` on the last page.
@@ -37,8 +37,7 @@ impl Api {
         Err(Error::Fatal(format!("{intent} has more than {} refunds at Stripe", PAGES_MAX * PAGE_SIZE)))
     }
 
-    /// One page of the account's objects that were created at `since_s` or later. A server without this list, such as
-    /// localstripe for disputes, has no such objects.
+    /// One page of the account's objects that were created at `since_s` or later.
     pub async fn created_since(&self, list: &str, since_s: u64, after: Option<&str>) -> Result<Page, Error> {
         let mut read = self.page_since(list, since_s, after, PAGE_SIZE).await;
         for size in SMALLER_SIZES {
@@ -51,18 +50,8 @@ impl Api {
     }
 
     async fn page_since(&self, list: &str, since_s: u64, after: Option<&str>, size: usize) -> Result<Page, Error> {
-        let all = starting_after(format!("{list}?limit={size}"), after);
-        let mut page = match self.try_get(format!("{all}&created%5Bgte%5D={since_s}")).await? {
-            Ok(page) => Page::of(page)?,
-            // localstripe has no such filter, and answers it with a 400 or a 500. Its lists have no order either.
-            Err(failure) if failure.is_about_unknown("created") || failure.is_server_error() => {
-                Page::of(self.get(all).await?)?
-            }
-            Err(failure) if failure.is_not_found() && list.ends_with("disputes") => Page::default(),
-            Err(failure) => return Err(failure.into_error()),
-        };
-        page.objects.retain(|object| object["created"].as_u64().is_none_or(|created| created >= since_s));
-        Ok(page)
+        let page = starting_after(format!("{list}?limit={size}"), after);
+        Page::of(self.get(format!("{page}&created%5Bgte%5D={since_s}")).await?)
     }
 }
 

@@ -102,11 +102,21 @@ impl Refund {
 pub fn dispute(object: &Value) -> Option<Dispute> {
     let status = match object["status"].as_str() {
         Some("won" | "warning_closed") => DisputeStatus::Won,
+        Some("prevented") if is_blocked(object) => DisputeStatus::Won,
         Some("lost" | "prevented") => DisputeStatus::Lost,
         _ => DisputeStatus::Open,
     };
     let reason = word(&object["reason"]).unwrap_or_else(|| "general".into());
     Some(Dispute { id: word(&object["id"])?, status, reason, amount: money(object, "amount") })
+}
+
+/// A dispute is prevented either by a resolution, which pays the customer, or by a block, which moves no money.
+fn is_blocked(dispute: &Value) -> bool {
+    match dispute["payment_method_details"]["card"]["case_type"].as_str() {
+        Some("block") => true,
+        Some("resolution") => false,
+        _ => dispute["balance_transactions"].as_array().is_some_and(Vec::is_empty),
+    }
 }
 
 /// An amount of an object, in the object's currency.

@@ -2,13 +2,14 @@
 
 use super::{
     event::{Event, Subject},
-    records::{Refund, Source},
+    list::DISPUTES,
+    records::{self, Refund, Source},
     signature,
 };
 use crate::{
     Payment,
-    gateway::{Error, Options, settings},
-    payment::{BY_AUTHORIZATION, Command, DisputeStatus, History, ID_BYTES_MAX, Notice, Report},
+    gateway::{Error, Options, http::call::escaped, settings},
+    payment::{self, BY_AUTHORIZATION, Command, Dispute, DisputeStatus, History, ID_BYTES_MAX, Notice, Report},
 };
 use axum::{
     Extension, Json,
@@ -134,6 +135,9 @@ pub(super) fn unreadable(error: Error) -> Problem {
 
 async fn reports(cluster: &Cluster, payment_id: &str, intent: &str, subject: Subject) -> Result<Vec<Report>, Problem> {
     let (refunds, source) = match (subject, super::shared(cluster)) {
+        (Subject::Payment(Notice::Disputed(dispute)), _) => {
+            return Ok(vec![dispute_report(cluster, payment_id, dispute).await?]);
+        }
         (Subject::Payment(notice), _) => return Ok(vec![Report::Notice(notice)]),
         (Subject::Refund(refund), _) => (vec![refund], Source::Webhook),
         (Subject::Refunds, Some(stripe)) => {
@@ -144,6 +148,39 @@ async fn reports(cluster: &Cluster, payment_id: &str, intent: &str, subject: Sub
     // Read it after the refunds: it then has every one of them that the payment has requested.
     let history = History::read(cluster, payment_id, Consistency::Linearizable).await?;
     Ok(refunds.iter().filter_map(|refund| refund.report(&history, source)).collect())
+}
+
+/// An event that contradicts the payment is either old, or the dispute has changed again. Only Stripe knows which.
+async fn dispute_report(cluster: &Cluster, payment_id: &str, dispute: Dispute) -> Result<Report, Problem> {
+    let payment = cluster.entity::<Payment>(payment_id).state(Consistency::Linearizable).await?.state;
+    let is_doubtful = payment.knows_dispute(&dispute, false) && !payment.knows_dispute(&dispute, true);
+    let mut current = None;
+    if is_doubtful && let Some(stripe) = super::shared(cluster) {
+        match stripe.api.try_get(format!("{DISPUTES}/{}", escaped(&dispute.id))).await.map_err(unreadable)? {
+            Ok(object) => current = records::dispute(&object),
+            Err(failure) if failure.is_not_found() => {}
+            Err(failure) => return Err(unreadable(failure.into_error())),
+        }
+    }
+    let report = Report::Dispute { is_current: current.is_some(), dispute: current.unwrap_or(dispute) };
+    readable_report(cluster, &payment, report)
+}
+
+/// During an upgrade, a dispute is reported as a notice. It is refused if a notice would say something else.
+pub(super) fn readable_report(cluster: &Cluster, payment: &payment::State, report: Report) -> Result<Report, Problem> {
+    match &report {
+        Report::Dispute { dispute, is_current } if !cluster.supports(Feature::DisputeAmounts) => {
+            let is_partial_loss =
+                dispute.status == DisputeStatus::Lost && payment.disputed_amount(dispute) < payment.captured;
+            let is_correction = payment.knows_dispute(dispute, false) != payment.knows_dispute(dispute, *is_current);
+            if !is_partial_loss && !is_correction {
+                return Ok(Report::Notice(Notice::Disputed(dispute.clone())));
+            }
+            cluster.require(Feature::DisputeAmounts)?;
+            Ok(report)
+        }
+        _ => Ok(report),
+    }
 }
 
 /// During an upgrade, a report that only format 4 can record is refused. Stripe sends its event again later.

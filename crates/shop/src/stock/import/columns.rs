@@ -1,6 +1,7 @@
 //! Finds the columns of a stock table in its header: those that the caller has named, and the others by their names.
 
 use super::{
+    excluded::Excluded,
     flags::Flags,
     keys::Keys,
     named::{NamedColumns, columns_named},
@@ -38,6 +39,7 @@ pub struct Columns {
     /// The location, and the bin or lot within it.
     pub location: Vec<usize>,
     pub flags: Flags,
+    pub excluded: Excluded,
 }
 
 /// A row that may be the header.
@@ -127,13 +129,15 @@ impl Columns {
             header.source = Source::Odoo;
         }
         let limit = header.candidates(header.named.backorder_limit.as_deref(), &[BACKORDER_LIMIT]);
+        let units = Units::of(&header)?;
         Ok(Self {
             source: header.source,
             sku,
             is_sku_in_name,
             is_sku_guessed: header.free.is(sku, BARCODE)
                 && header.keys.0.iter().filter(|key| !key.is_empty()).count() > 2,
-            units: Units::of(&header)?,
+            excluded: Excluded::of(&header, &units),
+            units,
             backorder_limit: header.only("backorder limit", &limit)?,
             location: header.location(),
             flags: Flags::of(header.source, &header.free),

@@ -10,6 +10,7 @@
 
 mod answer;
 mod columns;
+mod excluded;
 mod flags;
 mod json;
 mod keys;

@@ -10,8 +10,9 @@ use super::{
 };
 use quorate_http::{
     problem::Problem,
-    table::{Decoded, Position, Record, SEPARATORS, Table, text},
+    table::{Decoded, Position, Record, SEPARATORS, Table, excerpt, text},
 };
+use std::collections::HashMap;
 
 /// The reason for a skipped row, and its text.
 type Note = (&'static str, &'static str);
@@ -22,6 +23,8 @@ struct Reader<'a> {
     planner: Planner,
     /// The units of all rows so far, and of those since the last total.
     sums: [i64; 2],
+    /// The units that were left out of each SKU. A total of its locations contains them.
+    subtracted: HashMap<String, i128>,
 }
 
 /// The plan and its errors both have the headers of the table, so that the caller can name other columns.
@@ -41,7 +44,7 @@ fn read_rows(Table { header, records }: Table<'_>, named: &NamedColumns, is_gues
     for (reason, detail) in columns.warnings(&header) {
         planner.plan.answer.warnings.note(header.line, "", reason, &detail);
     }
-    let mut reader = Reader { header, columns, planner, sums: [0; 2] };
+    let mut reader = Reader { header, columns, planner, sums: [0; 2], subtracted: HashMap::new() };
     for record in records {
         reader.planner.begin_row()?;
         match record {
@@ -49,7 +52,15 @@ fn read_rows(Table { header, records }: Table<'_>, named: &NamedColumns, is_gues
             Err(malformed) => reader.planner.wrong("", Position::line(malformed.line), malformed.detail),
         }
     }
-    reader.planner.finish()
+    let mut plan = reader.planner.finish()?;
+    if plan.rows.is_empty()
+        && plan.answer.refused.is_empty()
+        && unknown::is_product_export(&Header::of(&reader.header, named))
+    {
+        let detail = format!("the file {}", unknown::NO_QUANTITIES);
+        plan.answer.warnings.note(reader.header.line, "", "no-quantities", &detail);
+    }
+    Ok(plan)
 }
 
 impl Reader<'_> {
@@ -122,7 +133,7 @@ impl Reader<'_> {
         self.planner.number(field, number, is_signed, position(&self.header, record, column))
     }
 
-    fn add(&mut self, row: Row, record: &Record<'_>) {
+    fn add(&mut self, mut row: Row, record: &Record<'_>) {
         if self.is_total(&row, record) {
             self.sums[1] = 0;
             return self.planner.plan.totals.push(row);
@@ -134,13 +145,40 @@ impl Reader<'_> {
         for (reason, detail) in self.columns.flags.warnings(record).filter(|_| row.units > Some(0)) {
             self.planner.plan.answer.warnings.note(row.line, &row.sku, reason, detail);
         }
+        self.exclude_units(&mut row, record);
         let location: Vec<_> = self.columns.location.iter().map(|column| record.cell(*column)).collect();
         self.planner.add(row, &location.join("\n"), position(&self.header, record, self.columns.sku));
     }
 
+    /// Leaves out the units that the other program has sold or set aside, or warns that they are offered.
+    fn exclude_units(&mut self, row: &mut Row, record: &Record<'_>) {
+        let Columns { excluded, source, .. } = &self.columns;
+        let Some(units) = &mut row.units else { return };
+        let detail = match (excluded.units(*source, &self.header, record), excluded.is_subtracted) {
+            (Ok(0), _) => return,
+            (Ok(count), true) => {
+                *units = units.saturating_sub(count);
+                *self.subtracted.entry(row.sku.clone()).or_default() += i128::from(count);
+                format!("{count} units are sold or set aside, and were left out")
+            }
+            (Err(column), true) => {
+                return self.planner.wrong("", position(&self.header, record, column), "must be a whole number");
+            }
+            (Ok(count), false) => format!(
+                "the file has {count} units as sold or set aside; if its quantity contains them, they can be sold again"
+            ),
+            (Err(column), false) => {
+                format!("`{}` may exclude units, but has no number", excerpt(self.header.cell(column)))
+            }
+        };
+        self.planner.plan.answer.warnings.note(row.line, &row.sku, "committed", &detail);
+    }
+
     /// Skips the total of a SKU's locations, and refuses a row that may be one.
     fn check_location(&mut self, row: &Row, record: &Record<'_>) -> Option<()> {
-        let is_sum = row.units.is_some_and(|units| units != 0 && self.planner.units_of(&row.sku) == Some(units));
+        let subtracted = self.subtracted.get(&row.sku).copied().unwrap_or(0);
+        let sum = self.planner.units_of(&row.sku).map(|units| i128::from(units) + subtracted);
+        let is_sum = row.units.is_some_and(|units| units != 0 && sum == Some(units.into()));
         for (index, &column) in self.columns.location.iter().enumerate() {
             let cell = record.cell(column);
             // A bin is often empty.

@@ -13,6 +13,13 @@ const BYTES_MAX: usize = 256 << 10;
 const HEADER_BYTES_MAX: usize = 256;
 const NAME_SKU: &str = "choose the column of SKUs (`column.sku`)";
 const NAME_UNITS: &str = "choose the column of units (`column.on_hand` or `column.counted`)";
+pub const NO_QUANTITIES: &str = "is Shopify's product export without quantities; import Shopify's inventory export \
+                                 (Products > Inventory > Export)";
+
+/// True for Shopify's export of products. It has no quantities if the store has several locations.
+pub fn is_product_export(header: &Header<'_>) -> bool {
+    header.keys.has("variantsku urlhandle")
+}
 
 /// The headers of a table, for a response.
 pub fn headers(row: &Record<'_>) -> Vec<String> {
@@ -33,6 +40,7 @@ pub fn no_header(text: &str, named: &NamedColumns) -> Problem {
     let (field, what) = match (header.missing().next(), header.sku_columns().is_empty(), Units::exist(&header)) {
         (Some((parameter, name)), ..) => (parameter, format!("has no column `{}`", excerpt(name))),
         (None, true, true) => ("items", format!("has no known column of SKUs; {NAME_SKU}")),
+        (None, false, _) if is_product_export(&header) => ("items", format!("{NO_QUANTITIES}, or {NAME_UNITS}")),
         (None, false, _) => ("items", format!("has no known column of units; {NAME_UNITS}")),
         (None, true, false) => ("items", format!("has no known column of SKUs or units; {NAME_SKU}, and {NAME_UNITS}")),
     };

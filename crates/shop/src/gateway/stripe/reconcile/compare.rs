@@ -70,17 +70,15 @@ pub fn refund(history: &History, refund: &Refund) -> Option<Finding> {
     let (kind, detail) = match (&refund.failure, &report) {
         (Some(reason), _) => (Kind::FailedRefund, format!("the refund has failed at Stripe: {reason}")),
         (None, Report::Notice(_)) => (Kind::MissedOutcome, "the refund has succeeded at Stripe".to_owned()),
-        (None, Report::Refund(_)) => {
-            (Kind::UnrecordedRefund, "Stripe has made a refund that the shop does not have".to_owned())
-        }
+        (None, _) => (Kind::UnrecordedRefund, "Stripe has made a refund that the shop does not have".to_owned()),
     };
     Some((Difference::new(kind, &refund.id, refund.amount, detail), Some(report)))
 }
 
 /// Compares a payment and its order with one of the intent's disputes.
 pub fn dispute(payment: &State, order: Option<&order::State>, dispute: &Dispute) -> Option<Finding> {
-    let lacks_loss = |order: &order::State| order.is_charged() && !order.has_lost_dispute();
-    if payment.knows_dispute(dispute) && !(payment.has_lost_dispute() && order.is_some_and(lacks_loss)) {
+    let lacks_loss = |order: &order::State| order.is_charged() && order.charged_back() != payment.charged_back();
+    if payment.knows_dispute(dispute, true) && !(payment.has_lost_dispute() && order.is_some_and(lacks_loss)) {
         return None;
     }
     let status = match dispute.status {
@@ -90,7 +88,7 @@ pub fn dispute(payment: &State, order: Option<&order::State>, dispute: &Dispute)
     };
     let difference =
         Difference::new(Kind::Dispute, &dispute.id, dispute.amount, format!("the dispute is {status} at Stripe"));
-    Some((difference, Some(Report::Notice(Notice::Disputed(dispute.clone())))))
+    Some((difference, Some(Report::Dispute { dispute: dispute.clone(), is_current: true })))
 }
 
 /// The id and the data of the payment that an intent of this shop was made for; `None` if its metadata names none.
@@ -112,8 +110,7 @@ pub fn found_charge(intent: &Value, shop: &str, authorization_valid_ms: u64) -> 
 
 /// The amount that the customer has paid; `None` unless the intent has succeeded.
 pub fn received(intent: &Value) -> Option<Money> {
-    let field = if intent["amount_received"].is_null() { "amount" } else { "amount_received" };
-    money(intent, field).filter(|_| intent["status"] == "succeeded")
+    money(intent, "amount_received").filter(|_| intent["status"] == "succeeded")
 }
 
 /// The sum of refunds, in minor units.
@@ -121,9 +118,8 @@ pub fn sum<'a>(refunds: impl Iterator<Item = &'a Refund>) -> i64 {
     refunds.filter_map(|refund| refund.amount).map(|amount| amount.amount()).sum()
 }
 
-/// localstripe does not report the amount of a partial capture.
 fn captured_agrees(payment: &State, intent: &Value) -> bool {
-    intent["amount_received"].is_null() || received(intent).is_some_and(|amount| amount.amount() == payment.captured)
+    received(intent).is_some_and(|amount| amount.amount() == payment.captured)
 }
 
 /// True if the job of this operation has not ended yet.

@@ -14,9 +14,9 @@ use crate::{
             SHOP,
             api::Api,
             intent::INTENTS,
-            list::REFUNDS,
+            list::{DISPUTES, REFUNDS},
             records::{self, Refund, money},
-            routes::{payment_of, send, unreadable},
+            routes::{payment_of, readable_report, send, unreadable},
         },
     },
     order::{self, PaymentTrack, lists},
@@ -73,7 +73,7 @@ impl Run<'_> {
             Step::Intents => (INTENTS, 0),
             Step::FailedRefunds => (REFUNDS, FAILURE_LAG_MS),
             Step::Refunds => (REFUNDS, 0),
-            Step::Disputes => ("/v1/disputes", DECISION_LAG_MS),
+            Step::Disputes => (DISPUTES, DECISION_LAG_MS),
         };
         let since_s = self.since_ms.saturating_sub(lag_ms) / 1000;
         let page = self.api.created_since(list, since_s, after).await.map_err(unreadable)?;
@@ -119,8 +119,8 @@ impl Run<'_> {
                 {
                     None
                 }
-                None if payment.refunded > 0
-                    && payment.refunded > compare::sum(self.refunds(reference).await?.iter()) =>
+                None if payment.refunded_by_gateway() > 0
+                    && payment.refunded_by_gateway() > compare::sum(self.refunds(reference).await?.iter()) =>
                 {
                     Some(mismatch("the payment has refunded more than Stripe has refunds for"))
                 }
@@ -237,7 +237,7 @@ impl Run<'_> {
         let history = History::read(self.cluster, &id, Consistency::Linearizable).await?;
         let order = self.order(history.state().order_id.as_deref()).await?;
         let Some(finding) = compare::dispute(history.state(), order.as_ref(), &dispute) else { return Ok(Vec::new()) };
-        self.record(&history, intent, finding, &|after: &History| after.state().knows_dispute(&dispute)).await
+        self.record(&history, intent, finding, &|after: &History| after.state().knows_dispute(&dispute, true)).await
     }
 
     /// Sends the report of a finding, and checks that the payment has taken it.
@@ -250,6 +250,7 @@ impl Run<'_> {
     ) -> Found {
         let mut difference = difference.of_payment(before.id(), before.state());
         if let Some(report) = report.filter(|_| self.apply) {
+            let report = readable_report(self.cluster, before.state(), report)?;
             send(self.cluster, before.id(), Command::GatewayReported { authorization, report, deferrals: 0 }).await?;
             difference.resolved =
                 is_resolved(&History::read(self.cluster, before.id(), Consistency::Linearizable).await?);

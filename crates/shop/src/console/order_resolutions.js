@@ -1,0 +1,40 @@
+// The ways out for an order that needs attention. The server says which of them are possible.
+
+/* global h, itemList, leftToShip, money, moneyButton, moneyText */
+/* exported attentionText, RESOLUTIONS */
+
+/** The order's `attention` without its advice for programs: the buttons show the ways out. */
+const attentionText = ({ attention }) => attention.replace(/; (cancel the order|pay it back).*/, "");
+
+const resolution = (action, members) => ({
+  route: "POST /v1/orders/{id}/resolve",
+  isPossible: (order) => order.actions?.includes(action) === true,
+  fields: (order) => h("p", {}, "Needs attention: ", attentionText(order)),
+  bodyOf: () => ({ action }),
+  ...members,
+});
+
+const RESOLUTIONS = [
+  resolution("retry", {
+    name: "Try again", isMain: true, title: "Try again?", confirm: "Try again", done: "The refund is being tried again.",
+    describe: ({ amount_owed }) => `The payment gateway is asked again to return ${money(amount_owed)}. No money is returned twice.`,
+    confirmWith: ({ amount_owed }) => `Refund ${money(amount_owed)}`,
+  }),
+  resolution("refunded_outside", {
+    name: "Mark as paid back", title: "Have you paid the money back?", confirm: "Mark as paid back", done: "The refund is recorded.",
+    describe: ({ amount_owed }) => `The shop records that you have paid ${money(amount_owed)} back yourself, for example by transfer. It sends no money.`,
+    confirmWith: ({ amount_owed }) => `Mark ${money(amount_owed)} as paid back`,
+  }),
+  resolution("acknowledge", {
+    name: "Acknowledge", title: "Acknowledge this?", confirm: "Acknowledge", done: "It is acknowledged.",
+    describe: (order) => `No money is moved.${leftToShip(order).length > 0 ? " The order can be shipped again, although you may not get its money." : ""}`,
+  }),
+  resolution("close", {
+    name: "Close order", isMain: true, title: "Close this order?", confirm: "Close order", isDanger: true, done: "The order is closed.",
+    hasDryRun: true, confirmWith: moneyButton("Close"),
+    describe: (order, _, after) => {
+      const left = leftToShip(order);
+      return `${moneyText(order, after)}${left.length > 0 ? ` ${itemList(left, 3)} will not be sent, and will go back into stock.` : ""}`;
+    },
+  }),
+];

@@ -1,0 +1,98 @@
+//! Cancellations of a whole order, or of some of its units.
+
+use super::{
+    Action, Ending, Fact, Rejection, ReturnKind, Status, StockTrack, conflict::Conflict, fulfill::is_all, saga::Saga,
+    shipping::return_id,
+};
+use crate::stock::Leg;
+
+impl Saga<'_> {
+    /// A cancel that is not strict. On an order that needs attention, it keeps the meanings that releases gave it.
+    pub(super) fn cancel(&mut self, reason: String) -> Result<(), Rejection> {
+        self.may(Action::Cancel)?;
+        let state = &self.draft.state;
+        let is_stuck = state.shipping.returns.iter().any(|back| back.refund.is_stuck());
+        let is_lost = state.has_lost_dispute() && state.dispute_attention().is_some();
+        match state.status {
+            Status::PartiallyFulfilled => self.cancel_items(Vec::new(), reason, true)?,
+            Status::NeedsAttention if state.is_external() => self.cancel_items(Vec::new(), reason, true)?,
+            Status::NeedsAttention if state.ending.is_some() => self.emit(Fact::CompensationResumed),
+            Status::NeedsAttention if is_lost || state.is_held_as_refunded() && !is_stuck => self.close(reason)?,
+            Status::NeedsAttention if state.has_lost_dispute() => self.retry_refunds(),
+            Status::NeedsAttention => {
+                self.retry_refunds();
+                self.dispute_changed(None);
+            }
+            _ => self.unwind(reason),
+        }
+        Ok(())
+    }
+
+    /// Cancels units that are not shipped; all of them if `items` is empty. If nothing is left to ship and nothing was
+    /// shipped, that cancels the order, and so refunds the shipping too.
+    pub(super) fn cancel_items(&mut self, items: Vec<Leg>, reason: String, restock: bool) -> Result<(), Rejection> {
+        self.may(Action::Cancel)?;
+        let from = self.draft.state.status;
+        let left = self.draft.state.left_to_fulfill();
+        let refusal = if items.is_empty() {
+            Rejection::IllegalTransition { action: Action::Cancel, from, allowed: self.draft.state.next() }
+        } else {
+            Rejection::ItemsNotCancellable { from }
+        };
+        let items = self.choose(Action::Cancel, items, &left)?;
+        let is_last = is_all(&items, &left);
+        match self.draft.state.goods_status() {
+            status if status == Status::NeedsAttention || items.is_empty() => return Err(refusal),
+            Status::PartiallyFulfilled => {}
+            _ if is_last => {
+                self.unwind(reason);
+                return if restock { Ok(()) } else { self.write_off(&items) };
+            }
+            Status::Confirmed => {}
+            _ => return Err(refusal),
+        }
+        self.check_count(is_last)?;
+        let (price, value) = self.draft.state.value_of(&items, ReturnKind::Cancellation, false)?;
+        let value = self.after_chargeback(value)?;
+        let owed = self.lower_due(value)?;
+        let given = self.given_back(items, price, owed, Some(reason))?;
+        self.clear_shelves(&given.return_id, &given.items);
+        if restock {
+            self.restock_and_refund(given, Fact::RestCancelled);
+        } else {
+            self.refund_for(Fact::RestWrittenOff(given));
+        }
+        self.release_needless_hold();
+        Ok(())
+    }
+
+    /// The cancellation of the rest is announced as `order.fulfilled`, so `order.updated` needs a fact of its own.
+    pub(super) fn announce_end_of_shipping(&mut self, before: Status) {
+        if before == Status::PartiallyFulfilled && self.draft.state.goods_status() != before {
+            self.emit(Fact::ShippingEnded);
+        }
+    }
+
+    /// Cancels the whole order at a client's request.
+    fn unwind(&mut self, reason: String) {
+        self.emit(Fact::CompensationStarted { ending: Ending::cancelled("requested", reason) });
+        if self.draft.state.has_lost_dispute() {
+            self.emit(Fact::DisputeClosed);
+        }
+        // The reversal takes the place of the refunds that needed attention.
+        if self.draft.state.attention.is_some() {
+            self.emit(Fact::CompensationResumed);
+        }
+    }
+
+    /// The stocks treat the units like shipped ones.
+    fn write_off(&mut self, items: &[Leg]) -> Result<(), Rejection> {
+        let state = &self.draft.state;
+        if !matches!(state.stock, StockTrack::Held | StockTrack::Committed) {
+            return Err(Conflict::WRITE_OFF.because("the order does not hold all of them; cancel it without `restock`"));
+        }
+        self.clear_shelves(&return_id(self.context.id, state.shipping.returns.len()), items);
+        self.emit(Fact::StockWrittenOff);
+        Ok(())
+    }
+}

@@ -1,0 +1,114 @@
+//! The ways out of `needs_attention`. Each action has one meaning, and an order that needs attention has at least one.
+
+use super::{Fact, Refund, Rejection, Reversal, State, Status, conflict::Conflict, saga::Saga, shipping::return_id};
+use crate::{Money, payment};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::ToSchema;
+
+/// `retry` asks the gateway again for the money that the customer is owed. `refunded_outside` records that staff have
+/// paid it in another way. `acknowledge` lets the order be shipped in spite of an open dispute or a full refund. `close`
+/// cancels the unshipped units of an order whose money has gone back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Resolution {
+    Retry,
+    Acknowledge,
+    Close,
+    RefundedOutside,
+}
+
+impl State {
+    /// The actions that are possible now.
+    pub(crate) fn resolutions(&self) -> Vec<Resolution> {
+        if self.status != Status::NeedsAttention {
+            return Vec::new();
+        }
+        let has_refund = |status| self.shipping.returns.iter().any(|back| back.refund == status);
+        let is_unwound = self.ending.is_some();
+        let is_held = !is_unwound && self.dispute_attention().is_some();
+        // The gateway may still make a refund whose outcome is unknown, so staff must not pay it, too.
+        let is_unknown = has_refund(Refund::Unresolved)
+            || is_unwound && self.attention.as_ref().is_some_and(|text| text.starts_with(payment::NO_OUTCOME));
+        let is_owed = is_unwound || has_refund(Refund::Declined);
+        let all = [
+            (Resolution::Retry, (is_owed || is_unknown) && !self.is_external()),
+            (Resolution::Acknowledge, is_held && !self.has_lost_dispute()),
+            (Resolution::Close, is_held && (self.has_lost_dispute() || self.is_held_as_refunded())),
+            (Resolution::RefundedOutside, is_owed && !is_unknown),
+        ];
+        all.into_iter().filter(|(_, is_possible)| *is_possible).map(|(action, _)| action).collect()
+    }
+
+    /// The minor units that an order which needs attention should have paid back, and has not.
+    pub(super) fn owed(&self) -> i64 {
+        match self.ending {
+            Some(_) => self.unreturned(),
+            None => self.shipping.returns.iter().filter(|back| back.refund.is_stuck()).map(|back| back.amount).sum(),
+        }
+    }
+
+    /// The minor units that a request gives back if it leads to the state `after`.
+    pub(super) fn refund_until(&self, after: &State, is_retry: bool) -> i64 {
+        // The cancellation of the whole order also makes the refunds that have failed.
+        let is_unwound = self.ending.is_none() && after.ending.is_some();
+        self.refundable() - after.refundable() + if is_retry || is_unwound { self.owed() } else { 0 }
+    }
+}
+
+impl Saga<'_> {
+    pub(super) fn resolve(&mut self, action: Resolution) -> Result<(), Rejection> {
+        let state = &self.draft.state;
+        let possible = state.resolutions();
+        if possible.is_empty() {
+            return Err(Conflict::ACTION.because(format!("the order is {}, and needs no attention", state.status)));
+        }
+        if !possible.contains(&action) {
+            return Err(Conflict::ACTION.because(format!("the order's `actions` are {}", json!(possible))));
+        }
+        match action {
+            Resolution::Retry if state.ending.is_some() => self.emit(Fact::CompensationResumed),
+            Resolution::Retry => self.retry_refunds(),
+            Resolution::Acknowledge if state.is_held_as_refunded() => {
+                self.emit(Fact::DisputeChanged { attention: None });
+            }
+            Resolution::Acknowledge => self.dispute_changed(None),
+            Resolution::Close => self.close("requested".to_owned())?,
+            Resolution::RefundedOutside => self.record_repayment()?,
+        }
+        Ok(())
+    }
+
+    /// The payment must know of the money, because a later cancellation refunds all that the payment has left.
+    fn record_repayment(&mut self) -> Result<(), Rejection> {
+        let refund = self.money(self.draft.state.owed())?;
+        let is_external = self.draft.state.is_external();
+        self.emit(Fact::RefundedOutside { refund });
+        if self.draft.state.ending.is_some() {
+            self.emit(Fact::CompensationResumed);
+            if is_external {
+                self.emit(Fact::PaymentReversed { outcome: Reversal::Refunded });
+            } else {
+                self.emit(Fact::ReversalStarted);
+                self.report_repayment(None, refund);
+            }
+            return Ok(());
+        }
+        while let Some(at) = self.return_at(|_, back| back.refund == Refund::Declined) {
+            let return_id = return_id(self.context.id, at);
+            if is_external {
+                self.emit(Fact::ReturnRefunded { return_id });
+            } else {
+                self.emit(Fact::RefundRetried { return_id: return_id.clone() });
+                let back = &self.draft.state.shipping.returns[at];
+                self.report_repayment(Some(back.refund_id(&return_id)), self.money(back.amount)?);
+            }
+        }
+        Ok(())
+    }
+
+    fn report_repayment(&mut self, refund_id: Option<String>, amount: Money) {
+        self.tell_payment(&payment::Command::Repaid { order_id: self.context.id.to_owned(), refund_id, amount });
+    }
+}

@@ -1,0 +1,191 @@
+//! Orders that ask their stocks in batches: their cost, their competition, and carts.
+
+use super::{
+    gateway::Mood,
+    refunds::{command, form, placement, stocked},
+    world::World,
+};
+use crate::{
+    Order, Reservation, Stock,
+    order::{Command, LINES_MAX, Status, terms::Terms},
+    reservation::{self, NewReservation},
+    stock::{self, Leg, batch::Batch, steps::TENTATIVE_MAX},
+};
+use proptest::{collection::vec, prelude::*, sample::Index, test_runner::RngSeed};
+use quorate_entity::{Context, Decision, Effect, Entity};
+use serde_json::{Value, json};
+
+const SKUS: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+fn basket(skus: &[&str], quantity: u32, members: Value) -> Command {
+    let lines: Vec<_> = skus.iter().map(|sku| (*sku, quantity, 100)).collect();
+    placement(&form(&lines, json!([])), members).expect("valid")
+}
+
+fn batched(command: Command) -> Command {
+    let Command::Place(order) = command else { panic!("it has terms already") };
+    Command::PlaceOnTerms(order, Box::default(), Box::new(Terms { is_batched: true, ..Terms::default() }))
+}
+
+/// A world with three units of each SKU, and the reservation `res_1`.
+fn with_cart(items: &[(&str, u32)]) -> World {
+    let mut world = stocked(SKUS, 3);
+    let items = items.iter().map(|&(sku, quantity)| Leg { sku: sku.into(), quantity }).collect();
+    let hold = reservation::Command::HoldAtOnce(NewReservation { items, ttl_ms: 900_000 });
+    world.ask::<Reservation>("res_1", &hold).expect("new");
+    world.settle(Mood::Approve);
+    world
+}
+
+fn available(world: &World) -> [i64; 5] {
+    SKUS.map(|sku| world.levels(sku).available())
+}
+
+/// Delivers all messages, and returns the length of their longest chain.
+fn hops(world: &mut World) -> usize {
+    let mut hops = 0;
+    while !world.kit.messages().is_empty() {
+        (0..world.kit.messages().len()).rev().for_each(|at| world.deliver(at, Mood::Approve));
+        hops += 1;
+    }
+    hops
+}
+
+#[test]
+fn hops_and_events_of_an_order_do_not_grow_with_its_lines() {
+    let costs = [4, 120].map(|lines| {
+        let skus: Vec<_> = (0..lines).map(|at| format!("sku-{at}")).collect();
+        let skus: Vec<_> = skus.iter().map(String::as_str).collect();
+        let mut world = stocked(skus.clone(), 2);
+        let halves: Vec<_> = skus.iter().map(|sku| json!({"sku": sku, "quantity": 1})).collect();
+        let requests = [
+            batched(basket(&skus, 2, json!({}))),
+            command("cancel", json!({"items": halves})),
+            command("cancel", json!({})),
+        ];
+        let hops = requests.map(|request| {
+            world.ask::<Order>("ord_1", &request).expect("accepted");
+            hops(&mut world)
+        });
+        assert_eq!((world.order("ord_1").status, world.verdict()), (Status::Cancelled, Ok(())));
+        assert!(
+            world.kit.states::<Batch>().values().all(|batch| **batch == Default::default()),
+            "a batch deletes itself"
+        );
+        (hops, world.kit.events::<Order>("ord_1").len())
+    });
+    assert_eq!(costs[0], costs[1]);
+}
+
+#[test]
+fn order_beyond_the_limits_of_lines_and_bytes_is_refused() {
+    let refusal = |lines: usize, name_bytes: usize| {
+        let line =
+            |at| json!({"sku": format!("s{at}"), "name": "x".repeat(name_bytes), "quantity": 1, "unit_price": 1});
+        let items: Value = (0..lines).map(line).collect();
+        placement(&form(&[], json!([])), json!({"items": items})).err().map(|errors| errors[0].detail.clone())
+    };
+    assert_eq!(refusal(LINES_MAX, 150), None);
+    assert_eq!(refusal(LINES_MAX + 1, 1).as_deref(), Some("must have 1 to 1500 lines, has 1501"));
+    assert!(refusal(LINES_MAX, 255).is_some_and(|detail| detail.contains("shorten the names")));
+}
+
+#[test]
+fn slow_payment_delays_the_refusal_of_another_order_only_briefly() {
+    let mut world = stocked(SKUS, 1);
+    for (id, order) in [("ord_1", batched(basket(&SKUS, 1, json!({})))), ("ord_2", basket(&["c"], 1, json!({})))] {
+        world.ask::<Order>(id, &order).expect("placed");
+        world.settle(Mood::Away);
+    }
+    assert_eq!(world.order("ord_2").status, Status::Pending);
+    for _ in 0..2 {
+        world.advance(1_500);
+        world.settle(Mood::Away);
+    }
+    assert_eq!(["ord_1", "ord_2"].map(|id| world.order(id).status), [Status::Reserved, Status::Rejected]);
+}
+
+#[test]
+fn try_misses_at_the_limit_of_tentative_owners() {
+    let mut world = stocked(["a"], 1_000);
+    world.ask::<Order>("ord_1", &batched(basket(&["a"], 1, json!({})))).expect("placed");
+    world.deliver(0, Mood::Approve);
+    let request = world.kit.messages()[0].command::<Stock>().expect("a try");
+    let mut state = world.kit.state::<Stock>("a");
+    for at in 0..TENTATIVE_MAX {
+        let owner = stock::Owner::order(&format!("other_{at}"));
+        Stock::evolve(&mut state, &stock::Event::ReservedTentatively { owner, quantity: 1 });
+    }
+    let context = Context { id: "a", version: state.version, now_ms: 0, random: 0 };
+    let Decision::Accept { events, effects, .. } = Stock::decide(&state, request, &context) else { panic!("refused") };
+    let missed = Effect::tell::<Batch>("ord_1:reserve-0", &stock::batch::Command::Answered { missed: Some(0) });
+    assert_eq!((events, effects), (vec![], vec![missed]));
+}
+
+#[test]
+fn order_takes_what_it_needs_of_its_cart_and_reserves_the_rest() {
+    let mut world = with_cart(&[("a", 3), ("b", 1), ("e", 3)]);
+    for (id, cart) in [("ord_1", "res_1"), ("ord_2", "res_1"), ("ord_3", "res_9")] {
+        world.ask::<Order>(id, &basket(&["a", "b", "c"], 2, json!({"reservation": cart}))).expect("placed");
+        world.run_to_the_end();
+    }
+    assert_eq!((world.order("ord_1").status, available(&world)), (Status::Confirmed, [1, 1, 1, 3, 3]));
+    let reasons = ["ord_2", "ord_3"].map(|id| world.order(id).ending.clone().expect("rejected").reason.detail);
+    assert_eq!(reasons, ["the reservation res_1 is committed", "there is no reservation res_9"]);
+    assert_eq!(world.verdict(), Ok(()));
+}
+
+#[test]
+fn waiting_order_does_not_get_the_units_of_a_cart_that_is_ordered() {
+    let mut world = with_cart(&[("a", 3)]);
+    for (id, members) in [("ord_1", json!({"backorder": true})), ("ord_2", json!({"reservation": "res_1"}))] {
+        world.ask::<Order>(id, &basket(&["a"], 3, members)).expect("placed");
+        world.settle(Mood::Approve);
+    }
+    assert_eq!(["ord_1", "ord_2"].map(|id| world.order(id).status), [Status::Backordered, Status::Confirmed]);
+}
+
+#[test]
+fn order_that_fails_releases_all_units_of_its_cart() {
+    for (backorder, status) in [(false, Status::Rejected), (true, Status::Cancelled)] {
+        let mut world = with_cart(&[("a", 1), ("e", 3)]);
+        let order = basket(&["a", "e"], 4, json!({"reservation": "res_1", "backorder": backorder}));
+        world.ask::<Order>("ord_1", &order).expect("placed");
+        world.run_to_the_end();
+        assert_eq!(world.ask::<Order>("ord_1", &command("cancel", json!({"strict": true}))).is_ok(), backorder);
+        world.run_to_the_end();
+        assert_eq!((world.order("ord_1").status, available(&world), world.verdict()), (status, [3; 5], Ok(())));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(78), failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// An order without a batch is one that an earlier release has begun.
+    #[test]
+    fn one_of_the_orders_that_compete_gets_the_last_units(
+        orders in vec((prop::sample::subsequence(&SKUS[..], 3..=5), prop::bool::weighted(0.8), any::<bool>()), 2..4),
+        steps in vec((any::<Index>(), prop::bool::weighted(0.1)), 120),
+    ) {
+        let mut world = stocked(SKUS, 1);
+        for (at, (skus, is_batched, backorder)) in orders.iter().enumerate() {
+            let order = basket(skus, 1, json!({"backorder": backorder}));
+            world.ask::<Order>(&format!("ord_{at}"), &if *is_batched { batched(order) } else { order }).expect("placed");
+        }
+        for (at, waits) in steps {
+            match world.kit.messages().len() {
+                count if count > 0 && !waits => world.deliver(at.index(count), Mood::Approve),
+                _ => world.advance(600),
+            }
+        }
+        world.run_to_the_end();
+        let confirmed = world.kit.states::<Order>().values().filter(|order| order.status == Status::Confirmed).count();
+        prop_assert_eq!(confirmed, 1);
+
+        for sku in SKUS {
+            world.supply(sku, &stock::Command::Adjust { delta: 2, reason: "delivery".into() }).expect("added");
+            world.run_to_the_end();
+        }
+        prop_assert_eq!(world.verdict(), Ok(()));
+    }
+}
