@@ -73,6 +73,10 @@ RULES = {
         "confirmation_token",  # begins with `ctoken_`; not together with `payment_method` or `backorder`
         "ttl",  # 1s to 24h, in any of five units
         "amount.currency",  # the payment's own
+        "refund.currency",  # that of the order
+        "payment",  # not together with a payment method
+        "items[].stocked",  # the same on all lines of a SKU
+        "adjustments[].included",  # only on a tax
         "enabled_events",
         "enabled_events[]",  # the documentation lists the valid values
         "items[].sku",  # only once in an import; not blank, and without invisible characters

@@ -45,6 +45,19 @@ def fulfilled_order(key):
     return made
 
 
+def invoice(key):
+    line = {"sku": "repair", "quantity": 1, "unit_price": 1_000_000, "stocked": False}
+    body = {"customer_id": "cus_2", "currency": "USD", "payment": "external", "items": [line]}
+    return send("POST", "/v1/orders", body, key)["id"]
+
+
+def owing_invoice(key):
+    made = invoice(key)
+    for action in ("payments", "refunds"):
+        send("POST", f"/v1/orders/{made}/{action}", {"amount": {"amount": 500, "currency": "USD"}}, f"{key}-{action}")
+    return made
+
+
 def payment(key):
     body = {"amount": {"amount": 2000, "currency": "USD"}, "payment_method": CARD}
     return send("POST", "/v1/payments", body, key)["id"]
@@ -145,6 +158,8 @@ for name, make in {
     "orders-to-cancel": order,
     "orders-to-fulfil": order,
     "orders-to-return": fulfilled_order,
+    "orders-to-pay": invoice,
+    "orders-to-resolve": owing_invoice,
     "payments": payment,
     "payments-to-capture": payment,
     "payments-to-refund": captured_payment,

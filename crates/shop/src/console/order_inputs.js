@@ -8,11 +8,11 @@ const optional = (form, name) => form.get(name).trim() || undefined;
 
 /** An input per SKU. It keeps the value of `form`; at first it has `first` units. */
 function quantities(items, form, first = 0) {
-  const inputs = items.map(({ sku, name, quantity }) => {
+  const inputs = items.map(({ sku, name, quantity }, at) => {
     const value = Math.min(quantity, Number(form?.get(`sku ${sku}`) ?? first));
     const label = name === undefined ? sku : [name, h("small", {}, sku)];
     // A typed digit replaces the 0. Beside it, a 1 would become 10.
-    const props = { type: "number", min: 0, max: quantity, value, onfocus: ({ target }) => target.select() };
+    const props = { type: "number", min: 0, max: quantity, value, autofocus: at === 0, onfocus: ({ target }) => target.select() };
     return h("div", { "data-key": sku }, field(label, `sku ${sku}`, props, `of ${quantity}`));
   });
   return [

@@ -88,7 +88,7 @@ function adjustmentName(names, { type, name, sku, on, included }) {
 function parcelCard(order) {
   return order.fulfillments.length > 0 && card("Parcels", table("Parcels", order.fulfillments, (parcel) => parcel.id, [
     ["Items", (parcel) => [itemList(withNames(order, parcel.items)), parcel.tracking && h("small", {}, `Tracking ${parcel.tracking}`)]],
-    ["Shipped", (parcel) => [h("div", {}, time(parcel.created_at)), trackingButton(order, parcel), " ", undoButton(order, parcel)], "number end"],
+    ["Shipped", (parcel) => [time(parcel.created_at), trackingButton(order, parcel), undoButton(order, parcel)].map((part) => h("div", {}, part)), "number end"],
   ]));
 }
 

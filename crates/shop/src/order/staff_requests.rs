@@ -75,7 +75,7 @@ pub(crate) struct CancelBody {
 /// Body of `POST /v1/orders/{id}/resolve`.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(example = json!({"action": "retry"}))]
+#[schema(example = json!({"action": "refunded_outside"}))]
 pub(crate) struct ResolveOrder {
     /// One of the order's `actions`.
     #[schema(inline)]

@@ -174,7 +174,7 @@ fn check_books(mut shop: Shop, steps: Vec<Step>, has_begun: bool, pays_outside: 
 #[test]
 fn books_agree_with_stripes_after_a_reconciliation() {
     let config = ProptestConfig {
-        cases: std::env::var("N").map_or(500, |n| n.parse().expect("n")),
+        cases: 500,
         rng_seed: RngSeed::Fixed(50),
         failure_persistence: None,
         ..ProptestConfig::default()

@@ -199,7 +199,10 @@ fn number_of_adjustments_is_bounded() {
         let lines = [vec![line("tax", 1, ""); spread], vec![line("tax", 1, "pen"); of_sku]].concat();
         form(&[("pen", 1, 500)], lines.into()).validate().is_ok()
     };
-    assert_eq!([is_valid(20, 200), is_valid(21, 0), is_valid(0, 201), is_valid(20, 201)], [true, false, false, false]);
+    assert_eq!(
+        [is_valid(20, 3000), is_valid(21, 0), is_valid(0, 3001), is_valid(20, 3001)],
+        [true, false, false, false]
+    );
 }
 
 #[test]
