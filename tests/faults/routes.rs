@@ -41,7 +41,7 @@ const TRANSFER: &str = r#"{"amount": {"amount": 500, "currency": "USD"}}"#;
 const PAYMENT: &str = r#"{"amount": {"amount": 2000, "currency": "USD"}, "payment_method": "pm_card_ok"}"#;
 const RESERVATION: &str = r#"{"items": [{"sku": "mug", "quantity": 1}], "ttl": "15m"}"#;
 /// A webhook endpoint with no listener, subscribed to an event that never occurs here.
-const ENDPOINT: &str = r#"{"url": "http://127.0.0.1:9/hooks", "enabled_events": ["order.needs_attention"]}"#;
+const ENDPOINT: &str = r#"{"url": "http://127.0.0.1:9/hooks", "enabled_events": ["order.expired"]}"#;
 
 /// The resource in a route's path, in a state in which the route succeeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

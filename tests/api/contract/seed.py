@@ -75,7 +75,7 @@ def reservation(key):
 
 
 def endpoint(key):
-    body = {"url": "http://127.0.0.1:9/hooks", "enabled_events": ["order.needs_attention"]}
+    body = {"url": "http://127.0.0.1:9/hooks", "enabled_events": ["order.expired"]}
     return send("POST", "/v1/webhook_endpoints", body, key)["id"]
 
 
@@ -191,4 +191,7 @@ for name, make in {
     "documents-to-delete": document,
 }.items():
     keep(name, [make(f"seed-{name}-{number}") for number in range(EACH)])
+shipped = [fulfilled_order(f"seed-orders-to-undo-{number}") for number in range(EACH)]
+keep("orders-to-undo", shipped)
+keep("parcels-to-undo", [f"ful_{one.removeprefix('ord_')}_1" for one in shipped])
 (DIRECTORY / "lease-tokens.json").write_text(json.dumps(lease_tokens), encoding="utf-8")

@@ -210,7 +210,7 @@ fn payment(amount: u64) -> Value {
 
 /// A webhook endpoint with no listener, subscribed to an event that never occurs here.
 fn endpoint(tag: &str) -> Value {
-    json!({"url": format!("http://127.0.0.1:9/{tag}"), "enabled_events": ["order.needs_attention"]})
+    json!({"url": format!("http://127.0.0.1:9/{tag}"), "enabled_events": ["order.expired"]})
 }
 
 /// A task in a queue of its own.

@@ -56,7 +56,12 @@ async fn exports_of_other_shops_import_and_name_what_they_skip() {
     let available = "Handle,SKU,HS Code,COO,Berlin,Paris,Rome\nm,mug,,,2,not stocked,3\n";
     let woo = "ID,Type,SKU,In stock?,Stock\n1,simple,mug,1,'-2\n2,simple,song,1,\n3,variation,tee,1,parent\n";
     for (file, created, skipped, warnings) in [
-        (format!("{SHOPIFY}{inventory}").as_str(), "mug=5", "cup=not-tracked =no-sku", "mug=locations"),
+        (
+            format!("{SHOPIFY}{inventory}").as_str(),
+            "mug=5",
+            "cup=not-tracked =no-sku",
+            "mug=committed mug=committed mug=locations",
+        ),
         (products, "007=5", "=no-sku gift=not-tracked", ""),
         (available, "mug=5", "", "=locations"),
         ("sku,qty,location\nx,5,A\nx,6,B\nx,11,Total\n", "x=11", "x=total", "x=locations"),
@@ -173,6 +178,12 @@ async fn a_count_leaves_out_unshipped_units_and_on_hand_names_them() {
     let done = send(&shop, "", "text/csv", format!("{SHOPIFY}m,M,mug,,,A,6,10,\n")).await.is(200).body;
     assert_eq!((rows(&done["changed"]["rows"], "on_hand"), &done["unshipped"]["count"]), ("mug=6".into(), &json!(0)));
     assert_eq!(done["columns"]["counted"], "On hand (new), On hand (current)");
+    // The four unshipped mugs are among the committed ones, and are not left out twice.
+    for (committed, on_hand) in [(4, "mug=5"), (7, "mug=2"), (1, "mug=5")] {
+        let file = format!("Handle,SKU,Unavailable,Committed,On hand\nm,mug,1,{committed},10\n");
+        let done = send(&shop, "", "text/csv", file).await.is(200).body;
+        assert_eq!(rows(&done["changed"]["rows"], "on_hand"), on_hand);
+    }
     shop.stop().await;
 }
 
@@ -260,9 +271,9 @@ async fn every_export_of_stock_imports_unchanged_and_lists_filter_it() {
 async fn orders_are_exported_with_major_units_and_text_as_text() {
     let shop = Shop::start(1).await;
     for (currency, figures) in [
-        ("USD", "5,490,100,19.99,0.05,4.90,1.00,23.94,0.00"),
-        ("JPY", "5,490,100,1999,5,490,100,2394,0"),
-        ("KWD", "5,490,100,1.999,0.005,0.490,0.100,2.394,0.000"),
+        ("USD", "5,490,100,19.99,0.05,4.90,1.00,23.94,0.00,0,0,0.00,0.00,gateway,"),
+        ("JPY", "5,490,100,1999,5,490,100,2394,0,0,0,0,0,gateway,"),
+        ("KWD", "5,490,100,1.999,0.005,0.490,0.100,2.394,0.000,0,0,0.000,0.000,gateway,"),
     ] {
         let mut body = order("TEE S/M", 1);
         body["currency"] = currency.into();

@@ -44,7 +44,7 @@ mod parcel_requests;
 pub(crate) mod parcel_routes;
 mod redaction;
 mod request;
-pub(crate) mod resolve;
+mod resolve;
 mod returns;
 pub(crate) mod routes;
 mod saga;
@@ -73,6 +73,7 @@ pub use request::{
     CUSTOMER_ID_CHARS_MAX, Item, ItemForm, LINES_MAX, NewOrder, OrderForm, QUANTITY_MAX, RESERVATION_TTL_MS,
     RefundOrder, UpdateOrder,
 };
+pub use resolve::Resolution;
 pub use shipping::{FULFILLMENTS_MAX, Fulfillment, Line, RETURNS_MAX, Refund, Return, ReturnKind, Shipping};
 pub use state::{Details, Later, PaymentTrack, Reservation, ReservationStatus, State, StockTrack};
 pub use status::{Action, Status};

@@ -6,16 +6,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
-/// `retry` asks the gateway again for the money that the customer is owed. `refunded_outside` records that staff have
-/// paid it in another way. `acknowledge` lets the order be shipped in spite of an open dispute or a full refund. `close`
-/// cancels the unshipped units of an order whose money has gone back.
+/// A way out of `needs_attention`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Resolution {
+    /// Ask the gateway again for the money that the customer is owed.
     Retry,
+    /// Let the order be shipped in spite of an open dispute or a full refund.
     Acknowledge,
+    /// Cancel the unshipped units of an order whose money has gone back.
     Close,
+    /// Record that staff have paid what the customer is owed, without the gateway.
     RefundedOutside,
 }
 

@@ -105,6 +105,10 @@ pub(crate) async fn cancel(
 }
 
 /// Resolve an order that needs attention, with one of its `actions`.
+///
+/// `retry` asks the gateway again for the money that the customer is owed, and `refunded_outside` records that you have
+/// paid it in another way. `acknowledge` lets the order be shipped in spite of an open dispute or a full refund. `close`
+/// cancels the unshipped units of an order whose money has gone back.
 #[utoipa::path(
     post, operation_id = "resolve_order", path = "/v1/orders/{id}/resolve", tag = "orders",
     params(("id" = String, Path), DryRun, SettleHeaders),

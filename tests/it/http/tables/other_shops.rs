@@ -141,7 +141,7 @@ async fn units_that_are_sold_or_set_aside_are_never_offered_silently() {
     let warnings = "mug=committed mug=locations cup=committed pot=committed pot=negative";
     check(&[
         (shopify, ["mug=5 cup=7 pot=0", "", warnings, "jug=invalid-row"]),
-        ("Handle,SKU,Location,Available,On hand\nm,mug,A,3,8\n", ["mug=3", "", "mug=committed", ""]),
+        ("Handle,SKU,Location,Available,On hand\nm,mug,A,3,8\n", ["mug=8", "", "mug=committed", ""]),
         ("Handle,SKU,Location,Committed,Available\nm,mug,A,5,3\n", ["mug=3", "", "", ""]),
         ("SKU,Stock,Reserved\nmug,8,5\ncup,2,0\n", ["mug=8 cup=2", "", "mug=committed", ""]),
         ("sku,on_hand,committed\nmug,8,5\n", ["mug=8", "", "", ""]),

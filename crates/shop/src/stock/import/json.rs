@@ -126,7 +126,7 @@ fn row(planner: &mut Planner, line: usize, json: &str) -> Option<()> {
     };
     planner.plan.answer.columns.entry("sku").or_insert_with(|| "sku".into());
     planner.add(
-        Row { line, sku: sku?, units: Some(units?), is_count: item.counted.is_some(), backorder_limit },
+        Row { line, sku: sku?, units: Some(units?), sold: 0, is_count: item.counted.is_some(), backorder_limit },
         "",
         at,
     );

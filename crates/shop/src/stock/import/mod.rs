@@ -167,11 +167,7 @@ async fn set(
 ) -> Result<Changed, AskError<Rejection>> {
     let mut attempt = 0;
     loop {
-        let result = match &options {
-            Some(options) => change::set(cluster, &row.sku, row.setting(), options.clone(), Condition::default()).await,
-            None => change::preview(cluster, &row.sku, row.setting()).await,
-        };
-        match result {
+        match set_once(cluster, row, options.clone()).await {
             Err(AskError::Unavailable(
                 ref why @ (Unavailable::NoQuorum { .. }
                 | Unavailable::OutcomeUnknown { .. }
@@ -180,6 +176,21 @@ async fn set(
             result => return result,
         }
         tokio::time::sleep(RETRY_PAUSE * attempt).await;
+    }
+}
+
+async fn set_once(cluster: &Cluster, row: &Row, options: Option<AskOptions>) -> Result<Changed, AskError<Rejection>> {
+    let mut setting = row.setting();
+    // The stock takes its unshipped units off a count. Those that the file has as sold are left out already.
+    if row.sold > 0
+        && let Some(super::Units::Counted(counted)) = &mut setting.units
+        && let Some(survey) = super::survey::of(cluster, &row.sku, usize::MAX).await?
+    {
+        *counted += row.sold.min(survey.unshipped);
+    }
+    match options {
+        Some(options) => change::set(cluster, &row.sku, setting, options, Condition::default()).await,
+        None => change::preview(cluster, &row.sku, setting).await,
     }
 }
 

@@ -30,6 +30,8 @@ pub struct Row {
     pub sku: String,
     /// Can be negative in the export of another shop.
     pub units: Option<i64>,
+    /// The units that another shop has sold. They are not part of `units`.
+    pub sold: u64,
     pub is_count: bool,
     pub backorder_limit: Option<i64>,
 }
@@ -149,6 +151,7 @@ impl Planner {
             return self.refuse("duplicate-sku", "sku", at, &format!("is in the table twice: also on line {line}"));
         }
         first.units = [first.units, row.units].into_iter().flatten().reduce(i64::saturating_add);
+        first.sold = first.sold.saturating_add(row.sold);
         first.backorder_limit = first.backorder_limit.or(row.backorder_limit);
         let detail = format!("the units of this location were added to those of line {}", first.line);
         self.plan.answer.warnings.note(row.line, &row.sku, "locations", &detail);

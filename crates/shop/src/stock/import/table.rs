@@ -90,7 +90,7 @@ impl Reader<'_> {
             None => None,
         };
         let is_count = self.columns.units.is_count;
-        self.add(Row { line: record.line, sku: sku?, units: units?, is_count, backorder_limit }, record);
+        self.add(Row { line: record.line, sku: sku?, units: units?, sold: 0, is_count, backorder_limit }, record);
         Some(())
     }
 
@@ -155,8 +155,9 @@ impl Reader<'_> {
         let Columns { excluded, source, .. } = &self.columns;
         let Some(units) = &mut row.units else { return };
         let detail = match (excluded.units(*source, &self.header, record), excluded.is_subtracted) {
-            (Ok(0), _) => return,
-            (Ok(count), true) => {
+            (Ok((0, _)), _) => return,
+            (Ok((count, sold)), true) => {
+                row.sold = sold.unsigned_abs();
                 *units = units.saturating_sub(count);
                 *self.subtracted.entry(row.sku.clone()).or_default() += i128::from(count);
                 format!("{count} units are sold or set aside, and were left out")
@@ -164,7 +165,7 @@ impl Reader<'_> {
             (Err(column), true) => {
                 return self.planner.wrong("", position(&self.header, record, column), "must be a whole number");
             }
-            (Ok(count), false) => format!(
+            (Ok((count, _)), false) => format!(
                 "the file has {count} units as sold or set aside; if its quantity contains them, they can be sold again"
             ),
             (Err(column), false) => {
