@@ -56,6 +56,8 @@ fn generate_services(descriptors: &Path) -> Result<(), Box<dyn Error>> {
     config.message_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(default)]");
     // Released with these traits. prost leaves them out of a message that has a list of messages.
     config.message_attribute(format!(".{PACKAGE}.CancelOrderRequest"), "#[derive(Eq, Hash)]");
+    // A new value would break a program that matches all of them.
+    config.field_attribute(format!(".{PACKAGE}.PaymentStatus.PAYMENT_STATUS_PENDING"), "#[serde(alias = \"due\")]");
     config.enum_attribute(".", "#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = \"snake_case\")]");
     // With default methods, a new call does not break a program that implements a service.
     tonic_prost_build::configure()
