@@ -105,6 +105,7 @@ features! {
     WrappingCron = 4, "a cron range that wraps";
     DispatcherNotes = 5, "a dispatcher's note for the next owner";
     EndOfWaits = 5, "the end of the long polls of a stopping node";
+    TaskHooks = 5, "a hook of a task";
 }
 
 /// Some members are not known to have a feature.

@@ -11,6 +11,7 @@ mod client;
 mod documents;
 mod erasure;
 mod feed;
+mod hooks;
 mod queues;
 mod runs;
 
@@ -56,6 +57,7 @@ enum Load {
     Feed(Feed),
     /// It checks while it runs.
     Attempts,
+    Hooks,
 }
 
 impl Loads {
@@ -72,6 +74,7 @@ impl Loads {
             ("RUNS", Load::Runs(Runs::default())),
             ("ERASURE", Load::Erasure(Erasure::default())),
             ("ATTEMPTS", Load::Attempts),
+            ("HOOKS", Load::Hooks),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
             let is_chosen = match load {
@@ -140,6 +143,7 @@ impl Load {
             Self::Erasure(load) => load.run(&client).await,
             Self::Feed(load) => load.run(&client).await,
             Self::Attempts => attempts::run(&client).await,
+            Self::Hooks => hooks::run(&client).await,
         }
     }
 
@@ -149,6 +153,7 @@ impl Load {
             Self::Queues(load) => load.check(client).await,
             Self::Runs(load) => load.check(client).await,
             Self::Erasure(load) => load.check(client).await,
+            Self::Hooks => hooks::check(client).await,
             // The feed's check needs the writes of all other loads.
             Self::Feed(_) | Self::Attempts => {}
         }
@@ -161,7 +166,7 @@ impl Load {
             Self::Runs(load) => load.check_restored(client, requested).await,
             Self::Erasure(load) => load.check_reads(client, requested).await,
             Self::Feed(load) => load.check_restored(client).await,
-            Self::Attempts => {}
+            Self::Attempts | Self::Hooks => {}
         }
     }
 }

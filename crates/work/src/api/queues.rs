@@ -136,8 +136,8 @@ impl Settings {
                 wrong(field, "must be from 1 to 100000; to stop a queue, use `paused`");
             }
         }
-        if self.rate_per_second.is_some_and(|rate| !(0.001..=1_000_000.0).contains(&rate)) {
-            wrong("rate_per_second", "must be from 0.001 to 1000000; to stop a queue, use `paused`");
+        if self.rate_per_second.is_some_and(|rate| !(0.000_001..=1_000_000.0).contains(&rate)) {
+            wrong("rate_per_second", "must be from 0.000001 to 1000000; to stop a queue, use `paused`");
         }
         if self.retention.is_some_and(|retention| retention.ms > 366 * 24 * 3_600_000) {
             wrong("retention", "must be at most 366 days");

@@ -30,12 +30,12 @@ use quorate_http::{
     Api, Draining, Routes,
     change::Change,
     conditions::Conditions,
-    extract::{Json, OptionalJson, Params},
+    extract::{Json, OptionalJson, Params, entity_id},
     problem::{Code, Problem},
     reply, routes,
     time::rfc3339,
 };
-use quorate_runtime::__private::Feature;
+use quorate_runtime::{__private::Feature, cluster::Consistency};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -212,11 +212,26 @@ pub async fn fail(Path(id): Path<String>, task: Change<FailTask>) -> Result<Resp
     )
 )]
 pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<Response, Problem> {
-    let extend = |ExtendTask { lease_token, lease }| match lease_error("lease", lease) {
-        None => Ok(Command::Extend { token: parse_token(&lease_token), lease_ms: lease.unwrap_or(LEASE_DEFAULT).ms }),
-        Some(error) => Err(Problem::validation(vec![error])),
-    };
-    report(id, task.try_map(extend)?).await
+    let ExtendTask { lease_token, lease, hooks } = &task.value;
+    if let Some(error) = lease_error("lease", *lease) {
+        return Err(Problem::validation(vec![error]));
+    }
+    let token = parse_token(lease_token);
+    let lease_ms = lease.unwrap_or(LEASE_DEFAULT).ms;
+    let mut command = Command::Extend { token, lease_ms };
+    if let Some(hooks) = hooks {
+        task.api.cluster.require(Feature::TaskHooks)?;
+        let entity = task.api.cluster.entity::<Task>(entity_id("task", id.clone())?);
+        let state = entity.state(Consistency::Linearizable).await?.state;
+        // A task that is gone refuses the plain command.
+        if !state.later.is_deleted
+            && let Some(spec) = state.spec
+        {
+            let payload = hooks.put_into(&spec.payload).map_err(|error| Problem::validation(vec![error]))?;
+            command = Command::ExtendWithHooks { token, lease_ms, payload };
+        }
+    }
+    report(id, task.map(|_| command)).await
 }
 
 /// Return a task that was not started.
@@ -246,7 +261,9 @@ pub async fn release(Path(id): Path<String>, task: Change<ReleaseTask>) -> Resul
 /// Sends a worker's command to its task. If the lease is lost, the attempt may still have a place in the queue's limits.
 async fn report(id: String, task: Change<Command>) -> Result<Response, Problem> {
     let (token, lease_ms) = match task.value {
-        Command::Extend { token, lease_ms } => (token, Some(lease_ms)),
+        Command::Extend { token, lease_ms } | Command::ExtendWithHooks { token, lease_ms, .. } => {
+            (token, Some(lease_ms))
+        }
         Command::Complete { token, .. }
         | Command::Fail { token, .. }
         | Command::Release { token }

@@ -10,7 +10,7 @@ const UNSERVED_SECONDS = 60;
 const LIMITS = [
   ["concurrency", "Tasks at once", { min: 1, max: 100000 }],
   ["concurrency_per_key", "Tasks at once per key", { min: 1, max: 100000 }],
-  ["rate_per_second", "Tasks per second", { min: 0.001, max: 1000000, step: "any" }],
+  ["rate_per_second", "Tasks per second", { min: 0.000001, max: 1000000, step: "any" }],
 ];
 
 const series = (name, event) => ({ name, counter: (metric, labels) => metric === "quorate_queue_tasks_total" && labels.event === event });

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     json::JsonText,
     queues::Settings,
-    tasks::{self, Spec, Task},
+    tasks::{self, Spec, Task, id::is_hook},
 };
 use futures::future::join_all;
 use quorate_runtime::{
@@ -217,12 +217,14 @@ impl<E: Leasable> Dispatcher<E> {
                 let queue = index.queue(&self.shard, &request.queue)?;
                 (queue.take::<E>(&self.shard, &request.queue, request.max)?, queue.settings.clone())
             };
-            let leased = match taken {
-                Taken::Tasks(ids) => self.lease_all(request, ids, &settings).await?,
+            let ids = match taken {
+                Taken::Tasks(ids) => ids,
                 Taken::Nothing(at) => return Ok(Try::Nothing(at)),
             };
+            let uses_rate = !ids.iter().all(|id| is_hook(id));
+            let leased = self.lease_all(request, ids, &settings).await?;
             if !leased.is_empty() {
-                if let Some(note) = notes::of_lease(&self.shard, &request.queue, &settings) {
+                if uses_rate && let Some(note) = notes::of_lease(&self.shard, &request.queue, &settings) {
                     self.index.lock().unsaved.insert(notes::rate_id(&request.queue), note);
                     Box::pin(self.save_notes()).await;
                 }

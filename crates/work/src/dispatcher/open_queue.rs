@@ -18,6 +18,7 @@ use crate::{
     },
     tasks::{
         Status, Task,
+        id::is_hook,
         rows::{QUEUE_STATUS, READY, RUNNING, queue_status},
         state::rank_of,
     },
@@ -270,7 +271,8 @@ impl OpenQueue {
         let freed_at = self.stopping.expire(now_ms).map(|at_ms| Instant::now() + Duration::from_millis(at_ms - now_ms));
         let allowed = match self.allowed(max) {
             Ok(allowed) => allowed,
-            Err(at) => return Ok(Taken::Nothing(at.or(freed_at))),
+            Err(Some(at)) => return Ok(self.take_hook::<E>(shard, name)?.unwrap_or(Taken::Nothing(Some(at)))),
+            Err(None) => return Ok(Taken::Nothing(freed_at)),
         };
         let (mut taken, mut bytes, mut skipped, mut is_all) = (Vec::new(), 0, 0, false);
         while taken.len() < allowed && skipped < SKIP_STEP && bytes + E::OFFER_BYTES_MAX <= LEASE_BYTES_MAX {
@@ -289,7 +291,7 @@ impl OpenQueue {
                 _ => skipped += 1,
             }
         }
-        self.rate.spend(taken.len());
+        self.rate.spend(taken.iter().filter(|id| !is_hook(id)).count());
         if taken.is_empty() && skipped < SKIP_STEP {
             return Ok(Taken::Nothing(freed_at));
         }
@@ -297,6 +299,16 @@ impl OpenQueue {
         // There may be something left for the next worker.
         self.changed.notify_one();
         Ok(Taken::Tasks(taken))
+    }
+
+    /// Takes the first task if it is a hook. The rate does not apply to hooks.
+    fn take_hook<E: Leasable>(&mut self, shard: &OwnedShard, name: &str) -> Result<Option<Taken>, Unavailable> {
+        let first = self.ready.first(|after, limit| shard.places::<E>((READY, name), Some(after), limit))?;
+        let Some((_, id)) = first.filter(|(_, id)| is_hook(id)) else { return Ok(None) };
+        self.ready.remove(&id);
+        self.changed.notify_one();
+        let is_free = self.leasing.insert(id.clone(), None).is_none();
+        Ok(Some(Taken::Tasks(Vec::from_iter(is_free.then_some(id)))))
     }
 
     /// The number of leases that may begin now, up to `max`. If the rate allows none, the time of the next one.

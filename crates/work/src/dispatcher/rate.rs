@@ -31,8 +31,9 @@ impl Rate {
         }
     }
 
+    /// Leases that began while the queue had no rate leave no debt.
     pub fn spend(&mut self, leases: usize) {
-        self.tokens -= leases as f64;
+        self.tokens = (self.tokens - leases as f64).max(0.0);
     }
 }
 

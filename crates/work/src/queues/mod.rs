@@ -31,7 +31,7 @@ pub struct Settings {
     #[schema(minimum = 1, maximum = 100_000)]
     pub concurrency_per_key: Option<u32>,
     /// Maximum number of leases that begin per second, in the whole cluster; `null`: no limit.
-    #[schema(minimum = 0.001, maximum = 1_000_000)]
+    #[schema(minimum = 0.000_001, maximum = 1_000_000)]
     pub rate_per_second: Option<f64>,
     /// Duration of a lease for workers that do not ask for one; `null`: 60 s.
     pub lease: Option<HumanDuration>,

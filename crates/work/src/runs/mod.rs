@@ -30,6 +30,7 @@ mod reuse;
 pub(crate) mod rows;
 pub(crate) mod state;
 mod tells;
+mod unset;
 pub(crate) mod view;
 mod workflow;
 

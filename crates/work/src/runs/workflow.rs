@@ -12,7 +12,7 @@ use super::{
     limits::{ENTRIES_MAX, INBOX_MAX},
     messages::{Command, Fact, Parent, Rejection, Reply, Signal, Start},
     state::{Phase, Status},
-    text,
+    text, unset,
 };
 use crate::tasks::{End, parent::ChildEnd};
 use quorate_entity::Effect;
@@ -36,13 +36,21 @@ impl Change<'_> {
         } else if let Some(parent) = start.parent.filter(|parent| parent.name.is_some()) {
             let error = text(&format!("the workflow {} exists already", self.context.id));
             self.tell_parent(&parent, End::Failed, error);
-        } else if self.workflow().fingerprint != fingerprint {
+        } else if self.workflow().fingerprint != fingerprint && !self.differs_only_in_unset(&start.input) {
             return Err(Rejection::OtherInput);
         }
         if let Some(signal) = signal {
             self.signal(signal)?;
         }
         Ok(self.summary(is_new))
+    }
+
+    fn differs_only_in_unset(&self, input: &str) -> bool {
+        let workflow = self.workflow();
+        let wanted = fingerprint_of(&unset::removed(input));
+        // A restart replaces the first input.
+        let first = workflow.input.as_deref().filter(|stored| fingerprint_of(stored) == workflow.fingerprint);
+        wanted == first.map_or(workflow.fingerprint, |first| fingerprint_of(&unset::removed(first)))
     }
 
     pub(super) fn of_workflow(&mut self, command: Command) -> Outcome {

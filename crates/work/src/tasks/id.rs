@@ -8,6 +8,8 @@ use quorate_http::{
 /// The longest name of a queue, in characters.
 pub const QUEUE_CHARS_MAX: usize = 64;
 const PREFIX: &str = "tsk_";
+/// Comes before the 26 characters in the id of a hook.
+const HOOK_MARK: &str = "hook-";
 
 /// The queue of a task's id; `None` if the id is none.
 pub fn queue_of(id: &str) -> Option<&str> {
@@ -38,6 +40,15 @@ pub fn checked(field: &str, name: String) -> Result<String, Problem> {
 pub fn derived(queue: &str, route: &str, key: &str, number: usize) -> String {
     let route = if number == 0 { route.to_owned() } else { format!("{route}#{number}") };
     identity::derived_id(&format!("{PREFIX}{queue}."), &route, key)
+}
+
+/// The id of a hook of the task `ended`. `key` tells it from the other hooks of that task.
+pub fn of_hook(queue: &str, ended: &str, key: &str) -> String {
+    identity::derived_id(&format!("{PREFIX}{queue}.{HOOK_MARK}"), ended, key)
+}
+
+pub fn is_hook(id: &str) -> bool {
+    id.starts_with(PREFIX) && id.rsplit_once('.').is_some_and(|(_, last)| last.starts_with(HOOK_MARK))
 }
 
 pub fn random(queue: &str) -> String {

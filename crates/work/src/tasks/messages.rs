@@ -127,6 +127,15 @@ pub enum Command {
     },
     /// From an erasure: delete the task in any status. A running task loses its lease.
     Erase,
+    /// Like [`Command::Extend`], from a worker that names the hooks of the task. It needs format 5.
+    ExtendWithHooks {
+        /// The token of the current lease.
+        token: u64,
+        /// The time from now until the lease ends, in milliseconds. The task's deadline can shorten it.
+        lease_ms: u64,
+        /// The task's payload, with the hooks in it.
+        payload: JsonText,
+    },
 }
 
 /// The task that had a unique key when another one asked for it.
@@ -217,6 +226,13 @@ pub enum Fact {
     },
     /// Like [`Fact::Leased`]. The state also keeps the worker and the times of the attempt, which format 2 cannot.
     Started(Lease),
+    /// Like [`Fact::Extended`]. The worker has also named the hooks of the task.
+    ExtendedWithHooks {
+        /// The new end of the lease, in milliseconds since the epoch.
+        until_ms: u64,
+        /// The task's payload, with the hooks in it.
+        payload: JsonText,
+    },
 }
 
 /// A task's reply to a command.

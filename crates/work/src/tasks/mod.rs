@@ -12,6 +12,7 @@
 //! keeps its result for the queue's retention, and is then deleted.
 
 pub(crate) mod dead_letter;
+mod hooks;
 pub(crate) mod id;
 mod messages;
 mod new_task;
@@ -61,7 +62,9 @@ impl Entity for Task {
 
     fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Self> {
         let decision = decide(state, command, context);
-        match state.spec.as_ref().and_then(|spec| spec.requested_by.as_deref()) {
+        let Some(spec) = &state.spec else { return decision };
+        let decision = hooks::enqueue_at_end(decision, spec, context);
+        match &spec.requested_by {
             Some(requested_by) if !state.status().has_ended() => parent::tell_end(decision, context.id, requested_by),
             _ => decision,
         }
@@ -141,6 +144,10 @@ fn decide(state: &State, command: Command, context: &Context<'_>) -> Decision<Ta
             Some(_) => step.change(Fact::Extended { until_ms: step.lease_end(lease_ms) }),
             None => step.lost(),
         },
+        Command::ExtendWithHooks { token, lease_ms, payload } => match step.lease_of(token) {
+            Some(_) => step.change(Fact::ExtendedWithHooks { until_ms: step.lease_end(lease_ms), payload }),
+            None => step.lost(),
+        },
         Command::Release { token } => match step.lease_of(token) {
             Some(_) => step.change(Fact::Released),
             None => step.lost(),
@@ -163,7 +170,10 @@ fn begin(command: Command, context: &Context<'_>) -> Decision<Task> {
 }
 
 fn create(spec: Spec, key: Option<Arc<str>>, at_ms: u64) -> Decision<Task> {
-    let spec = Box::new(Spec { created_at_ms: at_ms, ..spec });
+    let mut spec = Box::new(Spec { created_at_ms: at_ms, ..spec });
+    if hooks::Hooks::of(&spec.payload).is_some() {
+        spec.retain_for_hooks();
+    }
     let created = Reply::Created(spec.creation());
     let fact = match key {
         Some(key) => Fact::CreatedWithKey { spec, key },

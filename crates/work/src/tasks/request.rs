@@ -1,6 +1,6 @@
 //! The bodies of requests about tasks, and how they are checked.
 
-use super::{Extras, NewTask, id, retry::RetrySettings, state::PRIORITY_MAX};
+use super::{Extras, NewTask, hooks::Hooks, id, retry::RetrySettings, state::PRIORITY_MAX};
 use crate::{
     duration::HumanDuration,
     json::{self, JsonText},
@@ -255,6 +255,14 @@ pub struct ExtendTask {
     /// The lease then ends this long from now; 60 s if absent.
     #[serde(default)]
     pub lease: Option<HumanDuration>,
+    /// Replaces the member `$hooks` of the task's payload, which must be an object.
+    #[serde(default, deserialize_with = "hooks")]
+    #[schema(nullable = false)]
+    pub hooks: Option<Hooks>,
+}
+
+fn hooks<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Hooks>, D::Error> {
+    json::object(deserializer).map(Some)
 }
 
 /// A worker returns a task that it has not started.

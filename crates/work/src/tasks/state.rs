@@ -1,6 +1,6 @@
 //! The state of a task.
 
-use super::{Creation, Event, Fact};
+use super::{Creation, Event, Fact, hooks};
 use crate::json::JsonText;
 use quorate_entity::{Retry, codec::Tail};
 use serde::{Deserialize, Serialize};
@@ -279,9 +279,12 @@ impl State {
                 self.attempts = lease.attempt;
                 self.phase = Phase::Running(lease.clone());
             }
-            Fact::Extended { until_ms } => {
-                if let Phase::Running(lease) = &mut self.phase {
-                    lease.until_ms = *until_ms;
+            Fact::Extended { until_ms } => self.extend(*until_ms),
+            Fact::ExtendedWithHooks { until_ms, payload } => {
+                self.extend(*until_ms);
+                if let Some(spec) = &mut self.spec {
+                    spec.payload = payload.clone();
+                    spec.retain_for_hooks();
                 }
             }
             Fact::AttemptFailed { error, retry_at_ms } => {
@@ -344,7 +347,7 @@ impl State {
     fn track_attempt(&mut self, event: &Event) {
         match (&event.fact, &self.phase) {
             (Fact::Started(_), _) => self.later.started_at_ms = Some(event.at_ms),
-            (Fact::Extended { .. }, _) => {}
+            (Fact::Extended { .. } | Fact::ExtendedWithHooks { .. }, _) => {}
             (Fact::Released | Fact::HandedBack { .. }, _) => self.later.started_at_ms = None,
             (_, Phase::Running(Lease { worker, .. })) => {
                 let ended = |started_at_ms| Attempt { worker: worker.clone(), started_at_ms, ended_at_ms: event.at_ms };
@@ -357,6 +360,12 @@ impl State {
     fn create(&mut self, spec: &Spec, at_ms: u64) {
         self.phase = if spec.run_at_ms > at_ms { Phase::Waiting { until_ms: spec.run_at_ms } } else { Phase::Ready };
         self.spec = Some(spec.clone());
+    }
+
+    fn extend(&mut self, until_ms: u64) {
+        if let Phase::Running(lease) = &mut self.phase {
+            lease.until_ms = until_ms;
+        }
     }
 
     fn settle(&mut self) {
@@ -383,6 +392,10 @@ impl Spec {
             deadline_ms: self.deadline_ms,
             attempts_max: self.policy.retry.attempts_max,
         }
+    }
+
+    pub(super) fn retain_for_hooks(&mut self) {
+        self.policy.retention_ms = self.policy.retention_ms.max(hooks::RETENTION_MIN_MS);
     }
 
     /// The place in the queue: the highest priority first, then the oldest task.
