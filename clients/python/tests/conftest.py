@@ -23,6 +23,27 @@ HERE = Path(__file__).parent
 BINARY = Path(os.environ.get("QUORATE_BIN", HERE.parents[2] / "target/debug/quorate"))
 PORTS = range(25_000, 26_000)
 
+STARTS = {
+    "forked": ["-m", "quorate_client.worker.cli"],
+    # A worker with a second thread cannot fork.
+    "spawned": [
+        "-c",
+        "import threading; threading.Thread(target=threading.Event().wait, daemon=True).start();"
+        "from quorate_client.worker.cli import main; main()",
+    ],
+}
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "children" in metafunc.fixturenames and metafunc.definition.get_closest_marker("both_children"):
+        metafunc.parametrize("children", list(STARTS))
+
+
+@pytest.fixture
+def children(request: pytest.FixtureRequest) -> str:
+    """The way in which the workers of a test start their child processes."""
+    return "forked" if request.node.get_closest_marker("forked_children") else os.environ.get("CHILDREN", "forked")
+
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Tests that kill nodes take longest, so they start first."""
@@ -156,13 +177,16 @@ async def app(cluster: Cluster) -> AsyncIterator[Quorate]:
 class WorkerProcess:
     """`quorate-worker` with the tasks of a module in `tests/`."""
 
-    def __init__(self, cluster: Cluster, folder: Path, *options: str, module: str = "work") -> None:
+    def __init__(
+        self, cluster: Cluster, folder: Path, *options: str, module: str = "work", children: str = "forked"
+    ) -> None:
         self.log = folder / f"worker-{time.monotonic_ns()}.log"
         environment = {**os.environ, "QUORATE_URL": ",".join(cluster.urls), "WORK_FOLDER": str(folder)}
-        command = [sys.executable, "-m", "quorate_client.worker.cli", f"{module}:app", *options]
+        command = [sys.executable, *STARTS[children], f"{module}:app", *options]
         with self.log.open("w") as log:
             self.process = subprocess.Popen(command, cwd=HERE, env=environment, stdout=log, stderr=log)
         wait_until(lambda: "serves" in self.text(), "the worker has started")
+        assert children == "forked" or "imports the app itself" in self.text()
 
     def text(self) -> str:
         assert self.process.poll() in (None, 0, -signal.SIGKILL), self.log.read_text()
@@ -174,12 +198,15 @@ class WorkerProcess:
 
 
 @pytest.fixture
-def start_worker(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Callable[..., WorkerProcess]]:
+def start_worker(
+    request: pytest.FixtureRequest, tmp_path: Path, children: str
+) -> Iterator[Callable[..., WorkerProcess]]:
     """Starts workers of the shared cluster or of another one, and ends them after the test."""
     workers: list[WorkerProcess] = []
 
     def start(*options: str, of: Cluster | None = None, module: str = "work") -> WorkerProcess:
-        workers.append(WorkerProcess(of or request.getfixturevalue("cluster"), tmp_path, *options, module=module))
+        cluster = of or request.getfixturevalue("cluster")
+        workers.append(WorkerProcess(cluster, tmp_path, *options, module=module, children=children))
         return workers[-1]
 
     yield start

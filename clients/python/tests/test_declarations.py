@@ -55,7 +55,7 @@ def test_the_decorator_refuses_what_the_cluster_refuses(app, options):
 def test_the_decorators_refuse_wrong_rates_and_schedules():
     app = Quorate("http://127.0.0.1:1")
     for declare, word in [
-        (app.task(name="report", rate="1/h"), "rate"),
+        (app.task(name="report", rate="0.001/h"), "rate"),
         (app.task(name="report", rate="often"), "rate"),
         (app.task(name="report", retry_for=("OSError",)), "retry_for"),
         (app.every("100ms", name="report"), "interval"),

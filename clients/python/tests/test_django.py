@@ -2,14 +2,17 @@
 
 import contextlib
 import os
+import re
 import subprocess
 import sys
 import textwrap
 from pathlib import Path
 
 import httpx
+import pytest
 
 from conftest import descendants, free_ports, wait_until
+from quorate_client import Quorate
 from quorate_client.testing.node import node_in_memory
 
 EXAMPLE = Path(__file__).parents[3] / "examples/django"
@@ -145,3 +148,57 @@ def test_apps_keep_their_tasks_apart_and_send_them_after_all_transactions(cluste
     environment = write_project(tmp_path, PROJECT, cluster.urls)
     with serving(["-m", "django", "quorate_worker"], tmp_path, environment, tmp_path / "worker.log", "serves"):
         subprocess.run([sys.executable, "check.py"], cwd=tmp_path, env=environment, check=True)
+
+
+SCATTERED = {
+    "settings.py": """
+        import os, threading
+        INSTALLED_APPS, ROOT_URLCONF, TIME_ZONE = ["quorate_client.django", "library"], "urls", "Europe/Oslo"
+        TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates"}]
+        if os.environ["CHILDREN"] == "spawned":
+            threading.Thread(target=threading.Event().wait, daemon=True).start()
+    """,
+    "urls.py": "import library.views; urlpatterns = []",
+    "library/tasks.py": """
+        from quorate_client.django import app
+        receivers = []
+        app.every("0 3 1 1 *", name="vague")(lambda: None)
+        app.every("0 3 1 1 *", name="exact", timezone="UTC")(lambda: None)
+        app.every("300d", name="interval")(lambda: None)
+    """,
+    "library/views.py": """
+        from .tasks import app, receivers
+        receivers.append("views")
+        @app.task
+        def connected(): return sorted(receivers)
+    """,
+    "library/templatetags/tags.py": "from ..tasks import receivers; receivers.append('tags')",
+}
+
+
+@pytest.mark.both_children
+@pytest.mark.parametrize(("options", "modules"), [([], ["tags", "views"]), (["--skip-checks"], ["views"])])
+def test_each_process_has_the_whole_project_and_a_cron_without_a_zone_warns(tmp_path, children, options, modules):
+    log = tmp_path / "worker.log"
+    with node_in_memory() as url:
+        environment = write_project(tmp_path, SCATTERED, [url]) | {"CHILDREN": children}
+        app = Quorate(url)
+        with serving(["-m", "django", "quorate_worker", *options], tmp_path, environment, log, "serves"):
+            assert app.send_task("library.views.connected", retries=0).wait(timeout=60) == modules
+        app.sync.close()
+    assert ("imports the app itself" in log.read_text()) == (children == "spawned")
+    assert set(re.findall("`(.*)` runs in UTC, but TIME_ZONE is Europe/Oslo", log.read_text())) == {"vague"}
+
+
+def test_djangos_own_tasks_behave_as_its_documents_say(tmp_path):
+    """Django 6 needs Python 3.12. Before that, the project uses the backport."""
+    project = Path(__file__).with_name("django_tasks_project")
+    with node_in_memory() as url:
+        environment = write_project(tmp_path, {}, [url]) | {"PYTHONPATH": os.pathsep.join([str(project), *sys.path])}
+        command = [sys.executable, "-m", "django", "quorate_worker", "--concurrency=1", "--name=only"]
+        with subprocess.Popen(command, cwd=tmp_path, env=environment) as worker:
+            try:
+                check = [sys.executable, "-m", "django", "test", "behaviour"]
+                subprocess.run(check, cwd=tmp_path, env=environment, check=True)
+            finally:
+                worker.kill()

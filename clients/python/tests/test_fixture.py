@@ -1,13 +1,14 @@
 """The fixture `quorate_test`, as users get it from the installed package."""
 
 import asyncio
+import collections
 from datetime import timedelta
 from decimal import Decimal
 
 import httpx
 import pytest
 
-from quorate_client import Quorate, Retry, TaskFailedError, current_task
+from quorate_client import Fail, Quorate, Retry, TaskFailedError, current_task
 
 
 @pytest.fixture
@@ -49,6 +50,57 @@ async def test_a_schedule_runs_at_each_of_its_times(quorate_test, app):
     async with quorate_test(app) as env:
         await env.advance("3h 30m")
     assert len(runs) == 3
+
+
+async def test_a_schedule_starts_one_run_of_a_workflow_at_each_of_its_times(quorate_test, app):
+    keys = []
+
+    @app.every("1h")
+    @app.workflow(lanes=2)
+    async def report(ctx):
+        await ctx.step(keys.append, ctx.key)
+
+    starter = app.functions["report:start"]
+    start = starter.function
+
+    async def start_and_fail_once():
+        await start()
+        assert current_task().attempt == 2
+
+    starter.function = start_and_fail_once
+    async with quorate_test(app, queues=["report"]) as env:
+        await env.advance("3h 30m")
+        assert len(keys) == len(set(keys)) == 3
+        assert (await report.handle(keys[0]).info())["status"] == "succeeded"
+        assert (await app.schedules.get("report"))["task"]["queue"] == "report"
+
+
+def test_a_schedule_refuses_a_workflow_that_needs_arguments(app):
+    @app.workflow
+    async def fulfil(ctx, order): ...
+
+    with pytest.raises(TypeError, match=r"`fulfil` without arguments.*order"):
+        app.every("1h")(fulfil)
+
+
+async def test_exceptions_mean_the_same_in_a_task_and_in_a_step(quorate_test, app):
+    errors, attempts = {"fail": Fail, "retry": Retry, "listed": OSError, "other": KeyError}, collections.Counter()
+
+    def work(way, error):
+        attempts[way, error] += 1
+        raise errors[error]("no")
+
+    task = app.task(retries=2, retry_for=(OSError, Fail))(work)
+
+    @app.workflow
+    async def both(ctx, error):
+        await asyncio.gather(ctx.step(task, "step", error), ctx.call(task, "task", error), return_exceptions=True)
+
+    async with quorate_test(app):
+        for run in [await both.start(error) for error in errors]:
+            await run.get(timeout=60)
+    for way in ("step", "task"):
+        assert [attempts[way, error] for error in errors] == [1, 3, 3, 1]
 
 
 async def test_the_clock_moves_to_the_next_due_time_and_no_further(quorate_test, app):

@@ -5,18 +5,51 @@
 
 import asyncio
 import collections
+import contextvars
 import itertools
+import json
 import os
 import random
 from dataclasses import dataclass, field
+
+import pydantic
 
 from quorate_client import ChildFailedError, Fail, Quorate, StepFailedError, current_step, current_task
 from quorate_client.testing.crashes import _CrashError, _CrashingHarness
 from quorate_client.worker.runs.commits import Commits
 
-SEEDS = range(*map(int, os.environ.get("SEEDS", "0-6").split("-")))
-LEAVES = ("step", "flaky", "fail", "task", "sleep", "signal", "timeout", "undo", "undo")
+SEEDS = range(*map(int, os.environ.get("SEEDS", "40-46").split("-")))
+LEAVES = ("step", "flaky", "fail", "task", "sleep", "signal", "timeout", "undo", "undo", "patch", "burst", "model")
 FAILED = "failed"
+
+
+in_client = contextvars.ContextVar("in_client", default=False)
+
+
+class Booking(pydantic.BaseModel, extra="forbid"):
+    name: str
+    seats: int = 1
+
+
+class Unsteady:
+    """A codec that takes many rounds of the event loop, and fails one in ten calls of the worker."""
+
+    def __init__(self):
+        self.chance, self.errors = random.Random(0), 0
+
+    async def encode(self, value):
+        return await self.slowly(json.dumps, value)
+
+    async def decode(self, text):
+        return await self.slowly(json.loads, text)
+
+    async def slowly(self, convert, value):
+        for _ in range(self.chance.randrange(10)):
+            await asyncio.sleep(0)
+        if not in_client.get() and self.chance.random() < 0.1:
+            self.errors += 1
+            raise ConnectionResetError
+        return await asyncio.to_thread(convert, value)
 
 
 def generate(seed):
@@ -61,7 +94,7 @@ def model(node, winners):
     if kind == "child":
         return model_of_run(parts[0], winners)
     if not parts:
-        effects = {name} if kind in ("step", "flaky", "fail", "task", "undo") else set()
+        effects = {name} if kind in ("step", "flaky", "fail", "task", "undo", "patch", "burst", "model") else set()
         expected = Expected(FAILED if kind in ("fail", "cancel") else name, effects)
         expected.undone |= {name} if kind == "undo" else set()
         expected.spawned |= {f"undo {name}"} if kind == "spawn" else set()
@@ -108,6 +141,9 @@ def declare(app, effects):
     async def fail(root, name):
         raise Fail(await effect(root, name))
 
+    async def book(root, name) -> Booking:
+        return Booking(name=await effect(root, name))
+
     async def cancel(root):
         await interpret.handle(root).cancel()
 
@@ -121,6 +157,16 @@ def declare(app, effects):
                 if kind == "undo":
                     ctx.on_failure(effect, root, f"undo {name}")
                 return await named.step({"flaky": flaky, "fail": fail}.get(kind, effect), root, name)
+            case "patch" | "burst":
+                # The waits of a burst end at the same time, before the run wakes up.
+                waits = [ctx.options(name=f"wait {name} {n}").sleep("20ms") for n in range(2 if kind == "burst" else 0)]
+                await asyncio.gather(*waits[:1])
+                value = await named.step(effect, root, name) if await ctx.patched(name) else "old branch"
+                await asyncio.gather(*waits)
+                return value
+            case "model":
+                booking = await named.step(book, root, name)
+                return booking.name if booking.model_fields_set == {"name"} else "other fields"
             case "task":
                 return await named.call(task, root, name)
             case "child":
@@ -197,13 +243,15 @@ def check(key, program, info, effects):
     expected = model_of_run(program, winners)
     is_cancelled = program[2][-1][0] == "cancel" and model(["sequence", "", program[2][:-1]], winners).value != FAILED
     status = "cancelled" if is_cancelled else "failed" if expected.value == FAILED else "succeeded"
-    assert (info["status"], info.get("result", FAILED), set(keys)) == (status, expected.value, expected.effects), where
+    result = info.get("result", FAILED)
+    result = json.loads(result["data"]) if isinstance(result, dict) else result
+    assert (info["status"], result, set(keys)) == (status, expected.value, expected.effects), where
     assert [(a, b) for a, b in expected.order if max(places[a]) > min(places[b])] == [], where
     assert key.split("-")[1] != "0" or len(effects) == len(keys), f"nothing repeats without a crash: {where}"
 
 
 async def test_a_generated_workflow_ends_as_its_code_says_after_a_crash_at_any_commit():
-    app, effects = Quorate("http://127.0.0.1:1", timeout=30), collections.defaultdict(list)
+    app, effects = Quorate("http://127.0.0.1:1", timeout=30, codec=Unsteady()), collections.defaultdict(list)
     interpret, commits = declare(app, effects), Crashing(app)
     programs = {seed: generate(seed) for seed in SEEDS}
     all_kinds = {*LEAVES, "sequence", "all", "race", "try", "child", "spawn", "cancel"}
@@ -217,8 +265,10 @@ async def test_a_generated_workflow_ends_as_its_code_says_after_a_crash_at_any_c
             check(run.key, program, await run.info(), effects[run.key])
 
     async with _CrashingHarness(app, commits) as env:
+        in_client.set(True)
         for seed, program in programs.items():
             await run_all(env, [f"{seed}-0-none"], program)
             numbers = range(1, commits.counts[f"{seed}-0-none"] + 1)
             await run_all(env, [f"{seed}-{n}-{side}" for n in numbers for side in ("before", "after")], program)
     assert commits.crashes > 10 * len(SEEDS)
+    assert app.caller.codec.errors > 0

@@ -19,6 +19,7 @@ def assert_ended(pids):
     wait_until(lambda: not any(map(is_alive, pids)), f"the processes {pids} have ended")
 
 
+@pytest.mark.both_children
 def test_each_death_of_a_process_is_reported_and_harms_no_other_task(lab):
     worker = lab.worker()
     neighbours = [lab.send(task, "gate") for task in (faulty.healthy, faulty.healthy_async, faulty.healthy_once)]
@@ -126,6 +127,7 @@ def test_a_timeout_ends_any_function_and_what_it_has_started(lab):
 
 
 @pytest.mark.parametrize("isolated", [64, 0])
+@pytest.mark.both_children
 def test_a_cancellation_ends_a_plain_function_and_frees_its_place(lab, isolated):
     lab.worker("--concurrency=1", "--lease=2s", f"--max-isolated={isolated}")
     hanging = lab.send(faulty.hang)
@@ -143,6 +145,7 @@ def test_a_coroutine_from_a_plain_function_is_awaited_and_can_be_cancelled(lab):
     assert lab.send(faulty.returns_coroutine, ".").wait(timeout=30) == lab.started("returns_coroutine", 2)[1]
 
 
+@pytest.mark.both_children
 def test_a_task_may_fork(lab):
     worker = lab.worker()
     assert lab.send(faulty.fork).wait(timeout=60) == [3, -signal.SIGTERM]
@@ -151,6 +154,7 @@ def test_a_task_may_fork(lab):
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGUSR2])
+@pytest.mark.both_children
 def test_children_and_their_programs_end_with_the_worker(lab, number):
     worker = lab.worker("--processes=2")
     lab.send(faulty.hang)
@@ -161,6 +165,7 @@ def test_children_and_their_programs_end_with_the_worker(lab, number):
     assert_ended(pids)
 
 
+@pytest.mark.both_children
 def test_a_sigterm_to_all_processes_lets_tasks_finish(lab):
     worker = lab.worker()
     running = lab.send(faulty.healthy, "gate")
@@ -172,6 +177,7 @@ def test_a_sigterm_to_all_processes_lets_tasks_finish(lab):
     lab.assert_first_attempts_succeed([running])
 
 
+@pytest.mark.both_children
 def test_processes_are_replaced_after_so_many_tasks(lab):
     lab.worker("--concurrency=1", "--max-tasks-per-process=2")
     for task in (faulty.healthy, faulty.healthy_async):

@@ -4,6 +4,7 @@ import enum
 import json
 import threading
 from dataclasses import dataclass
+from datetime import date
 from uuid import UUID, uuid4
 
 import pydantic
@@ -35,9 +36,13 @@ class Special(Change):
     pass
 
 
-class Event(pydantic.BaseModel, extra="forbid"):
+class Event(pydantic.BaseModel):
     id: UUID = pydantic.Field(default_factory=uuid4)
     note: str = ""
+
+
+class Strict(Event, extra="forbid"):
+    pass
 
 
 class Events(pydantic.RootModel[list[Event]]):
@@ -84,7 +89,8 @@ def sent(task, value):
         changed(Change(), lambda model: model.others.append(Address(zip="1"))),
         changed(Change(), lambda model: setattr(model, "phone", "555")),
         Event(),
-        Events([Event(), Event(note="")]),
+        Strict(id=uuid4()),
+        Events([Event(id=uuid4()), Event(id=uuid4(), note="")]),
         Open(color="red"),
     ],
 )
@@ -118,3 +124,37 @@ def test_a_model_that_would_change_is_refused_with_the_place(annotation, model, 
 def test_a_result_may_lose_its_private_attributes():
     model = changed(Open(size=2), lambda model: setattr(model, "_token", "t"))
     assert task_with(Open).parameters.dump_result(model) == {"size": 2}
+
+
+@pytest.mark.parametrize("model", [Event(), Strict(), Events([Event()]), Open(color="red"), Change(phone="1")])
+def test_pydantic_itself_reads_each_form_as_release_0_1_2_does(model):
+    task = task_with(type(model))
+    as_input = task.parameters.with_use("input").dump([model], {})[0][0]
+    for data in (sent(task, model), as_input, task.parameters.dump_result(model)):
+        assert type(model).model_validate_json(json.dumps(data)).model_dump() == model.model_dump()
+
+
+def test_a_random_default_of_a_strict_model_arrives_as_set():
+    model = Strict()
+    assert task_with(Strict).parameters.dump_result(model) == {"id": str(model.id)}
+
+
+def test_a_union_reads_the_strict_model_that_release_0_1_3_has_stored():
+    stored = {"id": str(uuid4()), "note": "", "$unset": [["note"]]}
+    model = task_with(Address | Strict).parameters.load_result(stored)
+    assert (type(model), model.model_fields_set) == (Strict, {"id"})
+
+
+@pytest.mark.parametrize(
+    ("annotation", "result", "place"),
+    [
+        (Open, Open(held={"until": date(2031, 5, 1)}), "`Open.held.until` would change"),
+        (Open | Address, Open(until=date(2031, 5, 1)), "`Open.until` would change"),
+        (Open, Open(thing=object()), "`Open.thing` has no JSON"),
+        (Parcel, Parcel(object()), "`to`: expected Address"),
+        (dict, {"held": {"until": date(2031, 5, 1)}}, "`held`: `until`: date is no JSON"),
+    ],
+)
+def test_a_result_that_cannot_be_stored_names_its_field(annotation, result, place):
+    with pytest.raises(TypeError, match=place):
+        task_with(annotation).parameters.dump_result(result)

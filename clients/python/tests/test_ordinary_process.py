@@ -8,6 +8,7 @@ import ordinary
 from conftest import wait_until
 
 
+@pytest.mark.forked_children
 def test_exit_handlers_run_in_each_process_and_spare_the_supervisors_files(lab, monkeypatch):
     monkeypatch.setenv("SCRATCH", "yes")
     worker = lab.worker("--max-tasks-per-process=2", "--concurrency=1", module="ordinary")
@@ -19,6 +20,7 @@ def test_exit_handlers_run_in_each_process_and_spare_the_supervisors_files(lab, 
     assert "imports the app itself" not in worker.text()
 
 
+@pytest.mark.forked_children
 def test_an_exit_handler_of_the_import_runs_once_in_the_process_that_has_registered_it(lab, monkeypatch):
     monkeypatch.setenv("AT_IMPORT", "atexit.register(note, 'exits', os.getpid())")
     worker = lab.worker(module="ordinary")

@@ -16,6 +16,7 @@ def actions(lab):
     return [line.split()[0] for line in lab.notes("acts")]
 
 
+@pytest.mark.both_children
 def test_a_crashed_process_repeats_only_its_running_step_and_holds_back_no_earlier_message(lab, declared, start_worker):
     play, counter = declared
     start_worker(module="flows")

@@ -1,5 +1,7 @@
 """`ctx.patched` brings a fix to runs that are open."""
 
+from datetime import timedelta
+
 import pytest
 
 from quorate_client import Quorate
@@ -63,3 +65,36 @@ async def test_a_patch_is_the_same_after_any_crash(app):
         assert await (await twice.start()).get(timeout=10) is True
 
     await crash_everywhere(app, scenario)
+
+
+def with_burst(app, has_patch, lines):
+    @app.workflow
+    async def payout(ctx):
+        due = await ctx.now() + timedelta(days=1)
+        first, second, third = ctx.sleep(due), ctx.sleep(due), ctx.signal("third")
+        await first
+        if not ctx.is_replaying:
+            lines.append("after the first")
+        is_patched = has_patch and await ctx.patched("check")
+        await second
+        await third
+        await ctx.step(str, is_patched)
+        await ctx.signal("end")
+        return is_patched
+
+    return payout
+
+
+@pytest.mark.parametrize("begins_with_patch", [True, False])
+async def test_outcomes_that_arrive_together_are_no_replay(quorate_test, app, begins_with_patch):
+    lines = []
+    payout = with_burst(app, begins_with_patch, lines)
+    async with quorate_test(app) as env:
+        run = await payout.start()
+        await env.advance("2d")
+        await run.signal("third")
+        await env.settle()
+        with_burst(app, True, lines)
+        await run.signal("end")
+        assert await run.get(timeout=60) is begins_with_patch
+    assert lines == ["after the first"]

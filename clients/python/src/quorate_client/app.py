@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import os
 import ssl
+import warnings
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property
@@ -18,6 +19,7 @@ from .actors.actor_class import ActorDef
 from .api.collection import Collection, Indexes
 from .api.erasures import Erasures
 from .api.feed import Feed, Include
+from .api.plain_calls import also_blocking
 from .api.resources import Documents, Queues, Schedules, Tasks
 from .api.shop import Inventory, Orders, Payments
 from .blocking import Blocking
@@ -29,7 +31,7 @@ from .durable import turns
 from .durable.kinds import Kind
 from .durable.lists import Runs
 from .tasks import limits
-from .tasks.enqueue import enqueue, enqueue_all, enqueue_batch
+from .tasks.enqueue import enqueue_batch, enqueue_call, enqueue_calls
 from .tasks.names import check_unambiguous, default_name, find
 from .tasks.options import TaskOptions, check, new_task, resolve
 from .tasks.schedule import Schedule
@@ -43,6 +45,7 @@ from .values.keys import resource_name
 from .values.spans import Span, per_second, seconds
 from .workflows.context import Workflow
 from .workflows.definition import WorkflowDecorator, WorkflowDef
+from .workflows.scheduled import starter_of
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -52,6 +55,15 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 class TaskDecorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, Coroutine[Any, Any, R], R]: ...
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
+
+
+class ScheduleDecorator(Protocol):
+    @overload
+    def __call__(self, function: WorkflowDef[P, R], /) -> WorkflowDef[P, R]: ...
     @overload
     def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, Coroutine[Any, Any, R], R]: ...
     @overload
@@ -86,9 +98,9 @@ class Quorate:
         self.orders = Orders(self.caller)
         self.payments = Payments(self.caller)
         self.inventory = Inventory(self.caller)
-        self.tasks = Tasks(self.caller)
-        self.queues = Queues(self.caller)
-        self.schedules = Schedules(self.caller)
+        self.tasks = also_blocking(Tasks(self.caller), lambda: self.sync.tasks)
+        self.queues = also_blocking(Queues(self.caller), lambda: self.sync.queues)
+        self.schedules = also_blocking(Schedules(self.caller), lambda: self.sync.schedules)
         self.documents = Documents(self.caller)
         self.feed = Feed(self.caller)
         self.consumers: dict[str, Consumer] = {}
@@ -101,6 +113,8 @@ class Quorate:
         self.rates: dict[str, float] = {}
         """The queues with a rate, in tasks per second."""
         self.declared_schedules: dict[str, Schedule] = {}
+        self.further_queues: set[str] = set()
+        """Queues that workers serve, although no task or schedule names them."""
         self.hooks = Hooks()
         self._sending: set[asyncio.Task[TaskInfo]] = set()
         self._new_tasks = Batches(lambda queue, tasks: enqueue_batch(self.caller, tasks, queue=queue))
@@ -210,24 +224,31 @@ class Quorate:
         missed: Literal["skip", "once", "all"] | None = None,
         name: str | None = None,
         **options: Unpack[TaskOptions],
-    ) -> TaskDecorator:
+    ) -> ScheduleDecorator:
         """Runs a function without arguments again and again: `@app.every("15m")`, `@app.every("0 3 * * *")`.
 
         The second form is a cron expression, in UTC or in `timezone`. `missed` says what happens to the times at which
         no node was up. Workers register the schedule when they start. Further schedules of the same name get `.2`,
-        `.3` and so on.
+        `.3` and so on. Above `@app.workflow`, it starts one run at each time.
         """
 
-        def declare(function: Callable[..., Any]) -> Any:
-            task = function if isinstance(function, Task) else self.task(name=name, **options)(function)
+        def declare(function: Any) -> Any:
+            if isinstance(function, WorkflowDef):
+                task = self.task(name=f"{function.name}:start", queue=function.name)(starter_of(function))
+                declaration: Any = function
+            else:
+                task = function if isinstance(function, Task) else self.task(name=name, **options)(function)
+                declaration = task
             with limits.naming(task.name):
-                signature = task.with_options(**options).s() if task is function else task.s()
-                declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
-            first = name or task.name
+                declared = Schedule.of(schedule, task.with_options(**options).s(), timezone=timezone, missed=missed)
+            first = name or declaration.name
+            if "cron" in declared.body and timezone is None and (local := framework.current.local_timezone()):
+                advice = f'pass timezone="{local}" or timezone="UTC"'
+                warnings.warn(f"the schedule `{first}` runs in UTC, but TIME_ZONE is {local}; {advice}", stacklevel=2)
             names = (resource_name(f"{first}.{number}" if number > 1 else first) for number in itertools.count(1))
             free = next(one for one in names if self.declared_schedules.get(one, declared) == declared)
             self.declared_schedules[free] = declared
-            return task
+            return declaration
 
         return declare
 
@@ -270,7 +291,7 @@ class Quorate:
     def declared_queues(self) -> set[str]:
         """The queues that the tasks and schedules of this app name."""
         scheduled = {schedule.body["task"]["queue"] for schedule in self.declared_schedules.values()}
-        return {task.queue for task in self.functions.values()} | scheduled
+        return {task.queue for task in self.functions.values()} | scheduled | self.further_queues
 
     # Declaring workflows and actors
 
@@ -362,15 +383,15 @@ class Quorate:
             result: AsyncResult[R] = AsyncResult(self, None, parameters=parameters)
 
             def send() -> None:
-                result._id = run_blocking(enqueue(self.sync.caller, task, key, queue=signature.queue))["id"]
+                result._id = run_blocking(enqueue_call(self.sync.caller, signature, task))["id"]
 
             on_commit = signature.options.get("on_commit", True)
             send_or_defer(send, [task], on_commit=on_commit, has_codec=self.caller.codec is not None)
             return result
-        # It is sent now, also if the caller does not await it.
-        if key is None:
+        # It is sent now, also if the caller does not await it. A codec would hold up or fail a shared request.
+        if key is None and self.caller.codec is None:
             return AsyncResult(self, None, self._new_tasks.add_in(loop, signature.queue, task), parameters=parameters)
-        sending = asyncio.create_task(enqueue(self.caller, task, key, queue=signature.queue))
+        sending = asyncio.create_task(enqueue_call(self.caller, signature, task))
         self._sending.add(sending)
         sending.add_done_callback(self._sending.discard)
         return AsyncResult(self, None, sending, parameters=parameters)
@@ -382,7 +403,7 @@ class Quorate:
         calls = list(signatures)
         if turns.enqueue_with_turn(self, calls, idempotency_key):
             return [AsyncResult(self, None, parameters=call.parameters) for call in calls]
-        sent = await enqueue_all(self.caller, encode_all(calls, traced=not idempotency_key), idempotency_key)
+        sent = await enqueue_calls(self.caller, calls, encode_all(calls, traced=not idempotency_key), idempotency_key)
         return [
             AsyncResult(self, task["id"], parameters=call.parameters) for call, task in zip(calls, sent, strict=True)
         ]

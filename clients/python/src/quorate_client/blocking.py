@@ -12,7 +12,7 @@ from .api.resources import Documents, Queues, Schedules, Tasks
 from .api.shop import Inventory, Orders, Payments
 from .durable.lists import BlockingRuns, Runs
 from .durable.turns import enqueue_with_turn
-from .tasks.enqueue import enqueue_all
+from .tasks.enqueue import enqueue_calls
 from .tasks.result import ResultApp
 from .tasks.task import AsyncResult, Signature, encode_all, send_or_defer
 from .transport.http import Caller, blocking, run_blocking
@@ -50,7 +50,7 @@ class Blocking:
             return results
 
         def send() -> None:
-            sent = run_blocking(enqueue_all(self.caller, tasks, idempotency_key))
+            sent = run_blocking(enqueue_calls(self.caller, calls, tasks, idempotency_key))
             for result, task in zip(results, sent, strict=True):
                 result._id = task["id"]
 

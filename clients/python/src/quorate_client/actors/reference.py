@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, Protocol, TypeVar, overload
 
 from ..current import tracing
 from ..durable.call_options import NO_OPTIONS
@@ -15,9 +15,11 @@ from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.types import ActorInfo
 from ..durable.values import time_of
+from ..tasks.repeats import in_any_form
 from ..transport.client import Client
 from ..transport.http import Caller, conditions, decode, encode, prefer
 from ..values.envelopes import opened, sealed_call
+from ..values.models import Use
 from .actor_class import ActorDef
 
 P = ParamSpec("P")
@@ -28,6 +30,11 @@ A_co = TypeVar("A_co", covariant=True)
 
 class _HasState(Protocol[S]):
     state: S
+
+
+class _Content(NamedTuple):
+    body: bytes
+    body_of: Callable[[Use], bytes]
 
 
 class ActorRef(Generic[A_co]):
@@ -121,18 +128,22 @@ class ActorRef(Generic[A_co]):
 
     def _message(
         self, method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]
-    ) -> tuple[Method, bytes]:
+    ) -> tuple[Method, _Content]:
         known = self._definition.method(method)
-        return known, encode(known.dump(args, kwargs))
+        return known, _Content(encode(known.dump(args, kwargs)), lambda use: encode(known.dump(args, kwargs, use)))
 
-    async def _post(self, caller: Caller, method: Method, content: bytes, *, wait: int) -> Any:
+    async def _post(self, caller: Caller, method: Method, content: _Content, *, wait: int) -> Any:
         path, headers = self._path("calls", method.name), conditions(self._idempotency_key) | prefer(wait)
         headers |= tracing.current_context()
-        if caller.codec is not None:
-            content = encode(await sealed_call(caller.codec, decode(content)))
-        return await caller.request("POST", path, content=content, headers=headers, wait=wait, queue=self.kind)
 
-    async def _reply(self, caller: Caller, method: Method, content: bytes) -> Any:
+        async def send(body: bytes) -> Any:
+            if caller.codec is not None:
+                body = encode(await sealed_call(caller.codec, decode(body)))
+            return await caller.request("POST", path, content=body, headers=headers, wait=wait, queue=self.kind)
+
+        return await (in_any_form(send, *content) if self._idempotency_key else send(content.body))
+
+    async def _reply(self, caller: Caller, method: Method, content: _Content) -> Any:
         if self._definition.is_in_turn():
             raise RuntimeError("an actor cannot wait for an actor; use self.send(…), and have the answer sent back")
         late = f"{self.kind}/{self.key} has not answered `{method.name}`"

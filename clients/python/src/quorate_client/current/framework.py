@@ -20,6 +20,10 @@ class Framework:
         self.hooks = Hooks()
         """They run around the hooks of an app."""
 
+    def local_timezone(self) -> str | None:
+        """The time zone of the project, unless it is UTC."""
+        return None
+
     def is_in_transaction(self) -> bool:
         return False
 

@@ -24,12 +24,12 @@ class Hook:
         for count in range(offered, -1, -1):
             with contextlib.suppress(TypeError):
                 signature.bind(*range(count))
-                self._count = count
+                self.count = count
                 return
-        raise TypeError("a hook takes (), (task), or after a task also (task, error)")
+        raise TypeError("a hook takes (), (task), or after a task also (task, error) or (task, result)")
 
     def __call__(self, *arguments: object) -> Any:
-        return self._function(*arguments[: self._count])
+        return self._function(*arguments[: self.count])
 
 
 @dataclass

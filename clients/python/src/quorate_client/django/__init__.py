@@ -4,6 +4,7 @@
 - A task that is sent inside a transaction is sent when that commits, and never if it is rolled back.
 - Database connections are closed around each task, as around a request.
 - `manage.py quorate_worker` runs the tasks.
+- `TaskBackend` is a backend for `django.tasks`.
 
 A project can have its own `Quorate` object, or use the one here: `from quorate_client.django import app`. That one gets
 its arguments from the setting `QUORATE`, such as `{"nodes": ["http://n1:8080"], "token": "…"}`.
@@ -11,14 +12,16 @@ its arguments from the setting `QUORATE`, such as `{"nodes": ["http://n1:8080"],
 
 from __future__ import annotations
 
-import functools
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ..app import Quorate
 from ..current import framework
+from .default_app import default_app
 from .integration import Django
 
 if TYPE_CHECKING:
+    from .backend import TaskBackend as TaskBackend
+
     app: Quorate
 
 
@@ -28,15 +31,12 @@ def install() -> None:
         framework.current = Django()
 
 
-@functools.cache
-def _default_app() -> Quorate:
-    from django.conf import settings
-
-    return Quorate(**getattr(settings, "QUORATE", {}))
-
-
-def __getattr__(name: str) -> Quorate:
-    """The app is made on first use, because the settings may not be loaded when this module is imported."""
+def __getattr__(name: str) -> Any:
+    """Both are made on first use, because the settings may not be loaded when this module is imported."""
     if name == "app":
-        return _default_app()
+        return default_app()
+    if name == "TaskBackend":
+        from .backend import TaskBackend
+
+        return TaskBackend
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

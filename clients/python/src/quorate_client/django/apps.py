@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from django.apps import AppConfig
-from django.utils.module_loading import autodiscover_modules
+from django.conf import settings
+from django.utils.module_loading import autodiscover_modules, import_string
 
 from . import install
 
@@ -17,3 +18,8 @@ class QuorateConfig(AppConfig):
 
     def ready(self) -> None:
         autodiscover_modules("tasks")
+        # A backend declares its queues when it is created. Django would do that only on its first use.
+        backends = getattr(settings, "TASKS", None)
+        for alias, params in backends.items() if isinstance(backends, dict) else ():
+            if isinstance(params, dict) and params.get("BACKEND", "").startswith(self.name):
+                import_string(params["BACKEND"])(alias, params)

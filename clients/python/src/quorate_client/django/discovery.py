@@ -21,6 +21,7 @@ def find_app() -> Quorate:
         first.functions |= other.functions
         first.kinds |= other.kinds
         first.consumers |= other.consumers
+        first.further_queues |= other.further_queues
         first.rates |= other.rates
         first.declared_schedules |= other.declared_schedules
     return first

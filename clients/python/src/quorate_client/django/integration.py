@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable
 from contextvars import ContextVar
 
 from asgiref.sync import SyncToAsync, ThreadSensitiveContext, sync_to_async
+from django.conf import settings
 from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
@@ -26,6 +27,10 @@ class Django(Framework):
         super().__init__()
         self.hooks.before.append(Hook(_before_plain_function, offered=0))
         self.hooks.after.append(Hook(_after_plain_function, offered=0))
+
+    def local_timezone(self) -> str | None:
+        zone: str = settings.TIME_ZONE or "UTC"
+        return None if zone.removeprefix("Etc/") in ("UTC", "GMT", "UCT", "Universal", "Zulu") else zone
 
     def is_in_transaction(self) -> bool:
         return bool(_in_transaction())

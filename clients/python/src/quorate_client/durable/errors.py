@@ -9,9 +9,12 @@ from ..errors import InvalidRequestError, QuorateError, TaskCancelledError, Task
 from ..types import Json
 from .types import WorkflowInfo
 
+NOT_STORED = "the work is done, but its result cannot be stored"
+"""Begins the error of such a step or task. A workflow that does not catch that error is blocked, and undoes nothing."""
+
 
 class Fail(Exception):  # noqa: N818 - it asks for something, as `Retry` does
-    """Ends a workflow as `failed`, after its `on_failure` functions. In a step, it ends the step without a retry."""
+    """Ends a workflow as `failed`, after its `on_failure` functions. It fails a step or a task without a retry."""
 
 
 class Cancelled(Exception):  # noqa: N818 - a workflow may catch it and go on

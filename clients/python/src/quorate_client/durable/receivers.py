@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, ParamSpec
 
 from ..tasks.task import Task, TaskApp
+from ..values.models import Use
 from .values import bound_parameters, check_size, dump_call, limit_of
 
 P = ParamSpec("P")
@@ -39,9 +40,9 @@ class Method:
         self.task: Task[..., Any, Any] = Task(app, function, f"{kind}.{name}", {})
         """The method runs like an attempt of this task."""
 
-    def dump(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+    def dump(self, args: Sequence[Any], kwargs: Mapping[str, Any], use: Use = "input") -> dict[str, Any]:
         """`{args, kwargs?}` of a message."""
-        return dump_call(self.task.name, self.parameters, args, kwargs)
+        return dump_call(self.task.name, self.parameters.with_use(use), args, kwargs)
 
     def message(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """`{method, args, kwargs?}` in a commit. Raises `ValueError` if the cluster would refuse its size."""

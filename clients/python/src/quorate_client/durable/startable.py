@@ -9,6 +9,7 @@ from typing import Any, Generic, ParamSpec, TypeVar, cast
 
 from typing_extensions import Self, TypedDict, Unpack
 
+from ..values.models import Use
 from ..values.parameters import Arguments, Parameters
 from ..values.spans import Span, span_text, time_left
 from .kinds import Kind
@@ -56,8 +57,8 @@ class Startable(Kind, Generic[P, R]):
             settings["priority"] = priority
         return settings
 
-    def dump_input(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, Any]:
-        return dump_call(self.name, self.parameters, args, kwargs)
+    def dump_input(self, args: Sequence[Any], kwargs: Mapping[str, Any], use: Use = "input") -> dict[str, Any]:
+        return dump_call(self.name, self.parameters.with_use(use), args, kwargs)
 
     def load_input(self, data: Any) -> Arguments:
         """The arguments for the function, as a copy. Raises `TypeError` if they do not fit."""

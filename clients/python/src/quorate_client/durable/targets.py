@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from ..tasks.task import Signature, Task
 from ..transport.http import fresh_key
 from ..values.codecs import plain
-from ..values.models import without_marks
+from ..values.models import Use, without_marks
 from ..values.parameters import Parameters
 from ..values.spans import span_text
 from .call_options import Options
@@ -18,6 +18,9 @@ from .hashes import ArgumentsHash
 from .receivers import ActorMethod, Inbox
 from .startable import Startable
 from .values import LARGE_BYTES_MAX, VALUE_BYTES_MAX, check_size, digest, limit_of
+
+_HASHED: Use = "0.1.3"
+"""Journals have the hash of models with all their fields."""
 
 
 class Target(NamedTuple):
@@ -36,9 +39,8 @@ def op_for(target: object, args: Sequence[Any], kwargs: Mapping[str, Any], optio
         return _workflow(target, args, kwargs, options)
     if isinstance(target, ActorMethod):
         to = {"actor": {"kind": target.kind, "key": target.key}, **target.method.message(args, kwargs)}
-        return Target(
-            target.method.task.name, {"op": "send", "to": to}, ArgumentsHash.of(without_marks(to), (args, kwargs))
-        )
+        hashed = ArgumentsHash.of(without_marks(to | target.method.dump(args, kwargs, _HASHED)), (args, kwargs))
+        return Target(target.method.task.name, {"op": "send", "to": to}, hashed)
     if isinstance(target, Inbox):
         if kwargs or len(args) > 1:
             raise TypeError("a signal has one value as its data")
@@ -61,9 +63,8 @@ def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, A
     op = task_op(signature)
     if options.timeout is not None:
         op["task"]["deadline"] = span_text(options.timeout)
-    # Journals have the hash of models with all their fields.
-    signature.parameters = task.parameters.with_use("input")
-    hashed = ArgumentsHash.of(without_marks(json.loads(signature.encode())["payload"]), (args, kwargs))
+    payload = json.loads(signature.with_use(_HASHED).encode())["payload"]
+    hashed = ArgumentsHash.of(without_marks(payload), (args, kwargs))
     return Target(task.name, op, hashed, task.parameters)
 
 
@@ -78,7 +79,8 @@ def _workflow(
         workflow = workflow.with_options(deadline=options.timeout)
     key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
     check_size(f"the call of `{workflow.name}`", data, limit_of(workflow.app, LARGE_BYTES_MAX))
-    hashed = ArgumentsHash.of([workflow.name, key, without_marks(data)], (args, kwargs))
+    whole = without_marks(workflow.dump_input(args, kwargs, _HASHED))
+    hashed = ArgumentsHash.of([workflow.name, key, whole], (args, kwargs))
     # The cluster makes up a key, but the lane depends on it.
     if key is None and len(workflow.lanes) > 1:
         key = fresh_key()

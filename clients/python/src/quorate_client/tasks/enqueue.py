@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import cast
+from typing import Any, cast
 
 from ..transport.batches import fitting
 from ..transport.http import Caller, decode, encode, fresh_key
 from ..types import TaskInfo
-from ..values.envelopes import sealed_call
+from ..values.envelopes import ValueCodec, each, sealed_call
+from .repeats import in_any_form
+from .task import Signature, encode_all
 
 PREFIXES_MAX = 1000
 """Queues whose prefix for keys is remembered."""
@@ -18,7 +20,7 @@ async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue:
     """A generated key begins with the prefix that the cluster has named for `queue`. That saves a log entry."""
     prefixes = caller.key_prefixes
     if caller.codec is not None:
-        task = await _sealed(caller, task)
+        task = await _sealed(caller.codec, task)
     headers = {"idempotency-key": key or prefixes.get(queue, "") + fresh_key()}
     answer = await caller.request("POST", "/v1/tasks", content=task, headers=headers, queue=queue)
     if queue and (queue in prefixes or len(prefixes) < PREFIXES_MAX):
@@ -33,7 +35,7 @@ async def enqueue_batch(
     if len(tasks) == 1:
         return [await enqueue(caller, tasks[0], key, queue=queue)]
     if caller.codec is not None:
-        tasks = [await _sealed(caller, task) for task in tasks]
+        tasks = await each(_sealed, caller.codec, tasks)
     content = b'{"tasks":[' + b",".join(tasks) + b"]}"
     headers = {"idempotency-key": key or fresh_key()}
     answer = await caller.request("POST", "/v1/tasks/batch", content=content, headers=headers, queue=queue)
@@ -52,6 +54,27 @@ async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -
     return enqueued
 
 
-async def _sealed(caller: Caller, task: bytes) -> bytes:
+async def enqueue_call(caller: Caller, call: Signature[Any], task: bytes) -> TaskInfo:
+    """`task` is the encoded `call`."""
+    key = call.options.get("idempotency_key")
+    return await in_any_form(
+        lambda body: enqueue(caller, body, key, queue=call.queue),
+        task,
+        lambda use: call.with_use(use).request(traced=False) if key else task,
+    )
+
+
+async def enqueue_calls(
+    caller: Caller, calls: Sequence[Signature[Any]], tasks: list[bytes], key: str | None
+) -> list[TaskInfo]:
+    """`tasks` are the encoded `calls`."""
+    return await in_any_form(
+        lambda bodies: enqueue_all(caller, bodies, key),
+        tasks,
+        lambda use: encode_all(call.with_use(use) for call in calls) if key else tasks,
+    )
+
+
+async def _sealed(codec: ValueCodec | None, task: bytes) -> bytes:
     body = decode(task)
-    return encode(body | {"payload": await sealed_call(caller.codec, body["payload"])})
+    return encode(body | {"payload": await sealed_call(codec, body["payload"])})

@@ -17,7 +17,7 @@ from ..values.spans import seconds
 PAYLOAD_BYTES_MAX = 64 * 1024
 DURATION_MAX = 366 * 86400.0
 RETRIES_MAX = 999_999
-RATE_MIN = 0.001
+RATE_MIN = 0.000_001
 RATE_MAX = 1_000_000
 
 _QUEUE = re.compile(r"[A-Za-z0-9_.-]{1,64}")
@@ -34,7 +34,7 @@ def naming(name: str) -> Iterator[None]:
 
 def check_rate(per_second: float) -> None:
     if not RATE_MIN <= per_second <= RATE_MAX:
-        raise ValueError(f"`rate` must be from {RATE_MIN} (3.6/h) to {RATE_MAX} per second, not {per_second:.2g}")
+        raise ValueError(f"`rate` must be from {RATE_MIN:f} to {RATE_MAX} per second, not {per_second:.2g}")
 
 
 def check_fields(task: dict[str, Any]) -> None:

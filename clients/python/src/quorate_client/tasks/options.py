@@ -10,6 +10,7 @@ from typing_extensions import TypedDict
 
 from ..values.keys import field_key
 from ..values.spans import Span, span_text, time_left, time_text
+from .celery import REPLACEMENTS
 
 
 class TaskOptions(TypedDict, total=False):
@@ -42,6 +43,8 @@ class TaskOptions(TypedDict, total=False):
 def check(options: Mapping[str, Any]) -> None:
     """Raises `TypeError` for an unknown option."""
     for name in options:
+        if name in REPLACEMENTS:
+            raise TypeError(f"`{name}` is no option of a task, but one of Celery; {REPLACEMENTS[name]}")
         if name not in TaskOptions.__annotations__:
             known = ", ".join(TaskOptions.__annotations__)
             raise TypeError(f"`{name}` is no option of a task; those are {known}. Arguments go into kwargs={{…}}")

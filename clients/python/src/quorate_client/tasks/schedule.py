@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
 from ..values.spans import seconds, span_text
 from . import cron, limits
-from .task import Signature
+from .task import HOOKS, Signature, Task
 
 
 @dataclass(frozen=True)
@@ -46,3 +47,11 @@ class Schedule:
             body["every"] = span_text(times)
         body["missed"] = missed
         return cls({name: value for name, value in body.items() if value is not None})
+
+    def with_hooks(self, functions: Mapping[str, Task[..., Any, Any]]) -> dict[str, Any]:
+        """The body with the hooks of its task, which a program declares after the schedule."""
+        task = self.body["task"]
+        function = functions.get(task["payload"]["task"])
+        if function is None or not function.hook_names:
+            return self.body
+        return self.body | {"task": task | {"payload": task["payload"] | {HOOKS: function.hook_names}}}

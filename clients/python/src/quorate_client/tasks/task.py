@@ -11,10 +11,12 @@ from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast
 from typing_extensions import Unpack
 
 from ..current import framework, tracing
-from ..current.hooks import Hooks
+from ..current.hooks import Hook, Hooks
 from ..transport.http import encode
 from ..values.codecs import plain
+from ..values.models import Use
 from ..values.parameters import Parameters
+from .celery import celery_arguments
 from .limits import check_request
 from .names import find
 from .options import TaskOptions, check, new_task, resolve
@@ -30,6 +32,12 @@ from .result import unanswered as unanswered
 P = ParamSpec("P")
 R = TypeVar("R")
 C = TypeVar("C")
+F = TypeVar("F", bound=Callable[..., Any])
+
+HOOKS = "$hooks"
+"""A member of the payload. It names the tasks that the cluster enqueues when this one has ended."""
+
+HOOKS_MAX = 8
 
 OWN_RETRIES = "own_retries"
 """A member of the payload. It tells the worker that the call has chosen more retries than the function declares."""
@@ -75,7 +83,7 @@ class Signature(Generic[R]):
         return new_task(self.name, *self.parameters.dump(self.args, self.kwargs), self.options)
 
     def encode(self, *, traced: bool = False) -> bytes:
-        """Raises `TypeError` if an argument would change on the way. `traced` adds the present trace context."""
+        """Raises `TypeError` if an argument would change on the way. `traced` adds the trace and the hooks."""
         return self._encode(traced, {})
 
     def request(self, *, traced: bool) -> bytes:
@@ -86,12 +94,19 @@ class Signature(Generic[R]):
         is_raised = retries is not None and declared is not None and retries > declared
         return self._encode(traced, {OWN_RETRIES: True} if is_raised else {})
 
+    def with_use(self, use: Use) -> Signature[R]:
+        """The same call, with another form of the models in its arguments."""
+        parameters = self.parameters and self.parameters.with_use(use)
+        return Signature(self.app, self.name, self.args, self.kwargs, self.options, parameters)
+
     def _encode(self, traced: bool, marks: dict[str, Any]) -> bytes:
         try:
             body = self.body()
             body["payload"] |= marks
             if traced and (trace := tracing.current_context()):
                 body["payload"]["trace"] = trace
+            if traced and (function := self.app.functions.get(self.name)) and function.hook_names:
+                body["payload"][HOOKS] = function.hook_names
             return encode(body)
         except (TypeError, ValueError, RecursionError) as error:
             raise TypeError(
@@ -148,6 +163,8 @@ class Task(Generic[P, C, R]):
         self.rate: float | None = None
         """The rate that it declares for its queue, in tasks per second."""
         self.parameters = Parameters(function)
+        self.hook_names: dict[str, list[str]] = {}
+        """The tasks that follow its end, by its status."""
 
     @property
     def queue(self) -> str:
@@ -180,6 +197,27 @@ class Task(Generic[P, C, R]):
         changed.options = resolve(self.options, options)
         return changed
 
+    def on_failure(self, hook: F) -> F:
+        """Has `hook(task, error)` called when a task has failed for good, also if its worker has died.
+
+        `task` is a `RunningTask` with the id and the arguments, and `error` is a `TaskFailedError`. The hook may leave
+        out parameters. It runs as a task of its own in the same queue, so it is retried if it raises.
+        """
+        return self._add_hook(hook, "on_failure", "failed")
+
+    def on_success(self, hook: F) -> F:
+        """Has `hook(task, result)` called when the cluster has stored the result. See `on_failure`."""
+        return self._add_hook(hook, "on_success", "succeeded")
+
+    def _add_hook(self, hook: F, label: str, status: str) -> F:
+        names = self.hook_names.get(status, [])
+        if len(names) == HOOKS_MAX:
+            raise ValueError(f"the task `{self.name}` can have at most {HOOKS_MAX} {label} hooks")
+        name = f"{self.name}:{label}" + (f":{len(names) + 1}" if names else "")
+        self.app.functions[name] = EndHook(self, hook.function if isinstance(hook, Task) else hook, name, status)
+        self.hook_names[status] = [*names, name]
+        return hook
+
     def apply_async(
         self,
         *positional: Any,
@@ -189,11 +227,23 @@ class Task(Generic[P, C, R]):
     ) -> AsyncResult[R]:
         """Sends a task with options: `apply_async("ord_1", countdown=60)`.
 
-        The forms of Celery work, too: `apply_async(("ord_1",), {"copy": True})` and `apply_async(args=["ord_1"])`.
+        The forms of Celery work, too: `apply_async(["ord_1"], {"copy": True})` and `apply_async(args=["ord_1"])`.
         """
-        given, named = arguments(positional, args, kwargs)
+        as_celery = celery_arguments(self.name, self.parameters, positional) if args is None and not kwargs else None
+        given, named = as_celery or arguments(positional, args, kwargs)
         send = cast("Callable[..., AsyncResult[R]]", self.with_options(**options).delay)
         return send(*given, **named)
+
+
+class EndHook(Task[P, Any, None]):
+    """The task that calls a hook. Its payload has only the id of the task that has ended."""
+
+    def __init__(self, of: Task[..., Any, Any], function: Callable[..., Any], name: str, status: str) -> None:
+        super().__init__(of.app, function, name, {"queue": of.queue})
+        self.of = of
+        self.status = status
+        self.takes = Hook(function, offered=2).count
+        """The number of its parameters."""
 
 
 def arguments(

@@ -6,6 +6,7 @@ else is refused with `TypeError` or `ValueError`.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import enum
 import functools
@@ -69,7 +70,8 @@ def plain(value: Any) -> Any:
         for key, item in value.items():
             if not isinstance(key, str):
                 raise TypeError(f"the key {key!r} would arrive as text; use an annotation such as dict[int, str]")
-            plain(item)
+            if type(item) not in _JSON_TYPES:
+                _named(key, plain, item)
     elif isinstance(value, list | tuple):
         for item in value:
             plain(item)
@@ -157,6 +159,14 @@ def _bind(scope: Scope, variables: tuple[Any, ...], arguments: tuple[Any, ...]) 
 def _names_of(owner: Any) -> dict[str, Any]:
     module = sys.modules.get(owner.__module__)
     return {**(vars(module) if module else {}), owner.__name__: owner}
+
+
+def _named(name: str, convert: Callable[[Any], Any], value: Any) -> Any:
+    """Adds the name of a field to the error of its conversion."""
+    try:
+        return convert(value)
+    except _MISMATCH as error:
+        raise (TypeError if isinstance(error, TypeError) else ValueError)(f"`{name}`: {error}") from error
 
 
 def _expect(data: Any, *kinds: type) -> Any:
@@ -258,10 +268,7 @@ def _record(kind: Any, scope: Scope) -> Codec:
         return {name: load_member(name, item) for name, item in _expect(data, dict).items()}
 
     def load_member(name: str, data: Any) -> Any:
-        try:
-            return member(name).load(data)
-        except _MISMATCH as error:
-            raise (TypeError if isinstance(error, TypeError) else ValueError)(f"`{name}`: {error}") from error
+        return _named(name, member(name).load, data)
 
     def load_keys(data: Any) -> dict[str, Any]:
         value = load_members(data)
@@ -273,7 +280,7 @@ def _record(kind: Any, scope: Scope) -> Codec:
         return Codec(
             kind.__name__,
             (dict,),
-            lambda value: {plain(name): member(_expect(name, str)).dump(item) for name, item in value.items()},
+            lambda value: {name: _named(name, member(_expect(name, str)).dump, item) for name, item in value.items()},
             load_keys if scope.needs_keys else load_members,
         )
     if issubclass(kind, tuple):
@@ -281,7 +288,7 @@ def _record(kind: Any, scope: Scope) -> Codec:
         return Codec(
             kind.__name__,
             (tuple,),
-            lambda value: [member(name).dump(item) for name, item in zip(names, value, strict=True)],
+            lambda value: [_named(name, member(name).dump, item) for name, item in zip(names, value, strict=True)],
             lambda data: kind(*(load_member(name, one) for name, one in zip(names, _expect(data, list), strict=False))),
         )
     return _dataclass(kind, member, load_members)
@@ -299,7 +306,7 @@ def _dataclass(kind: Any, member: Callable[[str], Codec], load_members: Callable
     def to_json(value: Any) -> dict[str, Any]:
         if type(value) is not kind:
             raise TypeError(f"a {type(value).__name__} would arrive as its base class {kind.__name__}")
-        data = {one.name: member(one.name).dump(getattr(value, one.name)) for one in fields}
+        data = {one.name: _named(one.name, member(one.name).dump, getattr(value, one.name)) for one in fields}
         if hasattr(kind, "__post_init__"):
             arrived = from_json(data)
             for one in fields:
@@ -331,31 +338,42 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
     members = [strict[at] for at in order]
     name = " | ".join(member.name for member in strict)
 
+    @functools.cache
+    def of_release(at: int) -> Codec:
+        return codec_of(hints[at], replace(scope, is_strict=True, use="0.1.3"))
+
     def select(data: Any) -> tuple[Codec, Any]:
         """The first member that would write this JSON, or else the first one that reads it."""
         readers = []
-        for member in members:
+        for at, member in zip(order, members, strict=True):
             try:
                 value = member.load(data)
                 if member.dump(value) == data:
                     return member, value
             except _MISMATCH:
                 continue
+            with contextlib.suppress(*_MISMATCH):
+                if of_release(at).dump(value) == data:
+                    return member, value
             readers.append((member, value))
         if not readers:
             raise TypeError(f"expected {name}, got {data!r:.60}")
         return readers[0]
 
     def to_json(value: Any) -> Any:
+        refusal = None
         for member in members:
             try:
                 data = member.dump(value)
-            except _MISMATCH:
+            except _MISMATCH as error:
+                refusal = error if type(value) in member.kinds else refusal
                 continue
             selected, arrived = select(data)
             if selected is member or (type(arrived) is type(value) and arrived == value):
                 return data
             raise TypeError(f"as {name}, this {type(value).__name__} would arrive as {type(arrived).__name__}")
+        if refusal is not None and (models.is_model(value) or dataclasses.is_dataclass(value)):
+            raise refusal
         select(plain(value))
         return value
 

@@ -8,11 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent import futures
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar, cast
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 TAG = "$quorate"
+
+CONCURRENT_MAX = 16
+"""The number of values of one list that a codec gets at a time."""
 
 
 class ValueCodec(Protocol):
@@ -78,6 +84,30 @@ async def opened_call(codec: ValueCodec | None, call: dict[str, Any]) -> dict[st
     if not (isinstance(args, list) and len(args) == 1 and tag_of(args[0]) == "codec"):
         return call
     return {**call, "args": [], **await opened(codec, args[0])}
+
+
+async def each(
+    convert: Callable[[ValueCodec | None, T], Awaitable[R]], codec: ValueCodec | None, items: Sequence[T]
+) -> list[R]:
+    """Converts the items concurrently, so that the waits of a slow codec do not add up. Keeps their order."""
+    if codec is None or len(items) < 2:
+        return [await convert(codec, item) for item in items]
+    if isinstance(codec, BlockingCodec):
+        return cast("list[R]", _in_new_loop(lambda inner: each(convert, inner, items), codec._codec))
+    left = iter(enumerate(items))
+    converted: dict[int, R] = {}
+
+    async def work() -> None:
+        for index, item in left:
+            converted[index] = await convert(codec, item)
+
+    workers = [asyncio.create_task(work()) for _ in items[:CONCURRENT_MAX]]
+    try:
+        await asyncio.gather(*workers)
+    finally:
+        for worker in workers:
+            worker.cancel()
+    return [converted[index] for index in range(len(items))]
 
 
 def _in_new_loop(method: Callable[[Any], Awaitable[Any]], json: Any) -> Any:

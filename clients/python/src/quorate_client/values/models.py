@@ -2,10 +2,13 @@
 
 Pydantic's JSON does not say which fields were set. So unset fields are either left out, or the member `$unset` lists
 their paths. The second form also keeps the value of a `default_factory`, and of a default that a deploy changes.
+
+Release 0.1.2 passes `$unset` to pydantic. So only a model that ignores unknown members gets it.
 """
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import enum
 import json
@@ -13,9 +16,12 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any, Literal
 
-Use = Literal["argument", "input", "result"]
+Use = Literal["argument", "input", "result", "state", "0.1.2", "0.1.3"]
 """The `argument` of a task leaves out what it can. The `input` of a run and a `result` are kept for long, so they have
-all fields. A result that would change in a detail still passes, because its work is done."""
+all fields. A result that would change in a detail still passes, because its work is done. The `state` of an actor is
+like a result, and never leaves out a field. The number of a release stands for the form of its inputs."""
+
+RELEASES: tuple[Use, ...] = "0.1.2", "0.1.3"
 
 UNSET = "$unset"
 _ROOT = "$root"
@@ -30,23 +36,16 @@ def is_model(value: object) -> bool:
 
 def dump(kind: Any, value: Any, use: Use) -> Any:
     """Raises `TypeError` if the model would change on the way."""
-    reason, similar = "its JSON is not valid", []
-    for data in _forms(value, use):
-        try:
-            arrived = load(kind, data)
-        except ValueError:
-            continue
-        if (difference := _difference(value, arrived, kind.__name__)) is None:
-            return data
-        reason = f"`{difference}` would change"
-        similar += [data] if use == "result" and dict(arrived) == dict(value) else []
-    if similar:
-        return similar[0]
-    raise TypeError(f"this {type(value).__name__} differs from the {kind.__name__} that its JSON gives: {reason}")
+    data = _exact_form(kind, value, use)
+    if not _is_marked(data) or use == "0.1.3":
+        return data
+    if use != "0.1.2" and _ignores_mark(kind, data):
+        return data
+    return _unmarked(data) if use in ("0.1.2", "state") else _without_defaults(kind, data)
 
 
 def load(kind: Any, data: Any) -> Any:
-    if not (isinstance(data, dict) and UNSET in data):
+    if not _is_marked(data):
         return kind.model_validate_json(json.dumps(data))
     value = kind.model_validate_json(json.dumps(_unmarked(data)))
     unset = {tuple(path) for path in data[UNSET]}
@@ -76,6 +75,54 @@ def unstable_field(one: Any, other: Any, place: str) -> str | None:
     )
 
 
+def _exact_form(kind: Any, value: Any, use: Use) -> Any:
+    reason, similar = None, []
+    for data in _forms(value, use):
+        try:
+            arrived = load(kind, data)
+        except ValueError as error:
+            reason = reason or f"`{_invalid_field(kind, error)}` is not valid"
+            continue
+        if (difference := _difference(value, arrived, kind.__name__)) is None:
+            return data
+        reason = f"`{difference}` would change"
+        similar += [data] if use in ("result", "state") and dict(arrived) == dict(value) else []
+    if similar:
+        return similar[0]
+    raise TypeError(f"this {type(value).__name__} differs from the {kind.__name__} that its JSON gives: {reason}")
+
+
+def _invalid_field(kind: Any, error: Any) -> str:
+    path = error.errors()[0]["loc"] if hasattr(error, "errors") else ()
+    return ".".join(map(str, (kind.__name__, *path)))
+
+
+def _ignores_mark(kind: Any, data: dict[str, Any]) -> bool:
+    try:
+        return _ROOT not in data and dict(kind.model_validate_json(json.dumps(data))) == dict(load(kind, data))
+    except Exception:  # A validator of the program may raise anything.
+        return False
+
+
+def _without_defaults(kind: Any, marked: dict[str, Any]) -> Any:
+    """Leaves out the unset fields that a reader gets back. Any other one, such as a random id, arrives as set."""
+    value = load(kind, marked)
+    for _, model in _models(value, []):
+        for name, field in type(model).model_fields.items():
+            item = getattr(model, name)
+            is_default = item in ([], {}, set()) if field.default_factory else item == field.default
+            if not is_default:
+                model.model_fields_set.add(name)
+    with contextlib.suppress(TypeError):
+        if not _is_marked(data := _exact_form(kind, value, "argument")):
+            return data
+    return _unmarked(marked)
+
+
+def _is_marked(data: Any) -> bool:
+    return isinstance(data, dict) and UNSET in data
+
+
 def _unmarked(data: dict[str, Any]) -> Any:
     return data[_ROOT] if _ROOT in data else {name: item for name, item in data.items() if name != UNSET}
 
@@ -88,12 +135,25 @@ def _forms(value: Any, use: Use) -> Iterator[Any]:
     ]
     for omits in (use == "argument", use != "argument") if unset else (False,):
         for by_alias in (True, False):
-            data = json.loads(value.model_dump_json(by_alias=by_alias, exclude_unset=omits, round_trip=True))
+            data = _json_of(value, by_alias=by_alias, exclude_unset=omits, round_trip=True)
             if omits or not unset:
                 yield data
             else:
                 has_fields = isinstance(data, dict) and not value.__pydantic_root_model__
                 yield (data if has_fields else {_ROOT: data}) | {UNSET: unset}
+
+
+def _json_of(model: Any, **options: bool) -> Any:
+    """Pydantic's own error does not name the field."""
+    try:
+        return json.loads(model.model_dump_json(**options))
+    except ValueError:
+        for name in dict(model):
+            try:
+                model.model_dump_json(include={name}, **options)
+            except ValueError as error:
+                raise TypeError(f"`{type(model).__name__}.{name}` has no JSON: {error}") from error
+        raise
 
 
 def _parts(value: Any) -> dict[Any, Any]:
@@ -132,7 +192,9 @@ def _difference(sent: Any, arrived: Any, place: str) -> str | None:
             return place
     elif not is_record and sent != arrived:
         return place
-    return next(filter(None, (_difference(part, theirs[step], f"{place}.{step}") for step, part in ours.items())), None)
+    names = sent if isinstance(sent, Mapping) and not is_record else ours
+    inner = (_difference(ours[step], theirs[step], f"{place}.{name}") for step, name in zip(ours, names, strict=True))
+    return next(filter(None, inner), None)
 
 
 def _changed_private(sent: Any, arrived: Any) -> set[str]:

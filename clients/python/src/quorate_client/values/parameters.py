@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import functools
 import inspect
+import json
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
@@ -47,6 +48,19 @@ class Parameters:
             if len(self._fitting) < _SHAPES_MAX:
                 self._fitting.add(shape)
 
+    def has(self, name: str) -> bool:
+        """True if a parameter has this name."""
+        return name in self._inner.parameters and name not in self._more
+
+    def allows(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+        """True if the function takes these arguments, and they fit all annotations, also those such as `int`."""
+        try:
+            self.check(args, kwargs)
+            self._convert(args, kwargs, Codec.dump, self._checking)
+        except TypeError:
+            return False
+        return True
+
     def _bind(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
         try:
             self._inner.bind(*args, **kwargs)
@@ -84,10 +98,14 @@ class Parameters:
             raise TypeError(str(error)) from error
 
     def dump_result(self, result: Any) -> Any:
-        """A result that does not fit the annotation stays as it is, because the work is done."""
+        """JSON that does not fit the annotation stays as it is, because the work is done. Other misfits raise."""
         try:
             return self._result.dump(result)
-        except (TypeError, ValueError):
+        except (TypeError, ValueError) as error:
+            try:
+                json.dumps(result)
+            except (TypeError, ValueError):
+                raise error from None
             return result
 
     def load_result(self, data: Any) -> Any:
@@ -103,6 +121,11 @@ class Parameters:
     @functools.cached_property
     def _codecs(self) -> dict[str, Codec]:
         return {name: codec_of(hint, Scope(use=self._use)) for name, hint in self._hints.items()}
+
+    @functools.cached_property
+    def _checking(self) -> dict[str, Codec]:
+        unchecked = (name for name, codec in self._codecs.items() if codec is PLAIN)
+        return self._codecs | {name: codec_of(self._hints[name], Scope(is_strict=True)) for name in unchecked}
 
     @functools.cached_property
     def _result(self) -> Codec:

@@ -2,7 +2,7 @@
 
 ```text
 supervisor ── Run, Stop, Drain ──▶ child
-           ◀─ Ready, Ended ───────
+           ◀─ Ready, Timer, Ended
 ```
 """
 
@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import marshal
 import mmap
+import os
 import struct
+import tempfile
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -19,6 +21,7 @@ RUN = "run"
 STOP = "stop"
 DRAIN = "drain"
 READY = "ready"
+TIMER = "timer"
 ENDED = "ended"
 """The first item of a message:
 
@@ -26,6 +29,7 @@ ENDED = "ended"
 - `STOP, number`
 - `DRAIN, 0`: workflows and actors end their leases soon
 - `READY`
+- `TIMER, number, is_on`: a function with a timeout and a codec begins or has returned
 - `ENDED, number, outcome`; the outcome is a result, the fields of a `Failed`, or `None` if the function did not start
 """
 
@@ -40,6 +44,14 @@ _LENGTH = struct.Struct("I")
 def frame(*message: Any) -> bytes:
     body = marshal.dumps(message)
     return _LENGTH.pack(len(body)) + body
+
+
+def shared_file() -> int:
+    """The descriptor of a new file without a name."""
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create("quorate-worker")
+    with tempfile.TemporaryFile() as file:
+        return os.dup(file.fileno())
 
 
 class Frames:

@@ -2,7 +2,7 @@
 
 Its event loop runs `async def` functions. A plain function that has the process to itself runs in the main thread
 while the loop pauses, so that a signal can interrupt it, also in a system call. Its attempt needs no asyncio task
-unless it has a timeout or a span.
+unless it has a timeout, a span or a codec.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from typing import Any, NamedTuple, NoReturn
 
@@ -206,7 +206,8 @@ class Child:
         task_id, queue, payload, attempt = fields
         task = self._attempts[number] = Leased(task_id, queue, payload, attempt, token="", until=0.0)
         function = find(self._app.functions, task.name) if is_alone and not task.is_run else None
-        if function and not function.is_async and function.timeout is None and not tracing.is_on():
+        is_plain = function is not None and not function.is_async and not functions.needs_loop(function)
+        if function and is_plain and function.timeout is None and not tracing.is_on():
             self._next_inline = number
             self._loop.stop()
         else:
@@ -240,10 +241,23 @@ class Child:
             return self._report(number, await self._executor.run(task))
         threads = Watched(self._main_thread if is_alone else self._threads)
         try:
-            outcome = await functions.run(self._app.functions, task, threads)
+            outcome = await functions.run(
+                self._app.functions, task, threads, functools.partial(self._timed, number, task)
+            )
         finally:
             await threads.free()
         self._report(number, outcome)
+
+    @contextlib.contextmanager
+    def _timed(self, number: int, task: Leased) -> Iterator[None]:
+        """Keeps the time of a codec out of the supervisor's timer."""
+        function = find(self._app.functions, task.name)
+        if function is None or function.timeout is None or not functions.needs_loop(function):
+            yield
+            return
+        self._socket.sendall(frame(channel.TIMER, number, True))
+        yield
+        self._socket.sendall(frame(channel.TIMER, number, False))
 
     def _ended(self, number: int, run: asyncio.Task[None]) -> None:
         if number in self._attempts:

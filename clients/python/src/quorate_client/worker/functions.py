@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import math
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent import futures
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any
 
 from ..current import framework, tracing
 from ..current.hooks import Hooks
 from ..current.running import RunningTask, running
-from ..errors import Retry
+from ..durable.errors import NOT_STORED, Fail
+from ..errors import NotFoundError, QuorateError, Retry
 from ..tasks.names import find
-from ..tasks.task import Task
+from ..tasks.task import EndHook, Task
 from ..transport.http import decode, encode
 from ..values.envelopes import CodecError, ValueCodec, opened_call, sealed
+from .codec_retries import RetryingCodec
+from .hook_arguments import hook_arguments
 from .leased import Leased
 from .threads import in_thread
 from .tracebacks import FRAMES_MAX as FRAMES_MAX
@@ -54,9 +59,15 @@ Outcome = Succeeded | Failed | HandedBack
 
 
 async def run(
-    functions: dict[str, Task[..., Any, Any]], leased: Leased, threads: futures.Executor
+    functions: dict[str, Task[..., Any, Any]],
+    leased: Leased,
+    threads: futures.Executor,
+    around_call: Callable[[], AbstractContextManager[None]] = contextlib.nullcontext,
 ) -> Succeeded | Failed:
-    """Runs one attempt, in an asyncio task of its own. Cancel that one to stop the attempt."""
+    """Runs one attempt, in an asyncio task of its own. Cancel that one to stop the attempt.
+
+    `around_call` surrounds the part to which the timeout applies.
+    """
     payload = leased.payload
     if not leased.names_a_function:
         return Failed('the payload names no function; send {"task": "name", "args": […]}', retry=False)
@@ -66,18 +77,21 @@ async def run(
     task = find(functions, leased.name)
     if task is None:
         return Failed(f"the worker has no task `{leased.name}`; it has {', '.join(sorted(functions)) or 'none'}")
-    codec = task.app.caller.codec
+    codec = None if task.app.caller.codec is None else RetryingCodec(task.app.caller.codec)
     try:
-        given = await opened_call(codec, {"args": args, "kwargs": kwargs})
-        args, kwargs = task.parameters.load(given["args"], given["kwargs"])
-    except CodecError as error:
-        return Failed(describe(error))
+        if isinstance(task, EndHook):
+            args = await hook_arguments(task, codec, *args)
+        else:
+            given = await opened_call(codec, {"args": args, "kwargs": kwargs})
+            args, kwargs = task.parameters.load(given["args"], given["kwargs"])
+    except (CodecError, QuorateError) as error:
+        return Failed(describe(error), retry=not isinstance(error, NotFoundError))
     except TypeError as error:
         return Failed(f"an argument of `{task.name}` does not fit its annotation: {error}", retry=False)
     current = RunningTask(leased.id, task.name, leased.queue, leased.attempt, args, kwargs, _trace_of(payload))
     running.set(current)
     try:
-        with tracing.span_of(current):
+        with around_call(), tracing.span_of(current):
             result = await call(functools.partial(task.function, *args, **kwargs), task, threads)
     except asyncio.CancelledError:
         if leased.is_given_back:
@@ -88,20 +102,22 @@ async def run(
         return Failed(f"{retry}\nCaused by {describe(cause)}" if cause else str(retry), after=retry.after)
     except Exception as error:
         return Failed(describe(error), retry=is_retried(error, task.retry_for))
+    if isinstance(task, EndHook):
+        return Succeeded(b"null")
     if codec is not None:
         return await _sealed_result(task, result, codec)
     return checked(task.name, result, task.parameters.dump_result)
 
 
 async def _sealed_result(task: Task[..., Any, Any], result: Any, codec: ValueCodec) -> Succeeded | Failed:
-    """The limit applies to the encoded result. Like `checked`, it never asks for another attempt."""
+    """The limit applies to the encoded result."""
     outcome = checked(task.name, result, task.parameters.dump_result, bytes_max=math.inf)
     if isinstance(outcome, Failed):
         return outcome
     try:
         return checked(task.name, await sealed(codec, decode(outcome.result)))
     except CodecError as error:
-        return Failed(describe(error), retry=False)
+        return Failed(f"{NOT_STORED}: {describe(error)}")
 
 
 def _trace_of(payload: dict[str, Any]) -> dict[str, str]:
@@ -110,7 +126,14 @@ def _trace_of(payload: dict[str, Any]) -> dict[str, str]:
 
 
 def is_retried(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
+    """The same rule holds for tasks and for steps."""
+    if _has_fail(error):
+        return False
     return isinstance(error, (Retry, *kinds)) or any(is_retried(member, kinds) for member in members(error))
+
+
+def _has_fail(error: BaseException) -> bool:
+    return isinstance(error, Fail) or any(map(_has_fail, members(error)))
 
 
 async def call(function: Callable[[], Any], task: Task[..., Any, Any], threads: futures.Executor) -> Any:
@@ -127,6 +150,11 @@ async def call(function: Callable[[], Any], task: Task[..., Any, Any], threads: 
             raise  # It is the function's own.
         # The cause is the cancellation, which shows where the function waited.
         raise TimeoutError(too_long(task)) from error.__cause__
+
+
+def needs_loop(task: Task[..., Any, Any]) -> bool:
+    """True if an attempt waits for I/O before or after its function. That time does not count towards its timeout."""
+    return task.app.caller.codec is not None or isinstance(task, EndHook)
 
 
 def too_long(task: Task[..., Any, Any]) -> str:
@@ -202,8 +230,9 @@ def checked(
     try:
         text = encode(dump(result))
     except Exception as error:
-        return Failed(f"`{name}` must return JSON, or what its return annotation says: {error}", retry=False)
+        detail = f"`{name}` must return JSON, or a value that its return annotation restores"
+        return Failed(f"{NOT_STORED}: {detail}: {error}", retry=False)
     if len(text) > bytes_max:
         detail = f"`{name}` returned {len(text)} bytes of JSON; the limit is {bytes_max}"
-        return Failed(f"{detail}. Store the result elsewhere, and return its key", retry=False)
+        return Failed(f"{NOT_STORED}: {detail}. Store the result elsewhere, and return its key", retry=False)
     return Succeeded(text)

@@ -20,8 +20,9 @@ from collections.abc import Sequence
 
 from ..app import Quorate
 from . import child, interpreter, logs, signals
+from .channel import shared_file
 from .child import Descriptors
-from .loading import load
+from .loading import load, own_modules
 
 log = logging.getLogger("quorate.worker")
 
@@ -40,6 +41,11 @@ class Launcher:
         self._obstacle = _obstacle() or next((f"`{module}` has an exit handler" for module in exiting), None)
         if self._obstacle:
             log.info("each process imports the app itself, because %s", self._obstacle)
+            # The modules of a large project do not fit into a command line.
+            modules = shared_file()
+            os.write(modules, json.dumps(own_modules(app)).encode())
+            os.set_inheritable(modules, True)
+            self._settings |= {"modules": modules, "argv": sys.argv}
         signals.reset_in_forks()
 
     @property
@@ -116,10 +122,14 @@ def _disconnect(keep: Descriptors) -> None:
 def _serve_spawned(text: str) -> None:
     settings = json.loads(text)
     sys.path[:] = settings["path"]
+    sys.argv[:] = settings["argv"]
+    # All children share the position in this file.
+    modules = json.loads(os.pread(settings["modules"], os.fstat(settings["modules"]).st_size, 0))
+    os.close(settings["modules"])
 
     def prepare() -> Quorate:
         with logs.around_import(settings["log_level"]):
-            return load(settings["name"])
+            return load(settings["name"], modules)
 
     child.main(prepare, Descriptors(*settings["descriptors"]), settings["threads_max"])
 

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import logging
 import os
 import sys
+from collections.abc import Sequence
 
 from ..app import Quorate
 from .logs import configure_logging as configure_logging
+from .sharing import is_library
+
+log = logging.getLogger("quorate.worker")
 
 
-def load(name: str) -> Quorate:
-    """The app in a module: `package.module:variable`."""
+def load(name: str, further: Sequence[str] = ()) -> Quorate:
+    """The app in a module: `package.module:variable`. It also imports the modules in `further`."""
     module, _, variable = name.partition(":")
     if os.getcwd() not in sys.path:
         sys.path.insert(0, os.getcwd())
@@ -20,12 +25,25 @@ def load(name: str) -> Quorate:
     imported = importlib.import_module(module)
     # The module may have named the settings.
     _set_up_django()
+    for other in further:
+        try:
+            importlib.import_module(other)
+        except ImportError as error:
+            log.warning("the supervisor has the module `%s`, but its child cannot import it: %s", other, error)
     app = getattr(imported, variable or "app", None)
     if not isinstance(app, Quorate):
         raise SystemExit(
             f"error: `{name}` is no Quorate object; name one as module:variable, for example shop.tasks:app"
         )
     return app
+
+
+def own_modules(app: Quorate) -> list[str]:
+    """The program's modules in this process. `manage.py` and Django's checks import more of them than `load` does."""
+    declaring = {task.__module__ for task in app.functions.values()} | {kind.module for kind in app.kinds.values()}
+    packages = {str(module).partition(".")[0] for module in declaring} - {"quorate_client"}
+    names = [name for name in list(sys.modules) if not name.endswith("main__")]
+    return [name for name in names if name.partition(".")[0] in packages or not is_library(name)]
 
 
 def _set_up_django() -> None:

@@ -8,7 +8,6 @@ import logging
 import os
 import signal
 import socket
-import tempfile
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -16,9 +15,9 @@ from typing import Any
 
 from ..tasks.task import Task
 from . import channel
-from .channel import Frames, Status, frame
+from .channel import Frames, Status, frame, shared_file
 from .child import Descriptors
-from .functions import Failed, HandedBack, Outcome, Succeeded, too_long
+from .functions import Failed, HandedBack, Outcome, Succeeded, needs_loop, too_long
 from .launch import Launcher
 from .leased import Leased
 
@@ -192,7 +191,7 @@ class Process:
                 lifeline, ours = os.pipe()
                 theirs.callback(os.close, lifeline)
                 self._files.callback(os.close, ours)
-                status = _shared_file()
+                status = shared_file()
                 theirs.callback(os.close, status)
                 os.ftruncate(status, Status.BYTES)
                 self._status = self._files.enter_context(contextlib.closing(Status(status)))
@@ -234,7 +233,15 @@ class Process:
         task = attempt.task
         fields = task.id, task.queue, task.payload, task.attempt
         self._send(frame(channel.RUN, attempt.number, attempt.start_by, not self.is_shared, *fields))
-        if attempt.function is not None and attempt.function.timeout is not None:
+        if attempt.function is not None and not needs_loop(attempt.function):
+            self._set_timer(attempt, is_on=True)
+
+    def _set_timer(self, attempt: Attempt, *, is_on: bool) -> None:
+        if attempt.is_stopping:
+            return
+        if attempt.timer:
+            attempt.timer.cancel()
+        if is_on and attempt.function is not None and attempt.function.timeout is not None:
             attempt.timer = self._loop.call_later(attempt.function.timeout, self._time_out, attempt)
 
     def _time_out(self, attempt: Attempt) -> None:
@@ -322,10 +329,11 @@ class Process:
                     self._send_attempt(attempt)
                 self._changed(self)
                 continue
-            for attempt in self.attempts:
-                if attempt.number == details[0]:
-                    self._end(attempt, _ending(details[1]))
-                    break
+            named = next((one for one in self.attempts if one.number == details[0]), None)
+            if named is not None and kind == channel.TIMER:
+                self._set_timer(named, is_on=details[1])
+            elif named is not None:
+                self._end(named, _ending(details[1]))
         return bool(received)
 
 
@@ -347,10 +355,3 @@ def _fate(code: int) -> str:
         return f"exited with code {code}"
     name = next((known.name for known in signal.Signals if known == -code), f"signal {-code}")
     return f"was killed by {name}" + (", perhaps for its memory" if -code == signal.SIGKILL else "")
-
-
-def _shared_file() -> int:
-    if hasattr(os, "memfd_create"):
-        return os.memfd_create("quorate-status")
-    with tempfile.TemporaryFile() as file:
-        return os.dup(file.fileno())

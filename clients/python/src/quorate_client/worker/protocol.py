@@ -24,6 +24,9 @@ REASON_BYTES_MAX = 255
 HOLD_SECONDS = 1.0
 """Time for which a worker keeps an unknown task if the cluster cannot pause it."""
 
+HOOKS_SECONDS = 5.0
+"""Time for which a task waits until the cluster has its hooks. Then it is handed back."""
+
 
 class Completed(TypedDict):
     """The answer for one completed task. A refused one has a `code`."""
@@ -99,6 +102,10 @@ class Protocol:
         body = {"lease_token": task.token, "lease": span_text(self.lease_seconds)}
         await self._change(task, "extend", body, timeout=max(task.until - asked_at, 1.0))
         task.until = asked_at + self.lease_seconds
+
+    async def set_hooks(self, task: Leased, names: dict[str, list[str]]) -> None:
+        body = {"lease_token": task.token, "lease": span_text(self.lease_seconds), "hooks": names}
+        await self._change(task, "extend", body, timeout=HOOKS_SECONDS)
 
     async def _change(self, task: Leased, action: str, body: object, timeout: float | None = None) -> TaskInfo:
         path = f"/v1/tasks/{task.id}/{action}"

@@ -27,6 +27,7 @@ from ..errors import ApiError, InvalidRequestError, QuorateError
 from ..tasks.names import find
 from . import declarations, former_queues
 from .functions import Failed, HandedBack, Outcome, describe
+from .hook_names import HookNames
 from .leased import Holdings, Leased
 from .leases import Leases
 from .protocol import Protocol
@@ -108,6 +109,7 @@ class Worker:
         self._running: dict[asyncio.Task[None], Leased] = {}
         self._stop = asyncio.Event()
         self._retries = DeclaredRetries(app)
+        self._hook_names = HookNames(self._protocol)
         self._chooses_queues = not queues
         self._former_queues: set[str] | None = None
 
@@ -159,7 +161,8 @@ class Worker:
         for queue, rate in self.app.rates.items():
             await _log_refusal(f"the rate of `{queue}`", self.app.queues.configure(queue, rate_per_second=rate))
         for name, schedule in self.app.declared_schedules.items():
-            await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, schedule.body))
+            body = schedule.with_hooks(self.app.functions)
+            await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, body))
         for consumer in served_by(self.app, self.queues):
             await consumer.register()
 
@@ -290,7 +293,14 @@ class Worker:
                 task.run.add_done_callback(self._ended)
 
     async def _run(self, task: Leased) -> None:
-        await self._runner.run(task, functools.partial(self._report, task, time.perf_counter()))
+        report = functools.partial(self._report, task, time.perf_counter())
+        function = find(self.app.functions, task.name) if task.names_a_function else None
+        if function is not None and function.hook_names:
+            try:
+                await self._hook_names.send(task, function)
+            except QuorateError as error:
+                return report(HandedBack(f"the cluster does not take its hooks, which need format 5: {error}"))
+        await self._runner.run(task, report)
 
     def _report(self, task: Leased, started: float, outcome: Outcome) -> None:
         self._holdings.took(time.perf_counter() - started)

@@ -84,7 +84,7 @@ class Workflow:
 
     @property
     def is_replaying(self) -> bool:
-        """True while the function passes what the journal has already. Use it to keep logs from repeating."""
+        """True at a place that the run is known to have passed before. Use it to keep logs from repeating."""
         return self._playback.is_replaying
 
     @property

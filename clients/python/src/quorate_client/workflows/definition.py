@@ -18,7 +18,8 @@ from ..durable.startable import StartOptions as StartOptions
 from ..durable.targets import op_for
 from ..durable.turns import send_with_turn
 from ..durable.values import LARGE_BYTES_MAX, bound_parameters, check_size, limit_of
-from ..transport.http import conditions, encode, fresh_key
+from ..tasks.repeats import in_any_form
+from ..transport.http import Caller, conditions, encode, fresh_key
 from ..values.codecs import plain
 from ..values.spans import Span, span_text
 from . import starts
@@ -99,12 +100,17 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
             body["signal"] = {"name": signal[0], "data": json.loads(encode(plain(signal[1])))}
         if self.options.get("reuse"):
             body["reuse"] = True
-        if signal or "reuse" in body:
-            headers |= conditions()
         check_size("the input", body["input"], limit_of(self.app, LARGE_BYTES_MAX))
-        return after_commit(
-            self.app, lambda caller: starts.start(caller, handle.kind, handle.key, body, headers), handle
-        )
+
+        async def start(caller: Caller) -> None:
+            async def send(data: Any) -> None:
+                # The cluster keeps a refusal under its idempotency key.
+                own = headers | conditions() if signal or "reuse" in body else headers
+                await starts.start(caller, handle.kind, handle.key, body | {"input": data}, own)
+
+            await in_any_form(send, body["input"], functools.partial(self.dump_input, args, kwargs))
+
+        return after_commit(self.app, start, handle)
 
     def handle(self, key: str) -> Handle[R]:
         """The run with this key. Sends no request."""

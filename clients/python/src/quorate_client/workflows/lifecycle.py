@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from ..current.running import in_workflow
 from ..durable.call_options import NO_OPTIONS
-from ..durable.errors import Cancelled, ChildFailedError, Fail, StepFailedError, error_text
+from ..durable.errors import NOT_STORED, Cancelled, ChildFailedError, Fail, StepFailedError, error_text
 from ..durable.types import Origin
 from .children import Children
 from .context import Restart, Workflow
@@ -57,11 +57,20 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
     if ending.kind in ("succeed", "restart"):
         await playback.loop.idle()
         ending = _unseen_failure(playback) or ending
+    unstored = next(filter(_is_not_stored, _leaves(ending.value)), None) if ending.kind == "fail" else None
+    # A worker of an earlier release may have begun the undo.
+    if unstored is not None and not playback.unasked and CHILDREN not in playback.journal.entries:
+        playback.mismatch = str(unstored)
+        return Ending("bug", unstored)
     if ending.kind in ("fail", "cancelled") and context._compensations:
         await _stop_children(definition, playback, context)
         while context._compensations:
             await _compensate(playback, context._compensations.pop())
     return ending
+
+
+def _is_not_stored(error: BaseException) -> bool:
+    return isinstance(error, StepFailedError | ChildFailedError) and error.error.startswith(NOT_STORED)
 
 
 def _unseen_failure(playback: Playback) -> Ending | None:

@@ -10,6 +10,7 @@ from ..durable.large import unpacked
 from ..durable.types import RunStatus
 from ..transport.client import Client
 from ..transport.http import Caller, decode, prefer, run_blocking
+from ..values.envelopes import each, opened
 
 WAIT_SECONDS = 5.0
 """The wait of one request. It is short, because a node that stops does not end it."""
@@ -59,9 +60,13 @@ class Output:
         )
         page = decode(answer.content)
         wanted = [one for one in page["data"] if self._has_events or one["type"] == "output"]
+        emitted = [one for one in wanted if one["type"] == "output"]
+        values = await each(opened, caller.codec, [one.get("value") for one in emitted])
+        for one, value in zip(emitted, values, strict=True):
+            one["value"] = value
         return [await _item(caller, one) for one in wanted], page["cursor"], page["ended"]
 
 
 async def _item(caller: Caller, data: dict[str, Any]) -> OutputItem:
-    value = data.get("value") if data["type"] == "progress" else await unpacked(caller, data.get("value"))
+    value = data.get("value") if data["type"] in ("progress", "output") else await unpacked(caller, data.get("value"))
     return OutputItem(data["cursor"], value, data["type"], data.get("step"), data.get("execution"), data.get("status"))

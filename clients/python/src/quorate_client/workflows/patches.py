@@ -12,12 +12,12 @@ from .playback import Playback
 
 
 class Patch:
-    """True if the journal has its marker, or if nothing is left to replay. Then the marker is recorded."""
+    """True if the journal has its marker, or if the run is here for the first time. Then the marker is recorded."""
 
     def __init__(self, playback: Playback, name: str, version: int) -> None:
         playback.check_open()
         marker = PATCH + fitting_label(name)
-        is_applied = marker in playback.journal.entries or not playback.is_replaying
+        is_applied = marker in playback.journal.entries or not playback.was_here
         self._marker = playback.mark(marker, {"op": "step", "value": version}, lambda _: None) if is_applied else None
 
     def __await__(self) -> Generator[Any, None, bool]:

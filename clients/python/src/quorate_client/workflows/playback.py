@@ -24,7 +24,7 @@ from ..durable.values import time_of
 from ..values.spans import time_text
 from .journal import Identity, Journal, MismatchError, Names, entry_type
 from .loop import WorkflowLoop, present_site
-from .markers import STOP, is_marker
+from .markers import CHILDREN, STOP, is_marker
 from .operation import Closed, Operation, Stopped, is_cancellation
 from .sites import Site
 from .steps import Step, running_step
@@ -61,17 +61,31 @@ class Playback:
         self.is_ending = False
         """True once the function has ended. Asyncio tasks that it has left behind start nothing new."""
         self.is_closed = False
+        self.delivered = 0
+        """The number of outcomes that the function has got."""
+        self.delivered_before = -1
+        """The same at the end of an earlier pass, if this process knows it."""
         self._names = Names()
         self._unasked = dict.fromkeys(name for name, entry in journal.entries.items() if not is_marker(entry))
         self._ready: list[tuple[int, str]] = []
-        self._recorded = len(journal.ranks)
+        self._has_found_entry = False
+        """True if the function has asked for a recorded operation since its last outcome."""
         self._cancellation = _Cancellation()
         if (stop := journal.entries.get(STOP)) is not None:
             self._stop_at(time_of(stop["any"][0]["until"]))
 
     @property
+    def was_here(self) -> bool:
+        """True if the journal proves that an earlier pass has reached the present place.
+
+        Only recorded operations prove that. Outcomes do not, because several can arrive before a run wakes up.
+        """
+        undo_is_ahead = CHILDREN in self.journal.entries and not self.is_ending
+        return bool(self._unasked) or self._has_found_entry or undo_is_ahead
+
+    @property
     def is_replaying(self) -> bool:
-        return bool(self._unasked) or (bool(self._ready) and self._ready[0][0] < self._recorded)
+        return self.was_here or self.delivered <= self.delivered_before
 
     @property
     def size(self) -> int:
@@ -114,6 +128,7 @@ class Playback:
         if entry is None and self.is_ending and not is_main:
             raise Closed
         self._unasked.pop(identity.name, None)
+        self._has_found_entry |= entry is not None
         operation = self._add(Operation(identity, work, read), entry)
         operation.site = site
         return operation
@@ -182,6 +197,8 @@ class Playback:
 
     def _deliver(self, name: str) -> None:
         entry, operation, cancellation = self.journal.entries[name], self.unresolved[name], self._cancellation
+        self.delivered += 1
+        self._has_found_entry = False
         is_cancelled = is_cancellation(entry)
         if name == STOP or (is_cancelled and operation.follows_cancellation and not operation.is_stopped):
             self._stop()

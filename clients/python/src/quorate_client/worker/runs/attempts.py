@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 
 from ...current import tracing
 from ...current.running import RunningTask, in_workflow, running
-from ...durable.errors import Fail
 from ...durable.types import Entry
 from ...durable.values import LARGE_BYTES_MAX, limit_of
 from ...errors import Retry
@@ -29,7 +28,7 @@ log = logging.getLogger("quorate.worker")
 class Attempted(NamedTuple):
     fields: dict[str, Any]
     blocks: bool = False
-    """True after the last attempt of an `on_failure` function. Its entry stays open, so `resume` tries it again."""
+    """True if the run cannot go on. The entry of the step stays open, so `resume` tries it again."""
 
 
 def next_attempt(run: Leased, name: str, entry: Entry | None, emit: Callable[[Any], None]) -> RunningStep:
@@ -64,8 +63,17 @@ async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.
     outcome = functions.checked(task.name, result, task.parameters.dump_result, limit_of(task.app, LARGE_BYTES_MAX))
     if isinstance(outcome, functions.Succeeded):
         return Attempted({"value": step.recordable(json.loads(outcome.result.decode()))})
-    # Nobody reads the result of an `on_failure` function.
-    return Attempted({"value": None}) if step.is_compensation else _failed(step, outcome.error, None)
+    return not_stored(step, outcome.error)
+
+
+def not_stored(step: Step, error: str) -> Attempted:
+    """The outcome of a step whose work is done, and whose result cannot be stored."""
+    if step.is_compensation:
+        # Nobody reads the result of an `on_failure` function.
+        return Attempted({"value": None})
+    if step.starts_once:
+        return _failed(step, error, None)
+    return Attempted({"error": shortened(error), "retry_in": span_text(0.0)}, blocks=True)
 
 
 def lost(step: Step) -> Attempted:
@@ -74,7 +82,7 @@ def lost(step: Step) -> Attempted:
 
 
 def _pause(step: Step, error: Exception, number: int) -> float | None:
-    if isinstance(error, Fail) or not functions.is_retried(error, step.task.retry_for):
+    if not functions.is_retried(error, step.task.retry_for):
         return None
     pause = step.pause_after(number)
     return error.after if pause is not None and isinstance(error, Retry) and error.after is not None else pause

@@ -18,19 +18,23 @@ from concurrent import futures
 from datetime import datetime, timedelta
 from typing import Any
 
-from ...durable.large import piece_names, pieces_in, read_journal
+from ...durable.errors import NOT_STORED
+from ...durable.large import LargeValueError, piece_names, pieces_in, read_journal
 from ...durable.types import Entry, Origin
 from ...durable.values import time_of
+from ...values.envelopes import CodecError, each
 from ...values.spans import span_text
 from ...workflows import lifecycle
 from ...workflows.definition import WorkflowDef
 from ...workflows.journal import Journal
-from ...workflows.markers import PREFIX, STOP
+from ...workflows.markers import PATCH, PREFIX, STOP
 from ...workflows.operation import Operation
 from ...workflows.patches import patched_version
 from ...workflows.playback import Playback
 from ...workflows.steps import Step
+from ..codec_retries import RetryingCodec
 from ..leased import Leased
+from .cache import RunCache
 from .commits import Answer, Lease, RefusedError, fitting, shortened
 from .packing import Packing
 from .protocol import HAND_BACK_SECONDS
@@ -53,10 +57,19 @@ ENTRIES_MAX = 1000
 REPLAYED_ENTRIES = 100
 """With `replays`, a longer journal is replayed only once for each so many entries."""
 
+_DELIVERED = b"delivered"
+
 
 class Execution:
     def __init__(
-        self, definition: WorkflowDef[..., Any], run: Leased, lease: Lease, threads: futures.Executor, *, replays: bool
+        self,
+        definition: WorkflowDef[..., Any],
+        run: Leased,
+        lease: Lease,
+        threads: futures.Executor,
+        *,
+        replays: bool,
+        cache: RunCache | None = None,
     ) -> None:
         self._definition = definition
         self._run = run
@@ -68,8 +81,10 @@ class Execution:
         self._is_cancel_pending: bool = run.payload["cancel_pending"]
         self._has_more_news = False
         self._block: str | None = None
-        self._steps = Steps(run, threads, self._wakeup.set, self._now)
-        self._packing = Packing(definition.app.caller, run.queue, self._key)
+        self._cache = cache or RunCache()
+        self._caller = self._cache.caller_for(run, definition.app.caller)
+        self._packing = Packing(self._caller, run.queue, self._key)
+        self._steps = Steps(run, threads, self._wakeup.set, self._now, self._caller)
         self._input: Any = None
         self._then: Any = None
         """The end of the run, once its value is packed."""
@@ -98,7 +113,9 @@ class Execution:
         await self._packing.load(entries)
         if not await self._receive_input():
             return
-        self._begin(self._packing.journal)
+        if isinstance(self._caller.codec, RetryingCodec):
+            self._caller.codec.has_work_begun = True
+        self._begin(self._packing.journal, int(self._cache.get(self._run, _DELIVERED) or -1))
         try:
             while await self._advance():
                 pass
@@ -116,10 +133,12 @@ class Execution:
         if self._playback.fresh or self._playback.notes:
             self._start_fresh()
         await self._pack()
-        then = "continue" if steps.running or self._has_more_news else await self._ending()
+        is_busy = bool(steps.running or steps.finished)
+        then = "continue" if is_busy or self._has_more_news else await self._ending()
         if then != "continue" or self._finished or self._ops or self._has_more_news:
             return await self._commit(then)
-        if not (steps.running or self._watches_strays()):
+        if not (is_busy or self._watches_strays()):
+            self._cache.put(self._run, _DELIVERED, b"%d" % self._playback.delivered)
             return await self._commit("park")
         is_waiting = len(self._playback.unresolved) > len(steps.running)
         return await self._wakeup.wait(NEWS_SECONDS if is_waiting else None) or await self._commit("continue")
@@ -158,6 +177,9 @@ class Execution:
             self._started.append({name: op[name] for name in op.keys() - {"value", "error"}})
         elif isinstance(operation.work, Step):
             self._steps.start(operation, operation.work, entry)
+        elif operation.name.startswith(PATCH):
+            # It comes first in the commit. A later operation without it would make the patch false in a replay.
+            self._finished.append(operation.op())
         elif not operation.is_stopped:
             self._started.append(operation.op())
 
@@ -168,14 +190,24 @@ class Execution:
         return operation.is_stopped or (self._is_cancel_pending and operation.is_awaited)
 
     async def _pack(self) -> None:
-        """Further steps may finish while a codec works."""
-        steps, packing = self._steps, self._packing
-        while steps.finished or self._started or packing.ops:
-            finished, started, steps.finished, self._started = steps.finished, self._started, [], []
-            self._finished += packing.ops + await packing.packed_ops(finished)
-            packing.ops = []
-            if started:
-                self._ops += await packing.packed_ops(started)
+        """Ops that come while a codec works go into the next commit. A step that streams would delay this one."""
+        finished, self._steps.finished = self._steps.finished, []
+        started, self._started = self._started, []
+        self._finished += self._packing.ops
+        self._packing.ops = []
+        for ops in await each(lambda _, op: self._packed([op]), self._caller.codec, finished):
+            self._finished += ops
+        if started:
+            self._ops += await self._packed(started)
+
+    async def _packed(self, ops: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """After an error the lease goes on, so that the steps which have run are recorded."""
+        try:
+            return await self._packing.packed_ops(ops)
+        except (CodecError, LargeValueError) as error:
+            names = ", ".join(f"`{op['name']}`" for op in ops[:5] if "name" in op)
+            self._block = f"a value of {names} cannot be stored: {error}"
+            return []
 
     async def _commit(self, then: Any) -> bool:
         """False if it has ended the lease."""
@@ -212,8 +244,8 @@ class Execution:
             self._unlearned, ops = ops, []
         else:
             self._unlearned = []
-        for entry in changed_entries(ops, news, self._playback.journal.entries):
-            self._playback.learn(await self._packing.opened(entry))
+        for entry in await self._packing.all_opened(changed_entries(ops, news, self._playback.journal.entries)):
+            self._playback.learn(entry)
         self._is_cancel_pending = answer["cancel_pending"] and not any(op.get("cancelled") for op in self._ops)
 
     # The start and the end of a pass
@@ -237,9 +269,10 @@ class Execution:
         self._input = await self._packing.input(data)
         return True
 
-    def _begin(self, journal: Journal) -> None:
+    def _begin(self, journal: Journal, delivered_before: int) -> None:
         run = self._run.payload
         playback = self._playback = Playback(journal, self._wakeup.set, self._now)
+        playback.delivered_before = delivered_before
         playback.deadline = time_of(run["deadline_at"]) if "deadline_at" in run else None
         playback.lease = (time_of(run["lease_until"]) - self._leased_at[0]).total_seconds()
         playback.usage.add_pieces(run["input"])
@@ -268,7 +301,10 @@ class Execution:
         if ending.kind != "succeed" and self._watches_strays() and not await self._steps.strays_have_ended():
             return self._blocked(self._steps.stray_reason())
         if self._then is None:
-            ops, self._then = await self._packing.packed_then(then_of(self._definition, self._run, ending))
+            try:
+                ops, self._then = await self._packing.packed_then(then_of(self._definition, self._run, ending))
+            except (CodecError, LargeValueError) as error:
+                return self._blocked(f"{NOT_STORED}: {error}")
             self._ops += ops
         return self._then
 
@@ -282,4 +318,4 @@ class Execution:
         is_idle = not (steps.running or steps.finished or self._finished or self._ops or self._has_more_news)
         if finished and is_due and is_idle and not self._playback.mismatch:
             self._playback.close()
-            self._begin(journal)
+            self._begin(journal, self._playback.delivered)

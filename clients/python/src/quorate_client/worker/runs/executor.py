@@ -15,6 +15,7 @@ from ...values.envelopes import CodecError
 from ...workflows.definition import WorkflowDef
 from ..functions import Failed, Succeeded, describe
 from ..leased import Leased
+from .cache import RunCache
 from .commits import Commits, Lease, LeaseLostError
 from .execution import Execution
 from .turn import Turn
@@ -31,6 +32,7 @@ class Executor:
         self.commits = Commits(app.caller)
         self._app = app
         self._replays = replays
+        self._cache = RunCache()
         self._active: set[Execution | Turn] = set()
         self._is_draining = False
         # Not those of tasks: a step may wait for a task or an actor, and one that hangs keeps its thread.
@@ -64,10 +66,10 @@ class Executor:
     def _prepare(self, run: Leased) -> Execution | Turn:
         kind = self._app.kinds[run.queue]
         if isinstance(kind, ActorDef):
-            return Turn(kind, run, Lease(self.commits, run, kind.version), self._threads)
+            return Turn(kind, run, Lease(self.commits, run, kind.version), self._threads, self._cache)
         assert isinstance(kind, WorkflowDef)
         lease = Lease(self.commits, run, run.payload["code_version"] or kind.version)
-        return Execution(kind, run, lease, self._threads, replays=self._replays)
+        return Execution(kind, run, lease, self._threads, replays=self._replays, cache=self._cache)
 
     @staticmethod
     async def _traced(run: Leased, active: Execution | Turn) -> None:

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from ...durable.large import PIECE, LargeValueError, Pieces, packed, piece_names, pieces_in, unpacked
+from ...durable.large import PIECE, Pieces, packed, piece_names, pieces_in, unpacked
 from ...durable.types import Entry
 from ...durable.values import digest
 from ...transport.http import Caller, fresh_key
-from ...values.envelopes import ValueCodec, sealed, sealed_call, tag_of
+from ...values.envelopes import ValueCodec, each, sealed, sealed_call, tag_of
 from ...workflows.journal import Journal
 from ...workflows.stored import opened_entry
 
@@ -22,6 +22,9 @@ Op = dict[str, Any]
 
 INPUT_TIMEOUT = "1h"
 """A run fails if the pieces of its input take longer. Its client was interrupted then."""
+
+PIECES = "pieces"
+"""A member of an op whose value is packed already. It has the pieces, and never reaches the cluster."""
 
 _FOR_CHILD = f"{PIECE}for "
 
@@ -41,7 +44,7 @@ class Packing:
         if not entries:
             return
         stored = {entry["name"]: entry for entry in entries}
-        self.journal = Journal([await self._opened(entry, stored) for entry in entries])
+        self.journal = Journal(await each(lambda _, entry: self._opened(entry, stored), self._caller.codec, entries))
         for note in (entry["value"] for entry in entries if entry["name"].startswith(_FOR_CHILD)):
             assert isinstance(note, dict)
             if note["child"] in stored and stored[note["child"]].get("child") == {"workflow": note["to"]}:
@@ -49,6 +52,9 @@ class Packing:
 
     async def opened(self, entry: Entry) -> Entry:
         return entry if tag_of(entry.get("value")) is None else await self._opened(entry, self.journal.entries)
+
+    async def all_opened(self, entries: list[Entry]) -> list[Entry]:
+        return await each(lambda _, entry: self.opened(entry), self._caller.codec, entries)
 
     def input_waits(self, data: Any) -> list[Op]:
         """The next waits for the pieces of the input. The last piece is awaited first, so the run wakes only once."""
@@ -62,7 +68,9 @@ class Packing:
         return await unpacked(self._caller, data, pieces_in(self.journal.entries, data))
 
     async def packed_ops(self, ops: Iterable[Op]) -> list[Op]:
-        return [one for op in ops for one in await self._packed_op(op)]
+        """The value of a step must be packed already."""
+        encoded = await each(self._encoded, self._caller.codec, list(ops))
+        return [one for op in encoded for one in self._with_pieces(op)]
 
     async def packed_then(self, then: Any) -> tuple[list[Op], Any]:
         """The ops that must come before the end of the run, and that end."""
@@ -80,25 +88,23 @@ class Packing:
         self.ops += self._steps(fetched)
         return entry
 
-    async def _packed_op(self, op: Op) -> list[Op]:
+    async def _encoded(self, codec: ValueCodec | None, op: Op) -> Op:
         if op.get("cancelled"):
-            return [op]
-        if "started_at" in op and "value" in op:
-            try:
-                data, pieces = await packed(self._caller, f"the result of `{op['name']}`", op["value"])
-            except LargeValueError as error:
-                return [{name: item for name, item in op.items() if name != "value"} | {"error": str(error)}]
-            return [*self._steps(pieces), op | {"value": data}]
+            return op
         if "workflow" not in op:
-            return [await sealed_op(self._caller.codec, op)]
+            return await sealed_op(codec, op)
         data, pieces = await packed(self._caller, f"the input of `{op['name']}`", op["workflow"]["input"])
-        child = op["workflow"] | {"input": data}
-        if not pieces:
-            return [op | {"workflow": child}]
+        return op | {"workflow": op["workflow"] | {"input": data}, PIECES: pieces}
+
+    def _with_pieces(self, op: Op) -> list[Op]:
+        pieces = op.pop(PIECES, {})
+        if not pieces or "workflow" not in op:
+            return [*self._steps(pieces), op]
+        child = op["workflow"]
         to = {"kind": child["kind"], "key": child.setdefault("key", fresh_key())}
-        note = {"child": op["name"], "to": to, "input": data}
+        note = {"child": op["name"], "to": to, "input": child["input"]}
         notes = self._steps({f"{_FOR_CHILD}{digest(note)}": note})
-        return [*self._steps(pieces), *notes, op | {"workflow": child}, *self._sends(pieces, to)]
+        return [*self._steps(pieces), *notes, op, *self._sends(pieces, to)]
 
     def _steps(self, values: dict[str, Any]) -> list[Op]:
         if not values:
@@ -131,5 +137,5 @@ async def sealed_op(codec: ValueCodec | None, op: Op) -> Op:
     if op["op"] == "reply" and "value" in op:
         return op | {"value": await sealed(codec, op["value"])}
     if op["op"] == "emit":
-        return op | {"values": [await sealed(codec, value) for value in op["values"]]}
+        return op | {"values": await each(sealed, codec, op["values"])}
     return await sealed_call(codec, op) if op["op"] == "timer" else op

@@ -61,7 +61,8 @@ def then_of(definition: WorkflowDef[..., Any], run: Leased, ending: Ending) -> A
         result = checked(definition.name, ending.value, definition.parameters.dump_result, limit)
         if isinstance(result, Succeeded):
             return {"succeed": json.loads(result.result.decode())}
-        return _retry(run, result.error)
+        log.warning("%s is blocked: %s", run.id, result.error)
+        return {"block": shortened(result.error)}
     if ending.kind == "restart":
         return {"restart": ending.value}
     if ending.kind == "cancelled":

@@ -9,15 +9,20 @@ from concurrent import futures
 from datetime import datetime
 from typing import Any
 
+from ...durable.errors import NOT_STORED
+from ...durable.large import LargeValueError, packed
 from ...durable.types import Entry
+from ...transport.http import Caller
+from ...values.envelopes import CodecError
 from ...values.spans import time_text
 from ...workflows.operation import Operation
 from ...workflows.steps import Step
 from ..functions import describe
 from ..leased import Leased
 from ..threads import Watched
-from .attempts import Attempted, attempt, lost, next_attempt
+from .attempts import Attempted, attempt, lost, next_attempt, not_stored
 from .output import Emitter
+from .packing import PIECES
 from .records import IN_PROGRESS
 
 THREADS_PER_RUN = 32
@@ -29,8 +34,14 @@ STRAY_SECONDS = 30.0
 
 class Steps:
     def __init__(
-        self, run: Leased, threads: futures.Executor, changed: Callable[[], None], clock: Callable[[], datetime]
+        self,
+        run: Leased,
+        threads: futures.Executor,
+        changed: Callable[[], None],
+        clock: Callable[[], datetime],
+        caller: Caller | None = None,
     ) -> None:
+        """`caller` has the codec for the results. By default it is that of the app."""
         self.running: dict[str, asyncio.Task[None]] = {}
         self.finished: list[dict[str, Any]] = []
         """The ops that wait for a commit."""
@@ -44,6 +55,7 @@ class Steps:
         self._threads = threads
         self._changed = changed
         self._clock = clock
+        self._caller = caller
         self._thread_places = asyncio.Semaphore(THREADS_PER_RUN)
         self._begun: dict[str, asyncio.Event] = {}
         """The steps that start only once. An event is set when the start is recorded."""
@@ -84,9 +96,10 @@ class Steps:
                     self.has_skipped = True
                 else:
                     started_at = time_text(self._clock())
-                    fields, blocks = await self._attempt(operation, step, entry)
+                    fields, blocks = await self._packed(name, step, await self._attempt(operation, step, entry))
                     if blocks:
-                        self.block = f"the on_failure function `{name}` failed: {fields['error']}"
+                        what = f"the on_failure function `{name}` failed" if step.is_compensation else f"`{name}`"
+                        self.block = f"{what}: {fields['error']}"
                     self.finished.append(operation.op(started_at=started_at, **fields))
         except Exception as error:
             self.block = f"the options of `{name}` do not work: {describe(error)}"
@@ -111,6 +124,17 @@ class Steps:
             self.strays[stray] = operation.name
             stray.add_done_callback(self._stray_has_ended)
         return attempted
+
+    async def _packed(self, name: str, step: Step, attempted: Attempted) -> Attempted:
+        """Runs in the asyncio task of the step, so a slow codec holds up no other step."""
+        if "value" not in attempted.fields:
+            return attempted
+        caller = self._caller or step.task.app.caller
+        try:
+            data, pieces = await packed(caller, f"the result of `{name}`", attempted.fields["value"])
+        except (CodecError, LargeValueError) as error:
+            return not_stored(step, f"{NOT_STORED}: {error}")
+        return Attempted({"value": data, PIECES: pieces})
 
     def _add(self, op: dict[str, Any]) -> None:
         self.finished.append(op)

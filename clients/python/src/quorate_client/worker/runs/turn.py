@@ -23,9 +23,10 @@ from ...durable.receivers import Method
 from ...durable.turns import Outbox, outbox
 from ...durable.values import check_size, limit_of, time_of
 from ...transport.http import encode
-from ...values.envelopes import opened, opened_call, sealed, tag_of
+from ...values.envelopes import CodecError, ValueCodec, each, opened, opened_call, sealed, tag_of
 from .. import functions
 from ..leased import Leased
+from .cache import RunCache
 from .commits import OPS_BYTES_MAX, OPS_MAX, Lease, RefusedError, shortened
 from .packing import sealed_op
 
@@ -52,13 +53,15 @@ class Handled:
 
 
 class Turn:
-    def __init__(self, definition: ActorDef, run: Leased, lease: Lease, threads: futures.Executor) -> None:
+    def __init__(
+        self, definition: ActorDef, run: Leased, lease: Lease, threads: futures.Executor, cache: RunCache | None = None
+    ) -> None:
         self._definition = definition
         self._run = run
         self._lease = lease
         self._threads = threads
         self._now = time_of(run.payload["now"])
-        self._caller = definition.app.caller
+        self._caller = (cache or RunCache()).caller_for(run, definition.app.caller)
         self._stored = b""
         self._is_draining = False
         self._has_wrong_state = False
@@ -83,9 +86,14 @@ class Turn:
     async def _handle_all(self) -> tuple[list[Handled], str | None]:
         """Returns the messages that have run, and the error of the next one."""
         handled: list[Handled] = []
-        end, ops, ops_bytes, replies_bytes = time.monotonic() + TURN_SECONDS, 0, 0, 0
         # A message that ends its process takes the whole turn along. So after a failure, each one has its own turn.
-        for message in self._run.payload["messages"][: 1 if self._run.attempt > 1 else None]:
+        messages = self._run.payload["messages"][: 1 if self._run.attempt > 1 else None]
+        if self._caller.codec is not None and len(messages) > 1:
+            # This fills the cache. A message that cannot be decoded fails when it is handled.
+            with contextlib.suppress(CodecError, TypeError):
+                await each(opened_call, self._caller.codec, messages)
+        end, ops, ops_bytes, replies_bytes = time.monotonic() + TURN_SECONDS, 0, 0, 0
+        for message in messages:
             try:
                 one = await self._handle(message, handled[-1].state if handled else None)
             except (Exception, asyncio.CancelledError) as error:
@@ -150,7 +158,7 @@ class Turn:
             log.warning("%s failed in attempt %s: %s", self._run.id, self._run.attempt, error)
             then = {"retry": {"error": shortened(error), "attempts_max": self._definition.retries + 1}}
             then = {"block": shortened(error)} if self._has_wrong_state else then
-        sends = [await sealed_op(self._caller.codec, op) for one in handled for op in one.effects.ops]
+        sends = await each(sealed_op, self._caller.codec, [op for one in handled for op in one.effects.ops])
         ops = [await self._turn(handled), *sends] if handled else []
         # A commit has one trace for its sends.
         traced = (one.message for one in handled if one.effects.ops and one.message.get("traceparent"))
@@ -159,7 +167,8 @@ class Turn:
 
     async def _turn(self, handled: list[Handled]) -> dict[str, Any]:
         last, definition = handled[-1], self._definition
-        turn = {"op": "turn", "through": last.message["number"], "replies": [await self._reply(one) for one in handled]}
+        replies = await each(_sealed_reply, self._caller.codec, [one.reply for one in handled])
+        turn = {"op": "turn", "through": last.message["number"], "replies": replies}
         is_stored = last.state == self._stored and self._run.payload["code_version"] == definition.version
         if last.state is not None and not is_stored:
             turn["state"] = await sealed(self._caller.codec, json.loads(last.state))
@@ -167,9 +176,9 @@ class Turn:
             turn["expires"] = definition.expires
         return turn
 
-    async def _reply(self, handled: Handled) -> dict[str, Any]:
-        reply = handled.reply
-        return reply | {"result": await sealed(self._caller.codec, reply["result"])} if "result" in reply else reply
+
+async def _sealed_reply(codec: ValueCodec | None, reply: dict[str, Any]) -> dict[str, Any]:
+    return reply | {"result": await sealed(codec, reply["result"])} if "result" in reply else reply
 
 
 @contextlib.contextmanager

@@ -1,0 +1,128 @@
+"""`TaskBackend` runs the tasks of Django's own framework.
+
+All of them are calls of one function, which imports the task by its path. So a task may be in any module.
+"""
+
+from __future__ import annotations
+
+import bisect
+import contextlib
+from datetime import datetime
+from typing import Any
+
+from django.conf import settings
+from django.core import checks
+from django.utils import timezone
+from django.utils.module_loading import import_string
+
+from ..current import framework
+from ..current.running import current_task
+from ..errors import InvalidRequestError, NotFoundError, Retry
+from ..tasks.enqueue import enqueue
+from ..tasks.options import TaskOptions
+from ..transport.http import decode, encode, run_blocking
+from ..values.envelopes import opened, opened_call
+from ..values.keys import resource_name
+from .default_app import default_app
+from .integration import Django
+from .task_results import result_of, set_failed, set_succeeded
+from .tasks_api import BaseTaskBackend, base, exceptions, normalize_json, signals
+
+NAME = "django-task"
+
+PRIORITY_STEPS = (-50, -10, 0, 1, 2, 5, 10, 50, 100)
+"""The lowest of Django's priorities for each of the cluster's priorities from 1 to 9."""
+
+_declared: dict[str, Any] = {}
+"""By the path of its function. That path does not lead to a task that was made without the decorator's syntax."""
+
+
+class TaskBackend(BaseTaskBackend):
+    """`TASKS = {"default": {"BACKEND": "quorate_client.django.TaskBackend"}}`. It uses the setting `QUORATE`."""
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = True
+    supports_priority = True
+
+    def __init__(self, alias: str, params: Any) -> None:
+        super().__init__(alias, params)
+        self._app = default_app()
+        queues = set(map(resource_name, self.queues or ["default"]))
+        self._app.further_queues |= queues
+        if NAME not in self._app.functions:
+            runner = self._app.task(name=NAME, queue=min(queues), isolated=True)(_run)
+            # Workers remember declarations by module, and other projects may share the cluster.
+            runner.__module__ = settings.SETTINGS_MODULE or __name__
+
+    def check(self, **kwargs: Any) -> list[checks.CheckMessage]:
+        if isinstance(framework.current, Django):
+            return []
+        return [checks.Error('TaskBackend needs "quorate_client.django" in INSTALLED_APPS', id="quorate.E001")]
+
+    def validate_task(self, task: Any) -> None:
+        super().validate_task(task)
+        _declared.setdefault(task.module_path, task)
+        if not self.queues:
+            self._app.further_queues.add(resource_name(task.queue_name))
+
+    def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
+        """Sends the task at once, also inside a transaction, because Django's result needs its id."""
+        self.validate_task(task)
+        eta = task.run_after
+        using = {"priority": task.priority, "queue_name": task.queue_name, "backend": self.alias}
+        call = _as_json({"args": args, "kwargs": kwargs, "using": using, "run_after": eta and eta.isoformat()})
+        options = TaskOptions(
+            queue=resource_name(task.queue_name),
+            priority=bisect.bisect_right(PRIORITY_STEPS, task.priority),
+            eta=timezone.make_aware(eta) if eta and timezone.is_naive(eta) else eta,
+        )
+        signature = self._app.functions[NAME].with_options(**options).s(task.module_path, call)
+        info = run_blocking(enqueue(self._app.sync.caller, signature.request(traced=True), queue=signature.queue))
+        result = result_of(task, call, info)
+        signals.task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def get_result(self, result_id: str) -> Any:
+        info: Any = None
+        with contextlib.suppress(NotFoundError, InvalidRequestError):
+            info = self._app.sync.tasks.get(str(result_id)) if result_id else None
+        if info is None or not isinstance(info["payload"], dict) or info["payload"].get("task") != NAME:
+            raise exceptions.TaskResultDoesNotExist(result_id)
+        codec = self._app.sync.caller.codec
+        path, call = run_blocking(opened_call(codec, info["payload"]))["args"]
+        info["result"] = run_blocking(opened(codec, info.get("result")))
+        return result_of(_task_of(path, call), call, info)
+
+
+def _run(path: str, call: dict[str, Any]) -> Any:
+    """Django does not retry a function that raises. Errors before the function, and a lost worker, are retried."""
+    task = _task_of(path, call)
+    result = result_of(task, call, default_app().sync.tasks.get(current_task().id))
+    sender = type(task.get_backend())
+    signals.task_started.send(sender, task_result=result)
+    context: list[Any] = [base.TaskContext(task_result=result)] if task.takes_context else []
+    try:
+        value = _as_json(task.call(*context, *call["args"], **call["kwargs"]))
+    except Retry:
+        raise
+    except (Exception, SystemExit) as error:
+        failure = set_failed(result, error)
+        signals.task_finished.send_robust(sender, task_result=result)
+        raise failure from None
+    set_succeeded(result, value)
+    # An error of a receiver must not repeat the work.
+    signals.task_finished.send_robust(sender, task_result=result)
+    return value
+
+
+def _task_of(path: str, call: dict[str, Any]) -> Any:
+    found = import_string(path)
+    task = found if isinstance(found, base.Task) else _declared.get(path)
+    if task is None:
+        raise TypeError(f"`{path}` is no task of Django")
+    return task.using(**call["using"], run_after=call["run_after"] and datetime.fromisoformat(call["run_after"]))
+
+
+def _as_json(value: Any) -> Any:
+    return decode(encode(normalize_json(value)))

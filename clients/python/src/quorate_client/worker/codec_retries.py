@@ -1,0 +1,58 @@
+"""`RetryingCodec` repeats the calls of an app's codec, so that a passing error of its store costs no work."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from ..transport.http import decode, encode
+from ..values.envelopes import ValueCodec
+
+log = logging.getLogger("quorate.worker")
+
+RETRY_SECONDS = 30.0
+"""Time from the first error of a call until the worker gives up."""
+
+RETRY_BEFORE_WORK_SECONDS = 3.0
+"""The same while no function has started, so that nothing would be lost."""
+
+PAUSE_MIN_SECONDS = 0.02
+PAUSE_MAX_SECONDS = 2.0
+
+
+class RetryingCodec:
+    """Serves one attempt of a task, or one lease of a run."""
+
+    def __init__(self, codec: ValueCodec) -> None:
+        self.has_work_begun = False
+        self._codec = codec
+
+    async def encode(self, json: Any, /) -> Any:
+        encoded = await _retried(self._codec.encode, json, RETRY_SECONDS)
+        encode(encoded)  # raises if the codec has returned no JSON
+        return encoded
+
+    async def decode(self, json: Any, /) -> Any:
+        seconds = RETRY_SECONDS if self.has_work_begun else RETRY_BEFORE_WORK_SECONDS
+        return await _retried(self._codec.decode, json, seconds)
+
+
+async def _retried(method: Callable[[Any], Awaitable[Any]], json: Any, seconds: float) -> Any:
+    # Each call gets a copy, because a codec may change its argument before it fails.
+    text = encode(json)
+    end = None
+    pause = PAUSE_MIN_SECONDS
+    while True:
+        try:
+            return await method(decode(text))
+        except Exception as error:
+            if end is None:
+                log.warning("the codec has failed, and is called again for up to %.0f s: %r", seconds, error)
+                end = time.monotonic() + seconds
+            elif time.monotonic() >= end:
+                raise
+        await asyncio.sleep(pause)
+        pause = min(2 * pause, PAUSE_MAX_SECONDS)
