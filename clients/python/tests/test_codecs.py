@@ -135,13 +135,14 @@ async def test_a_lasting_error_blocks_the_run_and_undoes_nothing(quorate_test, c
             "step": lambda: ctx.step(book.function),
             "once": lambda: ctx.step(book),
             "child": lambda: ctx.call(book),
+            "size": lambda: ctx.step("x".zfill, 2_100_000),
             "store": lambda: ctx.step(str, "refused"),
             "argument": lambda: ctx.send(book, "refused"),
         }
         await asyncio.gather(ctx.step(calls.append, way), ways[way]())
 
     reasons = dict.fromkeys(("step", "once", "child"), "Booking.details.until")
-    reasons |= dict.fromkeys(("store", "argument"), "the store is down")
+    reasons |= dict.fromkeys(("store", "argument"), "the store is down") | {"size": "the limit is"}
     store.errors["encode", "refused"] = 1000
     async with quorate_test(coded) as env:
         runs = {way: await trip.start(way) for way in reasons}

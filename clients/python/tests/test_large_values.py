@@ -41,7 +41,7 @@ class Bucket:
 
 
 @pytest.mark.parametrize("text", ["x" * (LIMIT - 20), noise(LIMIT - 20)], ids=["compressible", "random"])
-async def test_the_largest_value_enters_and_leaves_a_run(quorate_test, app, text):
+async def test_the_largest_value_enters_and_leaves_a_run(quorate_test, app, text, caplog):
     calls = []
 
     async def reverse(text):
@@ -59,6 +59,7 @@ async def test_the_largest_value_enters_and_leaves_a_run(quorate_test, app, text
         await echo.start(text, key="a")
         is_same = await run.get(timeout=60) == text[::-1]
         assert (is_same, len(calls), (await run.info())["unread_signals"]) == (True, 1, 0)
+        assert "was interrupted" not in caplog.text
         await replay(echo, await run.journal())
         with pytest.raises(ConflictError):
             await echo.start(text[1:], key="a")

@@ -7,6 +7,7 @@ import functools
 import hashlib
 import json
 import logging
+import math
 from collections.abc import Callable
 from concurrent import futures
 from typing import Any, NamedTuple
@@ -14,7 +15,6 @@ from typing import Any, NamedTuple
 from ...current import tracing
 from ...current.running import RunningTask, in_workflow, running
 from ...durable.types import Entry
-from ...durable.values import LARGE_BYTES_MAX, limit_of
 from ...errors import Retry
 from ...values.spans import span_text
 from ...workflows.steps import RunningStep, Step, running_step
@@ -60,18 +60,20 @@ async def attempt(step: Step, current: RunningStep, kind: str, threads: futures.
         text = functions.describe(error)
         log.warning("%s of %s failed in attempt %s: %s", current.name, current.run_id, current.attempt, text)
         return _failed(step, text, _pause(step, error, current.attempt))
-    outcome = functions.checked(task.name, result, task.parameters.dump_result, limit_of(task.app, LARGE_BYTES_MAX))
+    # The limit applies later, to the encoded result.
+    outcome = functions.checked(task.name, result, task.parameters.dump_result, math.inf)
     if isinstance(outcome, functions.Succeeded):
         return Attempted({"value": step.recordable(json.loads(outcome.result.decode()))})
     return not_stored(step, outcome.error)
 
 
-def not_stored(step: Step, error: str) -> Attempted:
+def not_stored(step: Step, error: str, *, is_too_large: bool = False) -> Attempted:
     """The outcome of a step whose work is done, and whose result cannot be stored."""
     if step.is_compensation:
         # Nobody reads the result of an `on_failure` function.
         return Attempted({"value": None})
-    if step.starts_once:
+    # Programs may catch the failure of a step whose result is too large.
+    if step.starts_once or is_too_large:
         return _failed(step, error, None)
     return Attempted({"error": shortened(error), "retry_in": span_text(0.0)}, blocks=True)
 

@@ -44,17 +44,21 @@ class Packing:
         if not entries:
             return
         stored = {entry["name"]: entry for entry in entries}
-        self.journal = Journal(await each(lambda _, entry: self._opened(entry, stored), self._caller.codec, entries))
+        self.journal = Journal(await self.all_opened(entries))
         for note in (entry["value"] for entry in entries if entry["name"].startswith(_FOR_CHILD)):
             assert isinstance(note, dict)
             if note["child"] in stored and stored[note["child"]].get("child") == {"workflow": note["to"]}:
                 self.ops += self._sends(pieces_in(stored, note["input"]) or {}, note["to"])
 
     async def opened(self, entry: Entry) -> Entry:
-        return entry if tag_of(entry.get("value")) is None else await self._opened(entry, self.journal.entries)
+        return (await self.all_opened([entry]))[0]
 
     async def all_opened(self, entries: list[Entry]) -> list[Entry]:
-        return await each(lambda _, entry: self.opened(entry), self._caller.codec, entries)
+        """The pieces of a value may be among these entries."""
+        if all(tag_of(entry.get("value")) is None for entry in entries):
+            return entries
+        known = self.journal.entries | {entry["name"]: entry for entry in entries}
+        return await each(lambda _, entry: self._opened(entry, known), self._caller.codec, entries)
 
     def input_waits(self, data: Any) -> list[Op]:
         """The next waits for the pieces of the input. The last piece is awaited first, so the run wakes only once."""

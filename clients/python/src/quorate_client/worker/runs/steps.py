@@ -133,7 +133,7 @@ class Steps:
         try:
             data, pieces = await packed(caller, f"the result of `{name}`", attempted.fields["value"])
         except (CodecError, LargeValueError) as error:
-            return not_stored(step, f"{NOT_STORED}: {error}")
+            return not_stored(step, f"{NOT_STORED}: {error}", is_too_large=isinstance(error, LargeValueError))
         return Attempted({"value": data, PIECES: pieces})
 
     def _add(self, op: dict[str, Any]) -> None:
