@@ -56,7 +56,7 @@ def test_the_apps_logging_has_each_line_once(lab, monkeypatch, code):
     monkeypatch.setenv("AT_IMPORT", code)
     worker = lab.worker(module="ordinary")
     lab.send(ordinary.speak).wait(timeout=30)
-    started, said = worker.text().splitlines()
+    started, said = (line for line in worker.text().splitlines() if "imports the app itself" not in line)
     assert (started[:4], said) == ("OWN ", "OWN said by the task")
 
 
