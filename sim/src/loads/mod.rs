@@ -11,6 +11,7 @@ mod client;
 mod documents;
 mod erasure;
 mod feed;
+mod hooks;
 mod queues;
 mod runs;
 mod staff;
@@ -62,6 +63,7 @@ enum Load {
     Attempts,
     /// So does this one.
     Staff,
+    Hooks,
 }
 
 impl Loads {
@@ -80,6 +82,7 @@ impl Loads {
             ("ATTEMPTS", Load::Attempts),
             ("TOKENS", Load::Tokens(Tokens::default())),
             ("STAFF", Load::Staff),
+            ("HOOKS", Load::Hooks),
         ] {
             let client = Arc::new(Client::new(world, name.to_owned(), random.random(), stop.clone()));
             let is_chosen = match load {
@@ -151,6 +154,7 @@ impl Load {
             Self::Tokens(load) => load.run(&client).await,
             Self::Attempts => attempts::run(&client).await,
             Self::Staff => staff::run(&client).await,
+            Self::Hooks => hooks::run(&client).await,
         }
     }
 
@@ -161,6 +165,7 @@ impl Load {
             Self::Runs(load) => load.check(client).await,
             Self::Erasure(load) => load.check(client).await,
             Self::Tokens(load) => load.check(client).await,
+            Self::Hooks => hooks::check(client).await,
             // The feed's check needs the writes of all other loads.
             Self::Feed(_) | Self::Attempts | Self::Staff => {}
         }
@@ -174,7 +179,7 @@ impl Load {
             Self::Erasure(load) => load.check_reads(client, requested).await,
             Self::Feed(load) => load.check_restored(client).await,
             // A backup has no tokens.
-            Self::Tokens(_) | Self::Attempts | Self::Staff => {}
+            Self::Tokens(_) | Self::Attempts | Self::Hooks | Self::Staff => {}
         }
     }
 }
