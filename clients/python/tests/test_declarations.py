@@ -70,6 +70,12 @@ def test_the_decorators_refuse_wrong_rates_and_schedules():
     assert app.task(name="other", retry_for=OSError)(lambda: None).retry_for == (OSError,)
 
 
+def test_a_schedule_passes_the_options_of_a_declaration_to_its_task():
+    every = Quorate("http://127.0.0.1:1").every("1h", name="report", timeout=5, retry_for=(OSError,), isolated=True)
+    task = every(lambda: None)
+    assert (task.timeout, task.retry_for, task.isolated) == (5, (OSError,), True)
+
+
 def test_the_client_and_the_cluster_agree_about_cron_expressions(app):
     valid = ["0 22-2 * * fri-mon", "*/5 * * * * *", "0 0 L * ?", "0 0 15W * *", "0 9 * * MON#1", "0 0 * * FRIL"]
     valid += ["@Daily", "0 0 29 2 *", "0 0 30 2 MON", "0 0 0 1 1 * 2999", "0 0 1 NOV-FEB/2 +SAT", "05 0 * * 7"]

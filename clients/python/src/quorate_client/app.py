@@ -241,7 +241,9 @@ class Quorate:
                 task = function if isinstance(function, Task) else self.task(name=name, **options)(function)
                 declaration = task
             with limits.naming(task.name):
-                declared = Schedule.of(schedule, task.with_options(**options).s(), timezone=timezone, missed=missed)
+                # A new task has the options already, also those such as `timeout` that a call cannot have.
+                signature = task.with_options(**options).s() if declaration is function else task.s()
+                declared = Schedule.of(schedule, signature, timezone=timezone, missed=missed)
             first = name or declaration.name
             if "cron" in declared.body and timezone is None and (local := framework.current.local_timezone()):
                 advice = f'pass timezone="{local}" or timezone="UTC"'
