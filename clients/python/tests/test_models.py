@@ -5,6 +5,7 @@ import json
 import threading
 from dataclasses import dataclass
 from datetime import date
+from typing import Literal
 from uuid import UUID, uuid4
 
 import pydantic
@@ -137,6 +138,31 @@ def test_pydantic_itself_reads_each_form_as_release_0_1_2_does(model):
 def test_a_random_default_of_a_strict_model_arrives_as_set():
     model = Strict()
     assert task_with(Strict).parameters.dump_result(model) == {"id": str(model.id)}
+
+
+@pytest.mark.parametrize("extra", ["ignore", "forbid", "allow"])
+def test_a_union_keeps_models_apart_that_differ_only_in_unset_fields(extra):
+    class Cat(pydantic.BaseModel, extra=extra):
+        kind: Literal["cat"] = "cat"
+
+    class Dog(pydantic.BaseModel, extra=extra):
+        kind: Literal["dog"] = "dog"
+        age: int | None = None
+
+    class Fish(pydantic.BaseModel, extra=extra):
+        kind: str = "fish"
+
+    class Home(pydantic.BaseModel, extra=extra):
+        pet: Cat | Dog = pydantic.Field(discriminator="kind")
+        age: int | None = None
+
+    for annotation, model in [(Cat | Dog, Dog()), (Cat | Fish, Fish()), (Home, Home(pet=Dog()))]:
+        parameters = task_with(annotation).parameters
+        calls = [parameters.with_use(use).dump([model], {}) for use in ("argument", "input")]
+        result = parameters.load_recorded_result(parameters.dump_result(model))
+        for arrived in (result, *(parameters.load(*call)[0][0] for call in calls)):
+            assert (type(arrived), arrived.model_dump()) == (type(model), model.model_dump())
+            assert "age" not in arrived.model_fields_set
 
 
 def test_a_union_reads_the_strict_model_that_release_0_1_3_has_stored():

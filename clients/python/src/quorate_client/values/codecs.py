@@ -169,6 +169,14 @@ def _named(name: str, convert: Callable[[Any], Any], value: Any) -> Any:
         raise (TypeError if isinstance(error, TypeError) else ValueError)(f"`{name}`: {error}") from error
 
 
+def _reads(codec: Codec, data: Any) -> bool:
+    try:
+        codec.load(data)
+    except _MISMATCH:
+        return False
+    return True
+
+
 def _expect(data: Any, *kinds: type) -> Any:
     if not isinstance(data, kinds):
         raise TypeError(f"expected {kinds[-1].__name__}, got {type(data).__name__}")
@@ -339,8 +347,8 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
     name = " | ".join(member.name for member in strict)
 
     @functools.cache
-    def of_release(at: int) -> Codec:
-        return codec_of(hints[at], replace(scope, is_strict=True, use="0.1.3"))
+    def with_use(at: int, use: models.Use) -> Codec:
+        return codec_of(hints[at], replace(scope, is_strict=True, use=use))
 
     def select(data: Any) -> tuple[Codec, Any]:
         """The first member that would write this JSON, or else the first one that reads it."""
@@ -353,24 +361,35 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
             except _MISMATCH:
                 continue
             with contextlib.suppress(*_MISMATCH):
-                if of_release(at).dump(value) == data:
+                if with_use(at, "0.1.3").dump(value) == data:
                     return member, value
             readers.append((member, value))
         if not readers:
             raise TypeError(f"expected {name}, got {data!r:.60}")
         return readers[0]
 
+    def forms(at: int, value: Any, preferred: Any) -> abc.Iterator[Any]:
+        """A model without its unset fields may look like another member. The later forms have more of them."""
+        # Earlier releases expect all fields in an input or a result. Without them, they take the first reader.
+        earlier = members[: order.index(at)]
+        if scope.use in ("argument", *models.RELEASES) or not any(_reads(one, preferred) for one in earlier):
+            yield preferred
+        if scope.use == "argument":
+            yield with_use(at, "result").dump(value)
+        yield with_use(at, "state").dump(value)
+
     def to_json(value: Any) -> Any:
         refusal = None
-        for member in members:
+        for at, member in zip(order, members, strict=True):
             try:
                 data = member.dump(value)
             except _MISMATCH as error:
                 refusal = error if type(value) in member.kinds else refusal
                 continue
-            selected, arrived = select(data)
-            if selected is member or (type(arrived) is type(value) and arrived == value):
-                return data
+            for form in forms(at, value, data):
+                selected, arrived = select(form)
+                if selected is member or (type(arrived) is type(value) and arrived == value):
+                    return form
             raise TypeError(f"as {name}, this {type(value).__name__} would arrive as {type(arrived).__name__}")
         if refusal is not None and (models.is_model(value) or dataclasses.is_dataclass(value)):
             raise refusal

@@ -14,7 +14,7 @@ import enum
 import json
 from collections import deque
 from collections.abc import Iterator, Mapping
-from typing import Any, Literal
+from typing import Any, Literal, get_args, get_origin
 
 Use = Literal["argument", "input", "result", "state", "0.1.2", "0.1.3"]
 """The `argument` of a task leaves out what it can. The `input` of a run and a `result` are kept for long, so they have
@@ -111,7 +111,9 @@ def _without_defaults(kind: Any, marked: dict[str, Any]) -> Any:
         for name, field in type(model).model_fields.items():
             item = getattr(model, name)
             is_default = item in ([], {}, set()) if field.default_factory else item == field.default
-            if not is_default:
+            # A union needs the tag to select its member.
+            is_tag = get_origin(field.annotation) is Literal and len(get_args(field.annotation)) == 1
+            if is_tag or not is_default:
                 model.model_fields_set.add(name)
     with contextlib.suppress(TypeError):
         if not _is_marked(data := _exact_form(kind, value, "argument")):
