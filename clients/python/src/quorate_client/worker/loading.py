@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import inspect
 import logging
 import os
 import sys
@@ -28,7 +29,7 @@ def load(name: str, further: Sequence[str] = ()) -> Quorate:
     for other in further:
         try:
             importlib.import_module(other)
-        except ImportError as error:
+        except Exception as error:
             log.warning("the supervisor has the module `%s`, but its child cannot import it: %s", other, error)
     app = getattr(imported, variable or "app", None)
     if not isinstance(app, Quorate):
@@ -42,8 +43,14 @@ def own_modules(app: Quorate) -> list[str]:
     """The program's modules in this process. `manage.py` and Django's checks import more of them than `load` does."""
     declaring = {task.__module__ for task in app.functions.values()} | {kind.module for kind in app.kinds.values()}
     packages = {str(module).partition(".")[0] for module in declaring} - {"quorate_client"}
-    names = [name for name in list(sys.modules) if not name.endswith("main__")]
+    names = [name for name in list(sys.modules) if not name.endswith("main__") and not _is_being_imported(name)]
     return [name for name in names if name.partition(".")[0] in packages or not is_library(name)]
+
+
+def _is_being_imported(name: str) -> bool:
+    """The import of such a module has started the worker. In a child, it would start another one."""
+    spec = inspect.getattr_static(sys.modules.get(name), "__spec__", None)
+    return bool(getattr(spec, "_initializing", False))
 
 
 def _set_up_django() -> None:
