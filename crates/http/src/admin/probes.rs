@@ -192,10 +192,10 @@ mod tests {
     #[test]
     fn only_a_ready_node_is_ready_and_the_first_failing_check_is_named() {
         let uri = Uri::from_static("/readyz");
-        assert!(answer(&uri, readiness(&status(Phase::Ready))).is_ok());
+        assert!(answer(Params::of(&uri).expect("a query"), readiness(&status(Phase::Ready))).is_ok());
         for (phase, named) in [(Phase::Joining, "joined"), (Phase::Recovering, "shards"), (Phase::Draining, "serving")]
         {
-            let problem = answer(&uri, readiness(&status(phase))).expect_err("not ready");
+            let problem = answer(Params::of(&uri).expect("a query"), readiness(&status(phase))).expect_err("not ready");
             assert_eq!(problem.code, Code::NotReady);
             assert!(problem.detail.starts_with(named), "{phase:?}: {}", problem.detail);
             assert!(problem.extra.is_empty());
@@ -205,7 +205,8 @@ mod tests {
     #[test]
     fn verbose_lists_the_checks_of_a_failing_probe_too() {
         let uri = Uri::from_static("/readyz?verbose");
-        let problem = answer(&uri, readiness(&status(Phase::Draining))).expect_err("not ready");
+        let problem =
+            answer(Params::of(&uri).expect("a query"), readiness(&status(Phase::Draining))).expect_err("not ready");
         assert_eq!(problem.extra[0].0, "checks");
         assert_eq!(problem.extra[0].1.as_array().map(Vec::len), Some(3));
     }
@@ -213,7 +214,8 @@ mod tests {
     #[test]
     fn a_node_that_has_left_the_cluster_is_not_ready_and_says_why() {
         let uri = Uri::from_static("/readyz");
-        let problem = answer(&uri, readiness(&status(Phase::Left))).expect_err("not ready");
+        let problem =
+            answer(Params::of(&uri).expect("a query"), readiness(&status(Phase::Left))).expect_err("not ready");
         assert!(problem.detail.contains("has left the cluster"), "{}", problem.detail);
     }
 
