@@ -38,7 +38,7 @@ impl Extras {
         self.names.push(serde_json::to_string(annex).ok().map(|json| format!("{MARK}{json}")));
     }
 
-    fn annex_text(&self) -> Option<&str> {
+    pub(super) fn annex_text(&self) -> Option<&str> {
         self.names.last()?.as_deref()?.strip_prefix(MARK)
     }
 }

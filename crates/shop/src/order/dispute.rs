@@ -39,7 +39,7 @@ impl State {
     }
 
     /// The minor units that the shop has beyond the value of all that the customer keeps. It can be negative.
-    fn surplus(&self) -> Result<i64, Rejection> {
+    pub(super) fn surplus(&self) -> Result<i64, Rejection> {
         let (_, value) = self.value_given_back(&[], ReturnKind::Return, self.later.shipping_refund.is_some())?;
         Ok(value - self.annex().withheld - self.shipping.refunds() - self.charged_back())
     }

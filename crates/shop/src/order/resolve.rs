@@ -34,11 +34,14 @@ impl State {
         let is_unknown = has_refund(Refund::Unresolved)
             || is_unwound && self.attention.as_ref().is_some_and(|text| text.starts_with(payment::NO_OUTCOME));
         let is_owed = is_unwound || has_refund(Refund::Declined);
+        // The bank may still pay the customer, too.
+        let is_disputed =
+            !self.has_lost_dispute() && self.attention.as_ref().is_some_and(|text| text.contains(payment::DISPUTED));
         let all = [
             (Resolution::Retry, (is_owed || is_unknown) && !self.is_external()),
             (Resolution::Acknowledge, is_held && !self.has_lost_dispute()),
             (Resolution::Close, is_held && (self.has_lost_dispute() || self.is_held_as_refunded())),
-            (Resolution::RefundedOutside, is_owed && !is_unknown),
+            (Resolution::RefundedOutside, is_owed && !is_unknown && !is_disputed && !self.has_declined_void()),
         ];
         all.into_iter().filter(|(_, is_possible)| *is_possible).map(|(action, _)| action).collect()
     }
@@ -46,9 +49,15 @@ impl State {
     /// The minor units that an order which needs attention should have paid back, and has not.
     pub(super) fn owed(&self) -> i64 {
         match self.ending {
+            Some(_) if self.has_declined_void() => 0,
             Some(_) => self.unreturned(),
             None => self.shipping.returns.iter().filter(|back| back.refund.is_stuck()).map(|back| back.amount).sum(),
         }
+    }
+
+    /// The money is then still held on the card, and the shop has none of it.
+    fn has_declined_void(&self) -> bool {
+        self.attention.as_ref().is_some_and(|text| text.starts_with(payment::VOID_DECLINED))
     }
 
     /// The minor units that a request gives back if it leads to the state `after`.

@@ -71,7 +71,8 @@ impl Saga<'_> {
         if asked.amount() > left.amount() {
             return Err(Rejection::MoreThanPaid { asked, left });
         }
-        self.emit(Fact::RefundChosen { withheld: computed - asked.amount() });
+        // The shop does not withhold what the bank has given back.
+        self.emit(Fact::RefundChosen { withheld: self.after_chargeback(computed)? - asked.amount() });
         Ok(asked.amount())
     }
 
@@ -186,6 +187,10 @@ impl Saga<'_> {
             }
             (_, RefundOutcome::Declined { reason }) => {
                 self.emit(Fact::RefundDeclined { return_id, reason });
+                // A chargeback that has overtaken this answer takes the place of the refund.
+                let state = &self.draft.state;
+                let covered = state.charged_back().min(-state.surplus().unwrap_or(0));
+                self.reduce_declined(covered.min(state.shipping.returns[at].amount));
                 self.drop_needless_refunds();
             }
             (_, RefundOutcome::Unresolved { reason }) => self.emit(Fact::RefundUnresolved { return_id, reason }),

@@ -155,6 +155,9 @@ impl Saga<'_> {
         if self.context.id.len() > ID_BYTES_MAX {
             return Err(Rejection::Invalid { detail: format!("an order id has at most {ID_BYTES_MAX} bytes") });
         }
+        if extras.as_ref().is_some_and(|extras| extras.annex_text().is_some()) {
+            return Err(Rejection::Invalid { detail: "the name of a line has a control character".to_owned() });
+        }
         let now_ms = self.context.now_ms;
         let targets = extras.as_ref().map_or(&[][..], |extras| &extras.targets);
         let details = order.into_details(targets, self.context.id, now_ms);

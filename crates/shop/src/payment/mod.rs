@@ -87,6 +87,10 @@ const QUERY_WAIT_MAX_MS: u64 = 600_000;
 const QUERY_TIMER: &str = "query";
 /// The start of every text that tells an order of an unknown outcome.
 pub(crate) const NO_OUTCOME: &str = "the gateway does not report the outcome";
+/// The start of the text that tells an order of a declined void.
+pub(crate) const VOID_DECLINED: &str = "the void was declined";
+/// The reason why the refund of a disputed charge is declined.
+pub(crate) const DISPUTED: &str = "charge_disputed";
 /// Timeout of one gateway attempt, in milliseconds.
 pub const ATTEMPT_TIMEOUT_MS: u64 = 10_000;
 /// The retries of one task: about a minute of attempts before the outcome counts as unknown.
@@ -347,6 +351,8 @@ impl Step<'_> {
                 if self.draft.state.status == Status::RequiresAction {
                     self.ask_again_while_the_customer_acts();
                 }
+                let is_held = matches!(self.draft.state.status, Status::Authorized | Status::RequiresAction);
+                let reason = if is_held { format!("{VOID_DECLINED}: {reason}") } else { reason };
                 return self.tell_order(order::Command::PaymentUnresolved { reason });
             }
             (Operation::Query, Ok(_)) => return,
@@ -373,7 +379,7 @@ impl Step<'_> {
                 return self.run_in_flight();
             }
             Status::Captured if state.refunded < state.captured && state.has_lost_dispute() => {
-                return self.tell_order(order::Command::PaymentUnresolved { reason: "charge_disputed".to_owned() });
+                return self.tell_order(order::Command::PaymentUnresolved { reason: DISPUTED.to_owned() });
             }
             Status::Captured if state.refunded < state.captured => {
                 self.emit(Fact::RefundRequested);

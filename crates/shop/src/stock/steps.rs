@@ -66,8 +66,10 @@ pub(super) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
         }
         Step::Try { quantity, .. } | Step::Claim { quantity, .. } if held >= quantity => {}
         Step::Try { leg, quantity } => match state.admit(quantity - held, false) {
-            Admission::Hold if held > 0 => draft.hold(owner, quantity),
-            Admission::Hold if state.shelf.tentative.len() < TENTATIVE_MAX => draft.hold_tentatively(owner, quantity),
+            // A hold is tentative as a whole, so an owner that has units already must claim the rest.
+            Admission::Hold if held == 0 && state.shelf.tentative.len() < TENTATIVE_MAX => {
+                draft.hold_tentatively(owner, quantity)
+            }
             _ => answer = batch::Command::Answered { missed: Some(leg) },
         },
         Step::Release if state.shelf.tentative.contains_key(owner.id()) => _ = draft.release(owner),

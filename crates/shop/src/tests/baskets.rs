@@ -136,6 +136,23 @@ fn order_takes_what_it_needs_of_its_cart_and_reserves_the_rest() {
 }
 
 #[test]
+fn waiting_order_holds_no_more_of_a_later_sku_than_its_cart_had() {
+    let mut world = with_cart(&[("e", 1)]);
+    let order = form(&[("a", 4, 100), ("e", 3, 100)], json!([]));
+    let order = placement(&order, json!({"reservation": "res_1", "backorder": true})).expect("valid");
+    world.ask::<Order>("ord_1", &order).expect("placed");
+    world.settle(Mood::Approve);
+    assert_eq!((world.order("ord_1").status, world.levels("e").available()), (Status::Backordered, 2));
+}
+
+#[test]
+fn name_of_a_line_cannot_set_the_terms_of_an_order() {
+    let Command::Place(order) = basket(&["a"], 1, json!({})) else { panic!("it has terms") };
+    let extras = crate::order::Extras { names: vec![Some("\u{1}{}".into())], ..Default::default() };
+    assert!(stocked(SKUS, 3).ask::<Order>("ord_1", &Command::PlaceWith(order, Box::new(extras))).is_err());
+}
+
+#[test]
 fn waiting_order_does_not_get_the_units_of_a_cart_that_is_ordered() {
     let mut world = with_cart(&[("a", 3)]);
     for (id, members) in [("ord_1", json!({"backorder": true})), ("ord_2", json!({"reservation": "res_1"}))] {

@@ -2,8 +2,8 @@
 //! at 80.00.
 
 use super::{
-    outside::{act, mugs, paid, shown, with_failed_refund},
-    stripe::{Luck, Shop},
+    outside::{act, mugs, paid, shown, unpaid, with_failed_refund},
+    stripe::{Luck, Method, Shop},
 };
 use crate::{
     gateway::stripe::records,
@@ -49,6 +49,7 @@ fn strict_cancel_of_a_disputed_order_cancels_it() {
         assert!(shop.request("resolve", json!({"action": "retry"})).is_err());
         act(&mut shop, "cancel", json!({"strict": true}));
         assert!(shop.request("ship", json!({})).is_err() && shop.request("cancel", json!({"strict": true})).is_err());
+        assert_eq!(actions(&shop), json!(["retry"]), "the bank may still pay the customer");
         dispute(&mut shop, 100, outcome);
         if outcome == "won" {
             resolve(&mut shop, "retry");
@@ -62,7 +63,7 @@ fn retry_acknowledges_no_dispute() {
     let mut shop = with_failed_refund();
     dispute(&mut shop, 100, "needs_response");
     resolve(&mut shop, "retry");
-    assert_eq!(actions(&shop), json!(["retry", "acknowledge", "refunded_outside"]));
+    assert_eq!(actions(&shop), json!(["retry", "acknowledge"]));
 }
 
 #[test]
@@ -123,4 +124,29 @@ fn refund_with_an_unknown_outcome_can_only_be_retried() {
         }
         assert_eq!(actions(&shop), json!(["retry"]));
     }
+}
+
+#[test]
+fn order_whose_void_is_declined_owes_nothing() {
+    let mut shop = Shop { method: Method::Confirmed, ..unpaid() };
+    shop.settle();
+    shop.intent["status"] = "processing".into();
+    act(&mut shop, "cancel", json!({"strict": true}));
+    assert_eq!(actions(&shop), json!(["retry"]));
+    assert_eq!(json!(shop.order())["amount_owed"]["amount"].as_i64().unwrap_or(0), 0);
+}
+
+#[test]
+fn chargeback_replaces_a_refund_that_is_declined_after_it() {
+    let mut shop = paid();
+    shop.request("cancel", mugs(1)).expect("confirmed");
+    shop.disputed_percent = 10;
+    shop.dispute_becomes("needs_response");
+    while shop.refused.is_empty() {
+        shop.deliver(0, Luck::ResponseLost);
+    }
+    dispute(&mut shop, 10, "lost");
+    shop.wait(60_000);
+    shop.settle();
+    assert_eq!(json!(shop.order())["amount_owed"]["amount"], 2_500 - 1_300);
 }

@@ -21,7 +21,7 @@ pub fn paid() -> Shop {
     shop
 }
 
-fn unpaid() -> Shop {
+pub fn unpaid() -> Shop {
     Shop::place(form(&[("mug", 2, 2500), ("lamp", 1, 8000)], json!([])), Method::Card)
 }
 

@@ -303,7 +303,9 @@ impl Shop {
 
     fn respond_to_refund(&mut self, request: &GatewayRequest, luck: Luck) -> GatewayResponse {
         let known = self.refunds.iter().position(|refund| refund["metadata"]["operation_key"] == *request.key);
-        let refusal = GatewayResponse::Declined { reason: "charge_not_refundable".into() };
+        let is_disputed = self.dispute.as_ref().is_some_and(|dispute| dispute["status"] == "needs_response");
+        let reason = if is_disputed { "charge_disputed" } else { "charge_not_refundable" };
+        let refusal = GatewayResponse::Declined { reason: reason.into() };
         if known.is_none() && request.operation == Operation::Query {
             return GatewayResponse::NotFound;
         }
