@@ -166,7 +166,7 @@ async fn stock_is_listed_by_sku() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_holds_as_many_as_asked_for_and_more_of_large_orders_follow() {
     let shop = Shop::start(3).await;
-    let line = |at: usize| json!({"sku": format!("{at:0>64}"), "quantity": 1, "unit_price": 1});
+    let line = |at: usize| json!({"sku": format!("{at:0>64}"), "quantity": 1, "unit_price": 1, "stocked": false});
     let mut large = order("nothing", 1);
     large["items"] = (0..100).map(line).collect();
     large["metadata"] = json!({"a": "x".repeat(500)});

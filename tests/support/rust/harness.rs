@@ -301,9 +301,14 @@ pub async fn run_with(variables: &[(&str, &str)], arguments: &[impl AsRef<OsStr>
     ended.unwrap_or_else(|_| panic!("{arguments:?} ends by itself")).expect("starting the binary")
 }
 
-/// Asserts the exit code, and that the only output is one `error: …` line that contains `words`.
+/// Asserts the exit code, and that the only output is one `error: …` line that contains `words`. A node may
+/// have logged its start before.
 pub fn assert_one_line(output: &Output, code: i32, words: &[&str]) {
     let said = String::from_utf8_lossy(&output.stderr);
+    let said = match said.split_once('\n') {
+        Some((first, rest)) if first.contains(": starting node=") => rest,
+        _ => &said,
+    };
     assert_eq!(output.status.code(), Some(code), "{said}");
     assert!(said.starts_with("error: ") && said.lines().count() == 1, "one line: {said}");
     for word in words {
