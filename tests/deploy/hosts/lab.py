@@ -100,7 +100,9 @@ class Lab(Servers):
     def client(self, base_url, token=None):
         trust = ssl.create_default_context(cafile=self.files / "admin/ca.crt")
         headers = {"authorization": f"Bearer {token or self.variables['QUORATE_TOKEN']}"}
-        return httpx.Client(base_url=base_url, verify=trust, headers=headers, timeout=90)
+        # A node closes the connection if it has refused a request before the body arrived.
+        limits = httpx.Limits(max_keepalive_connections=0)
+        return httpx.Client(base_url=base_url, verify=trust, headers=headers, timeout=90, limits=limits)
 
     def channel(self, address, token=None):
         trust = grpc.ssl_channel_credentials((self.files / "admin/ca.crt").read_bytes())
