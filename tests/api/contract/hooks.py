@@ -123,6 +123,7 @@ RULES = {
         "unique_key",  # bytes, not characters
         "key",
         "worker",
+        "hooks",  # the task's payload must be an object; a name has 1 to 512 bytes
         "signal.name",
         "method",
         "kind",

@@ -85,7 +85,7 @@ def task(key):
 
 
 def leased_task(key):
-    send("POST", "/v1/tasks", {"queue": key, "payload": key}, key)
+    send("POST", "/v1/tasks", {"queue": key, "payload": {"task": key}}, key)
     [leased] = send("POST", f"/v1/queues/{key}/lease", {"worker": "seed", "lease": "1h", "wait": "10s"}, key)["tasks"]
     lease_tokens[leased["id"]] = leased["lease_token"]
     return leased["id"]
