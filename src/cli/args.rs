@@ -617,6 +617,8 @@ pub(super) enum Workload {
     HotSku,
     /// Linearizable reads of existing orders
     Read,
+    /// Checkout of three SKUs, with an e-mail address and a postal address
+    Basket,
 }
 
 impl Workload {
@@ -626,6 +628,7 @@ impl Workload {
             Self::Place => "place",
             Self::HotSku => "hot-sku",
             Self::Read => "read",
+            Self::Basket => "basket",
         }
     }
 }
@@ -644,6 +647,9 @@ pub(super) struct Bench {
     /// Connections, each with one request in flight
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub concurrency: u32,
+    /// Requests per second over all connections, instead of a closed loop. Latency counts from the time a request is due
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub rate: Option<u32>,
     /// How long to measure
     #[arg(long, default_value = "10s", value_parser = duration)]
     pub duration: Duration,

@@ -1,15 +1,18 @@
-//! `quorate bench`: a closed-loop load generator.
+//! `quorate bench`: a load generator.
 //!
 //! ```text
 //! find nodes ─▶ create stock (or orders to read) ─▶ N workers, one connection each ─▶ merge ─▶ report
 //! ```
 //!
 //! In a closed loop a slow cluster gets fewer requests: the measured rate is the one that N clients achieved, not the
-//! capacity of the cluster. So the report always includes the load.
+//! capacity of the cluster. So the report always includes the load. With `--rate`, requests are due at fixed times,
+//! so the latencies also include the wait for a free connection during a stall.
 
+mod basket;
 mod prepare;
 mod receipts;
 mod report;
+mod schedule;
 mod stats;
 mod wire;
 mod worker;
@@ -19,6 +22,7 @@ use super::{Failure, args, output};
 use quorate_runtime::config::Secret;
 use receipts::Receipts;
 use report::Report;
+use schedule::Schedule;
 use stats::{Live, Stats};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::Instant};
@@ -30,6 +34,9 @@ const LAST_ANSWERS_MAX: Duration = Duration::from_secs(5);
 pub(super) async fn run(args: &args::Bench) -> Result<(), Failure> {
     if args.duration.is_zero() {
         return Err(Failure::usage("--duration must be at least 1s"));
+    }
+    if args.workload == args::Workload::Basket && args.skus < basket::LINES {
+        return Err(Failure::usage(format!("--skus must be at least {} for --workload basket", basket::LINES)));
     }
     let receipts = args.receipts.as_deref().map(Receipts::create).transpose()?;
     let nodes = prepare::nodes(args).await?;
@@ -60,7 +67,9 @@ async fn load(
     orders: &[String],
     receipts: Option<&Receipts>,
 ) -> Result<(Stats, usize), Failure> {
-    let begin = Instant::now() + args.warmup;
+    let start = Instant::now();
+    let schedule = args.rate.map(|rate| Arc::new(Schedule::new(start, rate)));
+    let begin = start + args.warmup;
     let window = Window { begin, end: begin + args.duration };
     let live = Arc::new(Live::default());
     let mut workers = JoinSet::new();
@@ -69,10 +78,18 @@ async fn load(
         let envelope = workload::Envelope { host: node.host(), token: token.cloned() };
         let requests = match args.workload {
             args::Workload::Read => workload::Requests::reads(&envelope, orders, number),
+            args::Workload::Basket => workload::Requests::baskets(&envelope, run, number, args.skus),
             order => workload::Requests::orders(&envelope, order, run, number, args.skus),
         };
-        let worker =
-            Worker { node, workload: args.workload, requests, window, live: live.clone(), receipts: receipts.cloned() };
+        let worker = Worker {
+            node,
+            workload: args.workload,
+            requests,
+            window,
+            schedule: schedule.clone(),
+            live: live.clone(),
+            receipts: receipts.cloned(),
+        };
         workers.spawn(worker.run());
     }
     let progress = quorate_net::__private::supervision::spawn(show_progress(live, window));
@@ -84,6 +101,9 @@ async fn load(
         }
     }
     progress.abort();
+    if let Some(schedule) = schedule {
+        total.record_unsent(schedule.remaining(window.begin, window.end));
+    }
     Ok((total, workers.len()))
 }
 

@@ -11,6 +11,8 @@ pub(super) struct Report {
     version: &'static str,
     workload: &'static str,
     concurrency: u32,
+    /// The value of `--rate`.
+    rate: Option<u32>,
     nodes: Vec<String>,
     skus: u32,
     duration_s: f64,
@@ -43,6 +45,7 @@ impl Report {
             version: env!("CARGO_PKG_VERSION"),
             workload: args.workload.name(),
             concurrency: args.concurrency,
+            rate: args.rate,
             nodes,
             skus: if args.workload == args::Workload::HotSku { 1 } else { args.skus },
             duration_s: args.duration.as_secs_f64(),
@@ -85,6 +88,9 @@ impl Report {
             self.cores,
             self.per_second
         );
+        if let Some(due) = self.rate {
+            text.push_str(&format!("  {due:>10} per second were due\n"));
+        }
         let rows = [
             ("p50", latency.p50),
             ("p90", latency.p90),

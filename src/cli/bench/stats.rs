@@ -57,6 +57,13 @@ impl Stats {
         }
     }
 
+    /// Counts requests that were due, but never got a connection, as errors.
+    pub fn record_unsent(&mut self, count: u64) {
+        if count > 0 {
+            self.errors.insert("not sent: lower --rate, or raise --concurrency".to_owned(), count);
+        }
+    }
+
     pub fn merge(&mut self, other: Self) {
         // Both histograms have the same bounds and may grow, so adding cannot fail.
         _ = self.latencies.add(&other.latencies);

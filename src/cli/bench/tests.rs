@@ -102,6 +102,37 @@ async fn receipts_of_what_was_acknowledged_are_kept_in_a_file() {
 }
 
 #[tokio::test]
+async fn baskets_have_their_own_keys_and_need_three_skus() {
+    let (url, seen) = pretend().await;
+    let (result, _) = bench(&url, &["--workload", "basket", "--skus", "2"]).await;
+    assert!(matches!(&result, Err(Failure::Usage(text)) if text.contains("--skus")), "{result:?}");
+    let (result, _) = bench(&url, &["--workload", "basket", "--skus", "3"]).await;
+    assert_eq!(result, Ok(()));
+    let keys = seen.keys.lock().expect("lock");
+    assert_eq!(keys.iter().collect::<BTreeSet<_>>().len(), keys.len());
+}
+
+#[tokio::test]
+async fn rate_sets_the_number_of_requests() {
+    let (url, _) = pretend().await;
+    let (result, report) = bench(&url, &["--workload", "place", "--skus", "1", "--rate", "100"]).await;
+    assert_eq!(result, Ok(()));
+    assert_eq!(report["succeeded"], 30, "{report}");
+    assert_eq!(report["failed"], 0, "{report}");
+}
+
+#[tokio::test]
+async fn overload_shows_as_latency_and_unsent_requests() {
+    let (url, _) = pretend().await;
+    // Each connection pauses after a refused order, so the four send about 1,000 requests per second at most.
+    let (_, report) = bench(&url, &["--skus", "1", "--rate", "10000"]).await;
+    let count = |name: &str| report[name].as_u64().expect("a count");
+    assert_eq!(count("succeeded") + count("failed"), 3000, "{report}");
+    assert!(report["errors"].to_string().contains("not sent"), "{report}");
+    assert!(count("succeeded") == 0 || report["latency_ms"]["p50"].as_f64() > Some(300.0), "{report}");
+}
+
+#[tokio::test]
 async fn a_hot_sku_is_one_sku() {
     let (url, seen) = pretend().await;
     let (result, _) = bench(&url, &["--workload", "hot-sku"]).await;

@@ -1,7 +1,8 @@
-//! One connection of the closed loop.
+//! One connection of the load.
 
 use super::{
     receipts::Receipts,
+    schedule::Schedule,
     stats::{Live, Stats},
     wire::{Answer, Connection, find, string_field},
     workload::Requests,
@@ -15,6 +16,8 @@ use tokio::time::Instant;
 const ANSWER_MAX: Duration = Duration::from_secs(40);
 /// Pause after an error, so that a node that is down or overloaded does not get a flood of requests.
 const ERROR_PAUSE: Duration = Duration::from_millis(20);
+/// Overdue requests are still sent for this long after the measurement.
+const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 /// The time of the measurement.
 #[derive(Debug, Clone, Copy)]
@@ -28,6 +31,8 @@ pub(super) struct Worker {
     pub workload: Workload,
     pub requests: Requests,
     pub window: Window,
+    /// `None` in a closed loop.
+    pub schedule: Option<Arc<Schedule>>,
     pub live: Arc<Live>,
     pub receipts: Option<Receipts>,
 }
@@ -38,8 +43,10 @@ impl Worker {
     pub async fn run(mut self) -> Stats {
         let mut stats = Stats::new();
         let mut connection = None;
-        while Instant::now() < self.window.end {
-            let began = Instant::now();
+        while let Some(began) = self.next_due() {
+            if began > Instant::now() {
+                tokio::time::sleep_until(began).await;
+            }
             let outcome = self.once(&mut connection).await;
             let ended = Instant::now();
             self.live.count(outcome.is_ok());
@@ -52,6 +59,16 @@ impl Worker {
             }
         }
         stats
+    }
+
+    /// Returns the time from which the next request's latency counts, or `None` at the end of the run.
+    fn next_due(&self) -> Option<Instant> {
+        let now = Instant::now();
+        if now >= self.window.end + CATCH_UP_MAX {
+            return None;
+        }
+        let due = self.schedule.as_deref().map_or(now, Schedule::next_due);
+        (due < self.window.end).then_some(due)
     }
 
     /// Sends one request. The error is a problem code.
@@ -81,7 +98,7 @@ fn judge(workload: Workload, answer: &Answer<'_>) -> Result<(), String> {
         let code = string_field(answer.body, "code").map(str::to_owned);
         return Err(code.unwrap_or_else(|| format!("status {}", answer.status)));
     }
-    let wants_confirmed = matches!(workload, Workload::Checkout | Workload::HotSku);
+    let wants_confirmed = matches!(workload, Workload::Checkout | Workload::HotSku | Workload::Basket);
     if wants_confirmed && find(answer.body, b"\"status\":\"confirmed\"").is_none() {
         return Err(format!("not confirmed: {}", string_field(answer.body, "status").unwrap_or("no status")));
     }
@@ -100,6 +117,7 @@ mod tests {
         let pending = br#"{"id":"ord_1","status":"pending"}"#;
         assert_eq!(judge(Workload::Place, &answer(201, pending)), Ok(()));
         assert_eq!(judge(Workload::HotSku, &answer(201, pending)), Err("not confirmed: pending".into()));
+        assert_eq!(judge(Workload::Basket, &answer(201, pending)), Err("not confirmed: pending".into()));
         assert_eq!(judge(Workload::Place, &answer(429, br#"{"code":"overloaded"}"#)), Err("overloaded".into()));
         assert_eq!(judge(Workload::Read, &answer(502, b"<html>")), Err("status 502".into()));
     }

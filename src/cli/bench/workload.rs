@@ -1,8 +1,9 @@
 //! The requests of a workload, as prepared bytes with a few variable fields.
 
-use super::wire::find;
+use super::{basket, wire::find};
 use crate::cli::args::Workload;
 use quorate_runtime::config::Secret;
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 
 /// Digits of a request's number in its idempotency key.
 const NUMBER_DIGITS: usize = 16;
@@ -38,6 +39,7 @@ pub(super) struct Requests {
 
 enum Kind {
     Order { bytes: Vec<u8>, number_at: usize, sku_at: usize, skus: u32 },
+    Basket { head: String, request: String, rng: Box<StdRng>, skus: u32 },
     Read { requests: Vec<Vec<u8>> },
 }
 
@@ -64,6 +66,17 @@ impl Requests {
         Self { kind, next: u64::from(worker) * 7919 }
     }
 
+    /// Baskets of worker `worker` in run `run`. `skus` must be at least [`basket::LINES`].
+    pub fn baskets(envelope: &Envelope, run: &str, worker: u32, skus: u32) -> Self {
+        // The head ends where the request's number completes the idempotency key.
+        let head = format!(
+            "{}content-type: application/json\r\nprefer: wait=30\r\nidempotency-key: {run}-{worker}-",
+            envelope.head("POST /v1/orders")
+        );
+        let rng = Box::new(StdRng::seed_from_u64(rand::rng().next_u64()));
+        Self { kind: Kind::Basket { head, request: String::new(), rng, skus }, next: 0 }
+    }
+
     /// Repeated reads of `orders`, which must not be empty.
     pub fn reads(envelope: &Envelope, orders: &[String], worker: u32) -> Self {
         let request = |id: &String| format!("{}\r\n", envelope.head(&format!("GET /v1/orders/{id}"))).into_bytes();
@@ -79,6 +92,11 @@ impl Requests {
                 write_digits(&mut bytes[*number_at..*number_at + NUMBER_DIGITS], number);
                 write_digits(&mut bytes[*sku_at..*sku_at + SKU_DIGITS], number % u64::from(*skus));
                 bytes
+            }
+            Kind::Basket { head, request, rng, skus } => {
+                let body = basket::order(rng, *skus);
+                *request = format!("{head}{number:0NUMBER_DIGITS$}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                request.as_bytes()
             }
             Kind::Read { requests } => {
                 let at = usize::try_from(number).unwrap_or(0) % requests.len();
