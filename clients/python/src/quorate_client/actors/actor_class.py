@@ -92,7 +92,7 @@ class ActorDef(Kind):
 
     @functools.cached_property
     def codec(self) -> Codec:
-        return codec_of(self._annotation, Scope(use="state"))
+        return codec_of(self._annotation)
 
     @functools.cached_property
     def _exact(self) -> Codec:
