@@ -2,7 +2,9 @@
 
 import asyncio
 import collections
+import itertools
 import json
+import types
 from datetime import date
 from typing import Any
 
@@ -11,9 +13,9 @@ import pytest
 
 import encoded
 from conftest import wait_until
-from quorate_client import Actor, CodecError, Quorate, current_step
+from quorate_client import Actor, ChildFailedError, CodecError, Quorate, StepFailedError, current_step
 from quorate_client.values.envelopes import CONCURRENT_MAX, each
-from quorate_client.worker import codec_retries
+from quorate_client.worker import codec_retries, functions
 from quorate_client.worker.leased import Leased
 from quorate_client.worker.runs import cache, output
 
@@ -155,6 +157,50 @@ async def test_a_lasting_error_blocks_the_run_and_undoes_nothing(quorate_test, c
             await runs[way].resume()
             await runs[way].get(timeout=60)
     assert sorted(calls) == sorted(reasons)
+
+
+async def test_a_lasting_error_repeats_no_task_and_no_step_that_starts_once(quorate_test, coded, store, monkeypatch):
+    monkeypatch.setattr(codec_retries, "RETRY_SECONDS", 0.0)
+    calls = []
+
+    @coded.task
+    def book():
+        calls.append("book")
+        return "refused"
+
+    @coded.workflow
+    async def trip(ctx):
+        try:
+            await (ctx.call(book) if ctx.key == "child" else ctx.step(book.with_options(retries=0)))
+        except (ChildFailedError, StepFailedError) as error:
+            await ctx.step(calls.append, "caught")
+            return error.is_work_done
+
+    store.errors["encode", "refused"] = 1000
+    async with quorate_test(coded) as env:
+        once = await trip.start(key="once")
+        await env.settle()
+        assert ((await once.info())["status"], calls) == ("blocked", ["book"])
+        await once.resume()
+        assert await once.get(timeout=60)
+        assert await (await trip.start(key="child")).get(timeout=60)
+    assert calls == ["book", "caught"] * 2
+
+
+@pytest.mark.parametrize(("retries", "repeats"), [(0, 1), (2, 3), (50, codec_retries.ATTEMPTS_MAX)])
+async def test_the_retries_of_a_task_lengthen_the_time_for_its_encoding(coded, store, monkeypatch, retries, repeats):
+    clock = itertools.count(step=codec_retries.RETRY_SECONDS)
+    monkeypatch.setattr(codec_retries, "time", types.SimpleNamespace(monotonic=lambda: next(clock)))
+    monkeypatch.setattr(codec_retries, "PAUSE_MIN_SECONDS", 0.0)
+
+    @coded.task
+    async def book():
+        return "refused"
+
+    store.errors["encode", "refused"] = 1000
+    leased = Leased("tsk_default.1", "default", {"task": "book"}, 1, "", 0.0, attempts_max=retries + 1)
+    outcome = await asyncio.create_task(functions.run(coded.functions, leased, None))
+    assert (outcome.retry, store.calls) == (False, 1 + repeats)
 
 
 async def test_each_value_of_a_run_is_encoded_and_decoded_once(quorate_test, coded, store):

@@ -32,6 +32,11 @@ class _OperationError(QuorateError):
         """The name of the entry in the journal."""
         self.error = error
 
+    @property
+    def is_work_done(self) -> bool:
+        """True if the function has returned, and only its result is lost. Do not undo such work."""
+        return self.error.startswith(NOT_STORED)
+
     def __str__(self) -> str:
         return f"`{self.name}` failed: {self.error}"
 

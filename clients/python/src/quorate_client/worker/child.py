@@ -203,8 +203,9 @@ class Child:
                 task.run.cancel()
 
     def _start(self, number: int, start_by: float, is_alone: bool, *fields: Any) -> None:
-        task_id, queue, payload, attempt = fields
-        task = self._attempts[number] = Leased(task_id, queue, payload, attempt, token="", until=0.0)
+        task_id, queue, payload, attempt, attempts_max = fields
+        task = Leased(task_id, queue, payload, attempt, token="", until=0.0, attempts_max=attempts_max)
+        self._attempts[number] = task
         function = find(self._app.functions, task.name) if is_alone and not task.is_run else None
         is_plain = function is not None and not function.is_async and not functions.needs_loop(function)
         if function and is_plain and function.timeout is None and not tracing.is_on():

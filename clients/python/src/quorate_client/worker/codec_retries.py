@@ -19,6 +19,9 @@ RETRY_SECONDS = 30.0
 RETRY_BEFORE_WORK_SECONDS = 3.0
 """The same while no function has started, so that nothing would be lost."""
 
+ATTEMPTS_MAX = 10
+"""Limits the time for which a result that the codec always refuses keeps its slot."""
+
 PAUSE_MIN_SECONDS = 0.02
 PAUSE_MAX_SECONDS = 2.0
 
@@ -26,12 +29,14 @@ PAUSE_MAX_SECONDS = 2.0
 class RetryingCodec:
     """Serves one attempt of a task, or one lease of a run."""
 
-    def __init__(self, codec: ValueCodec) -> None:
+    def __init__(self, codec: ValueCodec, attempts: int = 1) -> None:
+        """The encoding gets `RETRY_SECONDS` for each of the `attempts` that a task has left."""
+        self._encode_seconds = RETRY_SECONDS * min(attempts, ATTEMPTS_MAX)
         self.has_work_begun = False
         self._codec = codec
 
     async def encode(self, json: Any, /) -> Any:
-        encoded = await _retried(self._codec.encode, json, RETRY_SECONDS)
+        encoded = await _retried(self._codec.encode, json, self._encode_seconds)
         encode(encoded)  # raises if the codec has returned no JSON
         return encoded
 

@@ -77,7 +77,7 @@ async def run(
     task = find(functions, leased.name)
     if task is None:
         return Failed(f"the worker has no task `{leased.name}`; it has {', '.join(sorted(functions)) or 'none'}")
-    codec = None if task.app.caller.codec is None else RetryingCodec(task.app.caller.codec)
+    codec = None if task.app.caller.codec is None else RetryingCodec(task.app.caller.codec, leased.attempts_left)
     try:
         if isinstance(task, EndHook):
             args = await hook_arguments(task, codec, *args)
@@ -117,7 +117,7 @@ async def _sealed_result(task: Task[..., Any, Any], result: Any, codec: ValueCod
     try:
         return checked(task.name, await sealed(codec, decode(outcome.result)))
     except CodecError as error:
-        return Failed(f"{NOT_STORED}: {describe(error)}")
+        return Failed(f"{NOT_STORED}: {describe(error)}", retry=False)
 
 
 def _trace_of(payload: dict[str, Any]) -> dict[str, str]:

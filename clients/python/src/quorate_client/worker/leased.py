@@ -44,6 +44,11 @@ class Leased:
     name: str = field(init=False)
     """The name of its function. That of a run is the beginning of its id, such as `w:fulfil`."""
 
+    @property
+    def attempts_left(self) -> int:
+        """Includes the present attempt."""
+        return 1 if self.attempts_max is None else self.attempts_max - self.attempt + 1
+
     def __post_init__(self) -> None:
         named = self.payload.get("task") if isinstance(self.payload, dict) else "unnamed"
         self.is_run = self.id.startswith(("w:", "a:"))

@@ -10,6 +10,7 @@ import typing
 from collections.abc import Coroutine
 from typing import Any
 
+from ..durable.errors import NOT_STORED
 from ..errors import InvalidRequestError, QuorateError
 from ..transport.batches import Batches
 from .functions import Failed, HandedBack, Outcome, Succeeded
@@ -117,7 +118,7 @@ class Reports:
         error = None if answer.cancelled() else answer.exception()
         if isinstance(error, InvalidRequestError):
             # Another attempt would have the same result.
-            self._start(self._fail(task, Failed(f"its result was refused: {error}", retry=False)))
+            self._start(self._fail(task, Failed(f"{NOT_STORED}: its result was refused: {error}", retry=False)))
             return
         self._holdings.remove(task)
         if not answer.cancelled() and error is None and "code" not in answer.result():

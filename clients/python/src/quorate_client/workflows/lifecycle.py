@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from ..current.running import in_workflow
 from ..durable.call_options import NO_OPTIONS
-from ..durable.errors import NOT_STORED, Cancelled, ChildFailedError, Fail, StepFailedError, error_text
+from ..durable.errors import Cancelled, ChildFailedError, Fail, StepFailedError, error_text
 from ..durable.types import Origin
 from .children import Children
 from .context import Restart, Workflow
@@ -70,7 +70,7 @@ async def _run(definition: WorkflowDef[..., Any], playback: Playback, context: W
 
 
 def _is_not_stored(error: BaseException) -> bool:
-    return isinstance(error, StepFailedError | ChildFailedError) and error.error.startswith(NOT_STORED)
+    return isinstance(error, StepFailedError | ChildFailedError) and error.is_work_done
 
 
 def _unseen_failure(playback: Playback) -> Ending | None:

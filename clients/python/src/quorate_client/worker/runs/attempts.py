@@ -28,7 +28,7 @@ log = logging.getLogger("quorate.worker")
 class Attempted(NamedTuple):
     fields: dict[str, Any]
     blocks: bool = False
-    """True if the run cannot go on. The entry of the step stays open, so `resume` tries it again."""
+    """True if the run cannot go on. With `retry_in`, the entry of the step stays open, so `resume` tries it again."""
 
 
 def next_attempt(run: Leased, name: str, entry: Entry | None, emit: Callable[[Any], None]) -> RunningStep:
@@ -73,8 +73,11 @@ def not_stored(step: Step, error: str, *, is_too_large: bool = False) -> Attempt
         # Nobody reads the result of an `on_failure` function.
         return Attempted({"value": None})
     # Programs may catch the failure of a step whose result is too large.
-    if step.starts_once or is_too_large:
+    if is_too_large:
         return _failed(step, error, None)
+    if step.starts_once:
+        # The function can act on this failure only after `resume`.
+        return Attempted({"error": shortened(error)}, blocks=True)
     return Attempted({"error": shortened(error), "retry_in": span_text(0.0)}, blocks=True)
 
 
