@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import copy
+import functools
 import json
+import logging
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -18,6 +20,8 @@ from .hashes import ArgumentsHash
 from .receivers import ActorMethod, Inbox
 from .startable import Startable
 from .values import LARGE_BYTES_MAX, VALUE_BYTES_MAX, check_size, digest, limit_of
+
+log = logging.getLogger("quorate.worker")
 
 _HASHED: Use = "0.1.3"
 """Journals have the hash of models with all their fields."""
@@ -59,6 +63,8 @@ def task_op(signature: Signature[Any]) -> dict[str, Any]:
 
 
 def _task(task: Task[..., Any, Any], args: Sequence[Any], kwargs: Mapping[str, Any], options: Options) -> Target:
+    if options.retry_for is not None:
+        _warn_once(f"ctx.options(retry_for=…) does not apply to the child `{task.name}`; use @app.task(retry_for=…)")
     signature = task.with_options(**options.of_task()).s(*args, **kwargs)
     op = task_op(signature)
     if options.timeout is not None:
@@ -75,6 +81,8 @@ def _workflow(
         raise TypeError("a child cannot start with a signal; send it afterwards, to `handle.inbox(…)`")
     if workflow.options.get("reuse"):
         raise TypeError("`reuse` needs a request of its own; start the workflow in a step or a task")
+    if options.of_task() or options.retry_for is not None:
+        _warn_once(f"the retries of ctx.options(…) do not apply to the child `{workflow.name}`; set them on its steps")
     if options.timeout is not None:
         workflow = workflow.with_options(deadline=options.timeout)
     key, data = workflow.options.get("key"), workflow.dump_input(args, kwargs)
@@ -87,3 +95,9 @@ def _workflow(
     names = {"kind": workflow.name} if key is None else {"kind": workflow.lane_of(key), "key": key}
     body = {**names, "input": data, **workflow.settings()}
     return Target(workflow.name, {"op": "child", "workflow": body}, hashed, workflow.parameters)
+
+
+@functools.lru_cache(maxsize=1024)
+def _warn_once(text: str) -> None:
+    """Each replay passes the same place again."""
+    log.warning(text)
