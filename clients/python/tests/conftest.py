@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import random
 import signal
@@ -10,6 +11,7 @@ import socket
 import subprocess
 import sys
 import time
+import types
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
@@ -18,6 +20,7 @@ import httpx
 import pytest
 
 from quorate_client import Quorate, TaskFailedError
+from quorate_client.testing.node import node_in_memory
 
 HERE = Path(__file__).parent
 BINARY = Path(os.environ.get("QUORATE_BIN", HERE.parents[2] / "target/debug/quorate"))
@@ -256,3 +259,18 @@ class Lab:
 @pytest.fixture
 def lab(app, start_worker, tmp_path):
     return Lab(app, start_worker, tmp_path)
+
+
+class ClockLab(Lab):
+    """Has a node of its own. A test ends a long lease with its clock, so no stall can end the lease early."""
+
+    def advance(self, by):
+        httpx.post(f"{self.app.nodes[0]}/admin/v1/test/clock", json={"advance": by}, timeout=60).raise_for_status()
+
+
+@pytest.fixture
+def clock_lab(start_worker, tmp_path):
+    with node_in_memory() as url:
+        app = Quorate(url)
+        yield ClockLab(app, functools.partial(start_worker, of=types.SimpleNamespace(urls=[url])), tmp_path)
+        app.sync.close()

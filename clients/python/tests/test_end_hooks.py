@@ -82,10 +82,13 @@ def test_a_hook_does_not_wait_for_the_rate_of_its_queue(quorate_test):
         assert second.status() == "queued"
 
 
-def test_the_hook_runs_after_the_death_of_the_worker(lab):
-    dying = lab.worker("--lease=3s", module="encoded")
+def test_the_hook_runs_after_the_death_of_the_worker(clock_lab):
+    lab = clock_lab
+    # With one slot, the worker leaves no open request that could lease the hook.
+    dying = lab.worker("--lease=10m", "--concurrency=1", module="encoded")
     lab.app.send_task("shout", ["kill the worker"], queue=lab.queue, retries=0)
     dying.process.wait(timeout=60)
+    lab.advance("1h")
     lab.worker(module="encoded")
     wait_until(lambda: lab.notes("hooks"), "the hook has run", timeout=60)
     [line] = lab.notes("hooks")

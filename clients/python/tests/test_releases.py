@@ -1,5 +1,6 @@
 """Callers and workers of the last two releases and of this checkout work together. It needs git's history."""
 
+import collections
 import contextlib
 import itertools
 import json
@@ -19,6 +20,15 @@ MODELS = "Plan", "Strict"
 KEYED = "task", "batch", "workflow", "actor"
 
 
+def sources_of(release, tmp_path_factory):
+    root = HERE.parents[2]
+    if release != PRESENT:
+        archive = subprocess.check_output(["git", "archive", release, SOURCES], cwd=root)
+        root = tmp_path_factory.mktemp(release)
+        subprocess.run(["tar", "-xC", root], input=archive, check=True)
+    return str(root / SOURCES)
+
+
 @pytest.fixture(scope="module")
 def failures(tmp_path_factory):
     """Starts a worker of each release. Returns a function that makes calls, and returns the wrong outcomes."""
@@ -31,12 +41,7 @@ def failures(tmp_path_factory):
 
     with node_in_memory() as url, contextlib.ExitStack() as workers:
         for release in ALL:
-            root = HERE.parents[2]
-            if release != PRESENT:
-                archive = subprocess.check_output(["git", "archive", release, SOURCES], cwd=root)
-                root = tmp_path_factory.mktemp(release)
-                subprocess.run(["tar", "-xC", root], input=archive, check=True)
-            own = {"QUORATE_URL": url, "RELEASE": release, "PYTHONPATH": str(root / SOURCES)}
+            own = {"QUORATE_URL": url, "RELEASE": release, "PYTHONPATH": sources_of(release, tmp_path_factory)}
             environments[release] = os.environ | own
             command = [sys.executable, "-m", "quorate_client.worker.cli", "of_any_release:app"]
             workers.callback(workers.enter_context(subprocess.Popen(command, cwd=HERE, env=os.environ | own)).kill)
@@ -83,3 +88,14 @@ def test_a_start_with_its_own_unset_member_is_another_start(lab):
     update.start({"$unset": ["phone"]}, key="ada")
     with pytest.raises(ConflictError):
         update.start({"$unset": ["name"]}, key="ada")
+
+
+def test_a_plain_task_makes_no_more_requests_than_in_the_last_release(tmp_path_factory):
+    counts = {}
+    for release in (LAST, PRESENT):
+        with node_in_memory() as url:
+            environment = os.environ | {"QUORATE_URL": url, "PYTHONPATH": sources_of(release, tmp_path_factory)}
+            output = subprocess.check_output([sys.executable, HERE / "count_requests.py"], env=environment, timeout=120)
+        counts[release] = collections.Counter(json.loads(output))
+    assert counts[PRESENT]["POST /v1/queues/default/complete"] == 20
+    assert counts[PRESENT] <= counts[LAST]
