@@ -1,37 +1,28 @@
 """Runs each row of the table in the guide for Celery's users, in code without an event loop."""
 
-import importlib
+import asyncio
 import os
 import re
 import subprocess
+import sys
+import textwrap
 import uuid
 from datetime import timedelta
 
 import httpx
 import pytest
 
-from conftest import BINARY, wait_until
+import faulty
+from conftest import BINARY, on, wait_until
 from quorate_client import NotFoundError, Quorate, Retry, TaskFailedError, current_task
 from quorate_client.testing import Harness
-from quorate_client.worker import cli
 from test_celery_guide import GUIDE
+from test_django import write_project
 
 TABLE = GUIDE.read_text().split("## Calls and settings\n\n")[1].split("\n\n")[0].splitlines()[2:]
 CELLS = [[re.findall("`(.*?)`", cell) for cell in line.split("|")[1:-1]] for line in TABLE]
 ROWS = {theirs[0]: ours + notes for theirs, ours, notes in CELLS}
 """The code in each row, by its first name of Celery."""
-
-ELSEWHERE = {
-    "chain": "test_celery_guide.test_chain_group_and_chord_give_celerys_results",
-    "visibility_timeout": "test_tasks.test_a_long_task_keeps_its_lease",
-    "soft_time_limit": "test_isolation.test_a_timeout_ends_any_function_and_what_it_has_started",
-    "--concurrency": "test_isolation.test_async_functions_share_their_processes_and_a_killed_one_is_replaced",
-    "worker_max_tasks_per_child": "test_isolation.test_processes_are_replaced_after_so_many_tasks",
-    "worker_prefetch_multiplier": "test_isolation.test_a_worker_gives_back_tasks_that_it_cannot_start",
-    "autodiscover_tasks()": "test_django.test_the_example_runs_under_gunicorn",
-    "delay_on_commit": "test_django.test_apps_keep_their_tasks_apart_and_send_them_after_all_transactions",
-}
-"""These rows need worker processes, a workflow or Django."""
 
 CHECKS = {}
 
@@ -41,7 +32,8 @@ def row(name):
 
 
 class Row:
-    def __init__(self, env, code):
+    def __init__(self, env, code, fixture):
+        self.fixture = fixture
         self.env, self.app, self.code = env, env.worker.app, code
 
     def run(self, index, **names):
@@ -237,14 +229,108 @@ def unsupported(row):
         row.task(ignore_result=True)
 
 
+@row("chain")
+def group(row):
+    """`test_celery_guide` runs the workflows that this row links to."""
+    task = row.task(lambda number: 2 * number)
+    sent = eval(row.code[0].replace("…", "task.s(1), task.s(2)"), {"app": row.app, "task": task})
+    assert [one.get(timeout=60) for one in sent] == [2, 4]
+
+
+@row("soft_time_limit")
+def time_limit(row):
+    async def hang():
+        await asyncio.Event().wait()
+
+    sent = row.task(hang, retries=1, **{row.code[0].removesuffix("="): "10ms"}).delay()
+    with pytest.raises(TaskFailedError, match="took longer than") as raised:
+        sent.get(timeout=60)
+    assert raised.value.task["attempts"] == 2
+
+
+@row("visibility_timeout")
+def lease(row):
+    lab = row.fixture("clock_lab")
+    worker = lab.worker(f"{row.code[0]}=20m")
+    sent = lab.send(faulty.healthy, "never", retries=0)
+    lab.started("healthy")
+    worker.process.kill()
+    lab.advance("10m")
+    assert sent.status() == "running"
+    lab.advance("20m")
+    assert "ran out" in lab.error(sent)
+
+
+@row("--concurrency")
+def pool(row):
+    lab = row.fixture("clock_lab")
+    lab.worker("--concurrency=2")
+    sent = [lab.send(faulty.healthy, "gate") for _ in range(3)]
+    lab.started("healthy", 2)
+    lab.open("gate")
+    assert len({one.wait(timeout=60) for one in sent}) == 2
+
+
+@row("worker_max_tasks_per_child")
+def replacement(row):
+    lab = row.fixture("clock_lab")
+    lab.worker(f"{row.code[0]}=1")
+    assert len({lab.send(faulty.healthy).wait(timeout=60) for _ in range(2)}) == 2
+
+
+@row("worker_prefetch_multiplier")
+def prefetching(row):
+    lab = row.fixture("clock_lab")
+    task = on(lab.app, faulty.healthy).with_options(queue=lab.queue)
+    lab.worker("--concurrency=1", "--lease=10m")
+    sent = lab.app.sync.enqueue_all([task.s()] * 10 + [task.s("gate")] * 3)
+    wait_until(lambda: any(one.status() == "running" for one in sent[10:]), "the first worker has leased a long task")
+    lab.worker()
+    lab.started("healthy", len(sent))
+    lab.open("gate")
+    lab.assert_first_attempts_succeed(sent)
+
+
+def in_django(row, code):
+    """Runs code in a project that has the task `send`."""
+    files = {
+        "settings.py": """
+            INSTALLED_APPS = ["quorate_client.django", "mail"]
+            DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}
+        """,
+        "mail/tasks.py": """
+            from quorate_client.django import app
+            @app.task(queue="django")
+            def send(): ...
+        """,
+    }
+    folder = row.fixture("tmp_path")
+    command = [sys.executable, "-c", f"import django; django.setup()\n{textwrap.dedent(code)}"]
+    subprocess.run(command, cwd=folder, env=write_project(folder, files, [row.env.url]), check=True)
+
+
+@row("autodiscover_tasks()")
+def discovery(row):
+    in_django(row, f"from {row.code[0]} import app; assert 'mail.tasks.send' in app.functions")
+
+
+@row("delay_on_commit")
+def after_commit(row):
+    code = f"""
+        from django.db import transaction
+        from mail.tasks import app, send
+        with transaction.atomic():
+            sent = [send.delay_on_commit(), send.{row.code[0]}()]
+            assert app.tasks.list(queue="django")["data"] == []
+        assert [one.status() for one in sent] == ["queued"] * 2
+    """
+    in_django(row, code)
+
+
 @pytest.mark.parametrize("name", CHECKS)
-def test_a_row_works_as_it_is_written(env, name):
-    CHECKS[name](Row(env, ROWS[name]))
+def test_a_row_works_as_it_is_written(env, name, request):
+    CHECKS[name](Row(env, ROWS[name], request.getfixturevalue))
 
 
 def test_each_row_has_a_test():
-    assert (len(ROWS), set(ROWS)) == (len(TABLE), {*CHECKS, *ELSEWHERE})
-    for name, path in ELSEWHERE.items():
-        module, function = path.split(".")
-        assert hasattr(importlib.import_module(module), function)
-        assert all(code in cli.arguments().format_help() for code in ROWS[name] if code.startswith("--"))
+    assert (len(ROWS), set(ROWS)) == (len(TABLE), set(CHECKS))
