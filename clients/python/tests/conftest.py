@@ -48,6 +48,12 @@ def children(request: pytest.FixtureRequest) -> str:
     return "forked" if request.node.get_closest_marker("forked_children") else os.environ.get("CHILDREN", "forked")
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    has_choice = item.get_closest_marker("both_children") or item.get_closest_marker("forked_children")
+    if "children" in getattr(item, "fixturenames", ()) and not has_choice:
+        item.add_marker("any_children")
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Tests that kill nodes take longest, so they start first."""
     items.sort(key=lambda item: "own_cluster" not in getattr(item, "fixturenames", ()))

@@ -25,7 +25,7 @@ TIMER = "timer"
 ENDED = "ended"
 """The first item of a message:
 
-- `RUN, number, start_by, is_alone, id, queue, payload, attempt`; numbers count up from 1
+- `RUN, number, start_by, is_alone, id, queue, payload, attempt, attempts_max`; numbers count up from 1
 - `STOP, number`
 - `DRAIN, 0`: workflows and actors end their leases soon
 - `READY`
