@@ -26,7 +26,7 @@ FAILED = "failed"
 in_client = contextvars.ContextVar("in_client", default=False)
 
 
-class Booking(pydantic.BaseModel):
+class Booking(pydantic.BaseModel, extra="forbid"):
     name: str
     seats: int = 1
 

@@ -97,7 +97,10 @@ def sent(task, value):
         changed(Change(), lambda model: model.others.append(Address(zip="1"))),
         changed(Change(), lambda model: setattr(model, "phone", "555")),
         Event(),
+        Strict(id=uuid4()),
         Tolerant(),
+        Events([Event(id=uuid4()), Event(id=uuid4(), note="")]),
+        Open(color="red"),
     ],
 )
 def test_a_model_arrives_with_its_values_and_its_unset_fields(model):
@@ -132,9 +135,7 @@ def test_a_result_may_lose_its_private_attributes():
     assert task_with(Open).parameters.dump_result(model) == {"size": 2}
 
 
-@pytest.mark.parametrize(
-    "model", [Event(), Strict(), Tolerant(), Events([Event()]), Open(color="red"), Change(phone="1")]
-)
+@pytest.mark.parametrize("model", [Event(), Strict(), Events([Event()]), Open(color="red"), Change(phone="1")])
 def test_pydantic_itself_reads_each_form_as_release_0_1_2_does(model):
     task = task_with(type(model))
     as_input = task.parameters.with_use("input").dump([model], {})[0][0]
@@ -142,30 +143,9 @@ def test_pydantic_itself_reads_each_form_as_release_0_1_2_does(model):
         assert type(model).model_validate_json(json.dumps(data)).model_dump() == model.model_dump()
 
 
-@pytest.mark.parametrize("model", [Strict(id=uuid4()), Events([Event(id=uuid4())]), Open(color="red")])
-def test_a_strict_model_keeps_its_unset_fields_as_an_argument(model):
-    task = task_with(type(model))
-    assert observed(task.parameters.load([sent(task, model)], {})[0][0]) == observed(model)
-
-
-@pytest.mark.parametrize("model", [Strict(), Events([Event()]), Open(color="red")])
-def test_the_input_and_the_result_of_a_strict_model_have_all_fields(model):
-    parameters = task_with(type(model)).parameters
-    [as_input], _ = parameters.with_use("input").dump([model], {})
-    assert as_input == parameters.dump_result(model) == model.model_dump(mode="json")
-
-
-def test_a_stored_strict_model_keeps_a_default_that_a_deploy_changes():
-    class Deployed(Strict):
-        note: str = "new"
-
-    stored = task_with(Strict).parameters.dump_result(Strict())
-    assert task_with(Deployed).parameters.load_recorded_result(stored).note == ""
-
-
-def test_a_random_default_of_a_strict_argument_arrives_as_set():
+def test_a_random_default_of_a_strict_model_arrives_as_set():
     model = Strict()
-    assert sent(task_with(Strict), model) == {"id": str(model.id)}
+    assert task_with(Strict).parameters.dump_result(model) == {"id": str(model.id)}
 
 
 @pytest.mark.parametrize("extra", ["ignore", "forbid", "allow"])
@@ -190,7 +170,7 @@ def test_a_union_keeps_models_apart_that_differ_only_in_unset_fields(extra):
         result = parameters.load_recorded_result(parameters.dump_result(model))
         for arrived in (result, *(parameters.load(*call)[0][0] for call in calls)):
             assert (type(arrived), arrived.model_dump()) == (type(model), model.model_dump())
-            assert extra != "ignore" or "age" not in arrived.model_fields_set
+            assert "age" not in arrived.model_fields_set
 
 
 def test_a_union_reads_the_strict_model_that_release_0_1_3_has_stored():

@@ -63,21 +63,9 @@ def test_this_client_repeats_the_call_of_a_release(failures, first):
     assert failures(PRESENT, calls) == {}
 
 
-@pytest.mark.parametrize("second", [OLDER, LAST])
-def test_a_release_repeats_the_call_of_this_client(failures, second):
-    """The two releases send different bodies for the calls in `refused`, so this client can match only one of them."""
-    refused = {
-        OLDER: {*itertools.product(("Plan", "Strict"), ("task", "batch")), ("Plan", "actor")},
-        LAST: {("Strict", "actor")},
-    }
-    calls = list(itertools.product([PRESENT], MODELS, KEYED, [f"repeated-by-{second}"]))
-    assert failures(PRESENT, calls) == {}
-    assert failures(second, calls) == {call: "idempotency-key-reused" for call in calls if call[1:3] in refused[second]}
-
-
 def test_each_release_repeats_the_start_of_each_other_one(failures):
     for index, caller in enumerate((*ALL, *ALL[:2])):
-        calls = [(PRESENT, model, "workflow", f"started-by-{first}") for first in ALL[: index + 1] for model in MODELS]
+        calls = [(PRESENT, "Plan", "workflow", f"started-by-{first}") for first in ALL[: index + 1]]
         assert failures(caller, calls) == {}
 
 

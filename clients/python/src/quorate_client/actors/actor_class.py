@@ -92,7 +92,7 @@ class ActorDef(Kind):
 
     @functools.cached_property
     def codec(self) -> Codec:
-        return codec_of(self._annotation)
+        return codec_of(self._annotation, Scope(use="state"))
 
     @functools.cached_property
     def _exact(self) -> Codec:

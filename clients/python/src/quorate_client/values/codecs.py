@@ -169,6 +169,14 @@ def _named(name: str, convert: Callable[[Any], Any], value: Any) -> Any:
         raise (TypeError if isinstance(error, TypeError) else ValueError)(f"`{name}`: {error}") from error
 
 
+def _reads(codec: Codec, data: Any) -> bool:
+    try:
+        codec.load(data)
+    except _MISMATCH:
+        return False
+    return True
+
+
 def _expect(data: Any, *kinds: type) -> Any:
     if not isinstance(data, kinds):
         raise TypeError(f"expected {kinds[-1].__name__}, got {type(data).__name__}")
@@ -361,10 +369,14 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
         return readers[0]
 
     def forms(at: int, value: Any, preferred: Any) -> abc.Iterator[Any]:
-        """A model without its unset fields may look like another member. The second form has all fields."""
-        yield preferred
+        """A model without its unset fields may look like another member. The later forms have more of them."""
+        # Earlier releases expect all fields in an input or a result. Without them, they take the first reader.
+        earlier = members[: order.index(at)]
+        if scope.use in ("argument", *models.RELEASES) or not any(_reads(one, preferred) for one in earlier):
+            yield preferred
         if scope.use == "argument":
             yield with_use(at, "result").dump(value)
+        yield with_use(at, "state").dump(value)
 
     def to_json(value: Any) -> Any:
         refusal = None

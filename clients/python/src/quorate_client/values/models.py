@@ -3,8 +3,7 @@
 Pydantic's JSON does not say which fields were set. So unset fields are either left out, or the member `$unset` lists
 their paths. The second form also keeps the value of a `default_factory`, and of a default that a deploy changes.
 
-Release 0.1.2 passes `$unset` to pydantic. So only a model that ignores unknown members gets it. The input or
-the result of any other model has all its fields, and they arrive as set.
+Release 0.1.2 passes `$unset` to pydantic. So only a model that ignores unknown members gets it.
 """
 
 from __future__ import annotations
@@ -17,10 +16,10 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any, Literal, get_args, get_origin
 
-Use = Literal["argument", "input", "result", "0.1.2", "0.1.3"]
+Use = Literal["argument", "input", "result", "state", "0.1.2", "0.1.3"]
 """The `argument` of a task leaves out what it can. The `input` of a run and a `result` are kept for long, so they have
-all fields. A result that would change in a detail still passes, because its work is done. The number of a release
-stands for the form of its inputs."""
+all fields. A result that would change in a detail still passes, because its work is done. The `state` of an actor is
+like a result, and never leaves out a field. The number of a release stands for the form of its inputs."""
 
 RELEASES: tuple[Use, ...] = "0.1.2", "0.1.3"
 
@@ -42,7 +41,7 @@ def dump(kind: Any, value: Any, use: Use) -> Any:
         return data
     if use != "0.1.2" and _ignores_mark(kind, data):
         return data
-    return _without_defaults(kind, data) if use == "argument" else _unmarked(data)
+    return _unmarked(data) if use in ("0.1.2", "state") else _without_defaults(kind, data)
 
 
 def load(kind: Any, data: Any) -> Any:
@@ -87,7 +86,7 @@ def _exact_form(kind: Any, value: Any, use: Use) -> Any:
         if (difference := _difference(value, arrived, kind.__name__)) is None:
             return data
         reason = f"`{difference}` would change"
-        similar += [data] if use == "result" and dict(arrived) == dict(value) else []
+        similar += [data] if use in ("result", "state") and dict(arrived) == dict(value) else []
     if similar:
         return similar[0]
     raise TypeError(f"this {type(value).__name__} differs from the {kind.__name__} that its JSON gives: {reason}")
