@@ -46,6 +46,13 @@ class Strict(Event, extra="forbid"):
     pass
 
 
+class Tolerant(Strict):
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def ignore_mark(cls, data):
+        return {name: item for name, item in data.items() if name != "$unset"} if isinstance(data, dict) else data
+
+
 class Events(pydantic.RootModel[list[Event]]):
     pass
 
@@ -91,6 +98,7 @@ def sent(task, value):
         changed(Change(), lambda model: setattr(model, "phone", "555")),
         Event(),
         Strict(id=uuid4()),
+        Tolerant(),
         Events([Event(id=uuid4()), Event(id=uuid4(), note="")]),
         Open(color="red"),
     ],
