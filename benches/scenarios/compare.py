@@ -1,6 +1,10 @@
-"""The processor time of an order in two builds, whose clusters run at the same time.
+"""The processor time of an operation in two builds or with two settings, whose clusters run at the same time.
 
-benches/run compare BEFORE AFTER [--rounds 5] [--seconds 8] [--clients 256]
+    benches/run compare BEFORE AFTER [--workload basket] [--rounds 5] [--seconds 8] [--clients 256]
+    benches/run compare BINARY BINARY --before-set cluster.shards=3 --after-set cluster.shards=1
+
+Prints for each side the processor time and the log entries of all nodes for one operation, the rate, and the peak memory
+of the largest node. Each build uses its own default number of shards. AFTER runs `quorate bench` for both sides.
 """
 
 import argparse
@@ -8,53 +12,105 @@ import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 
 from harness.nodes import Nodes, ready_nodes
-from harness.waiting import retry_until
-from scenarios.scale.usage import Counters
+from harness.waiting import wait_until
+from scenarios.scale.usage import ORDERS
+from support import work
 from support.closed_loop import bench
+from support.cost import READS, Cost, Totals
+from support.python_app import CLIENT, PythonApp
 
+BENCH_WORKLOADS = ["checkout", "basket", "place", "hot-sku", "read"]
+WORKER_WORKLOADS = ["task", "workflow"]
 # The load is longer than the measured time, because one cluster may begin later than the other.
 MARGIN_SECONDS = 4
 
 
-def usage(nodes: Nodes) -> tuple[float, float]:
-    """The processor seconds of all nodes, with the kernel's, and their confirmed orders."""
-    counters = [Counters.read(process.pid, nodes.url(at)) for at, process in enumerate(nodes.processes)]
-    return sum(one.cpu_seconds for one in counters), sum(one.orders for one in counters)
+@dataclass(frozen=True)
+class Side:
+    binary: Path
+    settings: list[str]
+    client: Path
 
 
-def seconds_per_order(builds: list[Path], load: Path, clients: int, seconds: int) -> list[float]:
-    """Starts three new nodes of each build, and loads them with the `bench` command of `load`."""
-    with ExitStack() as stack, ThreadPoolExecutor() as pool:
-        clusters = [stack.enter_context(ready_nodes(build, ["http.drain_delay=0s"])) for build in builds]
-        loads = [pool.submit(bench, load, nodes.url(0), clients, seconds + MARGIN_SECONDS) for nodes in clusters]
-        retry_until("all clusters take orders", lambda: all(usage(nodes)[1] > clients for nodes in clusters))
-        first = [usage(nodes) for nodes in clusters]
-        time.sleep(seconds)
-        last = [usage(nodes) for nodes in clusters]
+def measure(sides: list[Side], args: argparse.Namespace) -> list[Cost]:
+    """Starts three new nodes for each side, and loads them."""
+    with ExitStack() as stack:
+        clusters = [
+            stack.enter_context(ready_nodes(side.binary, ["http.drain_delay=0s", *side.settings])) for side in sides
+        ]
+        if args.workload in BENCH_WORKLOADS:
+            return with_bench(clusters, args)
+        return with_workers(clusters, [PythonApp(work.PROGRAM, side.client) for side in sides], args)
+
+
+def with_bench(clusters: list[Nodes], args: argparse.Namespace) -> list[Cost]:
+    def totals() -> list[Totals]:
+        return [Totals.read(nodes, READS if args.workload == "read" else ORDERS) for nodes in clusters]
+
+    def load(nodes: Nodes) -> None:
+        bench(args.after.resolve(), nodes.url(0), args.clients, args.seconds + MARGIN_SECONDS, workload=args.workload)
+
+    with ThreadPoolExecutor() as pool:
+        loads = [pool.submit(load, nodes) for nodes in clusters]
+        wait_until(
+            "all clusters take requests, or a load has failed",
+            lambda: all(one.requests > args.clients for one in totals()) or any(one.done() for one in loads),
+        )
+        first = totals()
+        time.sleep(args.seconds)
+        last = totals()
         for running in loads:
             running.result()
-    return [(end[0] - start[0]) / (end[1] - start[1]) for start, end in zip(first, last, strict=True)]
+    sides = zip(clusters, first, last, strict=True)
+    return [Cost.between(nodes, start, end, end.requests - start.requests) for nodes, start, end in sides]
+
+
+def with_workers(clusters: list[Nodes], apps: list[PythonApp], args: argparse.Namespace) -> list[Cost]:
+    """Measures until the last result, so that no operation counts only in part."""
+
+    def load(app: PythonApp, nodes: Nodes) -> Cost:
+        first = Totals.read(nodes)
+        if args.workload == "task":
+            count = work.tasks(app, nodes, args.clients, args.seconds)
+        else:
+            count = work.workflows(nodes, args.clients, args.seconds)
+        return Cost.between(nodes, first, Totals.read(nodes), count)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(work.start_workers, apps, clusters))
+        return list(pool.map(load, apps, clusters))
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("before", type=Path)
-    parser.add_argument("after", type=Path)
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=8)
-    parser.add_argument("--clients", type=int, default=256)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    add = parser.add_argument
+    for side in ("before", "after"):
+        add(side, type=Path)
+        add(f"--{side}-set", action="append", default=[], metavar="KEY=VALUE", help="as --set of quorate node")
+        add(f"--{side}-client", type=Path, default=CLIENT, metavar="DIR", help="clients/python of another checkout")
+    add("--workload", choices=BENCH_WORKLOADS + WORKER_WORKLOADS, default="checkout")
+    add("--rounds", type=int, default=5)
+    add("--seconds", type=int, default=8)
+    add("--clients", type=int, default=256)
     args = parser.parse_args()
-    builds = [args.before.resolve(), args.after.resolve()]
+    for client in (args.before_client, args.after_client):
+        if not (client / "src/quorate_client").is_dir():
+            parser.error(f"{client} has no src/quorate_client")
+    sides = [
+        Side(args.before.resolve(), args.before_set, args.before_client.resolve()),
+        Side(args.after.resolve(), args.after_set, args.after_client.resolve()),
+    ]
     ratios = []
     for turn in range(args.rounds):
-        # Each build starts first in every second round.
+        # Each side starts first in every second round.
         step = 1 if turn % 2 == 0 else -1
-        before, after = seconds_per_order(builds[::step], builds[0], args.clients, args.seconds)[::step]
-        ratios.append(after / before)
-        print(f"before {before * 1000:.3f} ms, after {after * 1000:.3f} ms, ratio {ratios[-1]:.3f}", flush=True)
+        before, after = measure(sides[::step], args)[::step]
+        ratios.append(after.cpu_ms / before.cpu_ms)
+        print(f"before {before} | after {after} | ratio {ratios[-1]:.3f}", flush=True)
     print(f"median ratio {statistics.median(ratios):.3f}")
 
 

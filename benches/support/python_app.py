@@ -13,15 +13,16 @@ CLIENT = ROOT / "clients/python"
 
 
 class PythonApp:
-    def __init__(self, program: Path) -> None:
+    def __init__(self, program: Path, client: Path = CLIENT) -> None:
         """Installs the client. `program` defines `app`."""
         self.program = program
+        self.client = client
         version = (CLIENT / "pyproject.toml").read_text()
         self.python: Path = environment(ROOT / "target/bench-client", CLIENT, version=version)
 
     def variables(self, nodes: Nodes) -> dict[str, str]:
-        # The client of this checkout takes precedence over the installed copy, which may be older.
-        return {"QUORATE_URL": ",".join(map(nodes.url, range(nodes.count))), "PYTHONPATH": str(CLIENT / "src")}
+        # The source of the client takes precedence over the installed copy, which may be older.
+        return {"QUORATE_URL": ",".join(map(nodes.url, range(nodes.count))), "PYTHONPATH": str(self.client / "src")}
 
     def start_worker(self, nodes: Nodes, concurrency: int, wrapper: Sequence[str] = ()) -> subprocess.Popen[bytes]:
         """The worker ends with the nodes. `wrapper` is a command that starts it, such as strace."""
