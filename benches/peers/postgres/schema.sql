@@ -42,4 +42,5 @@ BEGIN
   INSERT INTO payments VALUES (oid, 2100, 'AUTHORIZED');
   RETURN true;
 END $$;
-ANALYZE;
+-- With statistics of the empty tables, a connection would plan to scan all orders, and keep that plan as they grow.
+ANALYZE inventory;
