@@ -1,15 +1,14 @@
 """Three etcd members on loopback. Puts go through its JSON gateway, as Quorate's go through HTTP."""
 
-import base64
 import json
 from pathlib import Path
 
-from common import HERE, Figure, wrk
+from common import HERE, Figure, Load, wrk
 from harness.processes import Servers, output
 from harness.waiting import retry_until
 
 
-def writes(folder: Path, seconds: int) -> list[Figure]:
+def writes(folder: Path, seconds: int, loads: list[Load]) -> list[Figure]:
     members = ",".join(f"n{i}=http://127.0.0.1:{23800 + i}" for i in range(3))
     with Servers(folder) as servers:
         for i in range(3):
@@ -44,9 +43,9 @@ def writes(folder: Path, seconds: int) -> list[Figure]:
                 "etcdctl", "--endpoints", "http://127.0.0.1:23790", "endpoint", "health", env={"ETCDCTL_API": "3"}
             ),
         )
-        # The gateway takes base64.
-        body = json.dumps({"key": "KEY", "value": base64.b64encode(b"x" * 300).decode()})
-        return [
+        # The gateway takes base64, in which 300 bytes have 400 characters.
+        body = json.dumps({"key": "KEY", "value": "NOISE"})
+        figures = [
             wrk(
                 "etcd",
                 "write",
@@ -56,6 +55,11 @@ def writes(folder: Path, seconds: int) -> list[Figure]:
                 HERE / "load.lua",
                 PATH_="/v3/kv/put",
                 BODY=body,
+                NOISE="400",
             )
-            for clients in (1, 64, 256)
+            for _, clients in loads
         ]
+        # The leader would wait for a successor that is stopping, too.
+        for process in servers.running:
+            process.kill()
+        return figures

@@ -1,70 +1,76 @@
-"""Three Quorate nodes on loopback, started as `quorate dev` does."""
+"""Three Quorate nodes on loopback."""
 
-import json
+import contextlib
 import os
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
-from urllib.request import urlopen
 
 import tasks_load
-from common import HERE, Figure, Load, wrk
+from common import HERE, WARMUP_SECONDS, Figure, Load, order_loads, wrk
+from harness.nodes import Nodes, ready_nodes
 from harness.processes import Servers
 from harness.waiting import retry_until
+from scenarios.scale.measure import is_balanced
+from sorted_files import with_counts
 from support import ROOT, closed_loop
 
 CLIENT = ROOT / "clients/python"
-PORT = 18080
-URL = f"http://127.0.0.1:{PORT}"
-NODES = ",".join(f"http://127.0.0.1:{PORT + i}" for i in range(3))
+DEFAULT = "quorate"
+ONE_SHARD = "quorate, one shard"
+SETTINGS = {DEFAULT: [], ONE_SHARD: ["cluster.shards=1"]}
 
 
-def start(servers: Servers, binary: Path) -> None:
-    ports = ["--http", f"127.0.0.1:{PORT}", "--cluster-port", str(PORT + 100)]
-    servers.start("quorate", binary, "dev", "--data-dir", servers.folder / "data", *ports)
-    for i in range(3):
-        retry_until(f"node {i + 1} is ready", lambda: urlopen(f"http://127.0.0.1:{PORT + i}/readyz").status == 200)
+@contextlib.contextmanager
+def running(folder: Path, binary: Path, system: str = DEFAULT) -> Iterator[Nodes]:
+    folder.mkdir(parents=True, exist_ok=True)
+    with ready_nodes(binary, SETTINGS[system], folder) as nodes:
+        try:
+            retry_until("each shard has its preferred owner", lambda: is_balanced(nodes))
+            yield nodes
+        finally:
+            # Nobody needs the data, and a drain takes seconds.
+            for process in nodes.processes:
+                process.kill()
 
 
-def orders(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[Figure]:
-    """The workloads of `quorate bench`."""
-    with Servers(folder) as servers:
-        start(servers, binary)
-        return [bench(binary, workload, clients, seconds) for workload, clients in loads]
+def urls(nodes: Nodes) -> str:
+    return ",".join(map(nodes.url, range(nodes.count)))
 
 
-def bench(binary: Path, workload: str, clients: int, seconds: int) -> Figure:
-    report = closed_loop.bench(binary, URL, clients, seconds, warmup=2, workload=workload)
+def counted(nodes: Nodes, load: Callable[[], Figure]) -> Figure:
+    return with_counts(nodes.folder / "n1", lambda: [load()])[0]
+
+
+def orders(folder: Path, binary: Path, seconds: int, loads: list[Load], system: str = DEFAULT) -> Iterator[Figure]:
+    """The workloads of `quorate bench`, on one cluster."""
+    with running(folder, binary, system) as nodes:
+        yield from order_loads(loads, seconds, lambda *load: counted(nodes, partial(bench, nodes, system, *load)))
+
+
+def bench(nodes: Nodes, system: str, workload: str, clients: int, seconds: int, rate: int) -> Figure:
+    report = closed_loop.bench(nodes.binary, urls(nodes), clients, seconds, WARMUP_SECONDS, workload, rate)
     latency = report["latency_ms"]
-    return Figure("quorate", workload, clients, report["per_second"], latency["p50"], latency["p99"])
+    return Figure(system, workload, clients, report["per_second"], latency["p50"], latency["p99"])
 
 
-def writes(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> list[Figure]:
+def writes(folder: Path, binary: Path, seconds: int, loads: list[Load]) -> Iterator[Figure]:
     """Documents of 300 bytes, as the etcd measurement writes them."""
-    body = json.dumps({"text": "x" * 288})
-    with Servers(folder) as servers:
-        start(servers, binary)
-        return [
-            wrk(
-                "quorate",
-                "write",
-                clients,
-                seconds,
-                URL,
-                HERE / "load.lua",
-                METHOD="PUT",
-                PATH_="/v1/documents/bench/KEY",
-                BODY=body,
-            )
-            for _, clients in loads
-        ]
+    request = {"METHOD": "PUT", "PATH_": "/v1/documents/bench/KEY", "BODY": '{"text":"NOISE"}', "NOISE": "289"}
+    with running(folder, binary) as nodes:
+        for work, clients in loads:
+            load = partial(wrk, DEFAULT, work, clients, seconds, nodes.url(0), HERE / "load.lua", **request)
+            yield counted(nodes, load)
 
 
-def tasks(folder: Path, binary: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
+def tasks(folder: Path, binary: Path, python: Path, seconds: int, loads: list[Load]) -> Iterator[Figure]:
     """Tasks without work, with two worker processes."""
     # The client of this checkout takes precedence over the installed copy, which may be older.
     path = f"{HERE}:{CLIENT / 'src'}:{os.environ['PYTHONPATH']}"
-    env = {"QUORATE_URL": NODES, "STARTS": str(folder / "starts"), "PYTHONPATH": path}
-    with Servers(folder) as servers:
-        start(servers, binary)
+    with running(folder, binary) as nodes, Servers(folder) as workers:
+        env = {"QUORATE_URL": urls(nodes), "STARTS": str(folder / "starts"), "PYTHONPATH": path}
         for i in range(2):
-            servers.start(f"worker-{i}", python.parent / "quorate-worker", "quorate_tasks:app", env=env, cwd=HERE)
-        return tasks_load.measure("quorate", python, HERE / "quorate_tasks.py", env, seconds, loads)
+            workers.start(f"worker-{i}", python.parent / "quorate-worker", "quorate_tasks:app", env=env, cwd=HERE)
+        measure = partial(tasks_load.measure, DEFAULT, python, HERE / "quorate_tasks.py", env, seconds)
+        for clients in sorted({clients for _, clients in loads}):
+            yield from with_counts(nodes.folder / "n1", partial(measure, [("task", clients)]))

@@ -2,18 +2,19 @@
 
 import contextlib
 import os
-import re
 import shutil
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
-from common import HERE, Figure, Load
-from harness.postgres import sql, start, url
+from common import HERE, WARMUP_SECONDS, Figure, Load, order_loads
+from harness.postgres import INITDB, sql, start, url
 from harness.processes import Servers, output
 from harness.waiting import retry_until
 
 ONE, TWO = "PostgreSQL, one transaction", "PostgreSQL, two transactions"
 PRIMARY, REPLICA = 15432, 15433
+CONNECTIONS_PER_SECOND = 256
 SETTINGS = ["shared_buffers=1GB", "max_wal_size=8GB", "checkpoint_timeout=15min", "max_connections=300"]
 
 
@@ -25,15 +26,16 @@ def running(folder: Path, replicated: bool) -> Iterator[None]:
         if os.geteuid() == 0:
             for parent in folder.parents:
                 parent.chmod(parent.stat().st_mode | 0o011)
-        start(servers, "primary", PRIMARY, *SETTINGS)
+        start(servers, "primary", PRIMARY, *SETTINGS, create=[*INITDB, "--no-sync"])
         if replicated:
             replicate(servers)
+        os.sync()  # quicker than one sync for each new file
         yield
 
 
 def replicate(servers: Servers) -> None:
     copy = ["pg_basebackup", "-d", f"{url(PRIMARY)}?application_name=replica", "-R", "-X", "stream", "-c", "fast"]
-    start(servers, "replica", REPLICA, *SETTINGS, create=copy)
+    start(servers, "replica", REPLICA, *SETTINGS, create=[*copy, "--no-sync"])
     sql(PRIMARY, "-c", "ALTER SYSTEM SET synchronous_standby_names = 'FIRST 1 (replica)'")
     sql(PRIMARY, "-c", "SELECT pg_reload_conf()")
     state = "SELECT sync_state FROM pg_stat_replication"
@@ -50,47 +52,37 @@ def load_schema(*additions: str) -> None:
     sql(PRIMARY, "-c", "CHECKPOINT")
 
 
-def orders(folder: Path, seconds: int, system: str, loads: list[Load]) -> list[Figure]:
-    """`system` is ONE or TWO."""
+def orders(folder: Path, seconds: int, system: str, loads: list[Load]) -> Iterator[Figure]:
+    """`system` is ONE or TWO. The orders of one load stay for the next, as they do in Quorate."""
     with running(folder, replicated=True):
-        return [bench(folder, system, work, clients, seconds) for work, clients in loads]
+        load_schema(*(["two_transactions.sql", "baskets.sql"] if system == TWO else []))
+        yield from order_loads(loads, seconds, partial(bench, folder, system))
 
 
-def bench(folder: Path, system: str, work: str, clients: int, seconds: int) -> Figure:
-    additions, script = {ONE: ([], "place.sql"), TWO: (["two_transactions.sql"], "open_and_settle.sql")}[system]
+def bench(folder: Path, system: str, work: str, clients: int, seconds: int, rate: int) -> Figure:
+    script = "open_and_settle_basket.sql" if work == "basket" else {ONE: "place.sql", TWO: "open_and_settle.sql"}[system]
     skus = 1 if work == "hot-sku" else 1000
-    load_schema(*additions)
+    # pgbench's time includes the opening of its connections.
+    length = clients // CONNECTIONS_PER_SECOND + WARMUP_SECONDS + seconds
+    options = ["--no-vacuum", "--protocol=prepared", f"--client={clients}", f"--jobs={min(2, clients)}", "--log"]
+    options += [f"--time={length}", f"--define=skus={skus}", f"--file={HERE / 'postgres' / script}"]
+    if rate:
+        options.append(f"--rate={rate}")
     logs = folder / "transactions"
     logs.mkdir()
-    text = output(
-        "pgbench",
-        "-h",
-        "127.0.0.1",
-        "-p",
-        str(PRIMARY),
-        "-U",
-        "postgres",
-        "-n",
-        "-M",
-        "prepared",
-        "-c",
-        str(clients),
-        "-j",
-        str(min(2, clients)),
-        "-T",
-        str(seconds),
-        "-D",
-        f"skus={skus}",
-        "-l",
-        "-f",
-        HERE / "postgres" / script,
-        "postgres",
-        cwd=logs,
-    )
-    # pgbench counts a run of the script, which is one order, as a transaction.
-    # The third column is the latency in microseconds.
-    latencies = sorted(int(line.split()[2]) for log in logs.iterdir() for line in open(log))
+    output("pgbench", *options, url(PRIMARY), cwd=logs)
+    spans = [span(line) for log in logs.iterdir() for line in log.read_text().splitlines()]
     shutil.rmtree(logs)
-    per_second = float(re.search(r"tps = ([\d.]+)", text)[1])
-    at = lambda part: latencies[int(len(latencies) * part)] / 1000
-    return Figure(system, work, clients, per_second, at(0.5), at(0.99))
+    # Only the last seconds count, by the rules of `quorate bench`.
+    end = max(began for began, _ in spans)
+    begin = max(end - seconds, min(began for began, _ in spans))
+    per_second = sum(began >= begin and ended <= end for began, ended in spans) / (end - begin)
+    waits = sorted((ended - began) * 1000 for began, ended in spans if began >= begin)
+    return Figure(system, work, clients, per_second, waits[len(waits) // 2], waits[len(waits) * 99 // 100])
+
+
+def span(line: str) -> tuple[float, float]:
+    """The start and the end of an order in pgbench's log. With a rate, an order starts when it is due."""
+    latency_us, _, seconds, microseconds = map(int, line.split()[2:6])
+    ended = seconds + microseconds / 1e6
+    return ended - latency_us / 1e6, ended

@@ -4,7 +4,9 @@ Each system runs the workflows in two Python processes. The clients of Quorate a
 DBOS is a library, so its clients are threads in those two processes, and need no request."""
 
 import json
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import postgres
@@ -28,16 +30,16 @@ def install(folder: Path) -> Path:
 
 
 def on_quorate(folder: Path, binary: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
-    # The client of this checkout takes precedence over the installed copy, which may be older.
-    env = {"QUORATE_URL": quorate.NODES, "PYTHONPATH": str(quorate.CLIENT / "src")}
-    with Servers(folder) as servers:
-        quorate.start(servers, binary)
+    with quorate.running(folder, binary) as nodes, Servers(folder) as servers:
+        # The client of this checkout takes precedence over the installed copy, which may be older.
+        env = {"QUORATE_URL": quorate.urls(nodes), "PYTHONPATH": str(quorate.CLIENT / "src")}
         for i in range(PROCESSES):
             worker = servers.start(
                 f"worker-{i}", python.parent / "quorate-worker", "on_quorate:app", "--concurrency=64", env=env, cwd=FOLDER)
             retry_until(f"worker {i} has started", lambda: worker.poll() is not None or "serves" in (folder / f"worker-{i}.log").read_text())
         request = {"METHOD": "PUT", "PATH_": "/v1/workflows/three/KEY", "BODY": '{"input": {"args": [100]}}', "PREFER": "wait=25"}
-        return over_http("quorate", quorate.URL, seconds, loads, **request, EXPECT='"result":103')
+        run = warmed_up("quorate", nodes.url(0), **request, EXPECT='"result":103')
+        return [quorate.counted(nodes, partial(run, clients, seconds)) for _, clients in loads]
 
 
 def on_restate(folder: Path, tools: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
@@ -50,15 +52,22 @@ def on_restate(folder: Path, tools: Path, python: Path, seconds: int, loads: lis
             restate.register(port)
             retry_until("a workflow has run", lambda: restate.post(f"{restate.URL}/three{i}/first/run", "100"))
         # A workflow's key already makes the request idempotent, and Restate refuses a second key.
-        return over_http(RESTATE, restate.URL, seconds, loads, PATH_="/threeTURN/KEY/run", BODY="100", EXPECT="103", NO_KEY="1")
+        run = warmed_up(RESTATE, restate.URL, PATH_="/threeTURN/KEY/run", BODY="100", EXPECT="103", NO_KEY="1")
+        figures = [run(clients, seconds) for _, clients in loads]
+        # Nobody needs the data, and a drain takes seconds.
+        for process in servers.running:
+            process.kill()
+        return figures
 
 
-def over_http(system: str, url: str, seconds: int, loads: list[Load], **request: str) -> list[Figure]:
+def warmed_up(system: str, url: str, **request: str) -> Callable[[int, int], Figure]:
+    """Warms the system up. Returns a function that measures it with so many clients for so many seconds."""
+
     def run(clients: int, length: int) -> Figure:
         return wrk(system, "workflow", clients, length, url, HERE / "load.lua", **request)
 
     run(4, WARMUP_SECONDS)
-    return [run(clients, seconds) for _, clients in loads]
+    return run
 
 
 def on_dbos(folder: Path, python: Path, seconds: int, loads: list[Load]) -> list[Figure]:
