@@ -4,6 +4,8 @@
 #   docker build --target compiled --output dist .          writes the binary to dist/, and makes no image
 #   docker build -t quorate -f Dockerfile --build-arg BINARY=ready DIR
 #                                                           takes DIR/quorate, built on Debian 12 or an older system
+#
+# The image of a release takes the faster, profile-guided binary of `benches/run pgo`, which is in target/pgo.
 
 ARG BINARY=compiled
 

@@ -1,5 +1,6 @@
 # Publishes a release when a tag such as v0.1.3 is pushed and the tests pass, also the fault tests. It has an archive,
-# its checksum and the wheel `quorate-server` for each platform, and the wheel `quorate-client`.
+# an image, their checksums and the wheel `quorate-server` for each platform, and the wheel `quorate-client`. The archive,
+# the image and the wheel of a platform contain the same profile-guided binary.
 name: release
 
 on:
@@ -31,12 +32,28 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: apt-get update && apt-get install -y --no-install-recommends python3-venv qemu-user
+      - name: Build the profile-guided binary
+        run: rustup component add llvm-tools && benches/run pgo
       - name: Build and test the wheels
         run: tests/deploy/packages/run release
+      # maturin calls Cargo with other arguments. That can change the names of functions, and then the profile is ignored.
+      - name: Put the profile-guided binary into its wheel
+        working-directory: target/packages
+        run: |
+          tools/bin/pip install --quiet wheel==0.45.1
+          tools/bin/wheel unpack --dest server wheels/quorate_server-*.whl
+          install -m 755 ../pgo/quorate server/*/*.data/scripts/quorate
+          rm wheels/quorate_server-*.whl
+          tools/bin/wheel pack --dest-dir wheels server/*
+      - name: Test the wheels with that binary
+        run: |
+          export PACKAGES="$PWD/target/packages/wheels" VERSION="${GITHUB_REF_NAME#v}"
+          target/packages/tools/bin/pytest --quiet tests/deploy/packages/test_wheels.py
       - name: Take the binary from its wheel
         run: |
           cp -r target/packages/wheels dist
           unzip -j dist/quorate_server-*-manylinux_2_34_"$MACHINE".whl '*/scripts/quorate'
+          cmp quorate target/pgo/quorate
       - name: The tag is the version of the binary
         run: test "$(./quorate --version)" = "quorate ${GITHUB_REF_NAME#v}"
       - name: The binary starts with every page size
@@ -54,8 +71,41 @@ jobs:
           name: release-${{ matrix.machine }}
           path: dist
 
-  publish:
+  image:
     needs: build
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, machine: x86_64 }
+          - { runner: ubuntu-24.04-arm, machine: aarch64 }
+    runs-on: ${{ matrix.runner }}
+    env:
+      IMAGE: quorate:${{ github.ref_name }}
+      ARCHIVE: quorate-${{ github.ref_name }}-${{ matrix.machine }}-image.tar.gz
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: release-${{ matrix.machine }}
+          path: built
+      - name: Build the image from the archive's binary
+        run: |
+          tar -xzf built/*-linux.tar.gz -C built quorate
+          docker build --tag "$IMAGE" --file Dockerfile --build-arg BINARY=ready built
+          docker run --rm "$IMAGE" --version
+      - name: Save the image for `docker load`
+        shell: bash # sets pipefail
+        run: |
+          mkdir dist && cd dist
+          docker save "$IMAGE" | gzip > "$ARCHIVE"
+          sha256sum "$ARCHIVE" > "$ARCHIVE.sha256"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-image-${{ matrix.machine }}
+          path: dist
+
+  publish:
+    needs: [build, image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

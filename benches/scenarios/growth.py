@@ -1,6 +1,6 @@
 """Confirms a million orders, and shows what that does to throughput, memory, disk and restarts.
 
-    cargo build --profile dist --features jemalloc && benches/run growth [--orders 1000000] [--binary target/dist/quorate]
+    benches/run pgo && benches/run growth [--orders 1000000] [--binary target/pgo/quorate]
 
 Needs some 9 GB of disk space for the data of three nodes, in --folder."""
 import argparse, os, signal, time
@@ -12,7 +12,7 @@ from support.closed_loop import bench
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("--orders", type=int, default=1_000_000)
 parser.add_argument("--clients", type=int, default=256)
-parser.add_argument("--binary", default="target/dist/quorate")
+parser.add_argument("--binary", default="target/pgo/quorate")
 parser.add_argument("--folder", help="for the data of the nodes")
 parser.add_argument("--move-to-shards", type=int, help="at the end, measure the pause of a move into so many shards")
 args = parser.parse_args()

@@ -25,7 +25,7 @@ def peak_mib(pid: int) -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--binary", default="target/dist/quorate")
+    parser.add_argument("--binary", default="target/pgo/quorate")
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--clients", type=int, default=16)
     parser.add_argument("--documents", type=int, default=1000)

@@ -1,6 +1,6 @@
 """Measures the pause of a move to another cluster: from `quorate hold` until the new cluster takes a write.
 
-    cargo build --profile dist --features jemalloc && benches/run pause [--orders 1000000] [--shards 18]
+    benches/run pgo && benches/run pause [--orders 1000000] [--shards 18]
 
 Needs disk space for the data of six nodes, in --folder. `benches/run growth --move-to-shards 18` measures the same after its run."""
 
@@ -59,9 +59,9 @@ def move(old: Nodes, orders: int, shards: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--orders", type=int, default=1_000_000)
-    parser.add_argument("--shards", type=int, default=18, help="of the new cluster; the old one has 6")
+    parser.add_argument("--shards", type=int, default=18, help="of the new cluster; the old one has the default number")
     parser.add_argument("--clients", type=int, default=256)
-    parser.add_argument("--binary", default="target/dist/quorate")
+    parser.add_argument("--binary", default="target/pgo/quorate")
     parser.add_argument("--folder", help="for the data of the nodes")
     args = parser.parse_args()
     with ready_nodes(args.binary, folder=args.folder) as old:
