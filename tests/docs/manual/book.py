@@ -5,8 +5,10 @@
 The site is written to WORK/site. It has the layout of the repository, and includes each file outside of docs/ that a
 page links. So every relative link works unchanged, and the site needs no other server.
 
-docs/SUMMARY.md is the navigation. A page directly in docs/ that it does not list forwards from an old address. The
-first link of that page is the new address, and each `<a id>` before another link forwards one anchor.
+docs/SUMMARY.md is the navigation. A page in docs/ that it does not list forwards from an old address. The first link
+of that page is the new address, and each `<a id>` before another link forwards one anchor.
+
+The pages for contributors stay out of the site. A link to one becomes its text, followed by the page's path.
 """
 
 import json
@@ -23,13 +25,16 @@ from check import Repository, Tags, attributes, leaves, resolve
 
 SUMMARY = "docs/SUMMARY.md"
 FIRST_PAGE = "docs/README.html"
+FOR_CONTRIBUTORS = ("docs/internals/", "CONTRIBUTING.md")
+LINK = re.compile(r"\[([^][]*)\]\(([^)#]+)[^)]*\)")
 FORWARD = re.compile(r'(?:<a id="([\w-]+)"></a>)?\[[^]]*\]\(([^)]+)\)')
 
 
 def main() -> None:
     repository, work = Repository(Path(sys.argv[1])), Path(sys.argv[2])
     listed = set(targets(repository, SUMMARY))
-    unlisted = sorted(page for page in repository.pages.keys() - listed - {SUMMARY} if page.startswith("docs/"))
+    manual = {page for page in repository.pages if page.startswith("docs/") and not page.startswith(FOR_CONTRIBUTORS)}
+    unlisted = sorted(manual - listed - {SUMMARY})
     if forgotten := [page for page in unlisted if not is_forwarding(repository, page)]:
         sys.exit(f"error: {SUMMARY} does not list {', '.join(forgotten)}")
     redirects = {old: new for page in unlisted for old, new in redirects_of(page, repository.read(page))}
@@ -56,7 +61,7 @@ def targets(repository: Repository, page: str) -> Iterator[str]:
 
 
 def is_forwarding(repository: Repository, page: str) -> bool:
-    return posixpath.dirname(page) == "docs" and repository.read(page).startswith("# This page has moved\n")
+    return page.startswith("docs/") and repository.read(page).startswith("# This page has moved\n")
 
 
 def redirects_of(page: str, text: str) -> Iterator[tuple[str, str]]:
@@ -81,15 +86,25 @@ def copy_sources(repository: Repository, listed: set[str], sources: Path) -> Non
             write(sources / path / "index.md", f"# {path}\n\n{items}".encode())
             further[f"{path}/"] = f"{path}/index.md"
         elif path in repository.files and not is_forwarding(repository, path):
-            write(sources / path, (repository.root / path).read_bytes())
+            content = (repository.root / path).read_bytes()
             if path in repository.pages:
+                content = unlink_contributor_pages(path, content.decode()).encode()
                 linked = list(targets(repository, path))
                 further |= {} if path in listed else {path: path}
-        waiting |= set(linked) - seen
+            write(sources / path, content)
+        waiting |= {one for one in linked if not one.startswith(FOR_CONTRIBUTORS)} - seen
     navigation = repository.read(SUMMARY).replace("](", "](docs/") + "\n---\n\n- [Files of the repository](files.md)\n"
     items = "".join(f"  - [{title}]({file})\n" for title, file in sorted(further.items()))
     write(sources / "SUMMARY.md", (navigation + items).encode())
     write(sources / "files.md", f"# Files of the repository\n\nThe manual links these files.\n\n{items}".encode())
+
+
+def unlink_contributor_pages(page: str, text: str) -> str:
+    def replace(link: re.Match[str]) -> str:
+        target = resolve(posixpath.dirname(page), link[2])
+        return f"{link[1]} (`{target}` in the repository)" if target.startswith(FOR_CONTRIBUTORS) else link[0]
+
+    return LINK.sub(replace, text)
 
 
 def write(file: Path, content: bytes) -> None:
@@ -132,6 +147,8 @@ def dead_links(site: Path, redirects: dict[str, str], copied: set[str]) -> Itera
             continue
         path = resolve(posixpath.dirname(page), unquote(url.path)) if url.path else page
         path = resolve(path, "index.html") if (site / path).is_dir() else path
+        if f"/{path}#{url.fragment}" in redirects:
+            continue
         if not (site / path).is_file():
             yield f"{page}: the link to {link} leads to no file of the site"
         elif url.fragment and path in anchors and unquote(url.fragment) not in anchors[path]:

@@ -40,6 +40,19 @@ def test_the_site_has_the_linked_files_and_the_redirects(tmp_path: Path) -> None
     assert "old.html" not in (site / "toc.html").read_text()
 
 
+def test_pages_for_contributors_are_named_but_left_out(tmp_path: Path) -> None:
+    pages = {"docs/README.md": "# Manual\n\n[Why](internals/design.md#why)\n", "docs/internals/design.md": "# Why\n"}
+    assert build(tmp_path, pages) == ""
+    docs = tmp_path / "work/site/docs"
+    assert "Why (<code>docs/internals/design.md</code> in the repository)" in (docs / "README.html").read_text()
+    assert not (docs / "internals").exists()
+
+
+def test_a_link_may_lead_through_a_forwarding_page_in_any_folder(tmp_path: Path) -> None:
+    forwarding = FILES["docs/old.md"].replace("part/", "")
+    assert build(tmp_path, {"docs/part/old.md": forwarding, "docs/README.md": "[Use](part/old.md#use)\n"}) == ""
+
+
 @pytest.mark.parametrize(
     ("file", "text", "error"),
     [
