@@ -1,4 +1,4 @@
-# Sourced by .ci/run. Installs the programs that its stages need, on Debian or Ubuntu. Never downloads a toolchain.
+# Sourced by .ci/run. Installs the programs that its stages need, on Debian or Ubuntu. Never replaces the toolchain.
 
 # Programs that come from conda-forge or crates.io are installed here.
 programs=$PWD/target/ci
@@ -61,6 +61,18 @@ need_postgresql_versions() {
         as_root "$(command -v micromamba)" create --yes --quiet --prefix "$prefix" --channel conda-forge \
             "postgresql=$version"
     done
+}
+
+# Without its dependencies, which are another C compiler.
+need_oldest_rust() {
+    local version prefix
+    version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+    prefix=$programs-rust-$version
+    PATH=$prefix/bin:$PATH
+    [[ ! -x $prefix/bin/rustc ]] || return 0
+    has micromamba || { echo "error: install micromamba, or Rust $version in $prefix" >&2; return 1; }
+    micromamba create --yes --quiet --no-deps --prefix "$prefix" --channel conda-forge \
+        "rust=$version" "rust-std-$(uname -m)-unknown-linux-gnu=$version"
 }
 
 # The manual's site, and its diagrams. tests/docs/manual/run calls this.
