@@ -38,7 +38,7 @@ pub enum Kind {
     CutLink,
 }
 
-/// Name and applicable parameters. docs/internals/testing.md describes each kind.
+/// Name and applicable parameters. docs/operate/chaos.md describes each kind.
 type Entry = (Kind, &'static str, &'static [&'static str]);
 
 const KINDS: &[Entry] = &[

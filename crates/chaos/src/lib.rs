@@ -23,7 +23,7 @@
 //! | `run`, `quiet`, `timeline`, `progress`, `report` | the sequence of a run, its live output and its report |
 //!
 //! This crate uses only what any operator has: HTTP, signals, the nodes' logs, disks and network. No production crate
-//! depends on it. Its user documentation is docs/internals/testing.md.
+//! depends on it. Its user documentation is docs/operate/chaos.md.
 
 pub mod check;
 mod cluster;

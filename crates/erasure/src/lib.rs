@@ -11,7 +11,7 @@
 //! them, so a repeated job finds them again, also if they have left the customer's list.
 //!
 //! An erasure is never deleted. It keeps the customer's id and the e-mail address only until the search has ended.
-//! docs/shop/erasure.md says what an erasure does not reach.
+//! docs/operate/erasure.md says what an erasure does not reach.
 
 #![warn(missing_docs)]
 

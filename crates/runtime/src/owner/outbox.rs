@@ -47,6 +47,7 @@ const DONE_MAX: usize = 512;
 /// Time for which deliveries are collected before they are recorded. Nothing waits for the record. If it is lost, the
 /// effects are sent again and recognised.
 const NOTE_AFTER: Duration = Duration::from_millis(200);
+/// Maximum number of effects whose trace context is kept. One more drops the oldest context.
 const TRACES_MAX: usize = 4096;
 
 /// The limits and the bookkeeping of deliveries.

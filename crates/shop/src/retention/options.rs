@@ -12,7 +12,7 @@ const SNAPSHOT_EVERY_MIN: u64 = 10;
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
     /// The time for which the shop keeps its data. An age counts from the creation of the order, payment or
-    /// reservation. See docs/shop/erasure.md#retention.
+    /// reservation. See docs/operate/erasure.md#retention.
     pub retention: Retention,
 }
 

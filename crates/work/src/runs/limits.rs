@@ -1,4 +1,4 @@
-//! The limits of workflows and actors. docs/reference/limits.md lists them.
+//! The limits of workflows and actors. docs/reference/runs.md lists them.
 
 /// Maximum size of an input, a result, an error, a signal, a message or a reply.
 pub const VALUE_BYTES_MAX: usize = 64 << 10;

@@ -357,7 +357,7 @@ codes! {
          continues, check whether the run is blocked, and whether a worker serves its kind.";
 
     /// A worker gets this code when its commit would take the journal of a workflow run beyond a limit. The commit is
-    /// not recorded, and the run is blocked. See docs/reference/limits.md#workflows-and-actors.
+    /// not recorded, and the run is blocked. See docs/reference/runs.md#limits.
     ///
     /// Resuming the run with unchanged code blocks it again. New code must replay every recorded operation before it
     /// restarts the run. In Python, write `if ctx.should_restart and not ctx.is_replaying: ctx.restart(…)` at the place

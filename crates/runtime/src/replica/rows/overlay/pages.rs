@@ -7,6 +7,7 @@ const PAGE_BYTES_MIN: usize = 1 << 10;
 const PAGE_BYTES_MAX: usize = 32 << 10;
 /// A larger row gets a page of its own, so that little of each page stays unused.
 const SHARED_BYTES_MAX: usize = PAGE_BYTES_MAX / 8;
+/// Maximum number of pages that are kept for reuse. Further ones are freed.
 const SPARE_PAGES_MAX: usize = 128;
 
 #[derive(Clone, Default)]
