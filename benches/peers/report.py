@@ -56,7 +56,7 @@ def storage_table(rows: list[Row], rounds: Rounds) -> str:
         found = best(side, rounds).values()
         lines.append([what, clients(side, rounds), spread(one.checkpoints for one in found)])
         lines[-1].append(spread(one.merges for one in found))
-    return table(["one node of Quorate during the load", "clients", "checkpoints", "merges"], lines)
+    return table(["one node of Quorate during the load", "clients", "checkpoints", "merges of 1 MiB or more"], lines)
 
 
 def best(side: Side, rounds: Rounds) -> dict[int, Figure]:

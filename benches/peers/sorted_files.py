@@ -4,36 +4,40 @@ Each checkpoint and each merge writes one file with the next id. Only a merge de
 the same two looks count as one, so the counts are approximate.
 """
 
-import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from common import Figure
 
-LOOK_SECONDS = 0.05
-# A merge has at least this number of inputs.
-INPUTS_MIN = 4
+LOOK_SECONDS = 0.1
+# A new node also merges a few tiny files. Those merges say nothing about the load.
+MERGE_BYTES_MIN = 1 << 20
 
 
 def with_counts(data: Path, load: Callable[[], list[Figure]]) -> list[Figure]:
     """Runs the load, and adds to its figures the counts of the node whose data directory is `data`."""
-    before = ids(data)
+    before = sizes_by_id(data)
     first = max(before, default=0)
-    merges = 0
+    merged_bytes = []
     with ThreadPoolExecutor(1) as thread:
         running = thread.submit(load)
         while not running.done():
             wait([running], LOOK_SECONDS)
-            now = ids(data)
-            # The newest input may have come and gone since the last look.
-            if len(before - now) >= INPUTS_MIN - 1:
-                merges += 1
+            now = sizes_by_id(data)
+            if deleted := before.keys() - now.keys():
+                merged_bytes.append(sum(before[file] for file in deleted))
             before = now
-    checkpoints = max(0, max(before, default=0) - first - merges)
+    checkpoints = max(0, max(before, default=0) - first - len(merged_bytes))
+    merges = sum(size >= MERGE_BYTES_MIN for size in merged_bytes)
     return [replace(figure, checkpoints=checkpoints, merges=merges) for figure in running.result()]
 
 
-def ids(data: Path) -> set[int]:
-    return {int(name.removesuffix(".run")) for name in os.listdir(data / "runs") if name.endswith(".run")}
+def sizes_by_id(data: Path) -> dict[int, int]:
+    sizes = {}
+    for file in data.glob("runs/*.run"):
+        with suppress(FileNotFoundError):
+            sizes[int(file.stem)] = file.stat().st_size
+    return sizes
