@@ -109,6 +109,7 @@ features! {
     RunReuse = 4, "`reuse`";
     StoppingAttempts = 4, "the notice that a cancelled attempt stops";
     WrappingCron = 4, "a cron range that wraps";
+    Announcements = 5, "the announcement of a new run to its dispatcher";
     DispatcherNotes = 5, "a dispatcher's note for the next owner";
     EndOfWaits = 5, "the end of the long polls of a stopping node";
     TaskHooks = 5, "a hook of a task";

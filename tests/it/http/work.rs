@@ -1,5 +1,6 @@
 //! Tasks, schedules and documents over clusters in memory.
 
+mod announcements;
 mod dead_letters;
 mod documents;
 mod effects;

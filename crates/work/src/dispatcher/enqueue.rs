@@ -85,7 +85,7 @@ impl Dispatcher {
                 |key: &Idempotency| is_configured && !matches!(self.shard.kept_reply::<Task>(&new.id, key), Ok(None));
             let idempotency = idempotency.clone().filter(|key| !is_known_by_id || is_kept(key));
             let (dispatcher, cluster, queue) = (self.clone(), cluster.clone(), queue.clone());
-            Creation { dispatcher, cluster, queue, idempotency }.run(sequence, new, policy)
+            Creation { dispatcher, cluster, queue, idempotency, is_batch }.run(sequence, new, policy)
         });
         join_all(created).await.into_iter().collect()
     }
@@ -105,11 +105,14 @@ struct Creation {
     cluster: Cluster,
     queue: String,
     idempotency: Option<Idempotency>,
+    is_batch: bool,
 }
 
 impl Creation {
     async fn run(self, sequence: u64, new: NewTask, policy: Policy) -> Result<Enqueued, Refused> {
         let id = new.id.clone();
+        let is_due = new.run_at_ms <= self.dispatcher.shard.now_ms();
+        let is_plain = is_due && new.unique_key.is_none() && new.extras.key.is_none();
         let spec = Box::new(Spec {
             queue: self.queue.clone(),
             payload: new.payload,
@@ -126,6 +129,9 @@ impl Creation {
             Extras { key: None, is_named_by_key: false } => tasks::Command::Create(spec),
             Extras { key, is_named_by_key } => tasks::Command::CreateWith { spec, key, or_claim: is_named_by_key },
         };
+        if is_plain && !self.is_batch {
+            return Box::pin(self.dispatcher.announcing(&id, self.ask(&id, create))).await;
+        }
         let Some(key) = new.unique_key else { return self.ask(&id, create).await };
         // The lock of the key must be kept until the outcome is known.
         self.dispatcher.clone().detached(async move { self.run_unique(&id, &key, create).await }).await

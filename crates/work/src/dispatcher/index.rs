@@ -47,6 +47,13 @@ impl<E: Leasable> Index<E> {
         }
     }
 
+    /// An entity is being created.
+    pub fn announce(&mut self, id: Arc<str>) {
+        if let Some(queue) = E::queue_of(&id).and_then(|name| self.queues.get_mut(name)) {
+            queue.announce(id);
+        }
+    }
+
     /// The settings or the sweeps of a queue may have changed.
     pub fn configure(&mut self, shard: &OwnedShard, name: &str) -> Result<(), Unavailable> {
         self.queues.get_mut(name).map_or(Ok(()), |queue| queue.configure(shard, name))

@@ -19,6 +19,7 @@
 //! see [`runs`].
 
 mod activity;
+mod announce;
 mod complete;
 mod enqueue;
 mod gathering;
@@ -60,7 +61,8 @@ use keyed_locks::KeyedLocks;
 use leasable::Leasable;
 use parking_lot::Mutex;
 use quorate_runtime::cluster::{
-    Answer, AskError, AskOptions, Changed, Cluster, KeptReplyError, NodeHandle, OwnedShard, OwnerService, Unavailable,
+    Answer, AskError, AskOptions, Changed, ChangesOf, Cluster, KeptReplyError, NodeHandle, OwnedShard, OwnerService,
+    Unavailable,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -70,7 +72,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::sync::{Notify, Semaphore, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 
 /// Maximum number of commands to tasks that are in progress. It is lower than the usual `shard.commands_in_flight`, so
 /// that batches wait for their turn, and are not refused in part.
@@ -84,6 +86,8 @@ pub struct Dispatcher<E = Task> {
     shard: OwnedShard,
     node: NodeHandle,
     index: Mutex<Index<E>>,
+    /// Takes the ids of entities that are being created.
+    announced: mpsc::Sender<Arc<str>>,
     due_changed: Notify,
     notes_changed: Notify,
     saving_notes: tokio::sync::Mutex<()>,
@@ -219,10 +223,12 @@ impl Dispatcher {
 impl<E: Leasable> Dispatcher<E> {
     /// Begins to follow the entities and their queues, and to wake them.
     fn start(shard: OwnedShard, node: NodeHandle) -> Arc<Self> {
+        let (announced, announcements) = mpsc::channel(announce::ANNOUNCED_MAX);
         let dispatcher = Arc::new(Self {
             shard: shard.clone(),
             node,
             index: Mutex::default(),
+            announced,
             due_changed: Notify::new(),
             notes_changed: Notify::new(),
             saving_notes: tokio::sync::Mutex::default(),
@@ -233,7 +239,7 @@ impl<E: Leasable> Dispatcher<E> {
         });
         // Follow the changes before the first row is read, so that none is missed.
         let (entities, queues) = (shard.follow::<E>(), shard.follow::<Queue>());
-        shard.spawn(dispatcher.clone().follow_entities(entities));
+        shard.spawn(dispatcher.clone().follow_entities(entities, announcements));
         shard.spawn(dispatcher.clone().follow_queues(queues));
         shard.spawn(dispatcher.clone().wake_due());
         shard.spawn(dispatcher.clone().keep_notes_saved());
@@ -284,9 +290,18 @@ impl<E: Leasable> Dispatcher<E> {
         }
     }
 
-    async fn follow_entities(self: Arc<Self>, mut changes: quorate_runtime::cluster::ChangesOf) {
+    async fn follow_entities(self: Arc<Self>, mut changes: ChangesOf, mut announcements: mpsc::Receiver<Arc<str>>) {
         loop {
-            match changes.next().await {
+            let changed = tokio::select! {
+                // An announced task must not overtake one whose creation is acknowledged.
+                biased;
+                changed = changes.next() => changed,
+                Some(id) = announcements.recv() => {
+                    self.index.lock().announce(id);
+                    continue;
+                }
+            };
+            match changed {
                 Changed::Entities(ids) => ids.iter().for_each(|id| self.update(id)),
                 Changed::TooMany => {
                     self.index.lock().forget();
@@ -296,7 +311,7 @@ impl<E: Leasable> Dispatcher<E> {
         }
     }
 
-    async fn follow_queues(self: Arc<Self>, mut changes: quorate_runtime::cluster::ChangesOf) {
+    async fn follow_queues(self: Arc<Self>, mut changes: ChangesOf) {
         loop {
             match changes.next().await {
                 Changed::Entities(names) => {

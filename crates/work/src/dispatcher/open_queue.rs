@@ -43,6 +43,8 @@ const READ_STEP: usize = 1024;
 const INTERRUPTED_MAX: usize = 1024;
 /// Time within which the index usually learns of a change.
 const REPORT_LAG_MS: u64 = 2000;
+/// A queue with this many leases ignores announcements. Its workers save more by getting several tasks together.
+const BUSY_LEASES: usize = 8;
 
 #[derive(Default)]
 pub struct OpenQueue {
@@ -56,6 +58,8 @@ pub struct OpenQueue {
     /// The tasks without a key.
     ready: Window,
     turns: Turns,
+    /// A task without a key that is being created.
+    announced: Option<Arc<str>>,
     pub running: Running,
     /// Empty unless the queue limits its concurrency.
     pub stopping: Stopping,
@@ -209,6 +213,14 @@ impl OpenQueue {
         self.changed.clone()
     }
 
+    /// Lets a waiting worker lease a task before its creation is committed.
+    pub fn announce(&mut self, id: Arc<str>) {
+        if self.is_in_use() && self.leasing.is_empty() && self.running.count() < BUSY_LEASES {
+            self.announced = Some(id);
+            self.changed.notify_one();
+        }
+    }
+
     /// Returns a note if the task has ended in the middle of an attempt.
     pub fn update(&mut self, name: &str, id: &Arc<str>, seen: Seen) -> Option<Note> {
         self.queued_from_ms = self.queued_from_ms.min(seen.queued_since_ms.unwrap_or(u64::MAX));
@@ -267,6 +279,7 @@ impl OpenQueue {
     pub fn take<E: Leasable>(&mut self, shard: &OwnedShard, name: &str, max: usize) -> Result<Taken, Unavailable> {
         // A pause or a limit may be acknowledged before the index is told of it.
         self.read_settings(shard, name)?;
+        let announced = self.announced.take();
         let (now_ms, purge_bound) = (shard.now_ms(), self.purge_bound);
         let freed_at = self.stopping.expire(now_ms).map(|at_ms| Instant::now() + Duration::from_millis(at_ms - now_ms));
         let allowed = match self.allowed(max) {
@@ -290,6 +303,16 @@ impl OpenQueue {
                 }
                 _ => skipped += 1,
             }
+        }
+        // Its lease may be refused, and must not use up a rate then.
+        if let Some(id) = announced
+            && is_all
+            && taken.is_empty()
+            && self.settings.rate_per_second.is_none()
+            && shard.look::<E, _>(&id, |_| ())?.is_none()
+        {
+            self.leasing.insert(id.clone(), None);
+            taken.push(id);
         }
         self.rate.spend(taken.iter().filter(|id| !is_hook(id)).count());
         if taken.is_empty() && skipped < SKIP_STEP {

@@ -28,6 +28,7 @@ use axum::{
     http::{HeaderMap, StatusCode, Uri},
     response::{IntoResponse, Response},
 };
+use futures::future::join;
 use quorate_entity::Retry;
 use quorate_http::{
     Api, Routes,
@@ -128,7 +129,8 @@ async fn start_as(
         true => api.cluster.require(Feature::RunReuse).map(|()| Command::StartOrReuse(Box::new(start)))?,
         false => Command::Start(Box::new(start)),
     };
-    let answer = ask(api, &id, command, change.ask_options()).await?;
+    let created = ask(api, &id, command, change.ask_options());
+    let answer = Box::pin(join(created, owner::announce(&api.cluster, kind, &id))).await.0?;
     let (view, is_new) = view_in(&id, &answer)?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     let wait = prefer_wait(&change.headers, api.options.prefer_wait_max);

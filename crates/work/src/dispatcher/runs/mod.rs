@@ -22,10 +22,16 @@ use crate::{
     json::JsonText,
     runs::{Run, commit::Commit, mailbox::Replied},
 };
-use quorate_runtime::cluster::{Cluster, NodeHandle, OwnedShard, OwnerService, Unavailable};
+use quorate_runtime::{
+    __private::Feature,
+    cluster::{Cluster, NodeHandle, OwnedShard, OwnerService, Unavailable},
+};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use watch::Watches;
+
+/// A later announcement would save nothing, and the start of a run waits for it.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(10);
 
 pub struct Runs {
     dispatcher: Arc<Dispatcher<Run>>,
@@ -56,6 +62,8 @@ pub enum Request {
     Settle,
     /// Answers the lease requests that wait for this kind. From protocol 5 on.
     EndWaits(String),
+    /// The run with this id is being created. From protocol 5 on.
+    Announce(String),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -69,6 +77,7 @@ pub enum Reply {
     Counts(Vec<(String, u64)>),
     Settled(Option<u64>),
     WaitsEnded,
+    Announced,
 }
 
 impl OwnerService for Runs {
@@ -88,6 +97,10 @@ impl OwnerService for Runs {
             Request::Counts => Reply::Counts(counts::read(self.shard())?),
             Request::Settle => Reply::Settled(self.dispatcher.settle().await?),
             Request::EndWaits(kind) => self.dispatcher.end_waits(&kind).map(|()| Reply::WaitsEnded)?,
+            Request::Announce(id) => {
+                self.dispatcher.announce(&id);
+                Reply::Announced
+            }
         })
     }
 }
@@ -108,6 +121,14 @@ impl Runs {
 /// Sends a request to the owner of a kind.
 pub async fn ask_owner(cluster: &Cluster, kind: &str, request: &Request, timeout: Duration) -> Result<Reply, Refused> {
     cluster.ask_owner::<Runs>(kind, request, timeout).await?
+}
+
+/// Lets a waiting worker lease a run that is being created, if this node owns its kind. A request to another node would
+/// cost as much as it saves.
+pub async fn announce(cluster: &Cluster, kind: &str, id: &str) {
+    if cluster.supports(Feature::Announcements) && cluster.owns(kind).await {
+        _ = ask_owner(cluster, kind, &Request::Announce(id.to_owned()), ANNOUNCE_TIMEOUT).await;
+    }
 }
 
 /// The values of the list `KIND_STATUS` in all shards, with their numbers of rows.
