@@ -10,6 +10,8 @@ const SPAN_MS = SAMPLE_MS * SAMPLES_MAX;
 // The rates of a node count for this long after its last sample.
 const CURRENT_MS = 30_000;
 const APP = "/v1/";
+// Idle workers and consumers wait on these routes, which says nothing about the speed of a node.
+const LONG_POLL = /\/lease$|^\/v1\/feed\//;
 
 /**
  * Each chart has series. `counter(name, labels)` chooses the counters whose rate a series shows;
@@ -31,7 +33,7 @@ const charts = [
     series: [0.5, 0.99].map((quantile) => ({
       name: quantile === 0.5 ? "Median" : "99th percentile",
       quantile,
-      histogram: (name, labels) => name === "quorate_http_request_seconds_bucket" && isOfApp(labels),
+      histogram: (name, labels) => name === "quorate_http_request_seconds_bucket" && isOfApp(labels) && !LONG_POLL.test(labels.route),
     })),
   },
 ];
