@@ -719,7 +719,7 @@ Faults: kill kill-owner kill-all pause suspend partition partition-one-way parti
   delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
   flip-bytes wipe restored-copy clock-jump few-files rolling-restart restart-loop leave
   new-addresses stranger-at-seed cut-link during-install during-purge during-leave during-join
-  (docs/internals/testing.md describes each)")]
+  (docs/operate/chaos.md describes each)")]
 pub(super) struct Chaos {
     /// Number of nodes, 3 to 9 [default: 3]
     #[arg(long)]

@@ -1,4 +1,4 @@
-"""Requests that remove a person. docs/shop/erasure.md says what they reach. Creating one needs the role `admin`."""
+"""Requests that remove a person. docs/operate/erasure.md says what they reach. Creating one needs the role `admin`."""
 
 from __future__ import annotations
 

@@ -141,7 +141,8 @@ fn note(
         }
         if !standing.differs_from(peer) {
             metrics::counter!(names::INVARIANT_VIOLATIONS, "invariant" => "state_hash").increment(1);
-            tracing::error!(%shard, peer = host.group().name_of(peer), index, ?aspect, "this node's replica and its peer's differ");
+            let peer = host.group().name_of(peer);
+            tracing::error!(%shard, peer, index, ?aspect, "this node's replica and its peer's differ");
         }
         let generation = evidence.get(&peer).map_or(0, |theirs| theirs.generation);
         let found = Difference { index, found_at_ms: now_ms(), generation, is_decided: false };
