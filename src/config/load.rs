@@ -91,6 +91,12 @@ pub(crate) fn given_values(file: Option<&Path>, overrides: Vec<Override>) -> Res
     if reader.problems.is_empty() { Ok(reader.values) } else { Err(Error::Invalid(reader.problems)) }
 }
 
+/// The number of shards of a new cluster with this many nodes, unless `cluster.shards` is set.
+pub(crate) fn default_shards(nodes: usize) -> u16 {
+    let shards = super::Cluster::default().shards;
+    if nodes <= usize::from(shards) { shards } else { 2 * shards }
+}
+
 struct Reader {
     schema: Schema,
     /// The given values by their keys. Later sources replace earlier ones.
@@ -242,10 +248,13 @@ impl Reader {
             }
         }
         // Each value was accepted alone, and the types do not depend on each other.
-        let config: Config = serde_json::from_value(Value::Object(tree)).map_err(|error| {
+        let mut config: Config = serde_json::from_value(Value::Object(tree)).map_err(|error| {
             let setting = Setting { key: "configuration".into(), value: None, source: Source::Default };
             Error::Invalid(vec![Problem::new(vec![setting], error.to_string(), "correct the value it names")])
         })?;
+        if self.sources.of("cluster.shards") == Source::Default {
+            config.cluster.shards = default_shards(config.node.seeds.len());
+        }
         validate::check(&config, &self.sources)?;
         Ok(Loaded { config, sources: self.sources })
     }

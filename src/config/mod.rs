@@ -33,7 +33,7 @@ mod tests;
 pub use error::{Error, Problem};
 pub(crate) use later::OWNER_PRIORITY;
 #[cfg(feature = "cli")]
-pub(crate) use load::{CONFIG_DIR, given_values};
+pub(crate) use load::{CONFIG_DIR, default_shards, given_values};
 pub use load::{Loaded, Override};
 pub use quorate_runtime::config::{Cluster, Invalid, Node, Secret};
 pub use source::{Source, Sources};

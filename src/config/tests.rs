@@ -29,7 +29,7 @@ fn a_flag_beats_the_environment_beats_the_file_beats_the_default() {
     assert_eq!(timing.heartbeat, Duration::from_millis(130));
     assert_eq!(timing.election_min, Duration::from_millis(600));
     assert_eq!(timing.election_max, Duration::from_millis(900));
-    assert_eq!(loaded.config.cluster.shards, 6);
+    assert_eq!(loaded.config.cluster.shards, 3);
     assert_eq!(loaded.sources.of("replication.heartbeat").to_string(), "flag --set");
     assert_eq!(
         loaded.sources.of("replication.election_min").to_string(),
@@ -37,6 +37,15 @@ fn a_flag_beats_the_environment_beats_the_file_beats_the_default() {
     );
     assert!(loaded.sources.of("replication.election_max").to_string().ends_with("node.toml:4"));
     assert_eq!(loaded.sources.of("cluster.shards"), Source::Default);
+}
+
+#[test]
+fn default_number_of_shards_follows_the_seeds() {
+    for (file, nodes, shards) in [("", 1, 3), ("", 3, 3), ("", 4, 6), ("cluster.shards = 3", 5, 3)] {
+        let seeds: Vec<_> = (1..=nodes).map(|node| format!("127.0.0.1:710{node}")).collect();
+        let loaded = load(file, &[], &[("node.seeds", &seeds.join(","))]).expect("valid");
+        assert_eq!(loaded.config.cluster.shards, shards, "{nodes} nodes");
+    }
 }
 
 #[test]

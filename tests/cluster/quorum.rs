@@ -98,12 +98,12 @@ async fn status_fails_while_a_shard_misses_a_replica_or_a_quorum() {
     };
     wait_until("all is well", PATIENCE, || says(0, &["without a quorum  none", "under-replicated  none"])).await;
     cluster.node(1).kill9();
-    let words = ["without a quorum  none", "0, 1, 2, 3", "6 shards are under-replicated"];
+    let words = ["without a quorum  none", "0, 1, 2", "3 shards are under-replicated"];
     wait_until("status names the missing replicas", PATIENCE, || says(1, &words)).await;
-    wait_until("metrics count the missing replicas", PATIENCE, || shows("0", "6")).await;
+    wait_until("metrics count the missing replicas", PATIENCE, || shows("0", "3")).await;
     cluster.node(2).kill9();
-    wait_until("status names the missing quorum", PATIENCE, || says(1, &["6 shards have no quorum"])).await;
-    wait_until("metrics count the missing quorum", PATIENCE, || shows("6", "6")).await;
+    wait_until("status names the missing quorum", PATIENCE, || says(1, &["3 shards have no quorum"])).await;
+    wait_until("metrics count the missing quorum", PATIENCE, || shows("3", "3")).await;
     let lasting = || async {
         let status = survivor.http_get("/admin/v1/status").await.json();
         status["shards_without_quorum"][0]["for_ms"].as_u64().is_some_and(|for_ms| for_ms >= 1000)

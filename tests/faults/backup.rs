@@ -48,7 +48,7 @@ async fn take(file: &Path, node: &Node, reason: &str) {
 #[tokio::test]
 async fn what_was_acknowledged_before_a_backup_is_in_it_whoever_dies_meanwhile() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "backup", 8);
     load.wait_more(40, "before the first backup").await;
@@ -79,7 +79,7 @@ async fn what_was_acknowledged_before_a_backup_is_in_it_whoever_dies_meanwhile()
     }
     drop(cluster.nodes().iter().map(|node| node.kill9()).collect::<Vec<_>>());
 
-    let into = Cluster::with_three_shards().await;
+    let into = Cluster::start(3).await;
     restore_though_killed(&into, &last).await;
     // Retry all orders. Those in the backup get their stored response.
     let again = order_again(&into, &placed).await;

@@ -40,7 +40,7 @@ async fn member(node: &Node, name: &str) -> Value {
 #[tokio::test]
 async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "copied", 4);
     load.wait_more(20, "before the copy").await;
@@ -63,7 +63,7 @@ async fn a_copied_directory_is_refused_next_to_the_original_which_goes_on() {
 #[tokio::test]
 async fn a_directory_that_was_set_back_is_refused_and_returns_with_replace() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "set-back", 4);
     load.wait_more(20, "before the copy").await;
@@ -94,7 +94,7 @@ async fn a_directory_that_was_set_back_is_refused_and_returns_with_replace() {
 #[tokio::test]
 async fn a_copy_that_was_taken_since_the_last_start_is_told_by_what_the_node_acknowledged() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "same-run", 4);
     load.wait_more(20, "before the copy").await;
@@ -114,7 +114,7 @@ async fn a_copy_that_was_taken_since_the_last_start_is_told_by_what_the_node_ack
 #[tokio::test]
 async fn of_two_processes_of_one_node_the_older_one_ends() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let original = cluster.node(2);
     let twin = cluster.another("n3");

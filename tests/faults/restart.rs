@@ -11,7 +11,7 @@ use std::process::Output;
 #[tokio::test]
 async fn a_cluster_that_was_stopped_starts_again_from_its_disks() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "stopped", 16);
     load.wait_more(48, "before the stop").await;
@@ -35,7 +35,7 @@ async fn a_cluster_that_was_stopped_starts_again_from_its_disks() {
 #[tokio::test]
 async fn a_rolling_restart_under_load_logs_no_error() {
     let _turn = turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "rolling", 16);
     for node in cluster.nodes() {
@@ -124,7 +124,7 @@ async fn a_data_directory_of_another_cluster_is_refused_in_one_line() {
 #[tokio::test]
 async fn a_name_that_is_taken_is_refused_in_one_line() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     let output = run(&cluster.another("n2").arguments()).await;
     assert_refused(&output, &["n2", "another data directory", "choose another name"]);
     confirm_alive(&cluster).await;
@@ -151,7 +151,7 @@ async fn confirm_alive(cluster: &Cluster) {
 #[tokio::test]
 async fn a_node_that_is_told_to_stop_under_load_loses_nothing() {
     let _turn = shared_turn().await;
-    let cluster = Cluster::with_three_shards().await;
+    let cluster = Cluster::start(3).await;
     shop::stock_up(cluster.node(0)).await;
     let load = Load::start(&cluster, "drain", 32);
     for node in cluster.nodes() {

@@ -1,6 +1,9 @@
 //! The addresses and directories of the nodes.
 
-use crate::cli::{Failure, args};
+use crate::{
+    cli::{Failure, args},
+    config::default_shards,
+};
 use quorate_chaos::local::{self, Node};
 use quorate_storage as storage;
 use std::{
@@ -53,6 +56,11 @@ impl Plan {
         let secret = dir.join("secret");
         let options = ["--seeds", &seeds.join(","), "--secret-file", &secret.display().to_string()].map(str::to_owned);
         nodes.iter_mut().for_each(|node| node.options.extend_from_slice(&options));
+        // A node takes the size of its cluster from the seeds, and these are not all nodes.
+        if nodes.len() > SEEDS_MAX && std::env::var_os("QUORATE__CLUSTER__SHARDS").is_none() {
+            let shards = ["--set".to_owned(), format!("cluster.shards={}", default_shards(nodes.len()))];
+            nodes.iter_mut().for_each(|node| node.options.extend_from_slice(&shards));
+        }
         Self { nodes, dir: dir.to_owned(), secret }
     }
 
@@ -191,6 +199,14 @@ mod tests {
         );
         let high = args::Dev { http: "127.0.0.1:65535".into(), ..args(Path::new("d")) };
         assert!(matches!(Plan::new(&high), Err(Failure::Usage(text)) if text.contains("--http")));
+    }
+
+    #[test]
+    fn more_than_three_nodes_get_six_shards() {
+        for (nodes, has_six) in [(3, false), (4, true)] {
+            let plan = Plan::new(&args::Dev { nodes, ..args(Path::new("d")) }).expect("a plan");
+            assert_eq!(command_line(&plan.nodes[0]).contains("--set cluster.shards=6"), has_six);
+        }
     }
 
     #[test]

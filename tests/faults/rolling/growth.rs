@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 const NODES: usize = 9;
+/// The default of the release that has founded the cluster.
 const SHARDS_BEFORE: usize = 6;
 const SHARDS: usize = 18;
 

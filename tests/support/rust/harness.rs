@@ -41,11 +41,6 @@ impl Cluster {
         Self::start_with(nodes, &[]).await
     }
 
-    /// Three nodes with one shard each. An order takes less processor time than with the default.
-    pub async fn with_three_shards() -> Self {
-        Self::start_with(3, &["--set", "cluster.shards=3"]).await
-    }
-
     /// Like [`Self::start`], with extra arguments for each node, such as `&["--set", "cluster.shards=4"]`.
     pub async fn start_with(nodes: usize, arguments: &[&str]) -> Self {
         let cluster = Self::plan(nodes, arguments);
@@ -64,7 +59,9 @@ impl Cluster {
         let (seeds, secret) = (seeds.join(","), secret.display().to_string());
         // Skip the drain delay. Tests with a load balancer override it.
         let common = ["--seeds", &seeds, "--secret-file", &secret, "--set", "http.drain_delay=0s"];
-        let options: Vec<String> = common.iter().chain(arguments).map(ToString::to_string).collect();
+        // The seeds do not show that a cluster has more than three nodes.
+        let shards: &[&str] = if nodes.len() > 3 { &["--set", "cluster.shards=6"] } else { &[] };
+        let options: Vec<String> = common.iter().chain(shards).chain(arguments).map(ToString::to_string).collect();
         nodes.iter_mut().for_each(|node| node.process.options.clone_from(&options));
         Self { nodes, dir }
     }

@@ -90,7 +90,8 @@ impl Node {
 #[serde(default, deny_unknown_fields)]
 pub struct Cluster {
     /// The number of shards with which a new cluster is created, from 1 to 1,024. Choose at least its number of nodes.
-    /// An existing cluster ignores this key: `quorate grow` gives it more shards. See docs/operate/growing.md.
+    /// A loaded configuration with more than three seeds has the default 6. An existing cluster ignores this key:
+    /// `quorate grow` gives it more shards. See docs/operate/growing.md.
     pub shards: u16,
     /// The number of nodes that hold a replica of each shard: 1, 3, 5 or 7. With 3, a shard survives the loss of one
     /// node, and with 5 the loss of two. It is fixed when the cluster is created.
@@ -109,7 +110,7 @@ pub struct Cluster {
 impl Default for Cluster {
     fn default() -> Self {
         Self {
-            shards: 6,
+            shards: 3,
             replication_factor: 3,
             replace_after: Duration::from_secs(600),
             secret: None,
