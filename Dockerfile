@@ -5,7 +5,7 @@
 #   docker build -t quorate -f Dockerfile --build-arg BINARY=ready DIR
 #                                                           takes DIR/quorate, built on Debian 12 or an older system
 #
-# The image of a release takes the faster, profile-guided binary of `benches/run pgo`, which is in target/pgo.
+# The binary of a release is profile-guided, and so faster than the one that this file compiles.
 
 ARG BINARY=compiled
 

@@ -1,6 +1,6 @@
 # Publishes a release when a tag such as v0.1.3 is pushed and the tests pass, also the fault tests. It has an archive,
-# an image, their checksums and the wheel `quorate-server` for each platform, and the wheel `quorate-client`. The archive,
-# the image and the wheel of a platform contain the same profile-guided binary.
+# its checksum and the wheel `quorate-server` for each platform, and the wheel `quorate-client`. The archive and the wheel
+# of a platform contain the same profile-guided binary.
 name: release
 
 on:
@@ -71,41 +71,8 @@ jobs:
           name: release-${{ matrix.machine }}
           path: dist
 
-  image:
-    needs: build
-    strategy:
-      matrix:
-        include:
-          - { runner: ubuntu-24.04, machine: x86_64 }
-          - { runner: ubuntu-24.04-arm, machine: aarch64 }
-    runs-on: ${{ matrix.runner }}
-    env:
-      IMAGE: quorate:${{ github.ref_name }}
-      ARCHIVE: quorate-${{ github.ref_name }}-${{ matrix.machine }}-image.tar.gz
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
-        with:
-          name: release-${{ matrix.machine }}
-          path: built
-      - name: Build the image from the archive's binary
-        run: |
-          tar -xzf built/*-linux.tar.gz -C built quorate
-          docker build --tag "$IMAGE" --file Dockerfile --build-arg BINARY=ready built
-          docker run --rm "$IMAGE" --version
-      - name: Save the image for `docker load`
-        shell: bash # sets pipefail
-        run: |
-          mkdir dist && cd dist
-          docker save "$IMAGE" | gzip > "$ARCHIVE"
-          sha256sum "$ARCHIVE" > "$ARCHIVE.sha256"
-      - uses: actions/upload-artifact@v4
-        with:
-          name: release-image-${{ matrix.machine }}
-          path: dist
-
   publish:
-    needs: [build, image]
+    needs: build
     runs-on: ubuntu-24.04
     permissions:
       contents: write
