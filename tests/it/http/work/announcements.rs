@@ -60,7 +60,9 @@ async fn start_and_lease_of_a_workflow_share_a_log_entry() {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_task_keeps_to_the_limit_and_the_order_of_its_queue() {
     let shop = start(1).await;
-    assert!(shop.send("PUT", "/v1/queues/mail").json(&json!({"concurrency": 1})).await_answer().await.status < 300);
+    assert!(
+        shop.send("PUT", "/v1/queues/mail").json(&json!({"concurrency": 1})).await_answer().await.status.is_success()
+    );
     enqueue(&shop, json!({"queue": "mail", "payload": "running"})).await;
     let running = lease(&shop, 0, "mail", json!({"wait": "20s"})).await;
     let create = async {
