@@ -144,6 +144,8 @@ UNAVAILABLE = {503: {"no-quorum"}, 504: {"outcome-unknown"}, 429: {"overloaded"}
 _turn = itertools.cycle(NODES)
 _number = itertools.count()
 _calls = {}
+# operation -> path parameter -> the ids that seed.py has made for it alone, in turn
+_own_ids = {}
 _send = HTTPAdapter.send
 
 
@@ -165,6 +167,9 @@ def before_load_schema(context, raw_schema):
             example = json.loads(ids.splitlines()[0])
             names = operation["include-name"]
             for name in [names] if isinstance(names, str) else names:
+                if "-to-" in value["dictionary"] and place.startswith("path."):
+                    own = itertools.cycle([json.loads(line) for line in ids.splitlines()])
+                    _own_ids.setdefault(name, {})[place.removeprefix("path.")] = own
                 method, path = name.split(" ")
                 for parameter in raw_schema["paths"][path][method.lower()]["parameters"]:
                     if f"{parameter['in']}.{parameter['name']}" == place:
@@ -187,6 +192,7 @@ def before_call(context, case, kwargs):
     if re.fullmatch(_duration_pattern(case), str(wait)):
         case.body["wait"] = "10ms"
     _keep_feed_readable(case)
+    _use_own_ids(case)
     _use_own_lease(case)
     may_wait = case.operation.path == TASK or case.operation.path.startswith(("/v1/workflows", "/v1/actors"))
     if may_wait and case.headers:
@@ -214,6 +220,15 @@ def _keep_feed_readable(case):
     wait = (case.query or {}).get("wait") if case.operation.path == FEED_PAGE else None
     if isinstance(wait, str) and re.match(r"\W*\d", wait):
         case.query["wait"] = "10ms"
+
+
+def _use_own_ids(case):
+    """Schemathesis also takes ids from responses. So a route may get none of its own, or one that another has used up."""
+    label = case.operation.label
+    has_succeeded = any(status.startswith("2") for status in _calls.get(label, ()))
+    if not has_succeeded and case.meta and case.meta.generation.mode.is_positive:
+        for name, ids in _own_ids.get(label, {}).items():
+            case.path_parameters[name] = next(ids)
 
 
 def _use_own_lease(case):

@@ -98,6 +98,13 @@ def failed_task(key):
     return task
 
 
+def cancelled_task(key):
+    # Unlike a failed task, no other route can make it run again.
+    made = task(key)
+    send("POST", f"/v1/tasks/{made}/cancel", key=f"{key}-cancel")
+    return made
+
+
 def schedule(key):
     send("PUT", f"/v1/schedules/{key}", {"cron": "0 3 * * *", "task": {"queue": "reports", "payload": "daily"}})
     return key
@@ -177,7 +184,7 @@ for name, make in {
     "tasks-to-extend": leased_task,
     "tasks-to-release": leased_task,
     "tasks-to-retry": failed_task,
-    "tasks-to-delete": failed_task,
+    "tasks-to-delete": cancelled_task,
     "erasures": erasure,
     "workflows": workflow,
     "workflows-to-resume": left_workflow({"block": "seed"}),
