@@ -304,12 +304,10 @@ impl OpenQueue {
                 _ => skipped += 1,
             }
         }
-        // Its lease may be refused, and must not use up a rate then.
         if let Some(id) = announced
             && is_all
             && taken.is_empty()
-            && self.settings.rate_per_second.is_none()
-            && shard.look::<E, _>(&id, |_| ())?.is_none()
+            && self.may_lease_early::<E>(shard, &id)?
         {
             self.leasing.insert(id.clone(), None);
             taken.push(id);
@@ -322,6 +320,12 @@ impl OpenQueue {
         // There may be something left for the next worker.
         self.changed.notify_one();
         Ok(Taken::Tasks(taken))
+    }
+
+    /// True if the announced task is still being created, and the queue has no rate. An early lease may be refused, and
+    /// would then use up a part of the rate for nothing.
+    fn may_lease_early<E: Leasable>(&self, shard: &OwnedShard, id: &str) -> Result<bool, Unavailable> {
+        Ok(self.settings.rate_per_second.is_none() && shard.look::<E, _>(id, |_| ())?.is_none())
     }
 
     /// Takes the first task if it is a hook. The rate does not apply to hooks.
