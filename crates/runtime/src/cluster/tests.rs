@@ -1,6 +1,8 @@
 //! Tests of idempotency keys over a day with inspection of the replicas, of wrong clocks, and of commands that arrive
 //! while their owner changes.
 
+mod format_5;
+
 use super::{
     Answer, AskError, AskOptions, Clock, Cluster,
     builder::{in_memory_configs, in_memory_links},

@@ -271,6 +271,25 @@ fn reservation_events() -> Vec<reservation::Event> {
     facts.into_iter().map(|fact| reservation::Event { at_ms: AT_MS, fact }).collect()
 }
 
+fn batch_events() -> Vec<stock::batch::Event> {
+    use stock::batch::{Cart, Event, Phase::*, Work};
+    let owner = || Owner::order("ord_1");
+    let legs = || vec![Leg { sku: "mug".into(), quantity: 2 }];
+    let route = stock::Route { owner: owner(), done: 1, legs: legs() };
+    let cart = Cart { id: "res_1".into(), skus: vec!["mug".into()] };
+    let sold = stock::UndoLeg { sku: "mug".into(), quantity: 2, is_committed: true };
+    let works = [
+        Work::Reserve { route, may_wait: true, cart: Some(cart) },
+        Work::Undo(stock::Undo { owner: owner(), legs: vec![sold] }),
+        Work::Restock(stock::Restock { order_id: "ord_1".into(), return_id: "ret_1".into(), legs: legs() }),
+    ];
+    let phases = [GivingBack, TakingOver, TryingFrom(1), ReleasingAfter(2), Claiming(3)];
+    let mut events = Vec::from(works.map(|work| Event::Began(Arc::new(work))));
+    events.extend(phases.map(|phase| Event::Asked { phase, stocks: 4 }));
+    events.push(Event::Answered { missed: Some(2) });
+    events
+}
+
 fn check<E: Entity<Event: PartialEq + Debug>>(version: u16, fixture: &str, expected: &[E::Event]) {
     assert_eq!(quorate_testing::assert_events_readable::<E>(version, fixture, expected), expected);
 }
@@ -293,6 +312,11 @@ fn stock_events_of_version_1_stay_readable() {
 #[test]
 fn reservation_events_of_version_1_stay_readable() {
     check::<Reservation>(1, include_str!("fixtures/reservation.v1.hex"), &reservation_events());
+}
+
+#[test]
+fn batch_events_of_version_1_stay_readable() {
+    check::<stock::batch::Batch>(1, include_str!("fixtures/batch.v1.hex"), &batch_events());
 }
 
 #[test]
