@@ -1,13 +1,13 @@
 //! Fulfillment of an order, in one or several shipments.
 
 use super::{
-    Action, FULFILLMENTS_MAX, Fact, Fulfillment, Refund, Rejection,
+    Action, FULFILLMENTS_MAX, Fact, Fulfillment, Refund, Rejection, ReturnKind,
     conflict::Conflict,
     redaction::NO_TRACKING,
     saga::Saga,
     shipping::{fulfillment_id, return_id},
 };
-use crate::stock::{self, Leg, Owner};
+use crate::stock::{self, Leg, Owner, Undo};
 use std::collections::BTreeMap;
 
 /// The rejection of a change to a shipment that the order does not have.
@@ -99,6 +99,19 @@ impl Saga<'_> {
             let (owner, id) = (Owner::order(self.context.id), id.to_owned());
             self.tell_stock(sku, &stock::Command::Clear { owner, id, quantity });
         }
+    }
+
+    /// Like [`Self::clear_shelves`], for the units that an undo gives back.
+    pub(super) fn clear_shelves_for(&mut self, undo: &Undo) {
+        let items: Vec<_> = undo.legs.iter().map(|leg| Leg { sku: leg.sku.clone(), quantity: leg.quantity }).collect();
+        self.clear_shelves(&return_id(self.context.id, self.draft.state.shipping.returns.len()), &items);
+    }
+
+    /// True if a shipment was undone, or unshipped units were written off. Both need format 5.
+    pub(super) fn has_corrected_shelves(&self) -> bool {
+        let state = &self.draft.state;
+        let mut written_off = state.later.written_off.iter().filter_map(|at| state.shipping.returns.get(*at));
+        self.undone_fulfillments() > 0 || written_off.any(|back| back.kind == ReturnKind::Cancellation)
     }
 
     /// Returns the items that the client named, merged per SKU and sorted, or everything that is left if

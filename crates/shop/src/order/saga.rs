@@ -355,17 +355,22 @@ impl Saga<'_> {
         }
     }
 
+    /// An undo reaches most stocks through another entity, so it can overtake what the order has told them itself. That
+    /// matters only after a correction. The order then clears the shelves itself, behind its earlier commands.
     fn give_stock_back(&mut self) {
-        match self.draft.state.undo(self.context.id) {
-            Some((sku, undo)) => {
-                self.emit(Fact::UndoStarted);
-                if undo.legs.len() >= LEGS_MIN && self.draft.state.is_batched() {
-                    self.draft.effect(Work::Undo(undo).begin());
-                } else {
-                    self.tell_stock(sku, &stock::Command::Undo(undo));
-                }
-            }
-            None => self.emit(Fact::StockUndone),
+        let state = &self.draft.state;
+        let Some((sku, undo)) = state.undo(self.context.id) else { return self.emit(Fact::StockUndone) };
+        let is_batched = undo.legs.len() >= LEGS_MIN && state.is_batched();
+        let is_corrected = self.has_corrected_shelves();
+        if is_corrected {
+            self.clear_shelves_for(&undo);
+        }
+        self.emit(Fact::UndoStarted);
+        match (is_batched, is_corrected) {
+            (true, false) => self.draft.effect(Work::Undo(undo).begin()),
+            (true, true) => self.draft.effect(Work::UndoCleared(undo).begin()),
+            (false, false) => self.tell_stock(sku, &stock::Command::Undo(undo)),
+            (false, true) => self.tell_stock(sku, &stock::Command::UndoCleared(undo)),
         }
     }
 

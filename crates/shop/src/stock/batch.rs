@@ -41,6 +41,7 @@ pub enum Work {
     Reserve { route: Route, may_wait: bool, cart: Option<Cart> },
     Undo(Undo),
     Restock(Restock),
+    UndoCleared(Undo),
 }
 
 /// A reservation whose units an order takes over.
@@ -109,7 +110,7 @@ impl Work {
     pub fn begin(self) -> Effect {
         let id = match &self {
             Self::Reserve { route, .. } => format!("{}:reserve-{}", route.owner.id(), route.done),
-            Self::Undo(undo) => format!("{}:undo", undo.owner.id()),
+            Self::Undo(undo) | Self::UndoCleared(undo) => format!("{}:undo", undo.owner.id()),
             Self::Restock(Restock { order_id, return_id, .. }) => {
                 format!("{order_id}:restock-{}", return_id.rsplit('_').next().unwrap_or_default())
             }
@@ -120,7 +121,7 @@ impl Work {
     fn owner(&self) -> Owner {
         match self {
             Self::Reserve { route, .. } => route.owner.clone(),
-            Self::Undo(undo) => undo.owner.clone(),
+            Self::Undo(undo) | Self::UndoCleared(undo) => undo.owner.clone(),
             Self::Restock(restock) => Owner::order(&restock.order_id),
         }
     }
@@ -196,6 +197,10 @@ impl Decider<'_> {
                     .map(|leg| (&leg.sku, Step::Undo { quantity: leg.quantity, is_committed: leg.is_committed }));
                 self.ask(Phase::GivingBack, steps.collect());
             }
+            Work::UndoCleared(Undo { legs, .. }) => {
+                let steps = legs.iter().map(|leg| (&leg.sku, Step::UndoCleared { quantity: leg.quantity }));
+                self.ask(Phase::GivingBack, steps.collect());
+            }
             Work::Restock(Restock { return_id, legs, .. }) => {
                 let step = |leg: &Leg| Step::Restock { return_id: return_id.clone(), quantity: leg.quantity };
                 self.ask(Phase::GivingBack, legs.iter().map(|leg| (&leg.sku, step(leg))).collect());
@@ -232,7 +237,7 @@ impl Decider<'_> {
         }
         match &**self.work {
             Work::Reserve { route, may_wait, .. } => self.advance_reservation(route, *may_wait),
-            Work::Undo(undo) => self.end(undo.owner.tell(Answer::Undone)),
+            Work::Undo(undo) | Work::UndoCleared(undo) => self.end(undo.owner.tell(Answer::Undone)),
             Work::Restock(Restock { order_id, return_id, .. }) => {
                 let restocked = order::Command::ReturnRestocked { return_id: return_id.clone() };
                 self.end(Effect::tell::<Order>(order_id, &restocked));

@@ -1,7 +1,7 @@
 //! Decisions on one leg of an owner's chain: reserve, commit, undo.
 
 use super::{
-    Answer, Command, Event, Owner, Reply, Route, State, Stock, Undo, serve::StockDraft, sku, state::Admission,
+    Answer, Command, Event, Owner, Reply, Route, State, Stock, Undo, UndoLeg, serve::StockDraft, sku, state::Admission,
     steps::put_off, tell,
 };
 use quorate_entity::{Context, Decision, Effect};
@@ -54,16 +54,42 @@ pub(super) fn commit(state: &State, owner: Owner, context: &Context<'_>) -> Deci
 }
 
 pub(super) fn give_back(state: &State, undo: Undo, context: &Context<'_>) -> Decision<Stock> {
-    let Some(leg) = undo.legs.first().filter(|leg| sku::entity_id(&leg.sku) == context.id) else {
-        return Decision::reply(Reply::Ack);
-    };
+    let Some(leg) = own_leg(&undo, context) else { return Decision::reply(Reply::Ack) };
     let mut draft = StockDraft::of(state);
     undo_leg(&mut draft, state, undo.owner.clone(), leg.quantity, leg.is_committed);
-    draft.effects.push(match undo.next() {
-        Ok((sku, undo)) => tell(&sku, &Command::Undo(undo)),
-        Err(owner) => owner.tell(Answer::Undone),
-    });
+    draft.effects.push(next_undo(undo, Command::Undo));
     draft.serve(context).accept()
+}
+
+pub(super) fn give_back_cleared(state: &State, undo: Undo, context: &Context<'_>) -> Decision<Stock> {
+    let Some(leg) = own_leg(&undo, context) else { return Decision::reply(Reply::Ack) };
+    let mut draft = StockDraft::of(state);
+    undo_cleared_leg(&mut draft, undo.owner.clone(), leg.quantity);
+    draft.effects.push(next_undo(undo, Command::UndoCleared));
+    draft.serve(context).accept()
+}
+
+fn own_leg<'a>(undo: &'a Undo, context: &Context<'_>) -> Option<&'a UndoLeg> {
+    undo.legs.first().filter(|leg| sku::entity_id(&leg.sku) == context.id)
+}
+
+fn next_undo(undo: Undo, command: fn(Undo) -> Command) -> Effect {
+    match undo.next() {
+        Ok((sku, undo)) => tell(&sku, &command(undo)),
+        Err(owner) => owner.tell(Answer::Undone),
+    }
+}
+
+/// Takes sold units back, and leaves the number of unshipped units to the order's `Clear`.
+pub(super) fn undo_cleared_leg(draft: &mut StockDraft<'_>, owner: Owner, quantity: u32) {
+    // This command can overtake the commit, which also has the units that were written off.
+    draft.commit(owner.clone());
+    if draft.levels.committed >= u64::from(quantity) {
+        draft.levels.restock(u64::from(quantity));
+        // The first event adds the unshipped units that the second one takes away.
+        draft.events.push(Event::Reshelved { owner: owner.clone(), quantity });
+        draft.events.push(Event::Restocked { owner, quantity });
+    }
 }
 
 pub(super) fn undo_leg(draft: &mut StockDraft<'_>, state: &State, owner: Owner, quantity: u32, is_committed: bool) {

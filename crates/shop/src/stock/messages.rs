@@ -79,6 +79,8 @@ pub enum Command {
         /// Number of units in that shipment.
         quantity: u32,
     },
+    /// Like `Undo`, for sold units for which their order also sends `Clear`. The two may arrive in either order.
+    UndoCleared(Undo),
 }
 
 /// A change that people make to a stock.

@@ -122,6 +122,7 @@ impl Entity for Stock {
             Command::Reserve { route, may_wait } => legs::reserve(state, route, may_wait, context),
             Command::Commit(owner) => legs::commit(state, owner, context),
             Command::Undo(undo) => legs::give_back(state, undo, context),
+            Command::UndoCleared(undo) => legs::give_back_cleared(state, undo, context),
             Command::Snapshot { last_supply } => return snapshots::decide(state, last_supply, context),
             Command::Batched(request) => steps::decide(state, request, context),
             Command::Keep(owner) => steps::keep(state, owner),

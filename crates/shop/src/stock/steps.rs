@@ -3,7 +3,7 @@
 use super::{
     Answer, Command, Event, Owner, Reply, State, Stock,
     batch::{self, Batch, PAUSE_MS},
-    legs::undo_leg,
+    legs::{undo_cleared_leg, undo_leg},
     restock::restock_leg,
     serve::StockDraft,
     sku,
@@ -51,6 +51,9 @@ pub(super) enum Step {
         return_id: String,
         quantity: u32,
     },
+    UndoCleared {
+        quantity: u32,
+    },
 }
 
 pub(super) fn decide(state: &State, request: Request, context: &Context<'_>) -> Decision<Stock> {
@@ -90,6 +93,7 @@ pub(super) fn decide(state: &State, request: Request, context: &Context<'_>) -> 
             }
         }
         Step::Undo { quantity, is_committed } => undo_leg(&mut draft, state, owner.clone(), quantity, is_committed),
+        Step::UndoCleared { quantity } => undo_cleared_leg(&mut draft, owner.clone(), quantity),
         Step::Restock { ref return_id, quantity } => restock_leg(&mut draft, state, owner.id(), return_id, quantity),
     }
     draft.effects.push(Effect::tell::<Batch>(request.batch, &answer));

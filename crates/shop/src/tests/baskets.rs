@@ -78,6 +78,34 @@ fn hops_and_events_of_an_order_do_not_grow_with_its_lines() {
 }
 
 #[test]
+fn cancellation_that_overtakes_a_correction_leaves_the_right_stock() {
+    let unit = json!([{"sku": "b", "quantity": 1}]);
+    let undone_shipment = vec![command("ship", json!({"items": unit})), command("undo", json!(1))];
+    let write_off = vec![command("cancel", json!({"items": unit, "restock": false}))];
+    for (correction, on_hand) in [(undone_shipment, 2), (write_off, 1)] {
+        for order in [basket(&SKUS, 2, json!({})), batched(basket(&SKUS, 2, json!({})))] {
+            let mut world = stocked(SKUS, 2);
+            world.ask::<Order>("ord_1", &order).expect("placed");
+            while world.order("ord_1").status != Status::Confirmed {
+                world.deliver(0, Mood::Approve);
+            }
+            for request in &correction {
+                world.ask::<Order>("ord_1", request).expect("accepted");
+            }
+            world.ask::<Order>("ord_1", &command("cancel", json!({}))).expect("accepted");
+            let late: Vec<_> =
+                world.kit.messages_mut().extract_if(.., |message| &*message.receiver().id == "b").collect();
+            world.settle(Mood::Approve);
+            assert_eq!(world.order("ord_1").status, Status::Cancelled);
+            late.into_iter().for_each(|message| world.kit.deliver(message));
+            let stock = world.kit.state::<Stock>("b");
+            assert_eq!((stock.levels.on_hand, stock.unshipped()), (on_hand, Some(0)));
+            assert_eq!(world.verdict(), Ok(()));
+        }
+    }
+}
+
+#[test]
 fn order_beyond_the_limits_of_lines_and_bytes_is_refused() {
     let refusal = |lines: usize, name_bytes: usize| {
         let line =

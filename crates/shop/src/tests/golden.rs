@@ -278,15 +278,17 @@ fn batch_events() -> Vec<stock::batch::Event> {
     let route = stock::Route { owner: owner(), done: 1, legs: legs() };
     let cart = Cart { id: "res_1".into(), skus: vec!["mug".into()] };
     let sold = stock::UndoLeg { sku: "mug".into(), quantity: 2, is_committed: true };
+    let undo = stock::Undo { owner: owner(), legs: vec![sold] };
     let works = [
         Work::Reserve { route, may_wait: true, cart: Some(cart) },
-        Work::Undo(stock::Undo { owner: owner(), legs: vec![sold] }),
+        Work::Undo(undo.clone()),
         Work::Restock(stock::Restock { order_id: "ord_1".into(), return_id: "ret_1".into(), legs: legs() }),
     ];
     let phases = [GivingBack, TakingOver, TryingFrom(1), ReleasingAfter(2), Claiming(3)];
     let mut events = Vec::from(works.map(|work| Event::Began(Arc::new(work))));
     events.extend(phases.map(|phase| Event::Asked { phase, stocks: 4 }));
     events.push(Event::Answered { missed: Some(2) });
+    events.push(Event::Began(Arc::new(Work::UndoCleared(undo))));
     events
 }
 
