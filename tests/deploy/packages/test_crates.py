@@ -34,5 +34,6 @@ def test_a_package_has_metadata(files):
 
 
 def test_a_package_has_only_sources(files):
-    allowed = {"src", "proto", "build.rs", "README.md"} | LICENCES | WRITTEN_BY_CARGO
+    # `quorate init` contains files from cluster-config.
+    allowed = {"src", "proto", "cluster-config", "build.rs", "README.md"} | LICENCES | WRITTEN_BY_CARGO
     assert {path.split("/")[0] for path in files} <= allowed
