@@ -34,6 +34,7 @@ def test_a_package_has_metadata(files):
 
 
 def test_a_package_has_only_sources(files):
-    # `quorate init` contains files from cluster-config.
-    allowed = {"src", "proto", "cluster-config", "build.rs", "README.md"} | LICENCES | WRITTEN_BY_CARGO
+    allowed = {"src", "proto", "build.rs", "README.md"} | LICENCES | WRITTEN_BY_CARGO
+    if "src/cli/init/templates.rs" in files:
+        allowed.add("cluster-config")
     assert {path.split("/")[0] for path in files} <= allowed
