@@ -194,6 +194,18 @@ async fn a_member_that_leaves_while_another_is_down_waits_for_it_and_holds_nobod
 }
 
 #[tokio::test]
+async fn a_node_that_joins_while_a_member_is_down_does_not_wait_for_an_upgrade() {
+    let _turn = shared_turn().await;
+    let cluster = Cluster::start(3).await;
+    cluster.node(2).kill9();
+    let added = cluster.another("n4");
+    added.restart();
+    added.wait_ready("while n3 is down").await;
+    let answer = added.put("/v1/workflows/fulfil/first", &json!({"input": 1})).await;
+    assert_eq!(answer.status, 201, "{}", answer.text());
+}
+
+#[tokio::test]
 async fn a_dead_member_is_removed_and_told_so_when_it_comes_back() {
     let _turn = shared_turn().await;
     let cluster = Cluster::start(3).await;

@@ -1,13 +1,15 @@
 //! The newest protocol version that every member speaks. It says which stored forms all of them can read.
 //!
 //! A link shows the version of a member. A node has no link to a member that was down when the node started, so it keeps
-//! the last common version on disk and assumes that one for such a member.
+//! the last common version on disk and assumes that one for such a member. A new node has none on disk, and assumes the
+//! version that the catalog shows.
 
 use super::{
     Node,
     every_second::{every_second, next_check},
     status::MemberStatuses,
 };
+use crate::features::Feature;
 use quorate_net::transport::PROTOCOLS;
 use quorate_storage::{Storage, Write};
 use std::sync::Arc;
@@ -27,12 +29,17 @@ impl Node {
 }
 
 fn common_protocol(members: &MemberStatuses, storage: &dyn Storage) -> u16 {
-    lowest(&members.protocols(), || stored_protocol(storage))
+    lowest(&members.protocols(), || stored_protocol(storage).unwrap_or_else(|| shown_by_catalog(members)))
 }
 
-fn stored_protocol(storage: &dyn Storage) -> u16 {
+/// Members declare their settings only after all of them are upgraded.
+fn shown_by_catalog(members: &MemberStatuses) -> u16 {
+    if members.view.has_shared_settings() { Feature::SharedSettings.since() } else { *PROTOCOLS.start() }
+}
+
+fn stored_protocol(storage: &dyn Storage) -> Option<u16> {
     let stored = storage.get(KEY).ok().flatten().and_then(|bytes| <[u8; 2]>::try_from(&bytes[..]).ok());
-    stored.map_or(*PROTOCOLS.start(), u16::from_be_bytes)
+    stored.map(u16::from_be_bytes)
 }
 
 /// The newest format of stored data that a build with this protocol reads.
@@ -43,7 +50,7 @@ pub fn format_of(protocol: u16) -> u16 {
 /// Stores the common version whenever it changes, and marks the data directory with its format.
 pub(super) async fn remember(members: MemberStatuses, storage: Arc<dyn Storage>) {
     let (mut tick, mut links) = (every_second(), members.transport.links());
-    let mut stored = stored_protocol(&*storage);
+    let mut stored = stored_protocol(&*storage).unwrap_or(*PROTOCOLS.start());
     while next_check(&mut tick, &mut links).await {
         let common = common_protocol(&members, &*storage);
         if storage.format().is_some_and(|marked| marked < format_of(common)) {

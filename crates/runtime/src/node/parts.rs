@@ -76,6 +76,10 @@ impl KnownView {
         self.0.read().iter().flat_map(|view| &view.members).map(|member| member.node).collect()
     }
 
+    pub fn has_shared_settings(&self) -> bool {
+        self.0.read().as_ref().is_some_and(|view| !view.later.settings.is_empty())
+    }
+
     pub fn members(&self) -> Vec<Member> {
         self.0.read().as_ref().map(|view| view.members.clone()).unwrap_or_default()
     }

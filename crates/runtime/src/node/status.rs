@@ -123,7 +123,7 @@ pub(super) struct MemberStatuses {
     me: Option<NodeId>,
     pub transport: Arc<dyn Transport>,
     pub gossip: Option<watch::Receiver<membership::View>>,
-    view: KnownView,
+    pub view: KnownView,
     clocks: Arc<RwLock<Comparison>>,
     blocked_gossip: BlockedGossip,
 }
