@@ -89,13 +89,16 @@ need_mdbook() {
     fi
 }
 
-install_programs() {
+install_build_tools() {
     has cargo || { echo "error: no cargo; install Rust from https://rustup.rs" >&2; return 1; }
     cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt
     cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
-    need cc:build-essential make:make curl:curl git:git nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy \
-        chromium:chromium npm:npm faketime:faketime rsync:rsync valgrind:valgrind jq:jq \
-        pgbouncer:pgbouncer openssl:openssl
+    need cc:build-essential make:make git:git rsync:rsync
+}
+
+install_programs() {
+    need curl:curl nft:nftables ip:iproute2 unshare:util-linux haproxy:haproxy chromium:chromium npm:npm \
+        faketime:faketime valgrind:valgrind jq:jq pgbouncer:pgbouncer openssl:openssl
     python3 -c 'import ensurepip, venv' 2>/dev/null || apt_install python3 python3-venv
     compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || apt_install postgresql
     need_prometheus
