@@ -7,7 +7,8 @@ cache=${QUORATE_CI_CACHE-${XDG_CACHE_HOME:-$HOME/.cache}/quorate-ci}
 # Does nothing in a checkout that has builds of its own.
 restore_cache() {
     [[ -n $cache && -e $cache/dependencies.complete && ! -e target/debug && ! -e sim/target ]] || return 0
-    rsync --archive --hard-links "$cache/dependencies/" .
+    # `--archive` would also give this checkout the owner and the permissions of the other one.
+    rsync --recursive --links --times --hard-links "$cache/dependencies/" .
 }
 
 save_cache() {
