@@ -7,6 +7,7 @@ import http.server
 import os
 import threading
 import uuid
+import warnings
 
 import httpx
 import pytest
@@ -34,6 +35,26 @@ def test_an_event_loop_for_each_call_leaks_no_socket(either_app):
     before = len(os.listdir("/proc/self/fd"))
     for _ in range(20):
         asyncio.run(view())
+    assert len(os.listdir("/proc/self/fd")) <= before
+
+
+def test_an_app_that_is_garbage_closes_its_sockets_without_a_warning(cluster):
+    gc.collect()
+    before = len(os.listdir("/proc/self/fd"))
+    gc.disable()
+    try:
+        app = Quorate(cluster.urls)
+        sync = app.sync
+        # The socket will be of a younger generation than its app, so the collector would finalize it first.
+        gc.collect(0)
+        sync.documents.put("garbage", "one", 1)
+        del app, sync
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            gc.collect()
+    finally:
+        gc.enable()
+    assert [str(warning.message) for warning in caught] == []
     assert len(os.listdir("/proc/self/fd")) <= before
 
 

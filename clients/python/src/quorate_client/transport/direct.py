@@ -16,6 +16,7 @@ import socket
 import time
 import urllib.parse
 import urllib.request
+import weakref
 from typing import Any, NamedTuple
 
 import httpx
@@ -37,6 +38,10 @@ class Origin(NamedTuple):
     authority: str
     prefix: str
     """The path of the API behind a reverse proxy."""
+
+
+_Idle = dict[Origin, collections.deque[tuple[socket.socket, float]]]
+"""The unused connections to each node, with the time of their last use."""
 
 
 class Exchange(NamedTuple):
@@ -61,19 +66,13 @@ class Connections:
     """Open connections to nodes. Usable from several threads and event loops, and after a fork."""
 
     def __init__(self) -> None:
-        self._idle: dict[Origin, collections.deque[tuple[socket.socket, float]]] = collections.defaultdict(
-            collections.deque
-        )
+        self._idle: _Idle = collections.defaultdict(collections.deque)
         self._process = os.getpid()
-
-    def __del__(self) -> None:
-        self.close()
+        # In a reference cycle, a socket can be finalized before `__del__` of its owner, and then warns that it is open.
+        weakref.finalize(self, _close_all, self._idle)
 
     def close(self) -> None:
-        for idle in list(self._idle.values()):
-            with contextlib.suppress(IndexError):
-                while True:
-                    idle.pop()[0].close()
+        _close_all(self._idle)
 
     def send(self, exchange: Exchange) -> Answer:
         """Blocks. Raises the exceptions of httpx."""
@@ -139,6 +138,13 @@ class Connections:
         else:
             connection.close()
         return response
+
+
+def _close_all(idle: _Idle) -> None:
+    for of_node in list(idle.values()):
+        with contextlib.suppress(IndexError):
+            while True:
+                of_node.pop()[0].close()
 
 
 def _is_open(connection: socket.socket) -> bool:
