@@ -71,6 +71,10 @@ class Connections:
         # In a reference cycle, a socket can be finalized before `__del__` of its owner, and then warns that it is open.
         weakref.finalize(self, _close_all, self._idle)
 
+    def __del__(self) -> None:
+        # `weakref.finalize` does nothing after its exit handler has run, and a later exit handler may still send.
+        self.close()
+
     def close(self) -> None:
         _close_all(self._idle)
 
