@@ -18,7 +18,8 @@ import pydantic
 from quorate_client import Quorate
 
 app = Quorate()
-table = sqlite3.connect(":memory:", check_same_thread=False, isolation_level=None)
+# Newer Pythons can give one cached statement to two threads at once, and one of them then gets no row.
+table = sqlite3.connect(":memory:", check_same_thread=False, isolation_level=None, cached_statements=0)
 table.execute("create table seen (number)")
 of_one_thread = sqlite3.connect(":memory:")
 # Python 3.13 warns about a connection that is left open.
