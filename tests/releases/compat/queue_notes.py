@@ -21,9 +21,9 @@ SLOW_RATE = {"rate_per_second": 0.002}
 SECONDS_AFTER_RECORDING = 60
 
 
-def leased_with(settings):
+def leased_with(settings, wait="1s"):
     assert call("PUT", QUEUE, settings)["status"] == 200
-    return call("POST", QUEUE + "/lease", {"wait": "1s"})["body"]["tasks"]
+    return call("POST", QUEUE + "/lease", {"wait": wait})["body"]["tasks"]
 
 
 def main():
@@ -40,9 +40,8 @@ def main():
             assert task["status"] == 201, task
             assert not leased_with({"concurrency": 2} | SLOW_RATE), "the queue has forgotten its last lease"
             assert not leased_with({"concurrency": 1}), "the queue has forgotten the attempt of its cancelled task"
-            assert call("PUT", QUEUE, {"concurrency": 2})["status"] == 200
-            leased = call("POST", QUEUE + "/lease", {"wait": "20s"})["body"]["tasks"]
-            assert [one["id"] for one in leased] == [task["body"]["id"]], "something else than the notes holds the task back"
+            leased = leased_with({"concurrency": 2}, wait="20s")
+            assert [one["id"] for one in leased] == [task["body"]["id"]], "the queue does not lease the task, although its limits allow it"
     print(f"holds: the notes of a queue in {fixture.name}")
 
 
