@@ -99,7 +99,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: quorate
-          image: quorate:0.1.3
+          image: quorate:0.1.5
           args:
             - node
             - --name=$(POD_NAME)
