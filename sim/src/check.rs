@@ -39,6 +39,7 @@ pub async fn check(world: &Arc<World>, history: History) -> (History, Observed, 
     found.extend(verdicts.iter().flat_map(|verdict| violations(verdict, &history)));
     let registers = verdicts.iter().filter(|verdict| verdict.invariant == linearizable::INVARIANT);
     found.extend(registers.filter_map(|verdict| verdict.skipped.clone()));
+    found.extend(crate::upgrades::check(world));
     (history, seen, found)
 }
 

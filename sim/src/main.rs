@@ -39,6 +39,7 @@ mod summary;
 mod tell_order;
 mod trace;
 mod transport;
+mod upgrades;
 mod world;
 mod world_clock;
 

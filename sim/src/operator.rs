@@ -136,7 +136,7 @@ async fn hold_now_and_then(world: &World, end: Instant, mut random: StdRng) {
 
 /// Ends a hold in every shard.
 async fn end_hold(world: &World, random: &mut StdRng) {
-    let end = async |up: &Up| up.cluster.common_protocol() >= 3 && up.cluster.end_hold().await.is_ok();
+    let end = async |up: &Up| up.cluster.end_hold().await.is_ok();
     while !on_any_node(world, random, end).await {
         sleep(RETRY_PAUSE).await;
     }

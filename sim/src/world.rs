@@ -122,6 +122,7 @@ impl World {
         };
         let (network, requests) = (transport::memory::Network::with(Default::default(), seed), Requests::new(seed));
         let wrapper = requests.clone();
+        crate::upgrades::begin(&network, settings.founders, seed);
         network.intercept(move |address, handler| wrapper.wrap(address, handler));
         let world = Arc::new_cyclic(|this| Self {
             slots: (0..=settings.founders).map(slot).collect(),

@@ -4,7 +4,6 @@ use crate::harness::{Cluster, PATIENCE, shared_turn, wait_until};
 use quorate_chaos::{
     check::{check_with, idempotency, observe::QUIET_MAX},
     load::{self, Workload},
-    verdict::Verdict,
 };
 use quorate_test_gateway::{Gateway, by_card};
 use serde_json::json;
@@ -46,8 +45,7 @@ async fn every_invariant_is_checked_and_holds_when_a_node_is_killed_under_load()
     }
     let verdicts = check_with(&history, &urls, Some(&gateway), QUIET_MAX).await;
     for verdict in &verdicts {
-        // A check may be skipped only if the nodes lack the feature.
-        assert!(verdict.holds() || is_skipped(verdict), "{verdict:#?}");
+        assert!(verdict.holds(), "{verdict:#?}");
     }
     let checked = verdicts.iter().filter(|verdict| verdict.checked > 0).count();
     assert!(checked >= 10, "{verdicts:#?}");
@@ -66,8 +64,4 @@ async fn load_with_one_order_leaves_a_repeated_request_to_check() {
     let history = orders.start().stop().await;
     let verdict = idempotency::judge(&history);
     assert!(verdict.checked == 1 && verdict.holds(), "{verdict:#?}");
-}
-
-fn is_skipped(verdict: &Verdict) -> bool {
-    verdict.violations.is_empty() && verdict.skipped.is_some()
 }

@@ -201,6 +201,9 @@ async fn a_node_that_joins_while_a_member_is_down_does_not_wait_for_an_upgrade()
     let added = cluster.another("n4");
     added.restart();
     added.wait_ready("while n3 is down").await;
+    let has_newest_format =
+        || async { added.http_get("/admin/v1/status").await.json()["format"] == quorate_storage::FORMAT };
+    wait_until("n4 knows the common version", PATIENCE, has_newest_format).await;
     let answer = added.put("/v1/workflows/fulfil/first", &json!({"input": 1})).await;
     assert_eq!(answer.status, 201, "{}", answer.text());
 }

@@ -33,8 +33,6 @@ const GROWTH_PAUSE: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than HAProxy takes to notice, which is 1 s.
 const DRAIN_DELAY: &str = "http.drain_delay=1500ms";
-/// The first protocol with which a cluster can grow.
-const PROTOCOL_OF_MOVES: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
@@ -49,14 +47,16 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     cluster.nodes().iter().for_each(start);
     cluster.wait_ready("after the first start").await;
     shop::stock_up(cluster.node(0)).await;
-    let has_same_format = format_of(cluster.node(0)).await == Some(STATE_FORMAT.into());
+    let first_format = format_of(cluster.node(0)).await;
+    let has_same_format = previous.is_some() && first_format == Some(STATE_FORMAT.into());
     let proxy = Proxy::start(&cluster).await;
     let (stop, mut clients) = (CancellationToken::new(), JoinSet::new());
     let pause = watch::Sender::new(PAUSE);
     for number in 0..CLIENTS {
         clients.spawn(order_and_read(proxy.client(), number, pause.subscribe(), stop.clone()));
     }
-    for round in 1..=ROUNDS {
+    // The last round is always between equal builds.
+    for round in 1..=ROUNDS + usize::from(has_same_format) {
         for node in cluster.nodes() {
             // An older format has no way back once the last node is upgraded, so that node waits in the first round.
             let is_previous = (round, &*node.name) == (1, "n3") || round == 2 || (round == 4 && has_same_format);
@@ -66,14 +66,10 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
             start(node);
             node.wait_ready(&format!("again in round {round}")).await;
             if previous.is_some() && (round, &*node.name) == (1, "n2") {
-                let old = cluster.node(2);
-                if versions_of(old).await[1].as_u64().expect("a protocol") < PROTOCOL_OF_MOVES {
-                    growth::assert_refused(node, old).await;
-                } else {
-                    // Earlier releases lack the route. The old node is a candidate, a sender, and then only a voter.
-                    for owner in [old, node, cluster.node(0)] {
-                        take_all_shards(owner).await;
-                    }
+                // The old node is a candidate, a sender, and then only a voter.
+                for owner in [cluster.node(2), node, cluster.node(0)] {
+                    take_all_shards(owner).await;
+                    assert_eq!(format_of(owner).await, first_format, "{} beside an old node", owner.name);
                 }
             }
             if previous.is_some() && (round, &*node.name) == (1, "n1") {
@@ -82,29 +78,6 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
                 let differ = versions_of(node).await != versions_of(cluster.node(1)).await;
                 let expected: &[&str] = if differ { &["n2", "n3"] } else { &[] };
                 assert_eq!(others, serde_json::json!(expected), "while two nodes are not upgraded yet");
-                if versions_of(cluster.node(1)).await[1] == 3 {
-                    let reused = node.put("/v1/workflows/fulfil/1", &serde_json::json!({"reuse": true})).await;
-                    assert_eq!(reused.json()["code"], "upgrading", "protocol 3 cannot hold a signal");
-                    let asked = node.post("/v1/workflows/fulfil/1/calls/a", &serde_json::json!({}), &[]).await;
-                    assert_eq!(asked.json()["code"], "upgrading", "protocol 3 has no questions");
-                }
-                if versions_of(cluster.node(1)).await[1] == 2 {
-                    let count = serde_json::json!({"items": [{"sku": "counted", "counted": 1}]});
-                    let refused = Client::new(&node.url)
-                        .expect("a good url")
-                        .post("/v1/inventory/import", &count, &[])
-                        .await
-                        .expect("an answer");
-                    assert_eq!(refused.json()["code"], "upgrading", "protocol 2 cannot read a count");
-                    let run = node.put("/v1/workflows/fulfil/1", &serde_json::json!({})).await;
-                    assert_eq!(run.json()["code"], "upgrading", "protocol 2 has no workflows");
-                    let hold = node.put("/admin/v1/hold", &serde_json::json!({"held": true})).await;
-                    assert!(hold.status == 503 && hold.text().contains("n2, n3"), "{}", hold.text());
-                    let index = node.put("/v1/collections/users", &serde_json::json!({"indexes": [["a"]]})).await;
-                    assert_eq!(index.json()["code"], "upgrading", "protocol 2 cannot apply an index");
-                    let erasure = node.post("/admin/v1/erasures", &serde_json::json!({"customer_id": "a"}), &[]).await;
-                    assert!(erasure.status == 503 && erasure.text().contains("n2, n3"), "{}", erasure.text());
-                }
             }
         }
     }
@@ -129,7 +102,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     }
 }
 
-/// One node has another setting from the beginning, which an older release does not notice.
+/// One node has another setting from the beginning.
 fn start(node: &Node) {
     let other = ["--set", "http.trusted_origins=https://shop.example"];
     node.restart_with(if node.name == "n2" { &other } else { &[] });
@@ -138,10 +111,10 @@ fn start(node: &Node) {
 /// Makes the other nodes hand their shards to this one.
 async fn take_all_shards(node: &Node) {
     let taken = node.put("/admin/v1/ownership", &serde_json::json!({"duration_ms": 1_000})).await;
-    assert_eq!(taken.json()["shards"], serde_json::json!([0, 1, 2, 3, 4, 5]), "{}: {}", node.name, taken.text());
+    assert_eq!(taken.json()["shards"], serde_json::json!([0, 1, 2]), "{}: {}", node.name, taken.text());
 }
 
-/// The format of the cluster's data, as a node reports it. Builds of format 2 report none.
+/// The format of the cluster's data, as a node reports it.
 async fn format_of(node: &Node) -> Option<u64> {
     node.http_get("/admin/v1/status").await.json()["format"].as_u64()
 }

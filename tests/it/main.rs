@@ -23,6 +23,7 @@ mod support;
 mod tasks;
 mod tell_order;
 mod traces;
+mod upgrades;
 
 /// Enables node logs, for example with `RUST_LOG=quorate=debug cargo test …`.
 fn logs() {

@@ -50,7 +50,6 @@ impl Embedded {
         }
         for node in &nodes {
             node.ready(PATIENCE).await.expect("ready");
-            wait_until("erasures are possible", PATIENCE, || async { node.common_protocol() >= 3 }).await;
         }
         Self { plan, nodes, hand }
     }

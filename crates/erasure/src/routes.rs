@@ -26,7 +26,6 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
-    __private::Feature,
     Cluster,
     cluster::{AskOptions, Consistency, Listing},
 };
@@ -63,13 +62,9 @@ pub async fn create(Extension(kinds): Extension<Kinds>, change: Change<Body>) ->
     change.conditions.refuse_version("a new erasure has no version")?;
     let options = AskOptions { if_version: None, ..change.ask_options() };
     let (cluster, request) = (&change.api.cluster, Request::read(change.value, &kinds)?);
-    if request.email.is_some() {
-        cluster.require(Feature::ErasureByEmail)?;
-    }
     if request.is_dry_run {
         return Ok(Json(Box::pin(dry_run(cluster, &kinds, request)).await?).into_response());
     }
-    cluster.require(Feature::Erasures)?;
     // The key determines the id, so a retry reaches the same erasure through any node, and at any later time.
     let (id, checksum) = match &options.idempotency {
         Some(given) => {
@@ -103,7 +98,6 @@ pub async fn read(
 ) -> Result<Json<ErasureView>, Problem> {
     Params::none(&uri)?;
     let id = entity_id("erasure", id)?;
-    api.cluster.require(Feature::Erasures)?;
     api.cluster.check_settings(&DELAY_SETTINGS)?;
     let found = api.cluster.entity::<Erasure>(id.as_str()).state(Consistency::Linearizable).await?;
     ErasureView::of(&id, &found.state, delays).map(Json).ok_or_else(|| Problem::not_found("erasure", &id))
@@ -127,7 +121,6 @@ pub async fn list(
     let Asked { limit, starting_after, consistency } = Asked::of(&mut params)?;
     let since_ms = time(&mut params, "since")?.unwrap_or(0);
     params.finish()?;
-    api.cluster.require(Feature::Erasures)?;
     api.cluster.check_settings(&DELAY_SETTINGS)?;
     let after = match starting_after {
         Some(id) => {

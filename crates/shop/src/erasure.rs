@@ -126,7 +126,7 @@ pub(crate) fn redact_reason(reason: &mut String) {
     }
 }
 
-/// Redacts one entity, unless it still needs its data. Needs format 3.
+/// Redacts one entity, unless it still needs its data.
 pub(crate) async fn redact<E: Personal>(cluster: &Cluster, id: &str, is_dry_run: bool) -> Result<Outcome, Problem> {
     let entity = cluster.entity::<E>(id);
     for _ in 0..ATTEMPTS_MAX {

@@ -21,10 +21,7 @@ use quorate_http::{
     resource::Shown,
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Consistency, Listing, Place},
-};
+use quorate_runtime::cluster::{Consistency, Listing, Place};
 use std::ops::RangeInclusive;
 
 /// SKUs that a filter reads at a time.
@@ -74,9 +71,6 @@ impl OrderSearch {
         let checked = |sku: String| sku::check(&sku).map(|()| sku).map_err(|what| invalid("sku", what));
         let sku = text(params, "sku", sku::CHARS_MAX)?.map(|sku| checked(sku::normal(&sku))).transpose()?;
         let email = text(params, "email", EMAIL_CHARS_MAX)?.map(|email| email.trim().to_lowercase());
-        if email.is_some() {
-            api.cluster.require(Feature::SearchByEmail)?;
-        }
         let metadata = params.take("metadata")?;
         if metadata.as_ref().is_some_and(|pair| !pair.contains('=')) {
             return Err(invalid("metadata", "must be KEY=VALUE, for example metadata=channel%3Dweb"));

@@ -16,7 +16,7 @@ use std::{
 };
 
 /// The newest format of stored data that this build reads and writes. docs/operate/upgrading.md lists the formats.
-pub const FORMAT: u16 = 5;
+pub const FORMAT: u16 = 6;
 /// The oldest format of a data directory that this build opens. A new directory begins with it.
 pub const FORMAT_MIN: u16 = 2;
 

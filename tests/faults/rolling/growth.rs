@@ -1,4 +1,4 @@
-//! The upgraded cluster grows from 3 to 9 nodes and from 6 to 18 shards.
+//! The upgraded cluster grows from 3 to 9 nodes and from 3 to 18 shards.
 
 use crate::{
     audit::{answered, read_until},
@@ -11,19 +11,8 @@ use std::collections::BTreeSet;
 
 const NODES: usize = 9;
 /// The default of the release that has founded the cluster.
-const SHARDS_BEFORE: usize = 6;
+const SHARDS_BEFORE: usize = 3;
 const SHARDS: usize = 18;
-
-/// Asserts that the route and the command refuse a move, and name the old member.
-pub async fn assert_refused(node: &Node, old: &Node) {
-    let refused = node.put("/admin/v1/growth", &json!({"shards": SHARDS})).await;
-    assert_eq!((refused.status, &refused.json()["code"]), (503, &json!("upgrading")), "{}", refused.text());
-    let output = run(&["grow", "--shards", &SHARDS.to_string(), "--url", &node.url]).await;
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains(&old.name), "{}: {said}", output.status);
-    let status = node.http_get("/admin/v1/status").await.json();
-    assert_eq!(status.get("growing_to"), Some(&Value::Null), "{status}");
-}
 
 /// Adds the shards, then the nodes, and waits until each node owns some. Returns the new nodes.
 pub async fn grow(cluster: &Cluster) -> Vec<Node> {

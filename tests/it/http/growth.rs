@@ -63,11 +63,7 @@ impl Entity for Brake {
 /// Starts a cluster with two shards.
 async fn start_on(builder: Builder, nodes: usize) -> Shop {
     let builder = builder.entity::<Brake>().configure(|config| config.cluster.shards = 2);
-    let shop = Shop::start_with_work(builder, nodes).await;
-    // A move is refused until the nodes know the versions of all members.
-    let is_known = || (0..nodes).all(|node| shop.cluster.on_node(node).common_protocol() >= 5);
-    until("the members know their versions", is_known).await;
-    shop
+    Shop::start_with_work(builder, nodes).await
 }
 
 async fn start(nodes: usize) -> Shop {

@@ -120,7 +120,6 @@ async fn cut_off_owner_and_its_successor_begin_no_job_during_a_hold() {
     let nodes: Vec<_> = (0..3).map(|index| cluster.on_node(index)).collect();
     let [cut_off, other] =
         [true, false].map(|is_it| nodes.iter().find(|node| (node.name() == name) == is_it).expect("three nodes"));
-    eventually("the members know their versions", || async { (other.common_protocol() >= 3).then_some(()) }).await;
     network.isolate(&name);
     eventually("two nodes are enough for a hold", || async { other.hold(PATIENCE).await.ok() }).await;
     hand.advance(HOUR);

@@ -14,7 +14,7 @@ use crate::{
 };
 use axum::{Json, extract::State, http::Uri};
 use quorate_runtime::{
-    __private::{ActorKind, ActorQuery, ActorState, ActorStatus, Feature},
+    __private::{ActorKind, ActorQuery, ActorState, ActorStatus},
     cluster::MemberStatus,
 };
 use serde::Serialize;
@@ -72,7 +72,6 @@ pub async fn actors(State(api): State<Api>, uri: Uri) -> Result<Json<List<ActorV
         Some(key) => key.split_once('/').ok_or_else(|| invalid("starting_after", "must be the `key` of an entry"))?,
         None => ("", ""),
     };
-    api.cluster.require(Feature::HostedActors)?;
     let page = api.cluster.list_actors(ActorQuery { after: (name.into(), id.into()), only_failed, limit }).await?;
     let members = api.cluster.members();
     let data = page.data.into_iter().map(|actor| view(actor, &members)).collect();

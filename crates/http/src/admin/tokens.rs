@@ -23,7 +23,7 @@ use axum::{
     extract::{Path, State},
     http::Uri,
 };
-use quorate_runtime::__private::{Feature, StoredToken, TokenChange, TokenRefusal};
+use quorate_runtime::__private::{StoredToken, TokenChange, TokenRefusal};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -152,7 +152,6 @@ async fn store(name: &str, change: Change<TokenChange>) -> Result<(), Problem> {
     change.conditions.refuse_version("a token has no version")?;
     let options = change.ask_options();
     let Change { api, value, .. } = change;
-    api.cluster.require(Feature::StoredTokens)?;
     let is_configured = api.options.tokens.iter().any(|entry| entry.name == name);
     let configured =
         || Problem::new(Code::Conflict, format!("`{name}` is in `http.tokens`; change it there, on each node"));

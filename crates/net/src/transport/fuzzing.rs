@@ -32,7 +32,7 @@ use tokio::{runtime::Builder, task::JoinHandle};
 const ME: NodeId = NodeId(2);
 /// The smaller id. It dials, so this side needs no wire.
 const PEER: NodeId = NodeId(1);
-const PROCESS: Process = Process { boot_id: 8, version: 3 };
+const PROCESS: Process = Process { boot_id: 8, version: *super::PROTOCOLS.end() };
 const LINK: LinkId = LinkId(0x11);
 const STEPS_MAX: usize = 64;
 /// Long enough that no timeout expires.
@@ -144,7 +144,8 @@ struct PeerSide {
 impl PeerSide {
     fn connect() -> Self {
         let options = Options { command_handlers_max: 4, raft_handlers_max: 4, ..Options::default() };
-        let links = Links::new("me".into(), 7, options, Arc::new(Echo), crate::impairment::Impairments::none());
+        let links =
+            Links::new("me".into(), 7, options, Arc::new(Echo), crate::impairment::Impairments::none(), Arc::default());
         links.set_peers(ME, vec![Peer { node: PEER, name: "peer".into(), address: "peer:1".into() }]);
         let line = Arc::new(Heard::default());
         assert!(links.link_up(LINK, PEER, PROCESS, line.clone()), "the peer is known");

@@ -4,7 +4,7 @@
 //! earlier connection, or of an earlier process at the other end, can be confused with the present one.
 
 use super::{
-    Class, Error, FRAME_BYTES_MAX, Handler, Options,
+    Class, Error, FRAME_BYTES_MAX, Handler, Options, PROTOCOLS,
     frame::{ACK_WANTED, Envelope, Frame, Frames, Header, Leg, Malformed, Outcome, Report},
     impaired::Gate,
     links::Links,
@@ -212,7 +212,6 @@ impl Link {
                 Ok(Frame::Request { correlation, class, timeout_ms, body }) => {
                     self.handle(incoming(correlation, class, timeout_ms), self.slot.node, kept(class, body));
                 }
-                Ok(_) if !self.relays() => result = Err(Malformed("has a frame of a later version of the protocol")),
                 Ok(Frame::Relayed { correlation, class, timeout_ms, envelope, body }) => {
                     links.relayed(self, incoming(correlation, class, timeout_ms), envelope, kept(class, body));
                 }
@@ -313,7 +312,9 @@ impl Link {
     /// The process of `node` to which the peer can relay, with the newest version that all three speak.
     pub fn reported(&self, node: NodeId) -> Option<Process> {
         let (_, process) = *self.state.lock().heard.links.iter().find(|(linked, _)| *linked == node)?;
-        Some(Process { version: process.version.min(self.process.version), ..process })
+        let version = process.version.min(self.process.version);
+        // A relay of the last release also has links with older nodes.
+        PROTOCOLS.contains(&version).then_some(Process { version, ..process })
     }
 
     /// Time since the peer was last heard.

@@ -19,6 +19,7 @@ use super::{
     refusal,
     relay::{Route, route},
     slot::Slot,
+    versions::Versions,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
 use crate::{
@@ -50,6 +51,7 @@ pub(super) struct Links {
     pub name: String,
     pub boot_id: u64,
     pub options: Options,
+    pub versions: Arc<Versions>,
     handler: Arc<dyn Handler>,
     impairments: Impairments,
     cluster: OnceLock<ClusterId>,
@@ -86,11 +88,13 @@ impl Links {
         options: Options,
         handler: Arc<dyn Handler>,
         impairments: Impairments,
+        versions: Arc<Versions>,
     ) -> Arc<Self> {
         Arc::new(Self {
             name,
             boot_id,
             options,
+            versions,
             handler,
             impairments,
             cluster: OnceLock::new(),
@@ -344,7 +348,7 @@ impl Links {
         let slot = self.slot(to)?;
         let relayed = slot.route().and_then(|route| {
             let address = Address { node: to, boot_id: route.process.boot_id };
-            let relay = self.current(route.via).filter(|relay| relay.relays())?;
+            let relay = self.current(route.via)?;
             Some((relay, Some(Envelope { leg: Leg::To, address, is_probe: false })))
         });
         relayed.or_else(|| Some((slot.link()?, None)))
@@ -496,6 +500,18 @@ impl Transport for Arc<Links> {
 
     fn links(&self) -> watch::Receiver<LinkView> {
         self.view.subscribe()
+    }
+
+    fn protocol(&self) -> u16 {
+        *self.versions.range().end()
+    }
+
+    fn refuse_protocols_below(&self, version: u16) {
+        self.versions.refuse_below(version);
+    }
+
+    fn older_peer(&self) -> Option<String> {
+        self.versions.older_peer.get().cloned()
     }
 
     fn name_of(&self, peer: NodeId) -> String {

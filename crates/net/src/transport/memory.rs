@@ -9,8 +9,9 @@
 //! stays open. Time is tokio's, so a paused clock works.
 
 use super::{
-    Counterpart, Handler, Introduced, Options, PROTOCOLS, Peer, Transport,
+    Counterpart, Handler, Introduced, Options, Peer, Transport,
     links::{HelloRefusal, Links},
+    versions::Versions,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
 use crate::impairment::Impairments;
@@ -21,6 +22,7 @@ use quorate_entity::NodeId;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::HashMap,
+    ops::RangeInclusive,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -48,6 +50,8 @@ struct State {
     faults: HashMap<(String, String), Fault>,
     /// Open links, with the addresses of both ends.
     open: Vec<(String, String, CancellationToken)>,
+    /// The newest version of the next node at an address, where a test has chosen one.
+    protocols: HashMap<String, u16>,
     rng: StdRng,
     number: u64,
     interceptor: Option<Interceptor>,
@@ -87,6 +91,7 @@ impl Network {
             nodes: HashMap::new(),
             faults: HashMap::new(),
             open: Vec::new(),
+            protocols: HashMap::new(),
             rng: StdRng::seed_from_u64(seed),
             number: 0,
             interceptor: None,
@@ -118,7 +123,10 @@ impl Network {
         let interceptor = self.inner.state.lock().interceptor.clone();
         let handler = interceptor.map_or(handler.clone(), |wrap| wrap(&address, handler));
         let boot_id = self.inner.number();
-        let links = Links::new(name.clone(), boot_id, self.inner.options.clone(), handler, impairments);
+        let protocol = self.inner.state.lock().protocols.remove(&address);
+        let versions = Arc::new(protocol.map_or_else(Versions::default, Versions::up_to));
+        let links =
+            Links::new(name.clone(), boot_id, self.inner.options.clone(), handler, impairments, versions.clone());
         let gone = CancellationToken::new();
         let node = Node { links: Arc::downgrade(&links), gone: gone.clone() };
         self.inner.state.lock().nodes.insert(address.clone(), node);
@@ -127,10 +135,23 @@ impl Network {
             name,
             address,
             boot_id,
+            versions,
             gone,
             links: Arc::downgrade(&links),
         }));
         Arc::new(links)
+    }
+
+    /// Limits the next node that joins at `address` to this version of the protocol. So a restart upgrades that node.
+    #[doc(hidden)]
+    pub fn set_next_protocol(&self, address: &str, version: u16) {
+        self.inner.state.lock().protocols.insert(address.to_owned(), version);
+    }
+
+    /// The versions of the protocol that the node at `address` accepts now.
+    #[doc(hidden)]
+    pub fn protocols_of(&self, address: &str) -> Option<RangeInclusive<u16>> {
+        self.inner.find(address).map(|(links, _)| links.versions.range())
     }
 
     /// Wraps the handler of each node that joins from now on. `wrap` also gets the node's address. A test can so repeat
@@ -272,6 +293,7 @@ struct MemoryWire {
     name: String,
     address: String,
     boot_id: u64,
+    versions: Arc<Versions>,
     gone: CancellationToken,
     links: Weak<Links>,
 }
@@ -293,6 +315,7 @@ impl Wire for MemoryWire {
             gone: self.gone.clone(),
             from: self.address.clone(),
             to: peer.address,
+            versions: self.versions.clone(),
             hello,
         };
         let (links, limit) = (self.links.clone(), self.network.options.connect_timeout);
@@ -307,6 +330,7 @@ impl Wire for MemoryWire {
 
     fn introduce(&self, address: String, request: Bytes, _: Duration) -> BoxFuture<'static, Introduced> {
         let (network, gone, from) = (self.network.clone(), self.gone.clone(), self.address.clone());
+        let versions = self.versions.clone();
         Box::pin(async move {
             if gone.is_cancelled() {
                 return Err("this node has stopped".to_owned());
@@ -315,6 +339,7 @@ impl Wire for MemoryWire {
             let Some((links, there)) = network.find(&address) else {
                 return Err(format!("cannot connect to {address}: nothing listens there"));
             };
+            versions.shared_with(&links.versions).map_err(|mismatch| format!("{address}: {mismatch}"))?;
             let answer = tokio::select! {
                 () = there.cancelled() => return Err(format!("{address}: the connection was closed")),
                 () = gone.cancelled() => return Err("this node has stopped".to_owned()),
@@ -357,6 +382,7 @@ struct Dial {
     gone: CancellationToken,
     from: String,
     to: String,
+    versions: Arc<Versions>,
     hello: Hello,
 }
 
@@ -374,6 +400,8 @@ impl Dial {
         if !there.hears(&self.hello, self.network.options.handshake_timeout).await {
             return Err(failed("no handshake"));
         }
+        let version = self.versions.shared_with(&there.versions).map_err(|mismatch| failed(&mismatch.to_string()))?;
+        let process = |boot_id| Process { boot_id, version };
         there.greet(&self.hello).map_err(|unwelcome| match unwelcome {
             HelloRefusal::Unknown(detail) => DialError::Unknown { address: address.clone(), detail },
             HelloRefusal::Refused(detail) => failed(&detail),
@@ -487,11 +515,6 @@ impl Line for MemoryLine {
     fn hang_up(&self) {
         self.closed.cancel();
     }
-}
-
-/// All nodes in one process are of one build.
-fn process(boot_id: u64) -> Process {
-    Process { boot_id, version: *PROTOCOLS.end() }
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ mod slot;
 #[cfg(test)]
 mod tests;
 pub mod tls;
+mod versions;
 mod wire;
 
 use crate::impairment::Impairments;
@@ -75,9 +76,9 @@ pub struct Peer {
     pub address: String,
 }
 
-/// The versions of the protocol between nodes that this build speaks: its own, and those of the three releases before it.
+/// The versions of the protocol between nodes that this build speaks: its own, and that of the last release.
 /// See docs/internals/protocol.md for what each one has changed.
-pub const PROTOCOLS: RangeInclusive<u16> = 2..=5;
+pub const PROTOCOLS: RangeInclusive<u16> = 5..=6;
 
 /// The state of the link with a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -177,6 +178,22 @@ pub trait Transport: Send + Sync + 'static {
 
     /// The states of all links, and their changes.
     fn links(&self) -> tokio::sync::watch::Receiver<LinkView>;
+
+    /// The newest version of the protocol that this node speaks.
+    #[doc(hidden)]
+    fn protocol(&self) -> u16 {
+        *PROTOCOLS.end()
+    }
+
+    /// Refuses new connections with nodes that do not speak this version.
+    #[doc(hidden)]
+    fn refuse_protocols_below(&self, _version: u16) {}
+
+    /// The steps for the operator, if this node has called one that is too old for it.
+    #[doc(hidden)]
+    fn older_peer(&self) -> Option<String> {
+        None
+    }
 
     /// The name of a peer, for the log.
     #[doc(hidden)]

@@ -67,7 +67,7 @@ pub(super) struct Hello {
     /// The node that the caller wants. A node that was given another's address must refuse.
     pub to: NodeId,
     pub to_name: String,
-    /// Names and ids repeat in a cluster that was set up like this one. Absent before version 3.
+    /// Names and ids repeat in a cluster that was set up like this one.
     pub cluster: Option<ClusterId>,
 }
 

@@ -40,11 +40,6 @@ impl Agreements {
         self.by_key.get(key)?.value.as_ref()
     }
 
-    /// True until the first declaration.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.by_key.is_empty()
-    }
-
     /// True if this is the member's last declaration.
     pub fn has(&self, member: NodeId, declaration: &Declaration) -> bool {
         let known = self.by_key.iter().filter_map(|(key, agreement)| Some((key, agreement.value_of(member)?)));

@@ -73,6 +73,9 @@ pub struct Later {
     /// Needs format 5 unless it is empty.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
+    /// The protocol version that every member speaks. Needs format 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<u16>,
 }
 
 impl Catalog {
@@ -121,6 +124,8 @@ pub enum Command {
     Declare { node: NodeId, declaration: Declaration },
     /// Needs protocol 5.
     ChangeTokens(TokenChange),
+    /// These members speak this version. It is ignored if the cluster has further members. Needs protocol 6.
+    RaiseProtocol { protocol: u16, members: BTreeSet<NodeId> },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -163,6 +168,7 @@ pub enum Event {
         declaration: Declaration,
     },
     TokensChanged(TokenChange),
+    ProtocolRaised(u16),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -254,6 +260,7 @@ impl Entity for Catalog {
             Command::Grow { shards } => moves::begin(state, shards, context.now_ms),
             Command::StepMove { layout, step } => moves::step(state, layout, step),
             Command::Declare { node, declaration } => declare(state, node, declaration),
+            Command::RaiseProtocol { protocol, members } => raise_protocol(state, protocol, &members),
             Command::ChangeTokens(change) => match state.later.tokens.check(&change) {
                 Ok(true) => Decision::accept(vec![Event::TokensChanged(change)], Reply::Done),
                 Ok(false) => Decision::accept(Vec::new(), Reply::Done),
@@ -301,6 +308,7 @@ impl Entity for Catalog {
                 Arc::make_mut(&mut state.later.settings).declare(*node, declaration, &members);
             }
             Event::TokensChanged(change) => state.later.tokens.apply(change),
+            Event::ProtocolRaised(protocol) => state.later.protocol = Some(*protocol),
             Event::Left { node } => state.strike_off(*node),
             Event::Started { node, incarnation } => {
                 state.incarnations.insert(*node, *incarnation);
@@ -480,6 +488,14 @@ fn declare(state: &State, node: NodeId, declaration: Declaration) -> Decision<Ca
     Decision::accept(vec![Event::Declared { node, declaration }], Reply::Done)
 }
 
+fn raise_protocol(state: &State, protocol: u16, members: &BTreeSet<NodeId>) -> Decision<Catalog> {
+    let is_common = state.members.keys().all(|member| members.contains(member));
+    if !is_common || state.later.protocol >= Some(protocol) {
+        return Decision::accept(Vec::new(), Reply::Done);
+    }
+    Decision::accept(vec![Event::ProtocolRaised(protocol)], Reply::Done)
+}
+
 fn settled(state: &State, group: GroupId, epoch: u64) -> Decision<Catalog> {
     let is_wanted = state.placements.iter().any(|p| p.group == group && p.epoch == epoch);
     if !is_wanted || !state.moving.contains_key(&group) {
@@ -547,6 +563,16 @@ mod tests {
         assert_eq!(apply(&mut state, found.clone()), Ok(Reply::Done));
         assert_eq!(apply(&mut state, found), Err(Rejection::AlreadyFounded));
         state
+    }
+
+    #[test]
+    fn protocol_rises_only_with_all_members_and_never_falls() {
+        let mut state = of(3);
+        for (protocol, members, expected) in [(7, 2, None), (7, 3, Some(7)), (6, 3, Some(7))] {
+            let members = (1..=members).map(NodeId).collect();
+            assert_eq!(apply(&mut state, Command::RaiseProtocol { protocol, members }), Ok(Reply::Done));
+            assert_eq!(state.later.protocol, expected);
+        }
     }
 
     #[test]

@@ -2,7 +2,6 @@
 
 use super::{Builder, Cluster, Page};
 use crate::{
-    features::Feature,
     owner::{
         Answer, Ask,
         failures::{ActorKind, ActorQuery, ActorStatus},
@@ -63,7 +62,7 @@ impl Cluster {
         HostedRef { cluster: self.clone(), id: id.into().into(), timeout: TIMEOUT_DEFAULT, _actor: PhantomData }
     }
 
-    /// A page of the hosted actors and of the entities that have failed. All members must have `Feature::HostedActors`.
+    /// A page of the hosted actors and of the entities that have failed.
     #[doc(hidden)]
     pub async fn list_actors(&self, query: ActorQuery) -> Result<Page<ActorStatus>, Unavailable> {
         let timeout = self.config().shard.command_timeout;
@@ -84,10 +83,6 @@ impl Cluster {
     fn explain(&self, name: &str, why: Unavailable) -> Unavailable {
         if matches!(why, Unavailable::UnknownType { .. }) && self.node().services.hosted.contains_key(name) {
             return Unavailable::too_old_for_actor(name, "it is not registered there");
-        }
-        let has_waited = matches!(why, Unavailable::NoQuorum { .. }) || why.is_actor_down();
-        if has_waited && let Err(old) = self.require(Feature::HostedActors) {
-            return Unavailable::too_old_for_actor(name, old);
         }
         why
     }

@@ -4,7 +4,6 @@ use super::handle::Cluster;
 use crate::{
     catalog::{Command, Layout, MOVES_MAX, Move, MoveStep as CatalogStep, View},
     config::{Config, memory_needed},
-    features::Feature,
     node::growth::{look, spare_bytes},
     owner::moving::{Progress, Resources},
     request::{CommandReply, Unavailable},
@@ -151,7 +150,6 @@ impl Cluster {
             let (router, view) = self.catalog().await?;
             let mut plan = GrowthPlan { from: view.shards, to: shards, members: Vec::new() };
             let Some(to) = next_layout(&view, shards)? else { return Ok(plan) };
-            self.require(Feature::Moves).map_err(|refusal| GrowError::OldMembers(refusal.members))?;
             if router.serving_hosts().iter().any(|host| host.machine().is_restoring()) {
                 return Err(Unavailable::Restoring { shard: ShardId(0) }.into());
             }

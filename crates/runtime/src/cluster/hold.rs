@@ -9,7 +9,6 @@
 use super::handle::Cluster;
 use crate::{
     clock::millis,
-    features::Feature,
     owner::{
         Answer, Ask,
         hold::{HoldAnswer, HoldAsk},
@@ -80,7 +79,6 @@ impl Cluster {
     /// [`HoldError`].
     pub async fn hold(&self, wait: Duration) -> Result<Held, HoldError> {
         let router = self.founded_way().await?;
-        self.require(Feature::Holds).map_err(|refusal| HoldError::OldMembers(refusal.members))?;
         ask_all(&router, HoldAsk::Look, self.config().shard.command_timeout).await?;
         ask_all(&router, HoldAsk::Begin, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
         let wait = wait.min(HOLD_WAIT_MAX);
@@ -104,10 +102,8 @@ impl Cluster {
     /// A shard did not answer. The others take writes again.
     pub async fn end_hold(&self) -> Result<(), HoldError> {
         let router = self.founded_way().await?;
-        if self.supports(Feature::Holds) || self.local_hold().is_some() {
-            ask_all(&router, HoldAsk::End, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
-            tracing::info!("an operator has ended the hold");
-        }
+        ask_all(&router, HoldAsk::End, STEP_TIMEOUT).await.map_err(HoldError::InPart)?;
+        tracing::info!("an operator has ended the hold");
         Ok(())
     }
 
@@ -124,7 +120,7 @@ impl Cluster {
         let is_owner =
             self.node().hosts().iter().any(|host| host.group().id() != GroupId::CATALOG && host.is_serving());
         // An owner learns of a hold at once, so the usual case needs no request.
-        if local.is_none() && is_owner || self.shards().is_empty() || !self.supports(Feature::Holds) {
+        if local.is_none() && is_owner || self.shards().is_empty() {
             return local;
         }
         let Ok(router) = self.node().router(LOOK_TIMEOUT).await else { return local };

@@ -13,7 +13,7 @@ pub mod audit;
 mod blocked_gossip;
 mod clocks;
 mod closable_storage;
-pub mod common_protocol;
+mod common_protocol;
 mod comparison;
 mod deploy;
 mod disk;
@@ -202,6 +202,7 @@ impl Node {
             };
             let directory = storage.space().is_on_disk().then(|| Arc::new(ClosableStorage::new(storage.clone())));
             let storage = directory.clone().map_or(storage, |closable| closable as Arc<dyn Storage>);
+            common_protocol::raise_format(&storage, common_protocol::OLDEST).await?;
             let instance = load_instance(&storage).await.map_err(|e| e.to_string())?;
             if used.is_none() {
                 deploy::note_first(&storage, &registry).await;
@@ -339,6 +340,7 @@ impl Node {
             return Err(not_a_member(&identity.name));
         }
         self.transport.set_cluster(cluster);
+        self.transport.refuse_protocols_below(identity.view.later.protocol.unwrap_or(0));
         let peers = PeerClient { transport: self.transport.clone(), cluster };
         let measure = growth::measure(&self.config, &self.storage);
         let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE, measure);
@@ -387,7 +389,7 @@ impl Node {
         self.spawn(events::follow_members(self.feed.clone(), members.clone()));
         self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone()));
         self.spawn(health::watch(member.clone(), self.health.clone()));
-        self.spawn(common_protocol::remember(members.clone(), self.storage.clone()));
+        self.spawn(self.clone().store_common_protocol(member.clone()));
         self.spawn(processes::learn(member.clone()));
         self.spawn(tokens::follow(member.clone(), self.tokens.clone()));
         self.spawn(failover::react_to_broken_links(member.clone(), member.watch_links(), self.spawner()));

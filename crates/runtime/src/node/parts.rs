@@ -76,8 +76,9 @@ impl KnownView {
         self.0.read().iter().flat_map(|view| &view.members).map(|member| member.node).collect()
     }
 
-    pub fn has_shared_settings(&self) -> bool {
-        self.0.read().as_ref().is_some_and(|view| !view.later.settings.is_empty())
+    /// The common protocol version that the catalog stores; 0 if it has none.
+    pub fn protocol(&self) -> u16 {
+        self.0.read().as_ref().and_then(|view| view.later.protocol).unwrap_or(0)
     }
 
     pub fn members(&self) -> Vec<Member> {

@@ -151,7 +151,7 @@ pub(super) async fn join(
     };
     if let Some(theirs) = cluster.filter(|theirs| *theirs != member.peers.cluster) {
         let mine = member.peers.cluster;
-        // A refusal would end a caller of protocol 2.
+        // The caller may only have an old address, so it must try the other members.
         return Welcome::NotYet(format!("{} belongs to cluster {theirs}, this node to {mine}", joining.name));
     }
     let view = node.view();

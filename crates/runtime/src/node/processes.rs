@@ -5,7 +5,7 @@ use super::{
     every_second::{every_second, next_check},
     parts::InCluster,
 };
-use crate::{features::Feature, replica::registry::OWNER_PRIORITY_DEFAULT, replication::Service};
+use crate::{replica::registry::OWNER_PRIORITY_DEFAULT, replication::Service};
 use bytes::{Buf, Bytes};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -90,7 +90,7 @@ pub(super) async fn learn(member: InCluster) {
         let mut asked = Vec::new();
         for (peer, link) in &links {
             if link.up && !is_known(peer, link.boot_id) {
-                asked.push(ask(&member, *peer, link.version, link.boot_id));
+                asked.push(ask(&member, *peer, link.boot_id));
             }
         }
         let answers = join_all(asked).await;
@@ -98,22 +98,14 @@ pub(super) async fn learn(member: InCluster) {
     }
 }
 
-async fn ask(member: &InCluster, peer: NodeId, protocol: u16, boot_id: u64) -> Option<(NodeId, Process)> {
+async fn ask(member: &InCluster, peer: NodeId, boot_id: u64) -> Option<(NodeId, Process)> {
     let request = |question: &'static [u8]| {
         member.peers.request(peer, Class::Command, Service::AppVersion, ANSWER_TIMEOUT, move |body| {
             body.extend_from_slice(question)
         })
     };
-    let answer = match protocol {
-        0 => return None,
-        version if version >= Feature::AppVersions.since() => request(&[]).await.ok()?,
-        _ => Bytes::new(),
-    };
+    let answer = request(&[]).await.ok()?;
     let version = (!answer.is_empty()).then(|| String::from_utf8_lossy(&answer).into_owned());
-    let owner_priority = if protocol >= Feature::OwnerPriorities.since() {
-        request(PRIORITY_QUESTION).await.ok()?.try_get_u32().ok()?
-    } else {
-        OWNER_PRIORITY_DEFAULT
-    };
+    let owner_priority = request(PRIORITY_QUESTION).await.ok()?.try_get_u32().ok()?;
     Some((peer, Process { boot_id, version, owner_priority }))
 }

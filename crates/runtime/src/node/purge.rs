@@ -10,7 +10,6 @@
 use super::parts::InCluster;
 use crate::{
     clock::{ClusterClock, millis},
-    features::Feature,
     owner::ShardHost,
     probe::{self, Point},
     replica::{
@@ -171,9 +170,6 @@ impl Purger {
 
     /// A closed replica gets no more deletions, so all of it must go.
     async fn empty_closed_replicas(&self) -> io::Result<()> {
-        if self.storage.format() < Some(Feature::EmptiedReplicas.since()) {
-            return Ok(());
-        }
         let _fitting = self.fitting.lock().await;
         let (view, mut closed) = (self.member.view.get(), Vec::new());
         for group in self.groups() {
@@ -297,8 +293,7 @@ impl Purger {
     fn has_retired_rows(&self) -> bool {
         let view = self.member.view.get();
         let mut closed = view.later.layouts.retired_groups().filter(|group| self.member.router.host(*group).is_none());
-        self.storage.format() >= Some(Feature::EmptiedReplicas.since())
-            && closed.any(|group| generations::has_rows(&*self.storage, group).unwrap_or_default())
+        closed.any(|group| generations::has_rows(&*self.storage, group).unwrap_or_default())
     }
 
     fn patience(&self) -> Duration {

@@ -73,8 +73,6 @@ impl Node {
         let options = Arc::new(options);
         let (clock, queues, spawner) = (self.clock.clone(), self.queues.clone(), self.spawner());
         let services = self.services.clone();
-        let node = Arc::downgrade(self);
-        let common_protocol = Arc::new(move || node.upgrade().map_or(0, |node| node.common_protocol()));
         let scans = Scans::new(self.scan_turn.clone());
         let backlog_bytes_max = self.config().backlog_bytes_max(shards, &options);
         let parts = Parts {
@@ -83,7 +81,6 @@ impl Node {
             options,
             backlog_bytes_max,
             clock,
-            common_protocol,
             queues,
             services,
             scans,

@@ -11,7 +11,7 @@
 //! Without links a replica neither sends nor receives anything: it can neither vote nor lead, unless it is the only
 //! one.
 
-use super::{Node, OpenEmpty, hello, parts::InCluster, peer_requests};
+use super::{Node, OpenEmpty, common_protocol, hello, parts::InCluster, peer_requests};
 use crate::{
     catalog::{
         Identity, LastStart, LogEnd, Member, Start, View,
@@ -79,6 +79,11 @@ pub(super) async fn begin(
         ask(&others, transport, &storage, &identity, (boot_id, start)),
     );
     let opinions = opinions?;
+    if storage.format().is_some_and(|format| format < common_protocol::OLDEST)
+        && let Some(why) = transport.older_peer()
+    {
+        return Err(format!("{why}; the older build can still open this node's data directory"));
+    }
     if let Ok(Err(refused)) = seeds
         && !opinions.has_heard_a_member()
     {
@@ -248,7 +253,7 @@ impl Node {
         for other in others {
             let answer = bootstrap::rejoin(&self.transport, &other, mine.clone(), cluster, start).await;
             let welcome = match answer {
-                // A stranger refuses, too, if it speaks protocol 2 or does not accept this node's certificate.
+                // A stranger refuses, too, if it does not accept this node's certificate.
                 Ok((Welcome::Refused(_), _)) if !self.is_in_cluster(&other, cluster).await => continue,
                 Ok((welcome, by)) if bootstrap::is_of(&self.view(), &by) => welcome,
                 // All members that this node knew may have been replaced while it was down.

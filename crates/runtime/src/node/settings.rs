@@ -8,7 +8,6 @@ use super::{
 use crate::{
     catalog::{Command, SharedSettings},
     config::Config,
-    features::Feature,
     owner::actor::RETENTION_KEY,
     request::Consistency,
 };
@@ -70,9 +69,7 @@ impl Node {
         let declaration = self.registry.settings.declaration();
         let agreements = self.registry.settings.agreements();
         let has_values = declaration.keys().all(|key| agreements.value(key).is_some());
-        let is_complete = has_values && agreements.has(me, &declaration);
-        // A new node does not know the version of a member that is down, but values show that all are upgraded.
-        !is_complete && (has_values || self.common_protocol() >= Feature::SharedSettings.since())
+        !has_values || !agreements.has(me, &declaration)
     }
 
     /// The name of a member and the key of a setting, for each difference from the cluster.

@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::{
     membership,
-    transport::{self, LinkView, PROTOCOLS, Transport, is_up},
+    transport::{self, LinkView, Transport, is_up},
 };
 use smallvec::SmallVec;
 use std::sync::Arc;
@@ -25,9 +25,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const USUAL_MEMBERS_MAX: usize = 16;
 
 /// True if the member runs another version than this node.
-fn is_other(member: &MemberStatus) -> bool {
+fn is_other(member: &MemberStatus, own_protocol: u16) -> bool {
     member.version.as_ref().is_some_and(|version| version != VERSION)
-        || member.protocol.is_some_and(|protocol| protocol != *PROTOCOLS.end())
+        || member.protocol.is_some_and(|protocol| protocol != own_protocol)
 }
 
 impl Node {
@@ -36,7 +36,8 @@ impl Node {
         let shards = self.shards();
         let without_owner = shards.iter().filter(|s| s.owner.is_none()).map(|s| s.shard);
         let me = member.as_ref().map(|m| m.node);
-        let runs_other = |member: &MemberStatus| is_other(member) || self.runs_other_app(member.node);
+        let runs_other =
+            |member: &MemberStatus| is_other(member, self.transport.protocol()) || self.runs_other_app(member.node);
         NodeStatus {
             cluster: member.as_ref().map(|m| m.peers.cluster),
             node: me,
@@ -148,7 +149,7 @@ impl MemberStatuses {
     /// `None` if no link has shown it.
     fn protocol_of(&self, member: NodeId, links: &LinkView) -> Option<u16> {
         match Some(member) == self.me {
-            true => Some(*PROTOCOLS.end()),
+            true => Some(self.transport.protocol()),
             false => links.get(&member).map(|link| link.version).filter(|version| *version > 0),
         }
     }

@@ -11,7 +11,6 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
-    features::Feature,
     probe::{self, Point},
     replica::{
         Options, ShardMachine,
@@ -58,9 +57,6 @@ impl OwnerLost {
     }
 }
 
-/// Returns the newest protocol version that every member speaks.
-pub(super) type CommonProtocol = Arc<dyn Fn() -> u16 + Send + Sync>;
-
 pub struct ShardHost {
     group: Arc<Group>,
     machine: ShardMachine,
@@ -68,7 +64,6 @@ pub struct ShardHost {
     options: Arc<Options>,
     backlog_bytes_max: Option<usize>,
     clock: ClusterClock,
-    common_protocol: CommonProtocol,
     queues: Queues,
     services: Services,
     cuts: Cuts,
@@ -95,7 +90,6 @@ pub struct Parts {
     /// The limit for [large commands](super::large_commands), if there is one.
     pub backlog_bytes_max: Option<usize>,
     pub clock: ClusterClock,
-    pub common_protocol: CommonProtocol,
     /// The node's task queues, shared by its shards.
     pub queues: Queues,
     pub services: Services,
@@ -106,18 +100,7 @@ pub struct Parts {
 
 impl ShardHost {
     pub fn start(parts: Parts, others: Arc<dyn OtherShards>) -> Arc<Self> {
-        let Parts {
-            group,
-            machine,
-            options,
-            backlog_bytes_max,
-            clock,
-            common_protocol,
-            queues,
-            services,
-            scans,
-            spawner,
-        } = parts;
+        let Parts { group, machine, options, backlog_bytes_max, clock, queues, services, scans, spawner } = parts;
         let host = Arc::new(Self {
             group,
             machine,
@@ -125,7 +108,6 @@ impl ShardHost {
             options,
             backlog_bytes_max,
             clock,
-            common_protocol,
             queues,
             services,
             cuts: Cuts::default(),
@@ -156,10 +138,6 @@ impl ShardHost {
 
     pub(super) fn now_ms(&self) -> u64 {
         self.clock.now_ms()
-    }
-
-    pub(super) fn common_protocol(&self) -> u16 {
-        (self.common_protocol)()
     }
 
     pub fn cuts(&self) -> &Cuts {
@@ -314,7 +292,6 @@ impl ShardHost {
             others: others.clone(),
             options: self.options.clone(),
             clock: self.clock.clone(),
-            common_protocol: self.common_protocol.clone(),
             queues: self.queues.clone(),
             services: self.services.clone(),
             tasks: self.spawner.tasks.clone(),
@@ -515,7 +492,6 @@ impl ShardHost {
         if let Query::Changed { after, timeout_ms } | Query::NewEvents { after, timeout_ms, .. } = request.query
             && self.until_changed(&request.key, after, timeout_ms).await == Waited::Erased
             && self.has_present_rows()
-            && self.common_protocol() >= Feature::NoticesOfDeletion.since()
         {
             return QueryReply::Erased;
         }

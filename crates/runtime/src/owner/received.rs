@@ -4,7 +4,7 @@
 //! one, so the receiver asks for the watermark.
 
 use super::{Answer, Ask, session::Session};
-use crate::{features::Feature, replica::entry::Item};
+use crate::replica::entry::Item;
 use futures::future::join_all;
 use quorate_entity::{GroupId, ShardId};
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
@@ -28,7 +28,7 @@ pub(super) async fn forget_settled(session: Arc<Session>) {
         senders.retain(|sender| watermarks.insert(sender.shard, sender.below) == Some(sender.below) || is_moving);
         let records: usize = senders.iter().map(|sender| sender.records).sum();
         let is_due = is_moving || records > FEW_RECORDS || asked_at.elapsed() >= FEW_KEPT_FOR;
-        if is_due && (session.common_protocol)() >= Feature::IdleWatermarks.since() {
+        if is_due {
             asked_at = Instant::now();
             senders.sort_unstable_by_key(|sender| (Reverse(sender.records), sender.shard));
             senders.truncate(SENDERS_MAX);

@@ -2,7 +2,6 @@
 //! there are no other proposals.
 
 use crate::{
-    features::Feature,
     owner::{Answer, ShardHost},
     replica::{
         entry::{self, Item, Outcome, Pack, Proposal},
@@ -67,15 +66,7 @@ impl ShardHost {
         self.steps(backup, chunks.into_iter().map(|(number, chunk)| Restore::Chunk { number, chunk }).collect()).await
     }
 
-    /// RELEASED-IS-FOREVER: a shard gets a version floor only if every member reads it.
     fn last_step(&self) -> Restore {
-        if self.common_protocol() < Feature::VersionFloor.since() {
-            tracing::warn!(
-                shard = %self.shard(),
-                "a member is not known to run this version, so the `ETag`s of undone writes can match new content"
-            );
-            return Restore::Open;
-        }
         Restore::OpenAbove { version_floor: self.now_ms().saturating_mul(1000).max(SKIPPED_VERSIONS_MIN) }
     }
 

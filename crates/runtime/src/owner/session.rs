@@ -6,7 +6,7 @@ use super::{
     drain::{Counted, DRAIN_MAX, FINISH_MAX, InProgress},
     feed::{self, OwnedFeed},
     gauges,
-    host::{CommonProtocol, OwnerLost},
+    host::OwnerLost,
     hosted::{HostedActors, is_lease},
     jobs::{self, queues::Queues},
     large_commands::LargeCommands,
@@ -21,7 +21,6 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
-    features::Feature,
     probe::{self, Point},
     replica::{Options, ShardMachine, applied::hold::Stage, transfer::moving::Access},
     replication::Group,
@@ -53,7 +52,6 @@ pub struct Session {
     pub others: Arc<dyn OtherShards>,
     pub options: Arc<Options>,
     pub clock: ClusterClock,
-    pub common_protocol: CommonProtocol,
     pub queues: Queues,
     pub outbox: Outbox,
     pub tasks: jobs::RunningTasks,
@@ -98,7 +96,6 @@ pub struct Opening {
     pub others: Arc<dyn OtherShards>,
     pub options: Arc<Options>,
     pub clock: ClusterClock,
-    pub common_protocol: CommonProtocol,
     pub queues: Queues,
     pub services: Services,
     pub tasks: TaskTracker,
@@ -118,7 +115,6 @@ impl Session {
             others,
             options,
             clock,
-            common_protocol,
             queues,
             services,
             tasks: running,
@@ -161,7 +157,6 @@ impl Session {
             large_commands: backlog_bytes_max.map(LargeCommands::new),
             options,
             clock,
-            common_protocol,
             queues,
             outbox,
             tasks: jobs::RunningTasks::default(),
@@ -225,10 +220,6 @@ impl Session {
                 lost.tell();
             }
         }));
-    }
-
-    pub fn supports(&self, feature: Feature) -> bool {
-        (self.common_protocol)() >= feature.since()
     }
 
     /// Lets running jobs finish, and then services and hosted actors. None begins again until the result is dropped.

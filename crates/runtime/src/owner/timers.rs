@@ -4,7 +4,6 @@ mod refused;
 
 use super::{retry_limit::refusal, session::Session};
 use crate::{
-    features::Feature,
     replica::{applied::Timer, entry::Item},
     request::{Cause, CommandReply, CommandRequest, Unavailable},
 };
@@ -99,19 +98,13 @@ async fn fire_due(session: &Arc<Session>, firing: &Arc<Firing>, now_ms: u64) -> 
 }
 
 async fn fire(session: &Arc<Session>, firing: &Firing, at_ms: u64, number: u64, timer: Timer) -> bool {
-    let to_outbox = Item::TimerToOutbox { at_ms, number };
     if timer.chain.length > session.options.chain_max {
-        return session.submitter.upkeep(&to_outbox).await;
+        return session.submitter.upkeep(&Item::TimerToOutbox { at_ms, number }).await;
     }
     let request = CommandRequest::new(timer.entity, timer.command, Cause::Timer { at_ms, number }, timer.chain);
     let entity = request.key.clone();
-    let put_off = |refusal| {
-        // An older member knows only the outbox, where a timer can no longer be replaced.
-        if !session.supports(Feature::PostponedTimers) {
-            return to_outbox;
-        }
-        firing.refused.lock().next_step(at_ms, number, refusal, session.clock.now_ms(), &session.options)
-    };
+    let put_off =
+        |refusal| firing.refused.lock().next_step(at_ms, number, refusal, session.clock.now_ms(), &session.options);
     match session.others.command(request, FIRE_TIMEOUT).await {
         CommandReply::Done { .. } | CommandReply::Duplicate => true,
         CommandReply::Rejected(_) => {

@@ -37,7 +37,7 @@ pub(super) fn decode_append(body: &Bytes) -> io::Result<AppendEntriesRequest<Typ
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-/// Refuses the appends that a node of release 0.1.3 or earlier can send when it has just been replaced as the leader.
+/// Refuses appends that would damage this replica. Some versions of openraft send them from a replaced leader.
 ///
 /// - With a commit position from a later term, a follower of the old term would apply entries that were never committed.
 /// - With a gap, which a purge leaves under the leader's reader, the follower's log would lack entries.

@@ -8,7 +8,7 @@ use super::{
     append::decode_append,
     messages::{Candidacy, Transfer},
     parse_raft,
-    transfer::{self, Place, Request, SnapshotChunk, SnapshotEnd, TransferId, decompress, parse_transfer},
+    transfer::{self, Place, Request, SnapshotEnd, TransferId, decompress, parse_transfer},
     types::{Entry, Types, decode, encode, from_record, log_id, to_record},
 };
 use bytes::Bytes;
@@ -30,6 +30,9 @@ pub fn raft(bytes: &[u8]) {
     }
     keeps::<super::heartbeats::Heartbeat>(bytes);
     if let Some((_, body)) = parse_transfer(&Bytes::copy_from_slice(bytes)) {
+        if let Ok(Request::Piece { bytes, .. }) = decode(&body) {
+            let _ = decompress(&bytes);
+        }
         return keeps::<Request>(&body);
     }
     let Ok((_, kind, body)) = parse_raft(Bytes::copy_from_slice(bytes)) else { return };
@@ -40,12 +43,7 @@ pub fn raft(bytes: &[u8]) {
         }
         RpcKind::Vote | RpcKind::PreVote => keeps::<Candidacy>(&body),
         RpcKind::Transfer => keeps::<Transfer>(&body),
-        RpcKind::SnapshotChunk => keeps::<SnapshotChunk>(&body),
-        RpcKind::CompressedChunk => {
-            keeps::<SnapshotChunk>(&body);
-            let _ = decode::<SnapshotChunk>(&body).and_then(|chunk| decompress(&chunk.bytes));
-        }
-        RpcKind::SnapshotEnd => keeps::<SnapshotEnd>(&body),
+        RpcKind::SnapshotChunk | RpcKind::CompressedChunk | RpcKind::SnapshotEnd => {}
         RpcKind::Confirm => keeps::<u64>(&body),
     }
 }
@@ -81,14 +79,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         last_log_id: last,
         membership: super::types::Membership::default(),
     };
-    let chunk = SnapshotChunk { transfer: 1, sequence: 0, bytes: Bytes::from_static(b"bytes") };
     let bodies = [
         (RpcKind::Append, encode(&append)),
         (RpcKind::Vote, encode(&Candidacy::from(VoteRequest::new(vote, last)))),
         (RpcKind::Transfer, encode(&Transfer { from: vote, to: 2, last_log_id: last })),
-        (RpcKind::SnapshotChunk, encode(&chunk)),
-        (RpcKind::CompressedChunk, encode(&chunk)),
-        (RpcKind::SnapshotEnd, encode(&end)),
         (RpcKind::Confirm, encode(&3_u64)),
     ];
     let request = |(kind, body): (RpcKind, std::io::Result<Vec<u8>>)| {
@@ -96,8 +90,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
     };
     let mut seeds: Vec<Vec<u8>> = bodies.into_iter().map(request).collect();
     let (transfer, at) = (TransferId { term: 3, number: 1 }, Place { chunk: 2, offset: 5 });
-    let piece = Request::Piece { transfer, at, bytes: chunk.bytes, is_last: true };
-    seeds.push([&[1, 0, 1, transfer::KIND][..], &encode(&piece).expect("in memory")].concat());
+    let piece = Request::Piece { transfer, at, bytes: Bytes::from_static(b"bytes"), is_last: true };
+    for request in [piece, Request::End { transfer, end, sum: None }] {
+        seeds.push([&[1, 0, 1, transfer::KIND][..], &encode(&request).expect("in memory")].concat());
+    }
     let membership = EntryPayload::Membership(openraft::Membership::new_with_defaults(vec![[1, 2, 3].into()], []));
     let entry = Entry::new(log_id(Position { term: 3, index: 9 }), membership);
     seeds.push([&[0][..], &to_record(&entry).expect("in memory").payload].concat());

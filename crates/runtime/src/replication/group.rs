@@ -353,13 +353,9 @@ impl Group {
                 answer.map_err(io::Error::other)?;
                 encode(&())
             }
-            RpcKind::SnapshotChunk => encode(&Box::pin(self.incoming.take_old_chunk(decode(&body)?)).await?),
-            RpcKind::CompressedChunk => {
-                let chunk: SnapshotChunk = decode(&body)?;
-                let chunk = SnapshotChunk { bytes: decompress(&chunk.bytes)?, ..chunk };
-                encode(&Box::pin(self.incoming.take_old_chunk(chunk)).await?)
+            RpcKind::SnapshotChunk | RpcKind::CompressedChunk | RpcKind::SnapshotEnd => {
+                Err(io::Error::other("this kind of request belongs to an older protocol"))
             }
-            RpcKind::SnapshotEnd => encode(&Box::pin(self.incoming.take_old_end(decode(&body)?)).await?),
             RpcKind::Confirm => {
                 let term: u64 = decode(&body)?;
                 encode(&(self.voted_term.get() <= term))

@@ -12,7 +12,6 @@ use super::{
     Group, Options, PeerClient, Position, Service,
     types::{decode, encode},
 };
-use crate::features::Feature;
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_entity::{GroupId, NodeId};
@@ -47,12 +46,10 @@ pub async fn send(peers: PeerClient, options: Options, groups: impl Fn() -> Vec<
             Some(()) = requests.next() => continue,
             _ = tick.tick() => {}
         }
-        // A peer of version 0 was never linked, so no heartbeat reaches it.
-        let can_share = |peer| !(1..Feature::SharedHeartbeats.since()).contains(&peers.version(peer));
         let mut shared: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
         for group in groups() {
             group.pacing.set_origin(origin);
-            let Some(resting) = group.beat(can_share) else { continue };
+            let Some(resting) = group.beat() else { continue };
             for follower in resting.followers {
                 shared.entry(follower).or_default().push((group.clone(), resting.last));
             }

@@ -83,6 +83,11 @@ impl PeerClient {
         self.transport.links().borrow().get(&peer).map_or(0, |link| link.version)
     }
 
+    /// True if this process has reached the peer at some time.
+    pub(crate) fn was_linked(&self, peer: NodeId) -> bool {
+        self.version(peer) > 0
+    }
+
     /// Waits until there is no link with the peer.
     pub async fn link_lost(&self, peer: NodeId) {
         // An error means that all links are closed.
@@ -150,9 +155,9 @@ pub enum RpcKind {
     PreVote = 3,
     /// Transfers the leadership to another replica.
     Transfer = 4,
-    /// One chunk of a snapshot.
+    /// One chunk of a snapshot, before protocol 4. It is refused.
     SnapshotChunk = 5,
-    /// Ends a snapshot. The receiver then installs it.
+    /// The end of a snapshot, before protocol 4. It is refused.
     SnapshotEnd = 6,
     /// Asks if a replica still accepts the sender as leader; see `read_barrier`.
     Confirm = 7,
@@ -263,11 +268,6 @@ impl Network {
         let reply = peers.transport.request(self.target, class, request, timeout);
         let reply = reply.await.map_err(|e| unreachable(&e))?;
         decode(&reply).map_err(|e| unreachable(&e))
-    }
-
-    /// The version of the protocol that the target speaks; 0 if it is not known yet.
-    pub fn version(&self) -> u16 {
-        self.factory.peers.version(self.target)
     }
 }
 

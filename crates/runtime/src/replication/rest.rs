@@ -141,8 +141,8 @@ impl Rest {
 
 impl Group {
     /// Does the work of openraft's timers for one heartbeat interval. Returns the heartbeat that the caller must send,
-    /// if the group rests. `can_share` is true for the nodes that understand shared heartbeats.
-    pub(super) fn beat(&self, can_share: impl Fn(NodeId) -> bool) -> Option<Resting> {
+    /// if the group rests.
+    pub(super) fn beat(&self) -> Option<Resting> {
         let switches = self.raft.runtime_config();
         if switches.is_tick_enabled() {
             switches.tick(false);
@@ -158,9 +158,7 @@ impl Group {
         self.rest.state.lock().vouched_for.clear();
         let others = || metrics.heartbeat.iter().flatten().filter(|(node, _)| **node != metrics.id);
         let followers: Vec<NodeId> = others().map(|(node, _)| NodeId(*node)).collect();
-        if let Some(last) = self.rest.resting_at(&metrics)
-            && followers.iter().copied().all(can_share)
-        {
+        if let Some(last) = self.rest.resting_at(&metrics) {
             return Some(Resting { last, followers });
         }
         // An append is as good as a heartbeat.

@@ -5,7 +5,7 @@ use super::{
     founding::store_voters,
     messages::{AppendResponse, Appended, Candidacy, Transfer},
     parse_raft,
-    transfer::{SnapshotChunk, SnapshotEnd},
+    transfer::{Place, Request, SnapshotEnd, TransferId, compress},
     types::{Command, Entry, LogId, Membership, Types, decode, encode, log_id, position},
 };
 use crate::replica::{Registry, ShardMachine, generations::has_rows};
@@ -308,9 +308,10 @@ async fn rows_of_a_snapshot_are_deleted_only_after_its_transfer_has_broken_off()
     let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new());
     let replica = start_on(&Network::new(), NODES[1], storage.clone()).await;
     let rows = vec![(b"e".to_vec(), Bytes::from_static(b"row"))];
-    let chunk =
-        SnapshotChunk { transfer: 1, sequence: 0, bytes: quorate_entity::wire::encode("rows", &rows).unwrap().into() };
-    replica.handle(RpcKind::SnapshotChunk, encode(&chunk).unwrap().into()).await.unwrap();
+    let bytes = compress(&quorate_entity::wire::encode("rows", &rows).unwrap()).unwrap();
+    let piece =
+        Request::Piece { transfer: TransferId { term: 1, number: 1 }, at: Place::default(), bytes, is_last: true };
+    replica.handle_transfer(encode(&piece).unwrap().into()).await.unwrap();
     assert!(!replica.delete_broken_transfer(Duration::MAX).await.unwrap());
     assert!(has_rows(&*storage, GroupId(3)).unwrap());
     assert!(replica.delete_broken_transfer(Duration::ZERO).await.unwrap());

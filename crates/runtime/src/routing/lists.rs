@@ -2,7 +2,6 @@
 
 use super::router::{Router, SendFailure, Target, pause};
 use crate::{
-    features::Feature,
     replica::lists::{ListPart, ListReply, ListRequest},
     replication::Service,
     request::Unavailable,
@@ -37,7 +36,7 @@ impl Router {
                 let answer = host.list(&request.asked, request.consistency, Some(version));
                 tokio::time::timeout_at(deadline, answer).await.unwrap_or(nobody)
             }
-            Target::Node(node) => match self.send_list(node, request, version, deadline).await {
+            Target::Node(node) => match self.send(node, Service::List, &(request, version), deadline).await {
                 Ok(reply) => reply,
                 Err(SendFailure::Overloaded) => nobody,
                 Err(SendFailure::NotSent | SendFailure::Lost) => {
@@ -48,23 +47,11 @@ impl Router {
         }
     }
 
-    async fn send_list(
-        &self,
-        node: NodeId,
-        request: &ListRequest,
-        version: u16,
-        deadline: Instant,
-    ) -> Result<ListReply, SendFailure> {
-        match self.peers().version(node) >= Feature::ListVersions.since() {
-            true => self.send(node, Service::List, &(request, version), deadline).await,
-            false => self.send(node, Service::List, request, deadline).await,
-        }
-    }
-
     /// Handles a peer's request. Never forwards it.
     pub async fn handle_list(&self, body: Bytes) -> Result<Bytes, String> {
         let (request, version) = match wire::decode::<(ListRequest, u16)>("request", &body) {
             Ok((request, version)) => (request, Some(version)),
+            // A caller of protocol 5 leaves the version out if its link has only just opened.
             Err(_) => (wire::decode("request", &body).map_err(|e| e.to_string())?, None),
         };
         let reply = match self.host(request.group) {

@@ -1,10 +1,9 @@
 //! The requests of [`Service::Tells`]: batches of tells, and waits for their effect. Each gets one attempt. After a
-//! failure, and with an older owner, the caller goes on with commands and queries, which find the owner and name reasons.
+//! failure, the caller goes on with commands and queries, which find the owner and name reasons.
 
 use super::router::{Router, Target};
 use crate::{
     clock::deadline_after,
-    features::Feature,
     replication::Service,
     request::{
         CommandReply, TellBatch,
@@ -29,10 +28,8 @@ impl Router {
         let deadline = Instant::now() + timeout;
         match self.target(batch.target, 0) {
             Target::Here(host) => Box::pin(timeout_at(deadline, host.tells(batch))).await.unwrap_or_default(),
-            Target::Node(node) if self.knows_tells(node) => {
-                self.send(node, Service::Tells, &(BATCH, &batch), deadline).await.unwrap_or_default()
-            }
-            Target::Node(_) | Target::Nobody => Vec::new(),
+            Target::Node(node) => self.send(node, Service::Tells, &(BATCH, &batch), deadline).await.unwrap_or_default(),
+            Target::Nobody => Vec::new(),
         }
     }
 
@@ -51,11 +48,11 @@ impl Router {
                     let reply = Box::pin(timeout_at(deadline, host.settle(request.clone()))).await;
                     Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
                 }
-                Target::Node(node) if self.knows_tells(node) => {
+                Target::Node(node) => {
                     let reply = self.send(node, Service::Tells, &(SETTLE, &request), deadline).await;
                     Some(reply.unwrap_or_else(|failure| self.command_failed(group, failure).into()))
                 }
-                Target::Node(_) | Target::Nobody => None,
+                Target::Nobody => None,
             };
             match first {
                 Some(done @ SettleReply { reply: CommandReply::Done { .. }, .. }) => done,
@@ -75,10 +72,10 @@ impl Router {
             let Ok(group) = self.group_of(&request.from) else { return false };
             match self.target(group, 0) {
                 Target::Here(host) => host.told(request).await,
-                Target::Node(node) if self.knows_tells(node) => {
+                Target::Node(node) => {
                     self.send(node, Service::Tells, &(TOLD, request), deadline).await.unwrap_or(false)
                 }
-                Target::Node(_) | Target::Nobody => false,
+                Target::Nobody => false,
             }
         })
     }
@@ -125,9 +122,5 @@ impl Router {
             Err(_) => false,
         };
         wire::encode("reply", &is_told)
-    }
-
-    fn knows_tells(&self, node: NodeId) -> bool {
-        self.peers().version(node) >= Feature::TellBatches.since()
     }
 }

@@ -1,3 +1,4 @@
 //! Released types that the routes no longer use.
 
 pub mod orders;
+pub(crate) mod stock;

@@ -34,7 +34,6 @@ pub(super) fn register(extension: &mut Extension<'_>) {
     extension.owner_service(move |_| Arc::new(Service(node.clone())));
 }
 
-/// Needs format 4 on all members.
 pub(crate) async fn read(cluster: &Cluster, timeout: Duration) -> Result<String, Unavailable> {
     match cluster.ask_owners::<Service>(&(), timeout).await?.into_iter().next().flatten() {
         Some(id) => Ok(id),

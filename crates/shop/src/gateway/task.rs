@@ -11,7 +11,6 @@ use super::{
 use crate::{Order, order, payment::History};
 use futures::future::BoxFuture;
 use quorate_runtime::{
-    __private::Feature,
     Builder,
     cluster::{Cluster, Consistency, NodeHandle, TaskContext, TaskError, Unavailable},
 };
@@ -64,20 +63,15 @@ async fn attempt(
     payload: &[u8],
 ) -> Result<Vec<u8>, TaskError> {
     let request = GatewayRequest::decode(payload).map_err(fatal)?;
-    let (progress, has_format_3, has_format_4) = {
+    let progress = {
         let cluster = node.cluster().ok_or_else(|| TaskError::Retry("the node is not running".into()))?;
         let progress = progress(&cluster, context, &request).await;
-        let progress = progress.map_err(|error| TaskError::Retry(format!("the payment cannot be read: {error}")))?;
-        // A payment that has used the shop's id must learn that, even if a member has just lost its link.
-        let has_format_4 =
-            cluster.supports(Feature::ShopIds) || progress.as_ref().is_some_and(|known| known.shop.is_some());
-        (progress, cluster.supports(Feature::GatewayResults), has_format_4)
+        progress.map_err(|error| TaskError::Retry(format!("the payment cannot be read: {error}")))?
     };
     // The payment ignores any answer about an operation that has ended.
     let Some(progress) = progress else { return GatewayResponse::NotFound.encode().map_err(fatal) };
-    let response = checked(&request, gateway.attempt_with(&request, &progress).await, has_format_3)?;
-    let result = if has_format_4 { JobResult::Format4(response, progress.shop) } else { JobResult::Plain(response) };
-    result.encode().map_err(fatal)
+    let response = checked(&request, gateway.attempt_with(&request, &progress).await, true)?;
+    JobResult::Format4(response, progress.shop).encode().map_err(fatal)
 }
 
 /// `None` if the operation has ended.
@@ -92,7 +86,7 @@ async fn progress(
         let is_current = |progress: &Progress| progress.authorization.is_some() || request.authorization.is_none();
         let Some(mut progress) = history.progress(&request.key, cluster.now_ms()).filter(is_current) else { continue };
         progress.attempt = context.attempt;
-        if progress.authorization.is_none() && cluster.supports(Feature::ShopIds) {
+        if progress.authorization.is_none() {
             progress.shop = Some(shop_id::for_a_job(cluster).await?);
         }
         if let (Operation::Authorize, Some(order_id)) = (request.operation, &history.state().order_id) {
@@ -111,14 +105,14 @@ async fn has_waited(cluster: &Cluster, order_id: &str, consistency: Consistency)
     }))
 }
 
-/// `takes_new_forms` is false if some node may be unable to read a response that needs the [`Progress`].
+/// `has_progress` is true if the gateway gets the [`Progress`] with its next request, which some responses need.
 fn checked(
     request: &GatewayRequest,
     response: Result<GatewayResponse, Error>,
-    takes_new_forms: bool,
+    has_progress: bool,
 ) -> Result<GatewayResponse, TaskError> {
     match response {
-        Ok(response) if response.needs_progress() && !takes_new_forms => {
+        Ok(response) if response.needs_progress() && !has_progress => {
             Err(TaskError::Retry("at the gateway it is still pending".into()))
         }
         Ok(response) => Ok(response),

@@ -1,10 +1,10 @@
 //! `/v1/orders`.
 
 use super::{
+    batching,
     body::OrderBody,
     conflict::Conflict,
     events::Events,
-    formats,
     fulfill::NO_FULFILLMENT,
     redaction::{NO_TRACKING, NO_UPDATES},
     resolve::Resolution,
@@ -272,7 +272,7 @@ fn write(id: &str, change: Change<Command>, status: StatusCode) -> impl Future<O
         Reply::Order(state) => Some((status, *state)),
         Reply::Ack => None,
     };
-    let written = match change.try_map(|command| formats::readable(&cluster, command)) {
+    let written = match change.try_map(|command| batching::choose(&cluster, command)) {
         Ok(change) => Either::Left(resource::write::<Order>(id, change, shown, rejected)),
         Err(problem) => Either::Right(ready(Err(problem))),
     };

@@ -28,7 +28,6 @@ use quorate_http::{
     resource::{self, Get, add_location},
     routes,
 };
-use quorate_runtime::__private::Feature;
 use serde_json::json;
 use std::time::Duration;
 
@@ -70,13 +69,6 @@ pub(crate) async fn create(
     let id = identity::derived_id("pay_", ROUTE, payment.conditions().required_key()?);
     let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
     let payment = payment.check(|payment| payment.validate(valid_ms))?;
-    if matches!(payment.value, Ask::CreateFor(..)) {
-        payment.api.cluster.require(Feature::PaymentExtras)?;
-    }
-    if matches!(&payment.value, Ask::Create(new) | Ask::CreateFor(new, _) if is_confirmation_token(&new.payment_method))
-    {
-        payment.api.cluster.require(Feature::ConfirmationToken)?;
-    }
     let mut response = write(&id, payment.map(Command::Ask), StatusCode::CREATED).await?;
     add_location(&mut response, ROUTE, &id);
     Ok(response)
@@ -162,7 +154,6 @@ pub async fn refund(
     )
 )]
 pub(crate) async fn settle(Path(id): Path<String>, settlement: Change<SettlePayment>) -> Result<Response, Problem> {
-    settlement.api.cluster.require(Feature::Settlement)?;
     change(id, settlement, SettlePayment::validate).await
 }
 

@@ -57,11 +57,10 @@ pub fn routes() -> Routes {
 )]
 pub async fn make(reservation: Form<MakeReservation>) -> Result<Response, Problem> {
     let mut change = reservation.check(MakeReservation::validate)?;
-    if let Command::Hold(wanted) = &change.value {
-        stock::change::allow_skus(&change.api.cluster, wanted.items.iter().map(|leg| leg.sku.as_str()))?;
-        if stock::batch::is_used(&change.api.cluster, wanted.items.len(), false)? {
-            change.value = Command::HoldAtOnce(wanted.clone());
-        }
+    if let Command::Hold(wanted) = &change.value
+        && stock::batch::is_used(&change.api.cluster, wanted.items.len(), false)?
+    {
+        change.value = Command::HoldAtOnce(wanted.clone());
     }
     // The key determines the reservation's id, so a retry reaches the same reservation through any node.
     let id = match &change.conditions.key {

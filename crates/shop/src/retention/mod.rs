@@ -1,7 +1,7 @@
 //! Retention: redacts and deletes by age, and limits the histories of stocks.
 //!
 //! The owner of each shard walks the shard's lists `all` again and again. An entity that is in progress is left until it
-//! has settled. Nothing happens before every member reads format 3.
+//! has settled.
 //!
 //! CONSERVATION: the levels of a stock count deleted orders, too. An order is deleted together with its payment.
 
@@ -14,7 +14,6 @@ pub use options::{Options, Retention};
 use crate::stock::{archive::ArchivedChange, snapshots};
 use pass::{Pass, Walks};
 use quorate_runtime::{
-    __private::Feature,
     Builder,
     cluster::{Cluster, NodeHandle, OwnedShard, Phase},
 };
@@ -69,7 +68,7 @@ async fn run(shard: OwnedShard, node: NodeHandle, redact_ms: Option<u64>, delete
 /// SETTINGS-AGREE. A node that has just started may not know the cluster's values before it is ready.
 fn may_delete(cluster: &Cluster) -> bool {
     let is_ready = *cluster.phase().borrow() == Phase::Ready;
-    is_ready && cluster.supports(Feature::Retention) && cluster.check_settings(&[REDACT_AFTER, DELETE_AFTER]).is_ok()
+    is_ready && cluster.check_settings(&[REDACT_AFTER, DELETE_AFTER]).is_ok()
 }
 
 fn millis(age: Duration) -> u64 {

@@ -5,7 +5,6 @@ use crate::{order::lists::ALL, webhooks::delivery::Never};
 use quorate_entity::{Codec, Context, Decision, Effect, Entity, Row, newest_first};
 use quorate_http::identity::derived_id;
 use quorate_runtime::{
-    __private::Feature,
     Cluster,
     cluster::{AskError, Consistency, Recorded, Unavailable},
 };
@@ -71,9 +70,6 @@ pub async fn read(
     sequence: u64,
     consistency: Consistency,
 ) -> Result<Option<Recorded<Event>>, Unavailable> {
-    if !cluster.supports(Feature::StockSnapshots) {
-        return Ok(None);
-    }
     match cluster.entity::<ArchivedChange>(id(stock_id, sequence)).state(consistency).await {
         Ok(found) => Ok(found.state.map(|Archived { at_ms, event, .. }| Recorded { sequence, at_ms, event })),
         // A program that has not registered the retention takes no snapshots.

@@ -22,7 +22,7 @@ use crate::{
 };
 use quorate_entity::{Codec, Context, Decision, Draft, Effect, Entity};
 use quorate_http::problem::{Code, Problem};
-use quorate_runtime::{__private::Feature, Cluster};
+use quorate_runtime::Cluster;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -94,9 +94,8 @@ pub enum Event {
 /// True if a new order or reservation with so many lines uses batches. An error if it has to, and cannot.
 pub fn is_used(cluster: &Cluster, lines: usize, has_cart: bool) -> Result<bool, Problem> {
     if lines <= CHAIN_LEGS_MAX && !has_cart {
-        return Ok(lines >= LEGS_MIN && cluster.supports(Feature::Baskets) && cluster.has_entity::<Batch>());
+        return Ok(lines >= LEGS_MIN && cluster.has_entity::<Batch>());
     }
-    cluster.require(Feature::Baskets)?;
     if !cluster.has_entity::<Batch>() {
         let detail =
             format!("`reservation` and more than {CHAIN_LEGS_MAX} lines need the whole app: add `Shop::new()`");

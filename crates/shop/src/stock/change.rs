@@ -1,17 +1,15 @@
-//! Sends the changes that people make to a stock, in the newest form that every member can read.
+//! Sends the changes that people make to a stock.
 
 pub use super::{
     messages::{Outcome, Setting, Units},
     survey::complete,
 };
+#[allow(deprecated)]
+pub use crate::compat::stock::{allow, allow_skus};
 
 use super::{Command, Rejection, Reply, Stock, StockView, Supply, sku, supply, survey};
 use quorate_entity::Condition;
-use quorate_http::problem::Problem;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable},
-};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Consistency, Receipt, Unavailable};
 
 /// A stock after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,23 +24,7 @@ pub struct Changed {
     pub receipt: Option<Receipt>,
 }
 
-/// Refuses a setting that a member of the cluster could not read.
-pub fn allow(cluster: &Cluster, sku: &str, setting: &Setting) -> Result<(), Problem> {
-    match setting.units {
-        Some(Units::Counted(_)) => Ok(cluster.require(Feature::StockCounts)?),
-        _ => allow_skus(cluster, [sku]),
-    }
-}
-
-/// Refuses SKUs that a member of the cluster could not read.
-pub fn allow_skus<'a>(cluster: &Cluster, skus: impl IntoIterator<Item = &'a str>) -> Result<(), Problem> {
-    match skus.into_iter().all(sku::is_plain) {
-        true => Ok(()),
-        false => Ok(cluster.require(Feature::WideSkus)?),
-    }
-}
-
-/// Sets the levels of a SKU. Call [`allow`] first.
+/// Sets the levels of a SKU.
 pub async fn set(
     cluster: &Cluster,
     sku: &str,
@@ -50,18 +32,9 @@ pub async fn set(
     options: AskOptions,
     condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
-    let Setting { units, backorder_limit, create } = setting;
-    let (command, condition) = match units {
-        Some(Units::Counted(_)) => {
-            (Command::Supply(Supply::Set(setting)), prepare_count(cluster, sku, condition).await?)
-        }
-        _ if cluster.supports(Feature::StockCounts) => (Command::Supply(Supply::Set(setting)), condition),
-        _ => {
-            let on_hand = units.map(|(Units::OnHand(units) | Units::Counted(units))| units);
-            (Command::Update { on_hand, backorder_limit, create }, condition)
-        }
-    };
-    ask(cluster, sku, command, options, condition).await
+    let is_count = matches!(setting.units, Some(Units::Counted(_)));
+    let condition = if is_count { prepare_count(cluster, sku, condition).await? } else { condition };
+    ask(cluster, sku, Command::Supply(Supply::Set(setting)), options, condition).await
 }
 
 /// Adds units to a stock, or removes them.
@@ -72,10 +45,7 @@ pub async fn adjust(
     options: AskOptions,
     condition: Condition,
 ) -> Result<Changed, AskError<Rejection>> {
-    let command = match cluster.supports(Feature::StockCounts) {
-        true => Command::Supply(Supply::Adjust { delta, reason }),
-        false => Command::Adjust { delta, reason },
-    };
+    let command = Command::Supply(Supply::Adjust { delta, reason });
     ask(cluster, sku, command, options, condition).await
 }
 

@@ -79,13 +79,11 @@ pub async fn update(Path(sku): Path<String>, stock: Form<SetStock>) -> Result<Re
 )]
 pub async fn adjust(Path(sku): Path<String>, stock: Form<AdjustStock>) -> Result<Response, Problem> {
     let (sku, stock) = (known_sku(&sku)?, stock.check(AdjustStock::check)?);
-    change::allow_skus(&stock.api.cluster, [sku.as_str()])?;
     let (options, condition) = (stock.ask_options(), stock.conditions.condition());
     respond(&sku, change::adjust(&stock.api.cluster, &sku, stock.value, options, condition).await)
 }
 
 async fn set(sku: String, stock: Change<Setting>) -> Result<Response, Problem> {
-    change::allow(&stock.api.cluster, &sku, &stock.value)?;
     let (options, condition) = (stock.ask_options(), stock.conditions.condition());
     respond(&sku, change::set(&stock.api.cluster, &sku, stock.value, options, condition).await)
 }

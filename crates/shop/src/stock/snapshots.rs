@@ -7,7 +7,6 @@ use super::{Command, Event, Reply, State, Stock, archive};
 use quorate_entity::{Context, Decision, Effect};
 use quorate_http::problem::Problem;
 use quorate_runtime::{
-    __private::Feature,
     Cluster, EntityRef,
     cluster::{Changed, Consistency, NodeHandle, OwnedShard, Recorded, Unavailable},
 };
@@ -35,7 +34,6 @@ pub async fn run(shard: OwnedShard, node: NodeHandle, every: u64) {
         // After too many, the busy stocks are among the next ones.
         if let Changed::Entities(ids) = changes.next().await
             && let Some(cluster) = node.cluster()
-            && cluster.supports(Feature::StockSnapshots)
             && cluster.check_settings(&[SETTING]).is_ok()
         {
             for id in ids {

@@ -6,10 +6,7 @@ use crate::{
     order::{Status, lists},
 };
 use futures::{StreamExt, stream};
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, Cluster, Consistency, Listing, Unavailable},
-};
+use quorate_runtime::cluster::{AskError, Cluster, Consistency, Listing, Unavailable};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Mutex;
 
@@ -39,7 +36,7 @@ pub async fn complete(cluster: &Cluster, views: &mut [StockView]) {
 async fn complete_one(cluster: &Cluster, view: &mut StockView) {
     match of(cluster, &view.sku, 1).await {
         Ok(Some(survey)) => view.unshipped = Some(survey.unshipped),
-        Ok(None) if cluster.supports(Feature::StockCounts) => {
+        Ok(None) => {
             let Ok(permit) = cluster.local::<LongSurvey>().0.clone().try_lock_owned() else { return };
             let (cluster, sku) = (cluster.clone(), view.sku.clone());
             quorate_runtime::__private::supervision::spawn(async move {
@@ -49,12 +46,11 @@ async fn complete_one(cluster: &Cluster, view: &mut StockView) {
                 drop(permit);
             });
         }
-        Ok(None) => {}
         Err(error) => tracing::debug!(sku = view.sku, %error, "the unshipped units cannot be added up"),
     }
 }
 
-/// Makes a stock keep track of its unshipped units. Needs format 3.
+/// Makes a stock keep track of its unshipped units.
 async fn start_tracking(cluster: &Cluster, sku: &str) -> Result<(), AskError<super::Rejection>> {
     if let Some(survey) = of(cluster, sku, usize::MAX).await? {
         cluster.entity::<Stock>(sku::entity_id(sku)).ask(Command::Track(survey)).await?;

@@ -29,7 +29,7 @@ use quorate_http::{
     problem::{FieldError, Problem},
     reply, routes,
 };
-use quorate_runtime::{__private::Feature, cluster::Idempotency};
+use quorate_runtime::cluster::Idempotency;
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 use utoipa::ToSchema;
@@ -76,9 +76,6 @@ pub async fn enqueue(
     check_count(value.tasks.len())?;
     let (mut errors, mut tasks, now_ms) = (Vec::new(), Vec::new(), api.cluster.now_ms());
     for (number, task) in value.tasks.into_iter().enumerate() {
-        if task.key.is_some() {
-            api.cluster.require(Feature::TaskKeys)?;
-        }
         let queue = task.queue.clone();
         tasks.push((queue, task.into_new(&format!("tasks[{number}]."), now_ms, &mut errors)?));
     }

@@ -31,10 +31,7 @@ use quorate_http::{
     routes,
     time::rfc3339,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Answer, Listing},
-};
+use quorate_runtime::cluster::{Answer, Listing};
 use serde::{Serialize, de::IntoDeserializer};
 use utoipa::ToSchema;
 
@@ -307,7 +304,6 @@ pub async fn list_collections(State(api): State<Api>, uri: Uri) -> Result<JsonBo
     if let Some(name) = starting_after.as_ref().filter(|name| !is_queue(name)) {
         return Err(no_place(name, "collection"));
     }
-    api.cluster.require(Feature::CollectionList)?;
     let found = collections::list(&api.cluster, starting_after, limit + 1, api.options.write_timeout).await?;
     let has_more = found.len() > limit;
     let data = found.into_iter().take(limit).map(|(name, documents)| CollectionView { name, documents }).collect();

@@ -21,10 +21,7 @@ use quorate_http::{
     resource::no_answer,
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Consistency, Idempotency},
-};
+use quorate_runtime::cluster::{Consistency, Idempotency};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -59,7 +56,6 @@ pub async fn retry(
 ) -> Result<Response, Problem> {
     let (api, id) = (&change.api, entity_id("task", id)?);
     let queue = queue_of(&id).ok_or_else(|| Problem::not_found("task", &id))?;
-    api.cluster.require(Feature::TaskRetry)?;
     expiry::wake_for_condition::<Task>(api, &change.headers, &id, Command::Wake).await?;
     let if_version = required_version(api, &id, &change.conditions.condition()).await?;
     // The cluster may repeat the request, so it needs a key even if the client has none.
@@ -103,7 +99,6 @@ pub async fn delete(
     OptionalChange(change): OptionalChange<Nothing>,
 ) -> Result<Response, Problem> {
     let (api, id) = (&change.api, entity_id("task", id)?);
-    api.cluster.require(Feature::TaskDeletion)?;
     expiry::wake_for_condition::<Task>(api, &change.headers, &id, Command::Wake).await?;
     let (options, condition) = (change.ask_options(), change.conditions.condition());
     let asked = api.cluster.entity::<Task>(id.as_str()).ask_if(Command::Delete, options, &condition).await;

@@ -18,10 +18,7 @@ use quorate_http::{
     identity::derived_id,
     problem::{Code, FieldError, Problem},
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, AskOptions, Idempotency},
-};
+use quorate_runtime::cluster::{AskError, AskOptions, Idempotency};
 
 const PREFIX: &str = "quorate-queue/";
 
@@ -75,10 +72,7 @@ pub fn prefix(queue: &str) -> String {
 /// The id of the task that keeps a key, if the key has the prefix of a queue.
 fn keeper(api: &Api, key: &str) -> Result<Option<String>, Problem> {
     match key.strip_prefix(PREFIX).and_then(|rest| rest.split_once('/')) {
-        Some((queue, _)) if id::is_queue(queue) => {
-            api.cluster.require(Feature::QueuePrefixKeys)?;
-            Ok(Some(id::derived(queue, "keys", key, 0)))
-        }
+        Some((queue, _)) if id::is_queue(queue) => Ok(Some(id::derived(queue, "keys", key, 0))),
         _ => Ok(None),
     }
 }

@@ -8,10 +8,7 @@ use quorate_http::{
     problem::{Code, Problem},
     sse::stopping,
 };
-use quorate_runtime::{
-    __private::{Feature, supervision},
-    cluster::Idempotency,
-};
+use quorate_runtime::{__private::supervision, cluster::Idempotency};
 use std::time::Duration;
 use tokio::{sync::oneshot, time::Instant};
 
@@ -84,7 +81,7 @@ pub async fn lease<L: Leases>(
 /// Ends the wait of a request at the owner. Otherwise the owner could lease a task for it just as this node is gone.
 async fn last_leases<L: Leases>(api: &Api, queue: &str, leased: oneshot::Receiver<Result<L, Problem>>) -> Option<L> {
     let end_waits = async {
-        while api.cluster.supports(Feature::EndOfWaits) {
+        loop {
             L::end_waits(api, queue).await;
             tokio::time::sleep(END_PAUSE).await;
         }

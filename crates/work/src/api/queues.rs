@@ -29,7 +29,7 @@ use quorate_http::{
     resource::{self, Get, Shown},
     routes,
 };
-use quorate_runtime::{__private::Feature, cluster::Consistency};
+use quorate_runtime::cluster::Consistency;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
@@ -53,9 +53,6 @@ pub fn routes() -> Routes {
 pub async fn put(Path(name): Path<String>, change: Change<Map<String, Value>>) -> Result<Response, Problem> {
     let name = checked("queue", name)?;
     let change = change.try_map(settings)?;
-    if change.value.concurrency_per_key.is_some() {
-        change.api.cluster.require(Feature::ConcurrencyPerKey)?;
-    }
     let shown = |reply| match reply {
         Reply::Settings(settings) => Some((StatusCode::OK, settings)),
         Reply::Leases(_) => None,
@@ -108,7 +105,6 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<QueueVie
     if let Some(name) = starting_after.as_ref().filter(|name| !is_queue(name)) {
         return Err(no_place(name, "queue"));
     }
-    api.cluster.require(Feature::QueueList)?;
     let names = dispatcher::queue_names(&api.cluster, starting_after, limit + 1, api.options.write_timeout).await?;
     let views = try_join_all(names.iter().take(limit).map(|name| view(&api, name, consistency))).await?;
     Ok(Json(List { data: views.into_iter().map(|(view, _)| view).collect(), has_more: names.len() > limit }))
@@ -119,7 +115,6 @@ async fn view(api: &Api, name: &str, consistency: Consistency) -> Result<(QueueV
     let found = api.cluster.entity::<Queue>(name).state(consistency).await?;
     let view = Queue::view(name, &found.state, found.version).unwrap_or_default();
     let activity = match consistency {
-        _ if !api.cluster.supports(Feature::QueueList) => None,
         Consistency::Local => dispatcher::activity(&api.cluster, name, LOCAL_TIMEOUT).await.ok(),
         _ => Some(dispatcher::activity(&api.cluster, name, api.options.write_timeout).await?),
     };

@@ -26,10 +26,7 @@ use quorate_http::{
     resource::{self, Get},
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Consistency, Listing},
-};
+use quorate_runtime::cluster::{Consistency, Listing};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -68,13 +65,6 @@ fn checked(name: String) -> Result<String, Problem> {
 )]
 pub async fn put(Path(name): Path<String>, rights: Rights, change: Change<PutSchedule>) -> Result<Response, Problem> {
     rights.require(Area::Queues, &change.value.task.queue)?;
-    if change.value.task.key.is_some() {
-        change.api.cluster.require(Feature::TaskKeys)?;
-    }
-    // An older owner would end such a schedule.
-    if change.value.has_wrapping_range() {
-        change.api.cluster.require(Feature::WrappingCron)?;
-    }
     let now_ms = change.api.cluster.now_ms();
     let put = |schedule: PutSchedule| schedule.into_plan(now_ms).map(|plan| Command::Put(Box::new(plan)));
     write(&checked(name)?, &rights, change.try_map(put)?).await

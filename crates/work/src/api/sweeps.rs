@@ -20,7 +20,6 @@ use quorate_http::{
     reply, routes,
     time::rfc3339,
 };
-use quorate_runtime::__private::Feature;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -74,10 +73,6 @@ pub async fn retry_failed(
 async fn begin(name: String, kind: Kind, change: Change<Nothing>) -> Result<Response, Problem> {
     change.conditions.refuse_version("a queue's tasks have no common version")?;
     let (api, queue) = (&change.api, checked("queue", name)?);
-    api.cluster.require(match kind {
-        Kind::Purge => Feature::Purge,
-        Kind::RetryFailed => Feature::RetryFailed,
-    })?;
     let request = BeginSweep { queue: queue.clone(), kind, idempotency: change.ask_options().idempotency };
     let begun = dispatcher::begin_sweep(&api.cluster, request, api.options.write_timeout).await?;
     let accepted = AcceptedSweep { queue, accepted_at: rfc3339(begun.at_ms) };

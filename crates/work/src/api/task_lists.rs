@@ -21,10 +21,7 @@ use quorate_http::{
     reply::List,
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Consistency, Listing},
-};
+use quorate_runtime::cluster::{Consistency, Listing};
 use std::time::Duration;
 
 /// Maximum time for which a list waits for the counts of its queue.
@@ -59,7 +56,7 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
     };
     let listing = match (queue, status) {
         // In that list, queued tasks have another order.
-        (Some(queue), Some(status)) if status != Status::Queued && api.cluster.supports(Feature::TaskLists) => {
+        (Some(queue), Some(status)) if status != Status::Queued => {
             Listing::of(QUEUE_STATUS, queue_status(&queue, status))
         }
         (Some(queue), Some(Status::Queued)) if has_mostly_others(&api, &queue).await => {
@@ -80,11 +77,10 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
 
 /// True if the queue has many tasks and few of them are queued, as when its workers keep up.
 async fn has_mostly_others(api: &Api, queue: &str) -> bool {
-    api.cluster.supports(Feature::TaskLists)
-        && dispatcher::activity(&api.cluster, queue, COUNTS_TIMEOUT).await.is_ok_and(|activity| {
-            let all: u64 = Status::ALL.into_iter().map(|status| activity.backlog.count(status)).sum();
-            all > PASSED_MAX && activity.backlog.count(Status::Queued) < all / 20
-        })
+    dispatcher::activity(&api.cluster, queue, COUNTS_TIMEOUT).await.is_ok_and(|activity| {
+        let all: u64 = Status::ALL.into_iter().map(|status| activity.backlog.count(status)).sum();
+        all > PASSED_MAX && activity.backlog.count(Status::Queued) < all / 20
+    })
 }
 
 /// The position of a task in the lists. It never changes.

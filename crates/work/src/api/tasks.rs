@@ -26,10 +26,7 @@ use quorate_http::{
     resource::{self, Get, OWNER_PAUSE, add_location, add_waited},
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskOptions, Consistency, Idempotency, Snapshot, Unavailable},
-};
+use quorate_runtime::cluster::{AskOptions, Consistency, Idempotency, Snapshot, Unavailable};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -76,9 +73,6 @@ pub async fn enqueue(
     let mut errors = Vec::new();
     let queue = value.queue.clone();
     let mut new = value.into_new("", api.cluster.now_ms(), &mut errors)?;
-    if new.extras.key.is_some() {
-        api.cluster.require(Feature::TaskKeys)?;
-    }
     let claim = keys::claim_for_task(&api, &conditions, &bytes, errors, &queue).await?;
     let answer = create(&api, &queue, &mut new, claim.as_ref()).await?;
     let idempotency = claim.map(|claim| claim.idempotency);
@@ -88,9 +82,7 @@ pub async fn enqueue(
             let replayed = replayed && conditions.key.is_some();
             let mut response = reply::written(StatusCode::CREATED, &view, view.version, replayed);
             add_location(&mut response, "/v1/tasks", &view.id);
-            if api.cluster.supports(Feature::QueuePrefixKeys)
-                && let Ok(prefix) = HeaderValue::try_from(keys::prefix(&queue))
-            {
+            if let Ok(prefix) = HeaderValue::try_from(keys::prefix(&queue)) {
                 response.headers_mut().insert("idempotency-key-prefix", prefix);
             }
             forwarded::mark(&api, &queue, &mut response).await;

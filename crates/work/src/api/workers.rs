@@ -35,7 +35,7 @@ use quorate_http::{
     reply, routes,
     time::rfc3339,
 };
-use quorate_runtime::{__private::Feature, cluster::Consistency};
+use quorate_runtime::cluster::Consistency;
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -220,7 +220,6 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
     let lease_ms = lease.unwrap_or(LEASE_DEFAULT).ms;
     let mut command = Command::Extend { token, lease_ms };
     if let Some(hooks) = hooks {
-        task.api.cluster.require(Feature::TaskHooks)?;
         let entity = task.api.cluster.entity::<Task>(entity_id("task", id.clone())?);
         let state = entity.state(Consistency::Linearizable).await?.state;
         // A task that is gone refuses the plain command.
@@ -248,9 +247,6 @@ pub async fn extend(Path(id): Path<String>, task: Change<ExtendTask>) -> Result<
     )
 )]
 pub async fn release(Path(id): Path<String>, task: Change<ReleaseTask>) -> Result<Response, Problem> {
-    if task.value.reason.is_some() {
-        task.api.cluster.require(Feature::ReleaseReason)?;
-    }
     let release = |ReleaseTask { lease_token, reason }| match (parse_token(&lease_token), reason) {
         (token, Some(reason)) => Command::HandBack { token, reason: shorten(&reason) },
         (token, None) => Command::Release { token },

@@ -1,6 +1,6 @@
 //! The messages of protocol 3 for queries: one value for each leading field, and one range of numbers or times.
 //!
-//! RELEASED-IS-FOREVER: a query that fits them is always sent in them, so it works throughout a rolling upgrade.
+//! A node of protocol 5 sends them for each query that fits. This build only answers them.
 
 use crate::documents::collections::{
     finder::{Finder, Positions, Search},
@@ -30,22 +30,7 @@ pub struct SimpleSearch {
     consistency: Consistency,
 }
 
-impl Plan {
-    /// True if owners with protocol 3 can carry it out.
-    pub fn is_simple(&self) -> bool {
-        self.texts.is_none() && self.ranges.len() == 1 && self.equal.iter().all(|values| values.len() == 1)
-    }
-}
-
 impl SimpleSearch {
-    pub fn of(search: &Search) -> Option<Self> {
-        let Search { collection, plan, from, until, limit, consistency } =
-            search.plan.is_simple().then(|| search.clone())?;
-        let Plan { fields, equal, descending, mut ranges, texts: _ } = plan;
-        let (equal, Range { start: low, end: high }) = (equal.concat(), ranges.pop()?);
-        Some(Self { collection, fields, equal, descending, low, high, from, until, limit, consistency })
-    }
-
     fn into_search(self) -> Search {
         let Self { collection, fields, equal, descending, low, high, from, until, limit, consistency } = self;
         let equal = equal.into_iter().map(|value| vec![value]).collect();

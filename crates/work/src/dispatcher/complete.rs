@@ -6,10 +6,7 @@ use crate::{
     tasks::{self, Rejection, Task},
 };
 use futures::future::join_all;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable},
-};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -36,7 +33,7 @@ pub async fn complete(
     timeout: Duration,
 ) -> Result<Vec<Result<(), Rejection>>, Refused> {
     let queue = request.queue.clone();
-    let request = match name.filter(|_| cluster.supports(Feature::TaskRequests)) {
+    let request = match name {
         Some(name) => Request::CompleteOnce(request, name),
         None => Request::Complete(request),
     };

@@ -7,10 +7,7 @@ use crate::{
 };
 use futures::future::join_all;
 use quorate_entity::SKIPPED_VERSIONS_MIN;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable},
-};
+use quorate_runtime::cluster::{AskOptions, Cluster, Consistency, Idempotency, Receipt, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -153,9 +150,10 @@ impl Creation {
     }
 
     fn refer(&self, holder: Holder) -> tasks::Command {
-        match self.idempotency.is_some() && self.cluster.supports(Feature::TaskRequests) {
-            true => tasks::Command::ReferWith(Box::new(holder)),
-            false => tasks::Command::Refer { to: holder.id },
+        if self.idempotency.is_some() {
+            tasks::Command::ReferWith(Box::new(holder))
+        } else {
+            tasks::Command::Refer { to: holder.id }
         }
     }
 

@@ -12,10 +12,7 @@ use crate::{
     tasks::{self, Lease, State, Task, id, request::JSON_BYTES_MAX, token},
 };
 use quorate_entity::Entity;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Cluster, OwnedShard, Unavailable},
-};
+use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
 use std::sync::Arc;
 
 /// An entity that is in the lists `ready`, `running` and `due`, and shares a shard with its queue.
@@ -32,7 +29,7 @@ pub trait Leasable: Entity<Command: Clone + Sync> {
     /// The size that a ready entity takes in an answer, and its key. `None` if it must not be leased any more.
     fn offer(state: &Self::State, now_ms: u64, purge_bound: u64) -> Option<(usize, Option<Arc<str>>)>;
 
-    fn lease_command(cluster: &Cluster, request: &LeaseRequest, settings: &Settings) -> Self::Command;
+    fn lease_command(request: &LeaseRequest, settings: &Settings) -> Self::Command;
 
     /// `None` if the reply has no lease, or the entity is gone.
     fn leased(shard: &OwnedShard, id: &Arc<str>, reply: Self::Reply) -> Result<Option<Self::Leased>, Unavailable>;
@@ -70,12 +67,11 @@ impl Leasable for Task {
         (!task.is_purged_by(purge_bound)).then(|| (spec.payload.len(), task.later.key.clone()))
     }
 
-    fn lease_command(cluster: &Cluster, request: &LeaseRequest, settings: &Settings) -> tasks::Command {
-        let (worker, lease_ms) = (request.worker.clone(), request.lease_ms.unwrap_or(settings.lease_ms()));
-        match request.idempotency.as_ref().map(token::request) {
-            request if cluster.supports(Feature::TaskRequests) => tasks::Command::Start { worker, lease_ms, request },
-            Some(request) => tasks::Command::LeaseFor { worker, lease_ms, request },
-            None => tasks::Command::Lease { worker, lease_ms },
+    fn lease_command(request: &LeaseRequest, settings: &Settings) -> tasks::Command {
+        tasks::Command::Start {
+            worker: request.worker.clone(),
+            lease_ms: request.lease_ms.unwrap_or(settings.lease_ms()),
+            request: request.idempotency.as_ref().map(token::request),
         }
     }
 

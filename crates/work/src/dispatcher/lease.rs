@@ -10,10 +10,7 @@ use crate::{
     tasks::{self, Spec, Task, id::is_hook},
 };
 use futures::future::join_all;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable},
-};
+use quorate_runtime::cluster::{AskError, AskOptions, Cluster, Idempotency, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{
@@ -64,10 +61,8 @@ pub struct LeasedTask {
 /// Leases tasks at the owner of their queue.
 pub async fn lease(cluster: &Cluster, request: LeaseRequest, timeout: Duration) -> Result<Leased, Refused> {
     let queue = request.queue.clone();
-    let request =
-        if cluster.supports(Feature::TaskRequests) { Request::LeaseWith(request) } else { Request::Lease(request) };
+    let request = Request::LeaseWith(request);
     match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
-        Reply::Leased(leased) => leased,
         Reply::LeasedWith(answer) => {
             let (mut leased, attempts_max) = answer?;
             leased.tasks.iter_mut().zip(attempts_max).for_each(|(task, attempts_max)| task.attempts_max = attempts_max);
@@ -243,7 +238,7 @@ impl<E: Leasable> Dispatcher<E> {
     ) -> Result<Vec<E::Leased>, Unavailable> {
         let _taken = TakenTasks { dispatcher: self, queue: &request.queue, ids: &ids };
         let cluster = self.cluster()?;
-        let (command, is_keyed) = (E::lease_command(&cluster, request, settings), request.idempotency.is_some());
+        let (command, is_keyed) = (E::lease_command(request, settings), request.idempotency.is_some());
         let asks: Vec<_> = ids.iter().map(|id| self.ask_for_lease(&cluster, id, command.clone(), is_keyed)).collect();
         let answers = join_all(asks).await;
         let (mut leased, mut failed) = (Vec::with_capacity(ids.len()), None);

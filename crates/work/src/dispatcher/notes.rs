@@ -1,4 +1,4 @@
-//! Stores the limits' part of an owner's memory, so that the next owner has it, too. It needs format 5.
+//! Stores the limits' part of an owner's memory, so that the next owner has it, too.
 //!
 //! Most queues have no notes. They are about [attempts that stop](super::stopping), and about slow rates.
 
@@ -9,10 +9,7 @@ use crate::{
 };
 use futures::future::join_all;
 use quorate_entity::{Context, Decision, Effect, Entity, Row};
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Cluster, OwnedShard, Unavailable},
-};
+use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -158,9 +155,6 @@ impl<E: Leasable> Dispatcher<E> {
 
 /// Returns `true` if the notes need not be sent again.
 async fn store(cluster: &Cluster, notes: &[(Arc<str>, Note)]) -> bool {
-    if !cluster.supports(Feature::DispatcherNotes) {
-        return true;
-    }
     let mut asks = Vec::with_capacity(notes.len());
     for (id, note) in notes {
         let entity = cluster.entity::<OwnerNote>(&**id);

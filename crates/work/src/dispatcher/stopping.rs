@@ -11,10 +11,7 @@ use super::{
     running::{SeenLease, Tally},
 };
 use crate::tasks::{End, Phase, State, id, token};
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Cluster, Unavailable},
-};
+use quorate_runtime::cluster::{Cluster, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeSet, HashMap},
@@ -66,9 +63,7 @@ pub struct Attempt {
 /// Passes a notice to the owner of its queue. If that fails, the attempt keeps its place until its time is over.
 pub async fn send(cluster: &Cluster, notice: Notice) {
     let Some(queue) = id::queue_of(&notice.id).map(str::to_owned) else { return };
-    if cluster.supports(Feature::StoppingAttempts)
-        && let Err(error) = cluster.ask_owner::<Dispatcher>(&queue, &Request::Stopping(notice), NOTICE_TIMEOUT).await
-    {
+    if let Err(error) = cluster.ask_owner::<Dispatcher>(&queue, &Request::Stopping(notice), NOTICE_TIMEOUT).await {
         tracing::debug!(queue, %error, "the owner cannot be told about an attempt that stops");
     }
 }

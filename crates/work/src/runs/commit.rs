@@ -12,7 +12,6 @@ use super::{
 };
 use crate::tasks::Policy;
 use quorate_entity::{Context, Retry};
-use quorate_runtime::__private::Feature;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -152,15 +151,6 @@ impl Commit {
     pub fn release(token: u64) -> Self {
         let then = Then::Release { delay_ms: 0 };
         Self { token, number: None, seen: 0, code_version: 0, trace: None, ops: Vec::new(), then }
-    }
-
-    /// The feature of this commit that format 3 cannot store.
-    pub fn new_feature(&self) -> Option<Feature> {
-        self.ops.iter().find_map(|op| match op {
-            Op::Emit { .. } => Some(Feature::EmitOp),
-            Op::Reply { .. } => Some(Feature::ReplyOp),
-            _ => None,
-        })
     }
 
     pub fn child_tasks(&mut self) -> impl Iterator<Item = &mut ChildTask> {

@@ -44,10 +44,6 @@ pub struct PutSchedule {
 }
 
 impl PutSchedule {
-    pub fn has_wrapping_range(&self) -> bool {
-        self.cron.as_deref().is_some_and(timing::wraps)
-    }
-
     pub fn into_plan(self, now_ms: u64) -> Result<Plan, Problem> {
         let mut errors = Vec::new();
         self.task.clone().into_new("task.", now_ms, &mut errors)?;

@@ -93,11 +93,6 @@ pub fn is_timezone(name: &str) -> bool {
     TimeZone::get(name).is_ok()
 }
 
-/// True for a valid expression with a range that wraps. Builds before protocol 4 cannot read one.
-pub(crate) fn wraps(expression: &str) -> bool {
-    parse_plain(expression).is_err() && parse(expression).is_ok()
-}
-
 fn parse(expression: &str) -> Result<Cron, Wrong> {
     parse_plain(expression).or_else(|_| parse_plain(&wrapping::as_lists(expression)))
 }
@@ -165,7 +160,10 @@ mod tests {
     fn ranges_wrap_around_midnight_and_the_end_of_the_week() {
         let nights = times(&cron("0 23-1 * * SAT-MON", "UTC"), "2026-03-30T00:30:00Z", 4);
         assert_eq!(nights, ["2026-03-30T01:00", "2026-03-30T23:00", "2026-04-04T00:00", "2026-04-04T01:00"]);
-        assert_eq!(["0 0 * * FRI-MON", "0 0 * * FRI-SUN", "0 25-2 * * *"].map(wraps), [true, false, false]);
+        assert_eq!(
+            ["0 0 * * FRI-MON", "0 0 * * FRI-SUN", "0 25-2 * * *"].map(|text| parse(text).is_ok()),
+            [true, true, false]
+        );
     }
 
     #[test]

@@ -63,6 +63,11 @@ async fn serve(wire: Arc<RactorWire>, stream: TcpStream, from: SocketAddr, pendi
         }
     };
     drop(pending);
+    if let Err(mismatch) = wire.versions.check(proven.version) {
+        // This node logs the reason even if the dialler has left.
+        _ = send(&wire, &mut channel, &proven, &Answer::Refused(mismatch.to_string())).await;
+        return wire.reject(from, "version", &mismatch);
+    }
     let served = match proven.purpose {
         Purpose::Introduction => introduce(&wire, &mut channel, caller, &proven).await,
         Purpose::Link => link(&wire, channel, &caller, &proven).await,

@@ -47,7 +47,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     };
     let start = [&b"QUORATE\n"[..], &PROTOCOLS.end().to_be_bytes()].concat();
     vec![
-        [&[1, 2, 0, 2, 8, 8][..], &hello.encode(*PROTOCOLS.end())].concat(),
+        [&[1, 2, 0, 2, 8, 8][..], &hello.encode()].concat(),
         [&[0, 0][..], &start, &[1], &[7; 64]].concat(),
         [&[1, 1, 0][..], &start, &[7; 80]].concat(),
     ]
@@ -90,6 +90,6 @@ async fn agree(keys: &Keys, purpose: Purpose, body: &[u8], answer: Answer) {
         _ => panic!("said {answer:?}, heard {dialled:?}"),
     }
     if let Ok(hello) = Hello::decode(proven.body.clone()) {
-        assert_eq!(hello.encode(proven.version), proven.body);
+        assert_eq!(hello.encode(), proven.body);
     }
 }

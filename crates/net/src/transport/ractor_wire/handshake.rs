@@ -23,6 +23,7 @@
 
 use crate::transport::{
     INTRODUCTION_BYTES_MAX, PROTOCOLS, tls,
+    versions::Mismatch,
     wire::{Hello, LinkId},
 };
 use bytes::{Buf, Bytes};
@@ -47,8 +48,8 @@ const NAME_BYTES_MAX: usize = 255;
 /// Longest error text for a refused connection, in bytes.
 const REFUSAL_BYTES_MAX: usize = 1024;
 
-/// The first version in which a hello may end with the id of the cluster.
-const CLUSTER_SINCE_VERSION: u16 = 3;
+/// The first version with this handshake. A dialler that is too old completes it, so that it gets the reason in words.
+const FIRST_VERSION: u16 = 2;
 
 const PURPOSE_LINK: u8 = 1;
 const PURPOSE_INTRODUCTION: u8 = 2;
@@ -83,12 +84,7 @@ pub(super) enum Error {
     OneSidedTls,
     #[error("{0}")]
     Tls(String),
-    #[error(
-        "speaks version {theirs} of the link protocol, this node {} to {}; {}",
-        PROTOCOLS.start(),
-        PROTOCOLS.end(),
-        way_between_versions(*theirs)
-    )]
+    #[error("{}", Mismatch { theirs: *theirs, ours: *PROTOCOLS.end() })]
     Version { theirs: u16 },
     #[error("the cluster secret differs")]
     WrongSecret,
@@ -113,16 +109,6 @@ impl Error {
             Self::Closed => "closed",
             Self::Io(_) => "io",
         }
-    }
-}
-
-/// The steps for an operator whose nodes share no version.
-fn way_between_versions(theirs: u16) -> &'static str {
-    if theirs < *PROTOCOLS.start() {
-        "its format is older: run `quorate backup` with its build, and `quorate restore` into a new cluster of this \
-         build (docs/operate/upgrading.md)"
-    } else {
-        "its format is newer: upgrade this node (docs/operate/upgrading.md of the newer build)"
     }
 }
 
@@ -247,7 +233,7 @@ pub(super) async fn one_sided_tls<S: AsyncRead + AsyncWrite + Unpin>(stream: &mu
 
 /// A connection whose dialler has proven itself.
 pub(super) struct Proven {
-    /// The dialler's version, which both sides use.
+    /// The dialler's version. The caller must refuse one that is too old.
     pub version: u16,
     pub purpose: Purpose,
     pub body: Bytes,
@@ -263,7 +249,7 @@ where
         Err(Error::OneSidedTls) => return Err(one_sided_tls(stream).await),
         start => start?,
     };
-    if !PROTOCOLS.contains(&version) {
+    if !(FIRST_VERSION..=*PROTOCOLS.end()).contains(&version) {
         // Sent so that the other side can use this version, or name both.
         stream.write_all(&[&MAGIC[..], &PROTOCOLS.end().to_be_bytes()].concat()).await?;
         stream.flush().await?;
@@ -354,7 +340,7 @@ impl Hello {
     pub(super) const BYTES_MAX: usize = 4 * 8 + 2 * (1 + NAME_BYTES_MAX) + 16;
 
     /// The body of a link handshake. Names longer than 255 bytes are truncated, and then refused by the peer.
-    pub(super) fn encode(&self, version: u16) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(Self::BYTES_MAX);
         for number in [self.link.0, self.from.0, self.boot_id, self.to.0] {
             bytes.extend_from_slice(&number.to_be_bytes());
@@ -364,7 +350,7 @@ impl Hello {
             bytes.push(name.len() as u8);
             bytes.extend_from_slice(name);
         }
-        if let Some(cluster) = self.cluster.filter(|_| version >= CLUSTER_SINCE_VERSION) {
+        if let Some(cluster) = self.cluster {
             bytes.extend_from_slice(&cluster.0.to_be_bytes());
         }
         bytes

@@ -26,6 +26,7 @@ use super::{
     BATCH_BYTES_MAX, Counterpart, FRAME_BYTES_MAX, Handler, Identity, Introduced, Options, PROTOCOLS, Peer,
     links::Links,
     tls::Tls,
+    versions::Versions,
     wire::{DialError, Hello, Line, LinkId, Process, Wire},
 };
 use crate::{
@@ -95,6 +96,7 @@ pub(super) struct RactorWire {
     name: String,
     boot_id: u64,
     keys: Keys,
+    versions: Arc<Versions>,
     tls: Option<Tls>,
     /// Source address of outgoing connections. `None` lets the system choose.
     from: Option<Ipv4Addr>,
@@ -127,7 +129,8 @@ pub(super) async fn start(
         return Err(StartError::NoSecret);
     }
     let keys = Keys::derive(&identity.secret);
-    let links = Links::new(identity.name.clone(), identity.boot_id, options.clone(), handler, impairments);
+    let links =
+        Links::new(identity.name.clone(), identity.boot_id, options.clone(), handler, impairments, Arc::default());
     let sessions = Sessions::new(Arc::downgrade(&links));
     let server = start_server(&identity, &keys, &sessions, &links).await?;
     let receiver =
@@ -135,6 +138,7 @@ pub(super) async fn start(
     let (receiver, running) = Actor::spawn(None, receiver, ()).await?;
     report_end(running, &links, "the receiver of batches has ended");
     let wire = Arc::new(RactorWire {
+        versions: links.versions.clone(),
         links: Arc::downgrade(&links),
         options: options.clone(),
         name: identity.name,
@@ -234,8 +238,7 @@ impl RactorWire {
             cluster: self.links.upgrade().and_then(|links| links.cluster()),
         };
         let within = self.options.handshake_timeout;
-        let reached =
-            self.reach(&address, Some(&peer.name), Purpose::Link, |version| hello.encode(version), within).await;
+        let reached = self.reach(&address, Some(&peer.name), Purpose::Link, &hello.encode(), within).await;
         let Reached { channel, version, answer, .. } = reached.map_err(DialError::Failed)?;
         let boot_id = match answer {
             Answer::Done(mut body) => body.try_get_u64().map_err(|_| failed(&"malformed welcome"))?,
@@ -289,7 +292,7 @@ impl RactorWire {
         let _attempt = self.timeouts.begin(address);
         // Any node may listen there: only its address is known.
         let Reached { there, answer, .. } =
-            self.reach(address, None, Purpose::Introduction, |_| request.to_vec(), Duration::MAX).await?;
+            self.reach(address, None, Purpose::Introduction, request, Duration::MAX).await?;
         match answer {
             Answer::Done(reply) => Ok((reply, there)),
             Answer::Unknown(detail) | Answer::Refused(detail) => Err(format!("{address} refused: {detail}")),
@@ -297,13 +300,13 @@ impl RactorWire {
     }
 
     /// Connects and shakes hands, in the newest version that the other side understands. `name` is the name that it must
-    /// have, if that is known. `body` encodes the request for a version.
+    /// have, if that is known.
     async fn reach(
         &self,
         address: &str,
         name: Option<&str>,
         purpose: Purpose,
-        body: impl Fn(u16) -> Vec<u8>,
+        body: &[u8],
         within: Duration,
     ) -> Result<Reached, String> {
         let mut version = *PROTOCOLS.end();
@@ -312,11 +315,15 @@ impl RactorWire {
             if let Some(name) = name {
                 there.check(name).map_err(|error| format!("{address}: {error}"))?;
             }
-            let body = body(version);
-            let shake = handshake::dial(&mut channel, &self.keys, version, purpose, &body);
+            let shake = handshake::dial(&mut channel, &self.keys, version, purpose, body);
             match timeout(within, shake).await {
                 Ok(Ok(answer)) => return Ok(Reached { channel, there, version, answer }),
-                Ok(Err(handshake::Error::Version { theirs })) if (*PROTOCOLS.start()..version).contains(&theirs) => {
+                Ok(Err(handshake::Error::Version { theirs })) if theirs < version => {
+                    if let Err(mismatch) = self.versions.check(theirs) {
+                        let why = format!("{address}: {mismatch}");
+                        self.versions.older_peer.get_or_init(|| why.clone());
+                        return Err(why);
+                    }
                     version = theirs;
                 }
                 Ok(Err(error)) => return Err(format!("{address}: {error}")),

@@ -28,9 +28,9 @@ impl Links {
         }
     }
 
-    /// The link with this very process, if it can take relayed requests.
+    /// The link with this very process.
     fn link_with(&self, receiver: Address) -> Option<Arc<Link>> {
-        self.current(receiver.node).filter(|link| link.relays() && link.process.boot_id == receiver.boot_id)
+        self.current(receiver.node).filter(|link| link.process.boot_id == receiver.boot_id)
     }
 
     /// Checks that the sender is a peer, and that no other process acts for it (ONE-INCARNATION).

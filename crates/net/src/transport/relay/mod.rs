@@ -9,17 +9,13 @@
 //! - A request passes one relay at most, and is sent once. So the errors keep their meaning.
 //! - A peer counts as up through a relay only after it has answered through that relay.
 //! - The relay names the sender and its process, as its own link knows them. The receiver checks both as for a link.
-//! - Links of versions before [`SINCE_VERSION`] carry none of this.
 
 mod forward;
 pub(super) mod route;
 
-use super::{CutLink, frame::Report, link::Link, links::Links, slot::Slot, wire::Process};
+use super::{CutLink, frame::Report, links::Links, slot::Slot, wire::Process};
 use quorate_entity::NodeId;
 use std::{collections::BTreeMap, sync::Arc};
-
-/// The first version of the protocol with relays.
-pub(super) const SINCE_VERSION: u16 = 3;
 
 /// The way to a peer through another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +33,7 @@ impl Links {
     pub(super) fn announce(&self, again: bool) {
         let slots = self.slots();
         let report = self.report(&slots);
-        for link in slots.iter().filter_map(|slot| slot.link()).filter(|link| link.relays()) {
+        for link in slots.iter().filter_map(|slot| slot.link()) {
             link.tell(&report, again);
         }
     }
@@ -61,17 +57,10 @@ impl Links {
         for slot in slots.iter().filter(|_| !self.is_closing()) {
             match (slot.route(), slot.link()) {
                 (Some(route), _) if route.is_cut => report.cuts.push((slot.node, route.via)),
-                (None, Some(link)) if link.relays() => report.links.push((slot.node, link.process)),
+                (None, Some(link)) => report.links.push((slot.node, link.process)),
                 _ => {}
             }
         }
         report
-    }
-}
-
-impl Link {
-    /// Returns `true` if the peer knows the frames of relays.
-    pub(super) fn relays(&self) -> bool {
-        self.process.version >= SINCE_VERSION
     }
 }

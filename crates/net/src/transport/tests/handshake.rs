@@ -36,7 +36,7 @@ async fn shake(
 
 #[tokio::test]
 async fn both_sides_with_the_secret_agree() {
-    let body = hello().encode(VERSION);
+    let body = hello().encode();
     let (dialed, accepted) = shake("s", "s", Purpose::Link, &body, Answer::Done(Bytes::from_static(b"boot"))).await;
     assert_eq!(dialed.unwrap(), Answer::Done(Bytes::from_static(b"boot")));
     let proven = accepted.unwrap();
@@ -108,8 +108,8 @@ async fn another_version_is_named_on_both_sides() {
     let (mut near, mut far) = duplex(1 << 20);
     far.write_all(&[&MAGIC[..], &9u16.to_be_bytes()].concat()).await.unwrap();
     let error = dial(&mut near, &keys, VERSION, Purpose::Link, b"").await.unwrap_err();
-    assert!(error.to_string().starts_with("speaks version 9 of the link protocol, this node 2 to 5; "), "{error}");
-    assert!(error.to_string().contains("its format is newer: upgrade this node"), "{error}");
+    assert!(error.to_string().starts_with("a node with version 9 of the link protocol "), "{error}");
+    assert!(error.to_string().contains(&format!("one that has version {VERSION}: upgrade")), "{error}");
 }
 
 #[tokio::test]
@@ -118,7 +118,29 @@ async fn node_of_format_1_is_refused_with_the_steps_of_the_migration() {
     near.write_all(&[&MAGIC[..], &1u16.to_be_bytes(), &[1], &[0; NONCE_BYTES]].concat()).await.unwrap();
     let Err(error) = accept(&mut far, &Keys::derive(b"s")).await else { panic!("it was accepted") };
     let text = error.to_string();
-    assert!(text.starts_with("speaks version 1 ") && text.contains("older: run `quorate backup`"), "{text}");
+    assert!(text.contains("version 1 ") && text.contains("run `quorate backup`"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dialler_of_an_older_release_is_told_both_ways_to_upgrade() {
+    use crate::{
+        impairment::Impairments,
+        transport::{Identity, Options, start, tests::Obedient},
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let identity = Identity::new("upgraded", "s");
+    let handler = std::sync::Arc::new(Obedient::default());
+    let links = start(&Options::default(), identity, listener, handler, Impairments::none()).await.unwrap();
+    for version in FIRST_VERSION..*PROTOCOLS.start() {
+        for purpose in [Purpose::Link, Purpose::Introduction] {
+            let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+            let answer = dial(&mut stream, &Keys::derive(b"s"), version, purpose, &hello().encode()).await.unwrap();
+            let Answer::Refused(why) = answer else { panic!("version {version}: {answer:?}") };
+            assert!(why.contains("release by release") && why.contains("full stop"), "{why}");
+        }
+    }
+    links.close(Duration::ZERO).await;
 }
 
 #[tokio::test]
@@ -149,7 +171,7 @@ async fn http_is_not_quorate() {
 
 #[test]
 fn a_hello_survives_encoding_and_nothing_else_does() {
-    let encoded = hello().encode(VERSION);
+    let encoded = hello().encode();
     assert!(encoded.len() <= Hello::BYTES_MAX);
     assert_eq!(Hello::decode(encoded.clone().into()).unwrap(), hello());
     for len in 0..encoded.len() {
@@ -159,10 +181,9 @@ fn a_hello_survives_encoding_and_nothing_else_does() {
 }
 
 #[test]
-fn a_hello_names_its_cluster_from_version_3_on() {
+fn a_hello_names_its_cluster() {
     let named = Hello { cluster: Some(ClusterId(9)), ..hello() };
-    assert_eq!(Hello::decode(named.encode(3).into()).unwrap(), named);
-    assert_eq!(named.encode(2), hello().encode(2));
+    assert_eq!(Hello::decode(named.encode().into()).unwrap(), named);
 }
 
 #[test]

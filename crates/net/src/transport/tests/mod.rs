@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Does what the request says. Returns unknown requests unchanged.
 #[derive(Default)]
-struct Obedient {
+pub(super) struct Obedient {
     /// `hold` requests wait for a permit of this semaphore.
     gate: Option<Arc<Semaphore>>,
     handled: AtomicUsize,

@@ -274,29 +274,19 @@ impl Line for Recorder {
 }
 
 #[tokio::test]
-async fn a_peer_of_protocol_2_has_no_part_in_relays() {
-    let links = Links::new("n4".into(), 4, Options::default(), Arc::new(Obedient::default()), Impairments::none());
+async fn no_route_leads_to_a_node_that_is_too_old() {
+    let handler = Arc::new(Obedient::default());
+    let links = Links::new("n4".into(), 4, Options::default(), handler, Impairments::none(), Arc::default());
     let peer = |number| Peer { node: NodeId(number), name: format!("n{number}"), address: String::new() };
     links.set_peers(NodeId(4), (1..=3).map(peer).collect());
-    let [old, new, other] = [(1, 2), (2, 3), (3, 3)].map(|(number, version)| {
-        let line = Arc::new(Recorder::default());
-        assert!(links.link_up(LinkId(number), NodeId(number), Process { boot_id: number, version }, line.clone()));
-        line
-    });
-    let deliver = |link, frame: &Frame| {
-        let mut batch = Vec::new();
-        Header { flags: 0, link, position: 0, ack: 0 }.put(&mut batch);
-        frame::put(&mut batch, frame);
-        links.received(batch.into());
-    };
-    let address = frame::Address { node: NodeId(1), boot_id: 1 };
-    let envelope = frame::Envelope { leg: frame::Leg::To, address, is_probe: false };
-    deliver(2, &Frame::Relayed { correlation: 1, class: Class::Raft, timeout_ms: 1000, envelope, body: "x".into() });
-    let refusal = Frame::Reply { correlation: 1, outcome: frame::Outcome::Unreachable };
-    eventually("the relay refuses", || new.0.lock().contains(&refusal)).await;
-    let offered = [2, 3].map(|number| (NodeId(number), Process { boot_id: number, version: 3 }));
-    assert_eq!(*other.0.lock(), [Frame::Report(Report { links: offered.into(), cuts: Vec::new() })]);
-    assert_eq!(*old.0.lock(), []);
-    deliver(1, &Frame::Report(Report::default()));
-    assert!(!links.is_linked(NodeId(1)), "a frame of protocol 3 ends a link of protocol 2");
+    let last_release = Process { boot_id: 1, version: *PROTOCOLS.start() };
+    let older = Process { version: last_release.version - 1, ..last_release };
+    assert!(links.link_up(LinkId(1), NodeId(1), last_release, Arc::new(Recorder::default())));
+    let mut batch = Vec::new();
+    Header { flags: 0, link: 1, position: 0, ack: 0 }.put(&mut batch);
+    let report = Report { links: vec![(NodeId(2), last_release), (NodeId(3), older)], cuts: Vec::new() };
+    frame::put(&mut batch, &Frame::Report(report));
+    links.received(batch.into());
+    let relay = links.current(NodeId(1)).unwrap();
+    assert_eq!([2, 3].map(|node| relay.reported(NodeId(node))), [Some(last_release), None]);
 }

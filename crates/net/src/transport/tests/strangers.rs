@@ -168,20 +168,18 @@ async fn options_and_identities_that_cannot_work_are_refused() {
     assert!(try_start(Options::default(), Identity::new("", "s")).await.unwrap().contains("1 to 255 bytes"));
 }
 
-/// A node of the first version: it knows no other one, and says so.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_of_an_older_version_is_asked_in_its_own() {
-    let (target, caller) = (target(hasty(), "secret").await, target(hasty(), "secret").await);
+/// Listens like a node that knows only this version, and passes its connections on to `behind`.
+async fn acceptor_of(version: u16, behind: String) -> String {
     let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = front.local_addr().unwrap().to_string();
-    let behind = target.address.clone();
-    let old = tokio::spawn(async move {
+    let own = [b"QUORATE\n".as_slice(), &version.to_be_bytes()].concat();
+    tokio::spawn(async move {
         loop {
             let (mut from, _) = front.accept().await.unwrap();
-            let mut start = [0; 10];
+            let mut start = [0; 43];
             from.read_exact(&mut start).await.unwrap();
-            if start != *b"QUORATE\n\x00\x02" {
-                from.write_all(b"QUORATE\n\x00\x02").await.unwrap();
+            if !start.starts_with(&own) {
+                from.write_all(&own).await.unwrap();
                 continue;
             }
             let mut to = TcpStream::connect(&behind).await.unwrap();
@@ -190,9 +188,31 @@ async fn a_node_of_an_older_version_is_asked_in_its_own() {
             let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
         }
     });
-    let answer = caller.links.introduce(address, "newcomer".into(), PATIENCE).await;
-    assert_eq!(answer.unwrap().0, "nice to meet you, newcomer");
-    old.abort();
+    address
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_release_is_asked_in_its_own_version_until_the_upgrade_has_ended() {
+    let (target, caller) = (target(hasty(), "secret").await, target(hasty(), "secret").await);
+    let address = acceptor_of(*PROTOCOLS.start(), target.address.clone()).await;
+    let ask = || caller.links.introduce(address.clone(), "newcomer".into(), PATIENCE);
+    assert_eq!(ask().await.unwrap().0, "nice to meet you, newcomer");
+    assert_eq!(caller.links.older_peer(), None);
+    target.links.refuse_protocols_below(*PROTOCOLS.end());
+    let refusal = ask().await.unwrap_err();
+    assert!(refusal.contains("refused: ") && refusal.contains("upgrade the older node"), "{refusal}");
     caller.links.close(PATIENCE).await;
     target.links.close(PATIENCE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_releases_are_refused_with_both_ways_to_upgrade() {
+    for version in 2..*PROTOCOLS.start() {
+        let caller = target(hasty(), "secret").await;
+        let address = acceptor_of(version, caller.address.clone()).await;
+        let error = caller.links.introduce(address, Bytes::new(), PATIENCE).await.unwrap_err();
+        assert!(error.contains("release by release") && error.contains("full stop"), "{error}");
+        assert_eq!(caller.links.older_peer(), Some(error));
+        caller.links.close(PATIENCE).await;
+    }
 }

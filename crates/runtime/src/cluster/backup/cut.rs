@@ -13,7 +13,6 @@ use crate::{
         feed::{StoredCursor, StoredSettings},
         handle::Cluster,
     },
-    features::Feature,
     owner::{
         Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
@@ -92,12 +91,7 @@ impl Cluster {
             attempt += 1;
         };
         let state_format = self.node().format();
-        // An older build refuses a backup that names a type which it does not know.
-        let types = self.node().registry().entity_types().filter(|of| match of.name() {
-            StoredSettings::TYPE => state_format >= Feature::Feed.since(),
-            Lease::TYPE | StoredCursor::TYPE => state_format >= Feature::HostedActors.since(),
-            _ => true,
-        });
+        let types = self.node().registry().entity_types();
         let mut header = BackupHeader {
             backup: pins.backup,
             cluster: router.cluster(),

@@ -16,8 +16,6 @@ mod batches;
 use super::{BackupHeader, BackupId, BackupReader, DamagedBackup, STATE_FORMAT, ShardHead, file::Section};
 use crate::{
     cluster::handle::Cluster,
-    features::Feature,
-    node::common_protocol::format_of,
     owner::{Answer, Ask},
     replica::{
         Registry,
@@ -118,7 +116,6 @@ impl Cluster {
             format_1: None,
             reshard: None,
             batches: Batches::default(),
-            sends_batches: self.supports(Feature::RestoreBatches),
             pairs: 0,
             was_before: false,
         };
@@ -174,7 +171,6 @@ struct Restoring {
     /// Used if the number of shards differs.
     reshard: Option<Reshard>,
     batches: Batches,
-    sends_batches: bool,
     pairs: u64,
     was_before: bool,
 }
@@ -303,13 +299,8 @@ impl Restoring {
     }
 
     async fn send_batch(&self, shard: ShardId, chunks: Batch) -> Result<(), RestoreError> {
-        if let Some(header) = self.header.as_ref().filter(|_| self.sends_batches) {
-            return self.ask(shard, Ask::RestoreChunks { backup: header.backup, chunks }, STEP_WAIT).await.map(drop);
-        }
-        for (number, chunk) in chunks {
-            self.step(shard, Restore::Chunk { number, chunk }).await?;
-        }
-        Ok(())
+        let backup = self.header.as_ref().expect("a backup's header comes before its chunks").backup;
+        self.ask(shard, Ask::RestoreChunks { backup, chunks }, STEP_WAIT).await.map(drop)
     }
 
     fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
@@ -337,7 +328,7 @@ impl Restoring {
 
     fn check_members(&self, format: u16) -> Result<(), String> {
         match &self.oldest {
-            Some((protocol, name)) if format_of(*protocol) < format => Err(format!(
+            Some((protocol, name)) if *protocol < format => Err(format!(
                 "the backup needs format {format}, which the build of {name} cannot read: upgrade it first"
             )),
             _ => Ok(()),

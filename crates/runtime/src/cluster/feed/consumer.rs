@@ -10,7 +10,6 @@
 use super::{FeedCursor, FeedOptions};
 use crate::{
     cluster::{AskError, AskOptions, Builder, Cluster, EntityRef, FeedChange, FeedError, NodeHandle, OwnedShard},
-    features::Feature,
     request::Consistency,
 };
 use futures::future::BoxFuture;
@@ -148,7 +147,6 @@ impl Consumer {
 
 impl Reader<'_> {
     async fn follow(&self, backoff: &mut Backoff) -> Result<Infallible, Error> {
-        self.cluster.require(Feature::HostedActors)?;
         let shard = self.shard.id();
         let feed = self.cluster.shard_feed(shard);
         let (mut cursor, mut version) = self.first_cursor().await?;

@@ -17,7 +17,6 @@ pub(super) use settings::{StoredSettings, register};
 use super::handle::Cluster;
 use crate::{
     clock::millis,
-    features::Feature,
     owner::{
         Answer, Ask,
         feed::{
@@ -142,8 +141,7 @@ impl ShardFeed {
     pub async fn successors(&self, cursor: &FeedCursor) -> Result<Vec<(ShardId, FeedCursor)>, Unavailable> {
         let Start::At(position) = &cursor.start else { return Ok(Vec::new()) };
         let is_of_shard = cursor.shard == Some(self.shard) && Some(self.shard.0) < self.cluster.node().shard_count();
-        let oldest = self.cluster.members().iter().filter_map(|member| member.protocol).min();
-        if !is_of_shard || oldest < Some(Feature::FeedAcrossMoves.since()) {
+        if !is_of_shard {
             return Ok(Vec::new());
         }
         match self.ask(FeedAsk::Succession(position.clone()), Duration::ZERO).await? {
@@ -178,14 +176,11 @@ impl ShardFeed {
                 (None, false) => return Err(FeedError::UnknownPart { parts }),
                 (_, true) => {}
             }
-            if self.cluster.supports(Feature::Feed) {
-                match self.page(cursor.start.clone(), options).await {
-                    Err(FeedError::Off) => {}
-                    page => return page,
-                }
+            match self.page(cursor.start.clone(), options).await {
+                Err(FeedError::Off) => {}
+                page => return page,
             }
-            // The stored settings decide. A restored shard gets them a moment late, and this node may not know the versions
-            // of all members.
+            // The stored settings decide. A restored shard gets them a moment late.
             let (_, settings) = self.cluster.feed_settings().await?;
             if settings.types.is_empty() {
                 return Err(FeedError::Off);

@@ -11,7 +11,6 @@ use super::{FeedCursor, ShardFeed};
 use crate::{
     clock::millis,
     cluster::{AskError, Cluster, Extension, NodeHandle},
-    features::Feature,
     owner::{
         feed::messages::{FeedAnswer, FeedAsk, FeedError},
         services::OwnedShard,
@@ -23,14 +22,11 @@ use futures::future::join_all;
 use quorate_entity::{Context, Decision, Entity, ShardId};
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, time::Duration};
-use tokio::time::Instant;
 
 const DAY_SECONDS: u64 = 86_400;
 const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * DAY_SECONDS);
 const RETENTIONS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(366 * DAY_SECONDS);
 const ID: &str = "settings";
-/// Maximum wait for the versions of members that this node has not reached yet.
-const VERSIONS_WAIT: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// The published types, and the time for which their changes are kept.
@@ -131,7 +127,6 @@ impl Cluster {
         settings.types.sort_unstable();
         settings.types.dedup();
         self.founded_way().await?;
-        self.check_feed_protocol().await?;
         let entity = self.entity::<StoredSettings>(ID);
         let revision = match Box::pin(entity.ask_with(settings.clone(), Default::default())).await {
             Ok(answer) => answer.version,
@@ -157,24 +152,11 @@ impl Cluster {
         Ok(FeedStatus { settings, parts })
     }
 
-    /// The stored settings, also in the form for shards. An owner of an older build answers that there are none.
+    /// The stored settings, also in the form for shards.
     pub(super) async fn feed_settings(&self) -> Result<(FeedSettings, Settings), Unavailable> {
         let stored = Box::pin(self.entity::<StoredSettings>(ID).state(Consistency::Linearizable)).await?;
         let for_shards = stored.state.at(stored.version);
         Ok((stored.state, for_shards))
-    }
-
-    async fn check_feed_protocol(&self) -> Result<(), FeedError> {
-        let deadline = Instant::now() + VERSIONS_WAIT;
-        while !self.supports(Feature::Feed) {
-            let mut old = self.members();
-            old.retain(|member| member.protocol < Some(Feature::Feed.since()));
-            if old.iter().any(|member| member.protocol.is_some()) || Instant::now() >= deadline {
-                return Err(FeedError::OldMembers(old.into_iter().map(|member| member.name).collect()));
-            }
-            tokio::time::sleep(RETRY_AFTER).await;
-        }
-        Ok(())
     }
 
     /// Asks all shards, also if one of them fails.

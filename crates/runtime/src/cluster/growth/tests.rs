@@ -8,7 +8,6 @@ use crate::{
         tests::{Tally, start_node},
     },
     config::Config,
-    features::Feature,
     replica::Registry,
     request::{Consistency, Query, QueryReply, QueryRequest},
 };
@@ -77,11 +76,6 @@ async fn until_layouts(node: &Cluster, hold: impl FnMut(&Layouts) -> bool) {
 }
 
 async fn begin(node: &Cluster, shards: u16) {
-    let began = Instant::now();
-    while !node.supports(Feature::Moves) {
-        assert!(began.elapsed() < PATIENCE, "the members know their versions");
-        sleep(Duration::from_millis(10)).await;
-    }
     node.grow(shards).await.unwrap();
     until_layouts(node, |now| now.next.is_some()).await;
 }

@@ -15,7 +15,6 @@ mod verdict;
 use super::{growth, parts::InCluster};
 use crate::{
     clock::now_ms,
-    features::Feature,
     owner::{
         Answer, Ask, ShardHost, ShardRequest,
         comparison::{CompareAnswer, CompareAsk, Evidence},
@@ -72,7 +71,7 @@ impl Comparison {
     /// True if the peer's rows can be compared, and were not since they were opened or installed.
     pub fn awaits_scan(&self, member: &InCluster, peer: NodeId) -> bool {
         let has_digest = self.evidence.get(&peer).is_some_and(|theirs| theirs.digest.is_some());
-        !has_digest && member.peers.version(peer) >= Feature::RowComparisons.since()
+        !has_digest && member.peers.was_linked(peer)
     }
 
     pub fn has_answered(&self, peer: NodeId) -> bool {
@@ -167,19 +166,9 @@ fn reason(aspect: Aspect, index: u64) -> String {
 
 /// The evidence of the other nodes among `voters`, as far as they answer.
 async fn gather(member: &InCluster, host: &ShardHost, voters: &[NodeId]) -> BTreeMap<NodeId, Evidence> {
-    let evidence_of = async |peer: NodeId| {
-        if member.peers.version(peer) < Feature::RowComparisons.since() {
-            let hash = member.router.state_hash_at(peer, host.group().id(), ASK_TIMEOUT).await?;
-            let (digest, origin) = (None, None);
-            return Some((
-                peer,
-                Evidence { generation: 0, hash, digest, is_scanning: false, is_barred: false, origin },
-            ));
-        }
-        match ask(member, host, peer, CompareAsk::Look, ASK_TIMEOUT).await? {
-            CompareAnswer::Evidence(evidence) => Some((peer, evidence)),
-            _ => None,
-        }
+    let evidence_of = async |peer: NodeId| match ask(member, host, peer, CompareAsk::Look, ASK_TIMEOUT).await? {
+        CompareAnswer::Evidence(evidence) => Some((peer, evidence)),
+        _ => None,
     };
     let peers = voters.iter().copied().filter(|voter| *voter != member.node);
     join_all(peers.map(evidence_of)).await.into_iter().flatten().collect()

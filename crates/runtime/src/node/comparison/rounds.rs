@@ -8,7 +8,6 @@
 
 use super::{ASK_TIMEOUT, ask, compare, gather};
 use crate::{
-    features::Feature,
     node::parts::InCluster,
     owner::{
         ShardHost,
@@ -84,7 +83,7 @@ fn is_due(host: &ShardHost, interval: Duration, replicas: u32) -> bool {
 pub(super) async fn round(member: &InCluster, host: &ShardHost) {
     let links = member.links();
     let mut peers = host.group().voters();
-    peers.retain(|peer| is_up(&links, *peer) && member.peers.version(*peer) >= Feature::RowComparisons.since());
+    peers.retain(|peer| is_up(&links, *peer));
     let mut evidence = gather(member, host, &peers).await;
     evidence.retain(|_, theirs| !theirs.is_barred);
     if evidence.is_empty() || evidence.values().any(|theirs| theirs.is_scanning) {

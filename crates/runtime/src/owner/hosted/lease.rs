@@ -9,7 +9,6 @@
 //! Both sides use only their own monotonic clocks.
 
 use crate::{
-    features::Feature,
     owner::session::Session,
     replica::rows::keys::LEASE_TYPE,
     request::{CausalChain, Cause, CommandReply, CommandRequest},
@@ -185,7 +184,7 @@ impl<'a> Holder<'a> {
     /// The present version, and the time for which it must stay. `None` if the lease cannot be taken now.
     fn time_to_wait(&self) -> Option<(u64, Duration)> {
         let machine = &self.session.machine;
-        if machine.is_stopped(&self.key) || !self.session.supports(Feature::HostedActors) {
+        if machine.is_stopped(&self.key) {
             return None;
         }
         let (version, _, state) = machine.entity(&self.key).ok()?;

@@ -13,7 +13,6 @@ use super::{
 };
 use crate::{
     catalog::Move,
-    features::Feature,
     owner::{Answer, Ask, session::Session},
     probe::{self, Point},
     replica::transfer::moving::{Access, Chunk, ChunkId, Outflow, Reader, Receiver, Row, Step, size},
@@ -196,12 +195,12 @@ impl Sender<'_> {
         }
     }
 
-    /// `None` if the children get no rows of the feed: it is off, or a member could not read them.
+    /// `None` if the children get no rows of the feed, because it is off.
     async fn first_unsent_feed_index(&self) -> Result<Option<u64>, String> {
         let session = self.session;
         let stored = || session.machine.look(|state| state.feed_sent_below()).map_err(|error| error.to_string());
         let is_on = session.machine.look(|state| state.feed.record().is_on());
-        if is_on && stored()?.is_none() && (session.common_protocol)() >= Feature::FeedAcrossMoves.since() {
+        if is_on && stored()?.is_none() {
             session.propose_step(Step::FeedSent { layout: self.of.to.number, below: 0 }).await;
         }
         stored()

@@ -316,7 +316,7 @@ async fn group_does_not_rest_with_leader_leases_or_with_a_follower_of_protocol_2
             acknowledged.is_some_and(|at| at.elapsed() + group.rest.heartbeat < used_at.elapsed())
         };
         wait_until("the group is idle", || is_idle() && group.lag().applied_index > 0).await;
-        assert_eq!(group.beat(|_| true).is_some(), !leader_leases);
+        assert_eq!(group.beat().is_some(), !leader_leases);
         assert!(group.beat(|peer| peer != old.me).is_none());
     }
 }

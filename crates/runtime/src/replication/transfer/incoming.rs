@@ -3,7 +3,7 @@
 //! SNAPSHOT-IS-WHOLE: all work happens under one lock, in a task that no request can cancel. So no transfer begins
 //! during an installation, and no staged rows are deleted while they are in use.
 
-use super::{CHUNK_BYTES_MAX, Place, Reply, Request, SnapshotChunk, SnapshotEnd, TransferId, decompress, too_large};
+use super::{CHUNK_BYTES_MAX, Place, Reply, Request, SnapshotEnd, TransferId, decompress, too_large};
 use crate::{
     probe::{self, Point},
     replication::{
@@ -61,19 +61,12 @@ enum Stage {
 }
 
 struct Receiving {
-    name: Name,
+    transfer: TransferId,
     sink: Box<dyn SnapshotSink>,
     /// Number of stored chunks.
     chunks: u32,
     /// The first pieces of the next chunk.
     pieces: Vec<u8>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Name {
-    Transfer(TransferId),
-    /// The random number of a sender before protocol 4.
-    Old(u64),
 }
 
 impl Incoming {
@@ -95,17 +88,6 @@ impl Incoming {
             Ok(done) => done.unwrap_or_else(|error| Reply::Refused(error.to_string())),
             Err(_) => Reply::Busy,
         }
-    }
-
-    /// Takes a chunk of a sender before protocol 4.
-    pub async fn take_old_chunk(&self, chunk: SnapshotChunk) -> io::Result<()> {
-        self.begin(|receiver| receiver.take_old_chunk(chunk).boxed()).await.ok_or_else(busy)?.await
-    }
-
-    /// Takes the end of a sender before protocol 4.
-    pub async fn take_old_end(&self, end: SnapshotEnd) -> io::Result<VoteOf<Types>> {
-        let name = Name::Old(end.transfer);
-        self.begin(move |receiver| receiver.end(name, end, None).boxed()).await.ok_or_else(busy)?.await
     }
 
     /// Deletes the staged rows if no request has come for `silence`. Returns `false` if a transfer may be in progress.
@@ -142,28 +124,25 @@ impl Receiver {
         }
         match (std::mem::replace(&mut self.latest, transfer) == transfer, &self.stage) {
             (true, Stage::Ended(vote)) => return Ok(Reply::Ended(*vote)),
-            (_, Stage::Receiving(receiving)) if receiving.name == Name::Transfer(transfer) => {}
-            _ => self.receive(Name::Transfer(transfer)).await?,
+            (_, Stage::Receiving(receiving)) if receiving.transfer == transfer => {}
+            _ => self.receive(transfer).await?,
         }
         match request {
             Request::Piece { at, bytes, is_last, .. } => self.take_piece(at, &bytes, is_last).await.map(Reply::Expects),
-            Request::End { end, sum, .. } => self.end(Name::Transfer(transfer), end, sum).await.map(Reply::Ended),
+            Request::End { end, sum, .. } => self.end(end, sum).await.map(Reply::Ended),
         }
     }
 
     /// Ends the present transfer, and begins or continues another one.
-    async fn receive(&mut self, name: Name) -> io::Result<()> {
+    async fn receive(&mut self, transfer: TransferId) -> io::Result<()> {
         self.stage = Stage::Idle;
-        let sink = match name {
-            Name::Transfer(id) => self.machine.receive_named(u128::from(id.term) << 64 | u128::from(id.number)).await,
-            Name::Old(_) => self.machine.receive().await,
-        };
-        let sink = sink.map_err(io::Error::other)?;
+        let name = u128::from(transfer.term) << 64 | u128::from(transfer.number);
+        let sink = self.machine.receive_named(name).await.map_err(io::Error::other)?;
         let chunks = sink.chunks();
         if chunks > 0 {
             probe::reached(Point::ResumesAfterRestart, self.me);
         }
-        self.stage = Stage::Receiving(Receiving { name, sink, chunks, pieces: Vec::new() });
+        self.stage = Stage::Receiving(Receiving { transfer, sink, chunks, pieces: Vec::new() });
         Ok(())
     }
 
@@ -184,24 +163,10 @@ impl Receiver {
         Ok(receiving.next())
     }
 
-    async fn take_old_chunk(&mut self, SnapshotChunk { transfer, sequence, bytes }: SnapshotChunk) -> io::Result<()> {
-        if sequence == 0 {
-            self.receive(Name::Old(transfer)).await?;
-        }
-        match &mut self.stage {
-            Stage::Receiving(receiving) if (receiving.name, receiving.chunks) == (Name::Old(transfer), sequence) => {
-                receiving.store(bytes, self.me).await?;
-            }
-            _ => return Err(io::Error::other("a chunk of another transfer, or out of order")),
-        }
-        self.heard_at = Instant::now();
-        Ok(())
-    }
-
     /// Installs the received snapshot, and returns this replica's vote.
-    async fn end(&mut self, name: Name, end: SnapshotEnd, sum: Option<RowSum>) -> io::Result<VoteOf<Types>> {
+    async fn end(&mut self, end: SnapshotEnd, sum: Option<RowSum>) -> io::Result<VoteOf<Types>> {
         let sink = match std::mem::replace(&mut self.stage, Stage::Idle) {
-            Stage::Receiving(receiving) if (receiving.name, receiving.chunks) == (name, end.chunks) => receiving.sink,
+            Stage::Receiving(receiving) if receiving.chunks == end.chunks => receiving.sink,
             stage => {
                 self.stage = stage;
                 return Err(incomplete());
@@ -211,8 +176,7 @@ impl Receiver {
         let installed = self.install(sink, end, sum).await;
         match (&installed, &self.stage) {
             (_, Stage::Refilled) => return installed,
-            (Ok(vote), _) if name == Name::Transfer(self.latest) => self.stage = Stage::Ended(*vote),
-            (Ok(_), _) => {}
+            (Ok(vote), _) => self.stage = Stage::Ended(*vote),
             // The installation may still be running, and the next start deletes what it leaves.
             (Err(_), _) if self.stop.is_cancelled() => return installed,
             (Err(error), _) => tracing::error!(group = self.group.0, %error, "a snapshot is not used"),
@@ -283,10 +247,6 @@ impl Receiving {
         self.chunks += 1;
         Ok(())
     }
-}
-
-fn busy() -> io::Error {
-    io::Error::other("this replica is busy with an earlier snapshot")
 }
 
 fn incomplete() -> io::Error {

@@ -66,14 +66,6 @@ pub(super) struct Place {
     pub offset: usize,
 }
 
-/// A whole chunk, before protocol 4. The chunks of a transfer are sent in order, from 0.
-#[derive(Serialize, Deserialize)]
-pub(super) struct SnapshotChunk {
-    pub transfer: u64,
-    pub sequence: u32,
-    pub bytes: Bytes,
-}
-
 /// All chunks are sent; the receiver installs the snapshot.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct SnapshotEnd {
@@ -90,7 +82,7 @@ pub(crate) fn parse_transfer(request: &Bytes) -> Option<(GroupId, Bytes)> {
     Some((GroupId(u16::from_be_bytes([high, low])), request.slice(3..)))
 }
 
-fn compress(chunk: &[u8]) -> io::Result<Bytes> {
+pub(super) fn compress(chunk: &[u8]) -> io::Result<Bytes> {
     zstd::bulk::compress(chunk, zstd::DEFAULT_COMPRESSION_LEVEL).map(Bytes::from)
 }
 

@@ -2,12 +2,10 @@
 //!
 //! MINORITY-NEVER-STALLS: a transfer reads a pinned view, so checkpoints and writes go on however slow it is.
 
-use super::{KIND, Place, Reply, Request, SnapshotChunk, SnapshotEnd, TransferId, compress};
+use super::{KIND, Place, Reply, Request, SnapshotEnd, TransferId, compress};
 use crate::{
-    features::Feature,
     probe::{self, Point},
     replication::{
-        RpcKind,
         machine::{Machine, SnapshotSource},
         network::Network,
         step_size::StepSize,
@@ -86,11 +84,10 @@ impl Outgoing {
         };
         let piece_bytes = StepSize::new(first, largest);
         let mut sender = Sender { outgoing: self, network, machine, id, piece_bytes, has_ended: false };
-        let theirs = match network.version() {
-            0 => Err(io::Error::other("there is no link to the replica")),
-            version if version >= Feature::ResumableTransfers.since() => sender.send(vote).await,
-            _ => sender.send_to_older(vote).await,
-        }?;
+        if !network.factory.peers.was_linked(target) {
+            return Err(io::Error::other("there is no link to the replica"));
+        }
+        let theirs = sender.send(vote).await?;
         sender.has_ended = true;
         Ok(theirs)
     }
@@ -185,22 +182,6 @@ impl Sender<'_> {
 
     async fn ask(&self, request: &Request) -> io::Result<Reply> {
         self.network.call_as(KIND, Class::Command, request, REQUEST_TIMEOUT).await.map_err(io::Error::other)
-    }
-
-    /// Sends whole chunks, each once.
-    async fn send_to_older(&self, vote: VoteOf<Types>) -> io::Result<VoteOf<Types>> {
-        let (mut source, mut chunks, network) = (self.open(vote).await?, 0, self.network);
-        let transfer = rand::random();
-        while let Some(bytes) = self.next_chunk(&mut *source)? {
-            let chunk = SnapshotChunk { transfer, sequence: chunks, bytes };
-            let stored = network.call(RpcKind::CompressedChunk, Class::Command, &chunk, REQUEST_TIMEOUT);
-            let () = stored.await.map_err(io::Error::other)?;
-            chunks += 1;
-        }
-        let end = SnapshotEnd { transfer, ..self.end(&*source, chunks, vote)? };
-        drop(source);
-        let installed = network.call(RpcKind::SnapshotEnd, Class::Command, &end, network.factory.snapshot_timeout);
-        installed.await.map_err(io::Error::other)
     }
 
     async fn open(&self, vote: VoteOf<Types>) -> io::Result<Box<dyn SnapshotSource>> {

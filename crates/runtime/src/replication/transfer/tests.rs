@@ -70,12 +70,6 @@ impl Snapshot {
     async fn send_all(&self, replica: &Group, transfer: TransferId) {
         self.send(replica, transfer, 0..self.chunks.len()).await;
     }
-
-    /// Sends a chunk as a node before protocol 4 does.
-    async fn send_old(&self, replica: &Group, transfer: u64, sequence: usize) -> Result<Bytes, String> {
-        let chunk = SnapshotChunk { transfer, sequence: sequence as u32, bytes: self.chunks[sequence].clone() };
-        replica.handle(RpcKind::SnapshotChunk, encode(&chunk).unwrap().into()).await
-    }
 }
 
 fn vote() -> VoteOf<Types> {
@@ -131,22 +125,21 @@ async fn second_transfer_does_not_touch_the_rows_of_an_installation() {
         let store = SledStorage::open_with_faults(dir.path(), &Options { state_engine, ..options }, faults.clone());
         let storage: Arc<dyn Storage> = Arc::new(store.unwrap());
         let replica = receiver(&storage).await;
-        for sequence in 0..snapshot.chunks.len() {
-            snapshot.send_old(&replica, 1, sequence).await.unwrap();
-        }
+        snapshot.send_all(&replica, FIRST).await;
         faults.hold_state();
         // The connection is reset while the switch waits for the disk.
         tokio::select! {
-            _ = replica.handle(RpcKind::SnapshotEnd, encode(&snapshot.end(1)).unwrap().into()) => panic!("it is held"),
+            reply = ask(&replica, snapshot.last_request(FIRST)) => assert_eq!(reply, Reply::Busy),
             () = until("the switch is written", || faults.is_holding()) => {}
         }
-        let mut again = Box::pin(snapshot.send_old(&replica, 2, 0));
+        until("the switch is written", || faults.is_holding()).await;
+        let mut again = Box::pin(ask(&replica, snapshot.piece(TransferId { number: 2, ..FIRST }, 0)));
         assert_eq!(again.as_mut().now_or_never(), None, "it waits for the installation");
         faults.release();
         // A busy machine may refuse it.
         let _ = again.await;
         replica.raft.wait(Some(PATIENCE)).applied_index(Some(LAST.index), "it is installed").await.unwrap();
-        snapshot.send_old(&replica, 3, 0).await.unwrap();
+        snapshot.send(&replica, TransferId { number: 3, ..FIRST }, 0..1).await;
         assert!(replica.delete_broken_transfer(Duration::ZERO).await.unwrap());
         assert_eq!(rows(&*storage), ROWS, "{state_engine:?}");
     }
@@ -160,7 +153,7 @@ async fn snapshot_that_is_not_whole_is_not_used() {
     let damages = [vec![(staged("z07"), None)], vec![(staged("z07"), changed.clone())], vec![(staged("zz"), changed)]];
     let mut ends: Vec<_> = damages.into_iter().map(|damage| (damage, snapshot.end(0))).collect();
     ends.push((Vec::new(), SnapshotEnd { last_log_id: Some(at(2, 10)), ..snapshot.end(0) }));
-    // An older sender gives no sum.
+    // The sum is optional.
     for ((damage, end), sum) in ends.into_iter().flat_map(|end| [(end.clone(), snapshot.sum), (end, None)]) {
         let (storage, _) = in_memory();
         let replica = receiver(&storage).await;

@@ -26,7 +26,6 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::{
-    __private::Feature,
     cluster::{AskOptions, Cluster, Consistency, Listing, Receipt, Unavailable},
     config::Secret,
 };
@@ -87,7 +86,8 @@ pub async fn receive(
     };
     let mut receipt = None;
     for report in reports(&api.cluster, &id, &event.intent, event.subject).await? {
-        receipt = send(&api.cluster, &id, command(&api.cluster, &event.intent, report)?).await?;
+        let command = Command::GatewayReported { authorization: event.intent.clone(), report, deferrals: 0 };
+        receipt = send(&api.cluster, &id, command).await?;
     }
     Ok(with_receipt(Json(Received { payment_id: Some(id) }).into_response(), receipt))
 }
@@ -162,40 +162,5 @@ async fn dispute_report(cluster: &Cluster, payment_id: &str, dispute: Dispute) -
             Err(failure) => return Err(unreadable(failure.into_error())),
         }
     }
-    let report = Report::Dispute { is_current: current.is_some(), dispute: current.unwrap_or(dispute) };
-    readable_report(cluster, &payment, report)
-}
-
-/// During an upgrade, a dispute is reported as a notice. It is refused if a notice would say something else.
-pub(super) fn readable_report(cluster: &Cluster, payment: &payment::State, report: Report) -> Result<Report, Problem> {
-    match &report {
-        Report::Dispute { dispute, is_current } if !cluster.supports(Feature::DisputeAmounts) => {
-            let is_partial_loss =
-                dispute.status == DisputeStatus::Lost && payment.disputed_amount(dispute) < payment.captured;
-            let is_correction = payment.knows_dispute(dispute, false) != payment.knows_dispute(dispute, *is_current);
-            if !is_partial_loss && !is_correction {
-                return Ok(Report::Notice(Notice::Disputed(dispute.clone())));
-            }
-            cluster.require(Feature::DisputeAmounts)?;
-            Ok(report)
-        }
-        _ => Ok(report),
-    }
-}
-
-/// During an upgrade, a report that only format 4 can record is refused. Stripe sends its event again later.
-fn command(cluster: &Cluster, intent: &str, report: Report) -> Result<Command, Problem> {
-    let authorization = intent.to_owned();
-    let is_loss =
-        |notice: &Notice| matches!(notice, Notice::Disputed(dispute) if dispute.status == DisputeStatus::Lost);
-    match report {
-        Report::Notice(notice) if !cluster.supports(Feature::StripeNotices) && !is_loss(&notice) => {
-            cluster.require(Feature::StripeWebhooks)?;
-            Ok(Command::GatewayNotified { authorization, notice })
-        }
-        report => {
-            cluster.require(Feature::StripeNotices)?;
-            Ok(Command::GatewayReported { authorization, report, deferrals: 0 })
-        }
-    }
+    Ok(Report::Dispute { is_current: current.is_some(), dispute: current.unwrap_or(dispute) })
 }

@@ -95,7 +95,6 @@ pub async fn import(
     let (mut plan, identity, _in_progress) =
         reading.await.map_err(|_| Problem::new(Code::Internal, "the file could not be read"))??;
     skip_totals(&api.cluster, &mut plan).await?;
-    plan.rows.iter().try_for_each(|row| change::allow(&api.cluster, &row.sku, &row.setting()))?;
     let options = (!dry_run).then(|| conditions.ask_options(&identity, &api.options));
     let headers = std::mem::take(&mut plan.headers);
     let (answer, replayed) = apply(&api.cluster, plan, options).await?;

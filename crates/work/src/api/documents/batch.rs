@@ -26,10 +26,7 @@ use quorate_http::{
     reply, routes,
     time::parse_rfc3339,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Cluster, Idempotency},
-};
+use quorate_runtime::cluster::{Cluster, Idempotency};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, time::Duration};
 use utoipa::ToSchema;
@@ -102,7 +99,6 @@ pub async fn put_many(Path(collection): Path<String>, change: Change<PutDocument
     let Change { api, value: PutDocuments { documents }, .. } = change;
     let given = documents.len();
     let puts = commands(&collection, documents)?;
-    api.cluster.require(Feature::DocumentBatches)?;
     let Tally { created, replayed } = store(&api.cluster, puts, idempotency).await.map_err(problem)?;
     let mut response = Json(StoredDocuments { created, replaced: given - created }).into_response();
     if replayed > 0 {

@@ -21,21 +21,16 @@ use quorate_http::{
     reply::List,
     resource::Shown,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Consistency, Unavailable},
-};
+use quorate_runtime::cluster::{Consistency, Unavailable};
 use serde_json::json;
 
 /// A page of the result, from the first fitting index that is ready.
 pub async fn page(api: &Api, collection: &str, query: &Query, asked: &Asked) -> Result<List<DocumentView>, Problem> {
-    api.cluster.require(Feature::DocumentQueries)?;
     with_plans(api, collection, query, |plans| search(api, collection, plans, asked)).await
 }
 
 /// The number of documents in the result; without a query, in the collection.
 pub async fn count(api: &Api, collection: &str, query: Option<&Query>) -> Result<u64, Problem> {
-    api.cluster.require(Feature::DocumentCounts)?;
     match query {
         Some(query) => with_plans(api, collection, query, |plans| count_first_ready(api, collection, plans)).await,
         None => count_by(api, collection, None).await,
@@ -51,9 +46,6 @@ async fn with_plans<T, Run: Future<Output = Result<T, Problem>>>(
 ) -> Result<T, Problem> {
     let declared = api.cluster.entity::<Declaration>(collection).state(Consistency::Linearizable).await?;
     let plans = plans(collection, query, &declared.state)?;
-    if !plans.iter().all(Plan::is_simple) {
-        api.cluster.require(Feature::RangeQueries)?;
-    }
     let first = run(plans.clone()).await;
     // A shard may not know the index yet, for example just after a restore. A small one is ready when it is announced.
     if first.as_ref().is_err_and(|problem| problem.code == Code::IndexBuilding)

@@ -26,10 +26,7 @@ use quorate_http::{
     reply::{self, List},
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Consistency, Listing},
-};
+use quorate_runtime::cluster::{Consistency, Listing};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     ToSchema,
@@ -100,7 +97,6 @@ pub async fn put(Path(name): Path<String>, change: Change<PutIndexes>) -> Result
     let change = change.try_map(declared)?;
     let options = change.ask_options();
     let Change { api, conditions, value: declared, .. } = change;
-    api.cluster.require(Feature::Indexes)?;
     if !declared.indexes.is_empty() {
         Box::pin(check_room(&api, &name)).await?;
     }
@@ -129,7 +125,6 @@ pub async fn put(Path(name): Path<String>, change: Change<PutIndexes>) -> Result
 pub async fn read(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Result<Response, Problem> {
     Params::none(&uri)?;
     let name = checked("collection", name)?;
-    api.cluster.require(Feature::Indexes)?;
     let found = api.cluster.entity::<Declaration>(name.as_str()).state(Consistency::Linearizable).await?;
     if found.version == 0 {
         return Err(Problem::new(Code::NotFound, format!("the collection `{name}` has declared no indexes")));
@@ -154,7 +149,6 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<IndexedC
     if let Some(name) = after.as_ref().filter(|name| !is_queue(name)) {
         return Err(no_place(name, "collection"));
     }
-    api.cluster.require(Feature::Indexes)?;
     let mut listing = Listing::of(ALL, "").after(after.map(|id| Place { order: 0, id }));
     if let Some(limit) = limit {
         listing = listing.limit(usize::try_from(limit).unwrap_or(usize::MAX));

@@ -22,7 +22,6 @@ use quorate_http::{
     problem::{Code, Problem},
     routes,
 };
-use quorate_runtime::__private::Feature;
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -109,7 +108,6 @@ pub async fn patch(
     check_size(&value)?;
     let command = if is_json_patch {
         operations::parse(value.as_str()).map_err(problem)?;
-        api.cluster.require(Feature::JsonPatch)?;
         Command::JsonPatch { operations: value }
     } else {
         Command::Patch { patch: value }

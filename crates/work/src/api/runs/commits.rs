@@ -145,9 +145,6 @@ async fn prepare(
     require_run(rights, &commit.id)?;
     let (mut commit, bytes) = commit.checked(api.cluster.now_ms())?;
     commit.ops.iter().try_for_each(|op| require_target(rights, op))?;
-    if let Some(feature) = commit.new_feature() {
-        api.cluster.require(feature)?;
-    }
     let tasks: Vec<_> = commit.child_tasks().collect();
     for task in tasks {
         if !queues.contains_key(&task.queue) {

@@ -29,10 +29,7 @@ use quorate_http::{
     reply,
     resource::OWNER_PAUSE,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Answer, AskError, AskOptions, Unavailable},
-};
+use quorate_runtime::cluster::{Answer, AskError, AskOptions, Unavailable};
 use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
@@ -83,13 +80,13 @@ struct DeletedRun {
     deleted: bool,
 }
 
-/// RELEASED-IS-FOREVER: an older member knows neither the entity nor the service, and a program may have taken the name.
+/// RELEASED-IS-FOREVER: a program may have taken the name of the entity type.
 fn require_runs(api: &Api) -> Result<(), Problem> {
     if !api.cluster.has_entity::<Run>() {
         let detail = "this program has no workflows and actors; they need the entity type `run`, and it has its own";
         return Err(Problem::new(Code::RouteNotFound, detail));
     }
-    Ok(api.cluster.require(Feature::Runs)?)
+    Ok(())
 }
 
 /// The id in a path.

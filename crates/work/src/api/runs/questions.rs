@@ -16,7 +16,6 @@ use axum::{
     response::Response,
 };
 use quorate_http::{Api, Routes, conditions::Conditions, headers::prefer_wait, problem::Problem, routes};
-use quorate_runtime::__private::Feature;
 
 pub fn routes() -> Routes {
     routes![call, read_reply]
@@ -45,7 +44,6 @@ async fn call(
     let wait = prefer_wait(request.headers(), api.options.prefer_wait_max);
     let (signal, bytes) = signal_in(&api, &name, request).await?;
     let id = checked_id(&api, RunType::Workflow, &kind, &key)?;
-    api.cluster.require(Feature::Questions)?;
     let answer = ask(&api, &id, Command::Ask(signal), write_options(&api, &conditions, &bytes)?).await?;
     replies::after_call(&api, &kind, &id, &answer, wait).await
 }

@@ -43,10 +43,7 @@ use quorate_http::{
     resource::{Get, add_location, add_waited},
     routes,
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Answer, Consistency},
-};
+use quorate_runtime::cluster::{Answer, Consistency};
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -125,10 +122,8 @@ async fn start_as(
     start.trace = current_traceparent().map(Into::into);
     let id = checked_id(api, RunType::Workflow, kind, key)?;
     refuse_conditions(&change.conditions)?;
-    let command = match change.value.reuse {
-        true => api.cluster.require(Feature::RunReuse).map(|()| Command::StartOrReuse(Box::new(start)))?,
-        false => Command::Start(Box::new(start)),
-    };
+    let start = Box::new(start);
+    let command = if change.value.reuse { Command::StartOrReuse(start) } else { Command::Start(start) };
     let created = ask(api, &id, command, change.ask_options());
     let answer = Box::pin(join(created, owner::announce(&api.cluster, kind, &id))).await.0?;
     let (view, is_new) = view_in(&id, &answer)?;

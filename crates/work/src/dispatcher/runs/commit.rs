@@ -13,10 +13,7 @@ use crate::{
     },
 };
 use futures::future::join_all;
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{AskError, AskOptions, Unavailable},
-};
+use quorate_runtime::cluster::{AskError, AskOptions, Unavailable};
 use serde::{Deserialize, Serialize};
 
 /// The answer to a recorded commit.
@@ -48,7 +45,7 @@ impl Runs {
         let cluster = self.dispatcher.cluster()?;
         let (mut runs, mut commands) = (Vec::with_capacity(commits.len()), Vec::with_capacity(commits.len()));
         for (id, mut commit) in commits {
-            if self.carries(&id, &commit)? && cluster.supports(Feature::CarriedSignals) {
+            if self.carries(&id, &commit)? {
                 let carry = Box::pin(self.unread_signals(&id, commit.seen)).await?;
                 commit.ops.push(carry);
             }

@@ -63,7 +63,7 @@ impl Leasable for Run {
         Some((fixed_bytes(state) + share_bytes(state), None))
     }
 
-    fn lease_command(_: &Cluster, request: &LeaseRequest, settings: &Settings) -> Command {
+    fn lease_command(request: &LeaseRequest, settings: &Settings) -> Command {
         Command::Lease {
             worker: request.worker.clone(),
             lease_ms: request.lease_ms.unwrap_or(settings.lease_ms()),

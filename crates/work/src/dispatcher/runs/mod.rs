@@ -22,10 +22,7 @@ use crate::{
     json::JsonText,
     runs::{Run, commit::Commit, mailbox::Replied},
 };
-use quorate_runtime::{
-    __private::Feature,
-    cluster::{Cluster, NodeHandle, OwnedShard, OwnerService, Unavailable},
-};
+use quorate_runtime::cluster::{Cluster, NodeHandle, OwnedShard, OwnerService, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use watch::Watches;
@@ -126,7 +123,7 @@ pub async fn ask_owner(cluster: &Cluster, kind: &str, request: &Request, timeout
 /// Lets a waiting worker lease a run that is being created, if this node owns its kind. A request to another node would
 /// cost as much as it saves.
 pub async fn announce(cluster: &Cluster, kind: &str, id: &str) {
-    if cluster.supports(Feature::Announcements) && cluster.owns(kind).await {
+    if cluster.owns(kind).await {
         _ = ask_owner(cluster, kind, &Request::Announce(id.to_owned()), ANNOUNCE_TIMEOUT).await;
     }
 }

@@ -8,7 +8,6 @@ use super::{
     query::Plan,
 };
 use crate::{
-    compat::queries::{SimpleFinder, SimplePositions, SimpleSearch},
     documents::{Document, State},
     json::JsonText,
 };
@@ -96,20 +95,14 @@ pub async fn find(cluster: &Cluster, mut search: Search, timeout: Duration) -> R
     // One more document shows whether the result goes on.
     search.limit = limit + 1;
     if limit > 1 {
-        let positions = match SimpleSearch::of(&search) {
-            Some(simple) => cluster.ask_owners::<SimplePositions>(&simple, timeout).await?,
-            None => cluster.ask_owners::<Positions>(&search, timeout).await?,
-        };
+        let positions = cluster.ask_owners::<Positions>(&search, timeout).await?;
         let mut positions = positions.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
         positions.sort_unstable();
         search.until = positions.into_iter().nth(search.limit);
     }
     let mut page = Part::default();
     loop {
-        let parts = match SimpleSearch::of(&search) {
-            Some(simple) => cluster.ask_owners::<SimpleFinder>(&simple, timeout).await?,
-            None => cluster.ask_owners::<Finder>(&search, timeout).await?,
-        };
+        let parts = cluster.ask_owners::<Finder>(&search, timeout).await?;
         let Part { mut found, rest } = Part::merge(parts.into_iter().collect::<Result<_, _>>()?);
         // A document can move between two rounds.
         found.retain(|new| page.found.iter().all(|old| old.id != new.id));

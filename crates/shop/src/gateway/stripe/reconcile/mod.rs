@@ -25,7 +25,6 @@ use quorate_http::{
     routes,
     time::{parse_rfc3339, rfc3339},
 };
-use quorate_runtime::__private::Feature;
 use run::Run;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -110,7 +109,6 @@ pub(crate) async fn reconcile(
     }
     let cursor = cursor.map_or(Some(Cursor::FIRST), |text| Cursor::parse(&text));
     let cursor = cursor.ok_or_else(|| wrong("cursor", "must be the `next_cursor` of a page"))?;
-    cluster.require(Feature::Reconciliation)?;
     let run = Run {
         cluster: &cluster,
         api: &stripe.api,

@@ -16,7 +16,7 @@ use crate::{
             intent::INTENTS,
             list::{DISPUTES, REFUNDS},
             records::{self, Refund, money},
-            routes::{payment_of, readable_report, send, unreadable},
+            routes::{payment_of, send, unreadable},
         },
     },
     order::{self, PaymentTrack, lists},
@@ -250,7 +250,6 @@ impl Run<'_> {
     ) -> Found {
         let mut difference = difference.of_payment(before.id(), before.state());
         if let Some(report) = report.filter(|_| self.apply) {
-            let report = readable_report(self.cluster, before.state(), report)?;
             send(self.cluster, before.id(), Command::GatewayReported { authorization, report, deferrals: 0 }).await?;
             difference.resolved =
                 is_resolved(&History::read(self.cluster, before.id(), Consistency::Linearizable).await?);

@@ -1,0 +1,107 @@
+//! Clusters in which some nodes speak the protocol of the last release.
+
+use crate::support::harness::{PATIENCE, wait_until};
+use quorate::{Cluster, Config, cluster::Environment};
+use quorate_http::problem::{Code, Problem};
+use quorate_net::transport::{PROTOCOLS, memory::Network};
+use quorate_runtime::__private::Feature;
+use quorate_storage::{MemoryStorage, Storage};
+use std::{sync::Arc, time::Duration};
+
+const OLD: u16 = *PROTOCOLS.start();
+const NEW: u16 = *PROTOCOLS.end();
+const SEEDS: [&str; 3] = ["n1", "n2", "n3"];
+/// Long enough for every background check of a node. The clock is paused.
+const SETTLED: Duration = Duration::from_secs(12);
+
+/// Uses a feature as its callers do, and returns `true` if that has had its effect. Each new feature needs an arm.
+async fn takes_effect(feature: Feature, node: &Node) -> bool {
+    match feature {
+        Feature::StoredProtocol => {
+            tokio::time::sleep(SETTLED).await;
+            node.network.protocols_of(node.name) == Some(NEW..=NEW)
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_feature_waits_for_the_last_node() {
+    let [first, _second, last] = start([NEW, NEW, OLD]).await;
+    for &feature in Feature::ALL {
+        assert_eq!(feature.since(), NEW, "every member has {feature:?}, so delete its gate");
+        assert!(!takes_effect(feature, &first).await, "{feature:?} is used beside an old node");
+        let refusal = Problem::from(first.cluster.require(feature).unwrap_err());
+        assert!(refusal.code == Code::Upgrading && refusal.detail.ends_with(": n3"), "{refusal:?}");
+    }
+    let _last = last.restart(NEW).await;
+    wait_until("n1 knows of the upgrade", PATIENCE, || async { first.cluster.common_protocol() == NEW }).await;
+    for &feature in Feature::ALL {
+        first.cluster.require(feature).unwrap();
+        assert!(takes_effect(feature, &first).await, "{feature:?} is refused after the upgrade");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_joins_or_restarts_while_a_member_is_down_knows_the_common_version() {
+    for version in [OLD, NEW] {
+        let [first, second, last] = start([NEW, NEW, version]).await;
+        tokio::time::sleep(SETTLED).await;
+        last.cluster.shutdown().await;
+        let first = first.restart(NEW).await;
+        let added = Node::empty(&second.network, "n4", NEW).await;
+        added.cluster.ready(PATIENCE).await.unwrap();
+        assert_eq!([&first, &second, &added].map(|node| node.cluster.common_protocol()), [version; 3]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_node_can_join_only_until_the_upgrade_has_ended() {
+    for (version, members) in [(OLD, 4), (NEW, 3)] {
+        let nodes = start([NEW, NEW, version]).await;
+        tokio::time::sleep(SETTLED).await;
+        let _added = Node::empty(&nodes[0].network, "n4", OLD).await;
+        tokio::time::sleep(SETTLED).await;
+        assert_eq!((nodes[0].cluster.members().len(), nodes[0].cluster.common_protocol()), (members, version));
+    }
+}
+
+struct Node {
+    name: &'static str,
+    network: Network,
+    storage: Arc<dyn Storage>,
+    cluster: Cluster,
+}
+
+impl Node {
+    async fn empty(network: &Network, name: &'static str, protocol: u16) -> Self {
+        Self::start(network.clone(), name, Arc::new(MemoryStorage::new()), protocol).await
+    }
+
+    async fn start(network: Network, name: &'static str, storage: Arc<dyn Storage>, protocol: u16) -> Self {
+        let mut config = Config::for_node(name, "");
+        config.node.listen = name.into();
+        config.node.seeds = SEEDS.map(String::from).into();
+        config.cluster.shards = 1;
+        network.set_next_protocol(name, protocol);
+        let environment = Environment { storage: storage.clone(), network: network.clone(), gossip: None };
+        let cluster = Cluster::simulated(config, environment).start().await.expect("the node starts");
+        Self { name, network, storage, cluster }
+    }
+
+    async fn restart(self, protocol: u16) -> Self {
+        self.cluster.shutdown().await;
+        let node = Self::start(self.network, self.name, self.storage, protocol).await;
+        node.cluster.ready(PATIENCE).await.expect("the node is ready again");
+        node
+    }
+}
+
+async fn start(protocols: [u16; 3]) -> [Node; 3] {
+    let network = Network::new();
+    let node = |index: usize| Node::empty(&network, SEEDS[index], protocols[index]);
+    let nodes = [node(0).await, node(1).await, node(2).await];
+    for node in &nodes {
+        node.cluster.ready(PATIENCE).await.expect("the cluster is founded");
+    }
+    nodes
+}
