@@ -8,8 +8,6 @@ from typing import Any
 from aiohttp import web
 from localstripe import resources, server  # type: ignore[import-untyped]
 
-import gaps
-
 FILE = Path(sys.argv.pop(1))
 
 
@@ -31,5 +29,4 @@ async def record(request: web.Request, handler: Any) -> Any:
 # It would write its data to a fixed path in /tmp.
 resources.Store.dump_to_disk = lambda _: None
 server.app.middlewares.insert(0, record)
-gaps.fill()
 server.start()

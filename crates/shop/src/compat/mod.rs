@@ -1,4 +1,5 @@
-//! Released types that the routes no longer use.
+//! Released names that the routes no longer use, and the support for localstripe.
 
+pub(crate) mod localstripe;
 pub mod orders;
 pub(crate) mod stock;

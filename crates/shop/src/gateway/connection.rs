@@ -14,7 +14,7 @@ const ONLY: &str = "it may contain only host, port and path";
 /// Maximum length of a response in the log, in characters.
 const LOGGED_CHARS_MAX: usize = 1000;
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     base: BaseUrl,
     api_key: Secret,
     bearer: header::HeaderValue,
@@ -49,6 +49,16 @@ impl Connection {
         let exchange = tokio::time::timeout(limit, self.client.exchange(self.request(key, call)?)).await;
         let late = |_| Error::Unanswered(format!("the gateway did not answer within {limit:?}"));
         exchange.map_err(late)?.map_err(|error| Error::Unanswered(format!("the gateway: {error}")))
+    }
+
+    /// Like [`Self::exchange`]. A body that is no JSON becomes `null`.
+    pub async fn exchange_json(&self, key: &str, call: Call) -> Result<(StatusCode, serde_json::Value), Error> {
+        let (status, body) = self.exchange(key, call).await?;
+        Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
+    }
+
+    pub fn host(&self) -> &str {
+        &self.base.origin.host
     }
 
     /// The beginning of a response's text, for the log. A gateway may quote the API key that it refuses.

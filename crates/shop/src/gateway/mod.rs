@@ -19,8 +19,8 @@
 //! connections and the shop's id.
 
 pub mod cards;
-mod connection;
-mod http;
+pub(crate) mod connection;
+pub(crate) mod http;
 pub mod messages;
 mod options;
 mod progress;

@@ -22,7 +22,7 @@ pub struct Call {
 }
 
 /// `application/x-www-form-urlencoded`.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Form(String);
 
 impl Call {
@@ -111,6 +111,11 @@ impl Form {
         self.0.push_str(&form_encoded(name));
         self.0.push('=');
         self.0.push_str(&form_encoded(value));
+    }
+
+    /// Leaves out the fields whose names begin with `prefix`.
+    pub(crate) fn without(&self, prefix: &str) -> Self {
+        Self(self.0.split('&').filter(|field| !field.starts_with(prefix)).collect::<Vec<_>>().join("&"))
     }
 
     pub fn into_body(self) -> Bytes {

@@ -11,7 +11,7 @@
 //! its key then, an operator settles it.
 
 pub(super) mod answer;
-pub(super) mod call;
+pub(crate) mod call;
 
 pub use call::Call;
 

@@ -9,14 +9,17 @@
 //! | any other | our request or our key is wrong: an operator must act |
 
 use super::StripeGateway;
-use crate::gateway::{
-    Call, Error, Options,
-    connection::Connection,
-    http::{
-        answer::{is_own_fault, is_temporary, reason, word},
-        call::Form,
+use crate::{
+    compat::localstripe,
+    gateway::{
+        Call, Error, Options,
+        connection::Connection,
+        http::{
+            answer::{is_own_fault, is_temporary, reason, word},
+            call::Form,
+        },
+        messages::GatewayResponse,
     },
-    messages::GatewayResponse,
 };
 use hyper::{Method, StatusCode};
 use quorate_client::outbound::Trust;
@@ -48,7 +51,10 @@ const REFUSALS: [&str; 21] = [
     "refund_disputed_payment",
 ];
 
-pub(super) struct Api(Connection);
+pub(super) struct Api {
+    connection: Connection,
+    pub may_be_localstripe: bool,
+}
 
 /// A response of Stripe that is no success.
 #[derive(Debug)]
@@ -60,7 +66,8 @@ pub(super) struct Failure {
 
 impl Api {
     pub fn new(options: &Options, trust: Trust) -> Result<Self, Invalid> {
-        Connection::new(options, trust, &[("stripe-version", StripeGateway::API_VERSION)]).map(Self)
+        let connection = Connection::new(options, trust, &[("stripe-version", StripeGateway::API_VERSION)])?;
+        Ok(Self { may_be_localstripe: localstripe::may_run_at(connection.host()), connection })
     }
 
     /// Reads an object or a list.
@@ -80,8 +87,11 @@ impl Api {
 
     async fn send(&self, key: &str, call: Call) -> Result<Result<Value, Failure>, Error> {
         let path = call.path.clone();
-        let (status, body) = self.0.exchange(key, call).await?;
-        let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let (status, mut body) = if self.may_be_localstripe {
+            Box::pin(localstripe::exchange(&self.connection, key, call)).await?
+        } else {
+            self.connection.exchange_json(key, call).await?
+        };
         if status.is_success() {
             return match body.is_object() {
                 true => Ok(Ok(body)),
@@ -91,7 +101,7 @@ impl Api {
         let failure = Failure { status, error: body.get_mut("error").map(Value::take).unwrap_or_default() };
         if !failure.is_card_error() && !is_temporary(status) {
             // The rest of the error can hold the intent, with its client secret.
-            let said = self.0.for_the_log(failure.text("message"));
+            let said = self.connection.for_the_log(failure.text("message"));
             tracing::warn!(%key, %path, %said, "Stripe refused a request: {}", failure.summary());
         }
         Ok(Err(failure))
@@ -166,6 +176,22 @@ mod tests {
 
     fn answer(status: u16, error: Value) -> Result<GatewayResponse, Error> {
         Failure { status: StatusCode::from_u16(status).expect("a status"), error }.into_answer(&["payment_method"])
+    }
+
+    /// Sends no request.
+    #[test]
+    fn localstripe_is_never_assumed_at_an_address_of_stripe() {
+        for (url, expected) in [
+            (None, false),
+            (Some("https://API.Stripe.com.:443/"), false),
+            (Some("https://stripe.com"), false),
+            (Some("http://127.0.0.1:8420"), true),
+            (Some("https://localstripe.example"), true),
+        ] {
+            let options =
+                serde_json::from_value(json!({"kind": "stripe", "api_key": "sk_test_1", "base_url": url})).unwrap();
+            assert_eq!(Api::new(&options, Trust::system()).unwrap().may_be_localstripe, expected, "{url:?}");
+        }
     }
 
     #[test]

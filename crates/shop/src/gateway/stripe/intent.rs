@@ -22,7 +22,7 @@ use crate::{
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-pub(super) const INTENTS: &str = "/v1/payment_intents";
+pub(crate) const INTENTS: &str = "/v1/payment_intents";
 const AUTOMATIC_METHODS: &str = "automatic_payment_methods";
 /// The parameters that name something of the customer's.
 const INPUTS: [&str; 3] = ["payment_method", "confirmation_token", "customer"];

@@ -1,12 +1,17 @@
 //! Reads Stripe's lists, page by page.
 
 use super::api::{Api, id_of};
-use crate::gateway::{Error, http::call::escaped};
+use crate::{
+    compat::localstripe,
+    gateway::{Error, http::call::escaped},
+};
 use serde_json::Value;
 use std::time::Duration;
 
-pub(super) const REFUNDS: &str = "/v1/refunds";
-pub(super) const DISPUTES: &str = "/v1/disputes";
+pub(crate) const REFUNDS: &str = "/v1/refunds";
+pub(crate) const DISPUTES: &str = "/v1/disputes";
+/// The filter by date. It is the last parameter of its request.
+pub(crate) const SINCE: &str = "&created%5Bgte%5D=";
 /// Objects in one page. The page must fit into [`quorate_client::outbound::ANSWER_BYTES_MAX`].
 const PAGE_SIZE: usize = 25;
 /// The page sizes of further tries: much metadata can make a page too large, and Stripe can be busy.
@@ -51,7 +56,11 @@ impl Api {
 
     async fn page_since(&self, list: &str, since_s: u64, after: Option<&str>, size: usize) -> Result<Page, Error> {
         let page = starting_after(format!("{list}?limit={size}"), after);
-        Page::of(self.get(format!("{page}&created%5Bgte%5D={since_s}")).await?)
+        let mut page = Page::of(self.get(format!("{page}{SINCE}{since_s}")).await?)?;
+        if self.may_be_localstripe {
+            localstripe::drop_older(&mut page.objects, since_s);
+        }
+        Ok(page)
     }
 }
 

@@ -15,8 +15,8 @@
 mod amount;
 mod api;
 pub(crate) mod event;
-mod intent;
-mod list;
+pub(crate) mod intent;
+pub(crate) mod list;
 pub(crate) mod reconcile;
 pub(crate) mod records;
 mod refund;
