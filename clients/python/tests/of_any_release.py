@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+from typing import Literal
 
 import pydantic
 
@@ -18,12 +19,30 @@ class Strict(Plan, extra="forbid"):
     pass
 
 
+class Seat(pydantic.BaseModel):
+    kind: Literal["seat"] = "seat"
+
+
+class Site(pydantic.BaseModel):
+    kind: Literal["site"] = "site"
+
+
+class Tagged(Strict):
+    """Pydantic needs the unset tag, so even the argument of a task has `$unset`."""
+
+    unit: Seat | Site = pydantic.Field(discriminator="kind")
+
+
+def example(model):
+    return Tagged(customer="ada", unit=Site()) if model is Tagged else model(customer="ada")
+
+
 def declare(app, name, model):
     def echo(plan: model) -> model:
         return plan
 
     def make() -> model:
-        return model(customer="ada")
+        return example(model)
 
     async def flow(ctx, plan: model) -> model:
         return await ctx.step(echo, plan)
@@ -51,12 +70,12 @@ def outcome(worker, model, way, key):
         got = declare(app, f"{worker}.{model.__name__}", model)[way](key)
     except ApiError as error:
         return error.code
-    return "ok" if type(got) is model and dict(got) == {"customer": "ada", "seats": 1} else repr(got)
+    return "ok" if type(got) is model and got.model_dump() == example(model).model_dump() else repr(got)
 
 
 app = Quorate(timeout=60)
 if __name__ == "__main__":
     print(json.dumps([outcome(*call) for call in json.loads(sys.argv[1])]))
 else:
-    for one in (Plan, Strict):
+    for one in (Plan, Strict, Tagged):
         declare(app, f"{os.environ['RELEASE']}.{one.__name__}", one)

@@ -37,20 +37,9 @@ class Special(Change):
     pass
 
 
-class Event(pydantic.BaseModel):
+class Event(pydantic.BaseModel, extra="forbid"):
     id: UUID = pydantic.Field(default_factory=uuid4)
     note: str = ""
-
-
-class Strict(Event, extra="forbid"):
-    pass
-
-
-class Tolerant(Strict):
-    @pydantic.model_validator(mode="before")
-    @classmethod
-    def ignore_mark(cls, data):
-        return {name: item for name, item in data.items() if name != "$unset"} if isinstance(data, dict) else data
 
 
 class Events(pydantic.RootModel[list[Event]]):
@@ -97,9 +86,7 @@ def sent(task, value):
         changed(Change(), lambda model: model.others.append(Address(zip="1"))),
         changed(Change(), lambda model: setattr(model, "phone", "555")),
         Event(),
-        Strict(id=uuid4()),
-        Tolerant(),
-        Events([Event(id=uuid4()), Event(id=uuid4(), note="")]),
+        Events([Event(), Event(note="")]),
         Open(color="red"),
     ],
 )
@@ -135,17 +122,31 @@ def test_a_result_may_lose_its_private_attributes():
     assert task_with(Open).parameters.dump_result(model) == {"size": 2}
 
 
-@pytest.mark.parametrize("model", [Event(), Strict(), Events([Event()]), Open(color="red"), Change(phone="1")])
-def test_pydantic_itself_reads_each_form_as_release_0_1_2_does(model):
-    task = task_with(type(model))
-    as_input = task.parameters.with_use("input").dump([model], {})[0][0]
-    for data in (sent(task, model), as_input, task.parameters.dump_result(model)):
-        assert type(model).model_validate_json(json.dumps(data)).model_dump() == model.model_dump()
+def test_a_validator_that_removes_the_list_of_unset_fields_does_no_harm():
+    class Tolerant(Event):
+        @pydantic.model_validator(mode="before")
+        @classmethod
+        def ignore_mark(cls, data):
+            return {name: item for name, item in data.items() if name != "$unset"}
+
+    model = Tolerant()
+    parameters = task_with(Tolerant).parameters
+    assert observed(parameters.load_result(parameters.dump_result(model))) == observed(model)
 
 
-def test_a_random_default_of_a_strict_model_arrives_as_set():
-    model = Strict()
-    assert task_with(Strict).parameters.dump_result(model) == {"id": str(model.id)}
+@pytest.mark.parametrize("extra", ["ignore", "forbid", "allow"])
+def test_a_recorded_value_keeps_its_default_after_a_deploy(extra):
+    class Before(pydantic.BaseModel, extra=extra):
+        seats: int = 1
+
+    class After(pydantic.BaseModel, extra=extra):
+        seats: int = 5
+
+    writer = task_with(Before).parameters.with_use("input")
+    reader = task_with(After).parameters
+    [as_input], _ = reader.load_recorded(*writer.dump([Before()], {}))
+    as_result = reader.load_recorded_result(writer.dump_result(Before()))
+    assert observed(as_input) == observed(as_result) == (After, {"seats": 1}, {}, set())
 
 
 @pytest.mark.parametrize("extra", ["ignore", "forbid", "allow"])
@@ -169,14 +170,13 @@ def test_a_union_keeps_models_apart_that_differ_only_in_unset_fields(extra):
         calls = [parameters.with_use(use).dump([model], {}) for use in ("argument", "input")]
         result = parameters.load_recorded_result(parameters.dump_result(model))
         for arrived in (result, *(parameters.load(*call)[0][0] for call in calls)):
-            assert (type(arrived), arrived.model_dump()) == (type(model), model.model_dump())
-            assert "age" not in arrived.model_fields_set
+            assert observed(arrived) == observed(model)
 
 
 def test_a_union_reads_the_strict_model_that_release_0_1_3_has_stored():
     stored = {"id": str(uuid4()), "note": "", "$unset": [["note"]]}
-    model = task_with(Address | Strict).parameters.load_result(stored)
-    assert (type(model), model.model_fields_set) == (Strict, {"id"})
+    model = task_with(Address | Event).parameters.load_result(stored)
+    assert (type(model), model.model_fields_set) == (Event, {"id"})
 
 
 @pytest.mark.parametrize(

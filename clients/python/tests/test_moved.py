@@ -13,16 +13,14 @@ from quorate_client import ActorRejectedError, CursorGoneError, RunningStep
 from quorate_client.current import framework
 from quorate_client.durable.receivers import Inbox
 from quorate_client.worker.tracebacks import describe
-
-RELEASES = ["5c24d06", "1fec3ed8", "8cdfad10"]
-"""The releases with a Python client, oldest first."""
+from releases import COMMITS
 
 
 def released_names() -> dict[str, set[str]]:
     """The public names that each module of any release has defined. Older modules come first."""
     modules: dict[str, set[str]] = {}
     records = Path(__file__).parents[3].glob("tests/releases/released/*/python")
-    for release in sorted(records, key=lambda record: RELEASES.index(record.parent.name)):
+    for release in sorted(records, key=lambda record: COMMITS.index(record.parent.name)):
         for stub in sorted(release.rglob("*.pyi")):
             module = ".".join(stub.relative_to(release).with_suffix("").parts).removesuffix(".__init__")
             names = map(defined_name, ast.parse(stub.read_text()).body)

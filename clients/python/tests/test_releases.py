@@ -13,54 +13,61 @@ import pytest
 from conftest import HERE
 from quorate_client import ConflictError
 from quorate_client.testing.node import node_in_memory
+from releases import COMMITS, PRESENT, WITH_MODELS, sources_of
 
-OLDER, LAST, PRESENT = ALL = "1fec3ed8", "8cdfad10", "present"
-SOURCES = "clients/python/src"
-MODELS = "Plan", "Strict"
+OLDER, LAST = COMMITS[-2:]
+ALL = OLDER, LAST, PRESENT
+MODELS = "Plan", "Strict", "Tagged"
 KEYED = "task", "batch", "workflow", "actor"
-
-
-def sources_of(release, tmp_path_factory):
-    root = HERE.parents[2]
-    if release != PRESENT:
-        archive = subprocess.check_output(["git", "archive", release, SOURCES], cwd=root)
-        root = tmp_path_factory.mktemp(release)
-        subprocess.run(["tar", "-xC", root], input=archive, check=True)
-    return str(root / SOURCES)
 
 
 @pytest.fixture(scope="module")
 def failures(tmp_path_factory):
     """Starts a worker of each release. Returns a function that makes calls, and returns the wrong outcomes."""
-    environments = {}
+
+    def environment(release):
+        own = {"QUORATE_URL": url, "RELEASE": release, "PYTHONPATH": sources_of(release, tmp_path_factory)}
+        return os.environ | own
 
     def call(caller, calls):
         command = [sys.executable, "of_any_release.py", json.dumps(calls)]
-        outcomes = json.loads(subprocess.check_output(command, cwd=HERE, env=environments[caller]))
+        outcomes = json.loads(subprocess.check_output(command, cwd=HERE, env=environment(caller)))
         return {one: outcome for one, outcome in zip(calls, outcomes, strict=True) if outcome != "ok"}
 
     with node_in_memory() as url, contextlib.ExitStack() as workers:
         for release in ALL:
-            own = {"QUORATE_URL": url, "RELEASE": release, "PYTHONPATH": sources_of(release, tmp_path_factory)}
-            environments[release] = os.environ | own
             command = [sys.executable, "-m", "quorate_client.worker.cli", "of_any_release:app"]
-            workers.callback(workers.enter_context(subprocess.Popen(command, cwd=HERE, env=os.environ | own)).kill)
+            workers.callback(workers.enter_context(subprocess.Popen(command, cwd=HERE, env=environment(release))).kill)
         yield call
 
 
 @pytest.mark.parametrize("caller", ALL)
 def test_each_worker_returns_the_model_to_each_caller(failures, caller):
-    calls = itertools.product(ALL, MODELS, ("result", *KEYED), [caller])
-    # The older release cannot read a strict model of the last one, and neither of them can be changed.
-    calls = [call for call in calls if {caller, call[0]} != {OLDER, LAST} or call[1] != "Strict"]
+    # Two releases cannot be changed, so only their calls to and from this checkout matter.
+    workers = ALL if caller == PRESENT else [PRESENT]
+    calls = list(itertools.product(workers, MODELS, ("result", *KEYED), [caller]))
     assert failures(caller, calls) == {}
 
 
-@pytest.mark.parametrize("first", [OLDER, LAST])
+@pytest.mark.parametrize("first", WITH_MODELS)
 def test_this_client_repeats_the_call_of_a_release(failures, first):
     calls = list(itertools.product([PRESENT], MODELS, KEYED, [f"begun-by-{first}"]))
     assert failures(first, calls) == {}
     assert failures(PRESENT, calls) == {}
+
+
+def test_the_last_two_releases_repeat_the_call_of_this_client(failures):
+    calls = list(itertools.product([PRESENT], MODELS, KEYED, ["begun-here"]))
+    for caller in (PRESENT, LAST, OLDER):
+        assert failures(caller, calls) == {}, caller
+
+
+@pytest.mark.parametrize("release", WITH_MODELS)
+def test_this_client_continues_the_run_and_the_actor_of_a_release(release, tmp_path_factory):
+    with node_in_memory() as url:
+        for client, part in [(release, "begin"), (PRESENT, "finish")]:
+            environment = os.environ | {"QUORATE_URL": url, "PYTHONPATH": sources_of(client, tmp_path_factory)}
+            subprocess.run([sys.executable, "partial_updates.py", part], cwd=HERE, env=environment, check=True)
 
 
 def test_each_release_repeats_the_start_of_each_other_one(failures):

@@ -9,6 +9,7 @@ from ..transport.batches import fitting
 from ..transport.http import Caller, decode, encode, fresh_key
 from ..types import TaskInfo
 from ..values.envelopes import ValueCodec, each, sealed_call
+from ..values.models import RELEASED_ARGUMENTS
 from .repeats import in_any_form
 from .task import Signature, encode_all
 
@@ -61,6 +62,7 @@ async def enqueue_call(caller: Caller, call: Signature[Any], task: bytes) -> Tas
         lambda body: enqueue(caller, body, key, queue=call.queue),
         task,
         lambda use: call.with_use(use).request(traced=False) if key else task,
+        RELEASED_ARGUMENTS,
     )
 
 
@@ -72,6 +74,7 @@ async def enqueue_calls(
         lambda bodies: enqueue_all(caller, bodies, key),
         tasks,
         lambda use: encode_all(call.with_use(use) for call in calls) if key else tasks,
+        RELEASED_ARGUMENTS,
     )
 
 

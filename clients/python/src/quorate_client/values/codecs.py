@@ -34,6 +34,19 @@ _COLLECTIONS: dict[Any, type] = {
 _ITERABLE = (list, tuple, set, frozenset, deque)
 _JSON_TYPES: dict[Any, tuple[type, ...]] = {str: (str,), int: (int,), float: (int, float), bool: (bool,)}
 _MISMATCH = (TypeError, ValueError, ArithmeticError)
+_OTHER_FORMS: dict[models.Use, tuple[models.Use, ...]] = {
+    "argument": ("input", "0.1.4", "0.1.4 state"),
+    "input": ("argument", "0.1.4", "0.1.4 state"),
+    "result": ("argument", "0.1.4", "0.1.4 state"),
+    "state": ("0.1.4 state",),
+    "0.1.2": ("0.1.4 state",),
+    "0.1.3": ("0.1.4 state",),
+    "0.1.4": ("0.1.4 state",),
+    "0.1.4 argument": ("0.1.4", "0.1.4 state"),
+    "0.1.4 state": (),
+}
+"""A union tries these forms if the usual form of a model looks like another member. The exact forms come first. Those
+of 0.1.4 follow, so that a union accepts the values that it accepted there."""
 
 
 @dataclass(frozen=True)
@@ -369,14 +382,13 @@ def _union(hints: list[Any], scope: Scope) -> Codec:
         return readers[0]
 
     def forms(at: int, value: Any, preferred: Any) -> abc.Iterator[Any]:
-        """A model without its unset fields may look like another member. The later forms have more of them."""
-        # Earlier releases expect all fields in an input or a result. Without them, they take the first reader.
+        """The JSON that may stand for a value of one member, the preferred form first."""
+        # Release 0.1.4 wrote all fields of an input if an earlier member could read the shorter form.
         earlier = members[: order.index(at)]
-        if scope.use in ("argument", *models.RELEASES) or not any(_reads(one, preferred) for one in earlier):
+        if scope.use != "0.1.4" or not any(_reads(one, preferred) for one in earlier):
             yield preferred
-        if scope.use == "argument":
-            yield with_use(at, "result").dump(value)
-        yield with_use(at, "state").dump(value)
+        for use in _OTHER_FORMS[scope.use]:
+            yield with_use(at, use).dump(value)
 
     def to_json(value: Any) -> Any:
         refusal = None

@@ -3,7 +3,8 @@
 Pydantic's JSON does not say which fields were set. So unset fields are either left out, or the member `$unset` lists
 their paths. The second form also keeps the value of a `default_factory`, and of a default that a deploy changes.
 
-Release 0.1.2 passes `$unset` to pydantic. So only a model that ignores unknown members gets it.
+Release 0.1.2 never wrote `$unset`. Release 0.1.4 wrote it only for a model that ignores unknown members. Their forms
+lose information, but the repeat of a call must have the same body as the call, so `dump` can still write them.
 """
 
 from __future__ import annotations
@@ -16,12 +17,16 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Any, Literal, get_args, get_origin
 
-Use = Literal["argument", "input", "result", "state", "0.1.2", "0.1.3"]
+Use = Literal["argument", "input", "result", "state", "0.1.2", "0.1.3", "0.1.4", "0.1.4 argument", "0.1.4 state"]
 """The `argument` of a task leaves out what it can. The `input` of a run and a `result` are kept for long, so they have
 all fields. A result that would change in a detail still passes, because its work is done. The `state` of an actor is
-like a result, and never leaves out a field. The number of a release stands for the form of its inputs."""
+like a result. The number of a release alone stands for the form of its inputs."""
 
-RELEASES: tuple[Use, ...] = "0.1.2", "0.1.3"
+RELEASES: tuple[Use, ...] = "0.1.4", "0.1.3", "0.1.2"
+"""The forms that releases gave to an input."""
+
+RELEASED_ARGUMENTS: tuple[Use, ...] = "0.1.4 argument", "0.1.2"
+"""The other forms that releases gave to the argument of a task."""
 
 UNSET = "$unset"
 _ROOT = "$root"
@@ -36,12 +41,14 @@ def is_model(value: object) -> bool:
 
 def dump(kind: Any, value: Any, use: Use) -> Any:
     """Raises `TypeError` if the model would change on the way."""
-    data = _exact_form(kind, value, use)
-    if not _is_marked(data) or use == "0.1.3":
+    data = _exact_form(kind, value, "argument" if use == "0.1.4 argument" else use)
+    if not _is_marked(data):
         return data
-    if use != "0.1.2" and _ignores_mark(kind, data):
-        return data
-    return _unmarked(data) if use in ("0.1.2", "state") else _without_defaults(kind, data)
+    if use == "0.1.2":
+        return _unmarked(data)
+    if use.startswith("0.1.4") and not _ignores_mark(kind, data):
+        return _unmarked(data) if use == "0.1.4 state" else _without_defaults(kind, data)
+    return data
 
 
 def load(kind: Any, data: Any) -> Any:
@@ -105,7 +112,7 @@ def _ignores_mark(kind: Any, data: dict[str, Any]) -> bool:
 
 
 def _without_defaults(kind: Any, marked: dict[str, Any]) -> Any:
-    """Leaves out the unset fields that a reader gets back. Any other one, such as a random id, arrives as set."""
+    """The form of 0.1.4: it lacks the unset fields that have their default. Others, such as a random id, become set."""
     value = load(kind, marked)
     for _, model in _models(value, []):
         for name, field in type(model).model_fields.items():

@@ -106,7 +106,11 @@ class WorkflowDef(Startable[P, R], Generic[P, R]):
             async def send(data: Any) -> None:
                 # The cluster keeps a refusal under its idempotency key.
                 own = headers | conditions() if signal or "reuse" in body else headers
-                await starts.start(caller, handle.kind, handle.key, body | {"input": data}, own)
+                request = body | {"input": data}
+                if data is not body["input"]:
+                    # The run may have ended meanwhile. An earlier form loses unset fields, so it must not replace it.
+                    request.pop("reuse", None)
+                await starts.start(caller, handle.kind, handle.key, request, own)
 
             await in_any_form(send, body["input"], functools.partial(self.dump_input, args, kwargs))
 
