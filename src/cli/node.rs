@@ -27,8 +27,7 @@ use std::{
 
 pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     let loaded = config::load(&args.settings)?;
-    let owner_priority = loaded.owner_priority();
-    let Loaded { config, sources } = loaded;
+    let Loaded { config, sources } = loaded.clone();
     // A configuration from a pipe cannot be read again.
     if config.node.memory_max.is_some() && args.settings.config.as_ref().is_none_or(|file| file.is_file()) {
         super::allocator::restart_with_fixed_threshold();
@@ -59,7 +58,7 @@ pub(super) fn run(args: &args::Node) -> Result<(), Failure> {
     }
     try_cluster_port(&config)?;
     let runtime = super::multi_threaded()?;
-    let result = runtime.block_on(live(config, owner_priority, http, args));
+    let result = runtime.block_on(live(loaded, http, args));
     // A thread that is still blocked after the drain must not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     if let Some(spans) = spans {
@@ -92,14 +91,15 @@ impl NoSpans {
 }
 
 /// Starts the node, serves, and drains after a signal. Ends at once after a fatal error.
-async fn live(config: Config, owner_priority: u32, http: TcpListener, args: &args::Node) -> Result<(), Failure> {
+async fn live(loaded: Loaded, http: TcpListener, args: &args::Node) -> Result<(), Failure> {
+    let config = &loaded.config;
     let mut signals = Signals::listen()?;
     survive_reload_signals()?;
     if args.drain_on_stdin_eof {
         signals = signals.and_stdin();
     }
     let cluster = tokio::select! {
-        started = serve::start(config.clone(), owner_priority, args.allow_faults) => started.map_err(refused)?,
+        started = serve::start(loaded.clone(), args.allow_faults) => started.map_err(refused)?,
         why = signals.next() => {
             // The node has no shards to hand over yet.
             output::note(&format!("{why}: {} stops during its start", config.node.name));

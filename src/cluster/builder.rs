@@ -164,7 +164,7 @@ impl Builder {
     }
 
     /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
-    /// [`Loaded::owner_priority`](crate::config::Loaded::owner_priority) has the value from a configuration.
+    /// [`Loaded::into_builder`](crate::config::Loaded::into_builder) takes the value from a configuration.
     pub fn owner_priority(self, priority: u32) -> Self {
         self.map(|runtime| runtime.owner_priority(priority))
     }
@@ -216,7 +216,7 @@ impl Builder {
         self
     }
 
-    pub(super) fn map(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
+    pub(crate) fn map(self, change: impl FnOnce(AppBuilder) -> AppBuilder) -> Self {
         Self { runtime: change(self.runtime), ..self }
     }
 

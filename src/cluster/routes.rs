@@ -1,7 +1,7 @@
 //! The HTTP routes of a node: its own, and those of the registered apps.
 
 use super::{AppBuilder, Cluster};
-use crate::config::{Config, OWNER_PRIORITY};
+use crate::config::Config;
 use axum::{Router, extract::FromRef};
 use quorate_http::{__private::ScopedRoute, Api, App, Interface, RouteGroup};
 use std::sync::LazyLock;
@@ -97,8 +97,7 @@ impl Cluster {
 
     pub(crate) fn interface(&self, options: &quorate_http::Options) -> Interface {
         let mounted = self.mounted();
-        let mut shown = mounted.config.shown();
-        shown[OWNER_PRIORITY] = self.0.owner_priority().into();
+        let shown = mounted.config.shown(self.0.added_keys());
         let mut interface = Interface::new(self.0.clone(), options.clone()).config(shown);
         // A program may serve a further port with tokens of its own.
         let own = &mounted.config.http;

@@ -6,6 +6,7 @@
 
 #![allow(deprecated, reason = "these modules refer to each other")]
 
+mod config;
 pub(crate) mod format_1;
 pub(crate) mod nested;
 pub(crate) mod root;

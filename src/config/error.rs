@@ -4,7 +4,7 @@ use super::{Source, secret};
 use std::{fmt, path::PathBuf};
 
 /// Shown for a key without a value. It is not a secret.
-pub(super) const UNSET: &str = "unset";
+pub(crate) const UNSET: &str = "unset";
 
 /// The reason why a configuration was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -60,7 +60,7 @@ pub struct Problem {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Setting {
+pub(crate) struct Setting {
     pub key: String,
     /// As TOML. `None` if the key itself is the problem.
     pub value: Option<String>,
@@ -68,7 +68,7 @@ pub(super) struct Setting {
 }
 
 impl Problem {
-    pub(super) fn new(settings: Vec<Setting>, what: impl Into<String>, fix: impl Into<String>) -> Self {
+    pub(crate) fn new(settings: Vec<Setting>, what: impl Into<String>, fix: impl Into<String>) -> Self {
         Self { settings, what: what.into(), fix: fix.into() }
     }
 

@@ -3,9 +3,10 @@
 use super::{
     Config, Error, Problem, Source, Sources,
     error::Setting,
-    schema::{Kind, Schema},
+    schema::{self, Kind, Schema},
     secret, validate,
 };
+use quorate_runtime::__private::AddedKeys;
 use serde_json::{Map, Value};
 use std::{
     collections::BTreeMap,
@@ -69,12 +70,6 @@ impl Loaded {
             reader.text(&given.key, given.value, Source::Flag(given.flag));
         }
         reader.finish()
-    }
-
-    /// The value of `node.owner_priority`, for [`Builder::owner_priority`](crate::Builder::owner_priority).
-    #[must_use]
-    pub fn owner_priority(&self) -> u32 {
-        self.sources.later.owner_priority
     }
 }
 
@@ -182,8 +177,9 @@ impl Reader {
     fn candidates(&mut self, key: &str, values: Vec<Value>, source: Source) {
         let mut refusal = None;
         for value in values {
-            match self.try_alone(key, &value) {
-                Ok(()) => {
+            // With defaults for all other keys, an error is about this one.
+            match parse([(key.to_owned(), value.clone())].into()).map_err(|error| error.to_string()) {
+                Ok(_) => {
                     self.values.insert(key.to_owned(), value);
                     return self.sources.set(key, source);
                 }
@@ -198,16 +194,6 @@ impl Reader {
             let reason = if quotes { "not a value of the right type".into() } else { reason };
             self.problem(key, Some(value.to_string()), source, reason, fix);
         }
-    }
-
-    /// Checks `key` = `value` with defaults for everything else. This finds the key that causes an error.
-    fn try_alone(&self, key: &str, value: &Value) -> Result<(), String> {
-        if let Some(checked) = self.sources.later.clone().set(key, value) {
-            return checked;
-        }
-        let mut alone = Map::new();
-        insert(&mut alone, key, value.clone());
-        serde_json::from_value::<Config>(Value::Object(alone)).map(|_| ()).map_err(|error| error.to_string())
     }
 
     fn example(&self, key: &str) -> String {
@@ -241,23 +227,29 @@ impl Reader {
         if !self.problems.is_empty() {
             return Err(Error::Invalid(self.problems));
         }
-        let mut tree = Map::new();
-        for (key, value) in self.values {
-            if self.sources.later.set(&key, &value).is_none() {
-                insert(&mut tree, &key, value);
-            }
-        }
         // Each value was accepted alone, and the types do not depend on each other.
-        let mut config: Config = serde_json::from_value(Value::Object(tree)).map_err(|error| {
+        let (mut config, added) = parse(self.values).map_err(|error| {
             let setting = Setting { key: "configuration".into(), value: None, source: Source::Default };
             Error::Invalid(vec![Problem::new(vec![setting], error.to_string(), "correct the value it names")])
         })?;
         if self.sources.of("cluster.shards") == Source::Default {
             config.cluster.shards = default_shards(config.node.seeds.len());
         }
+        self.sources.added = added;
         validate::check(&config, &self.sources)?;
         Ok(Loaded { config, sources: self.sources })
     }
+}
+
+/// Gives each value to the struct that has its key.
+fn parse(values: BTreeMap<String, Value>) -> serde_json::Result<(Config, AddedKeys)> {
+    let added_keys = schema::leaves(&AddedKeys::default());
+    let mut released = Map::new();
+    let mut added = Map::new();
+    for (key, value) in values {
+        insert(if added_keys.contains_key(&key) { &mut added } else { &mut released }, &key, value);
+    }
+    Ok((serde_json::from_value(released.into())?, serde_json::from_value(added.into())?))
 }
 
 fn expand_paths(value: &mut Value, config_dir: &Path) {

@@ -14,14 +14,13 @@
 //!
 //! This module does not interpret options; the component that owns them does.
 
-mod error;
-mod later;
+pub(crate) mod error;
 mod load;
 #[cfg(feature = "http")]
 mod memory;
 #[cfg(feature = "cli")]
 mod open_files;
-mod schema;
+pub(crate) mod schema;
 mod secret;
 mod show;
 mod source;
@@ -31,7 +30,6 @@ mod validate;
 mod tests;
 
 pub use error::{Error, Problem};
-pub(crate) use later::OWNER_PRIORITY;
 #[cfg(feature = "cli")]
 pub(crate) use load::{CONFIG_DIR, default_shards, given_values};
 pub use load::{Loaded, Override};
@@ -109,20 +107,14 @@ impl Config {
     ///
     /// # Errors
     /// The file cannot be read or parsed, a key is unknown, a value has the wrong type, or values contradict each
-    /// other. The error contains all problems. `node.owner_priority` has no field here, so it needs [`Loaded::load`].
+    /// other. The error contains all problems. A key without a field here, such as `node.owner_priority`, needs
+    /// [`Loaded::load`].
     pub fn load(
         file: Option<&Path>,
         env: impl Iterator<Item = (String, String)>,
         overrides: impl IntoIterator<Item = Override>,
     ) -> Result<Self, Error> {
-        let loaded = Loaded::load(file, env, overrides)?;
-        if loaded.owner_priority() == later::LaterNodeKeys::default().owner_priority {
-            return Ok(loaded.config);
-        }
-        let setting =
-            error::Setting { key: OWNER_PRIORITY.into(), value: None, source: loaded.sources.of(OWNER_PRIORITY) };
-        let fix = "read the configuration with `Loaded::load`, and pass its `owner_priority()` to the builder";
-        Err(Error::Invalid(vec![Problem::new(vec![setting], "this program would ignore it", fix)]))
+        Loaded::load(file, env, overrides)?.into_config()
     }
 
     /// Checks the rules that types cannot express: ranges, and values that contradict each other.
@@ -131,25 +123,5 @@ impl Config {
     /// [`Error::Invalid`] with every problem found.
     pub fn validate(&self) -> Result<(), Error> {
         validate::check(self, &Sources::in_code(self))
-    }
-
-    /// The part for the runtime.
-    pub(crate) fn runtime(&self) -> quorate_runtime::Config {
-        quorate_runtime::Config {
-            node: self.node.clone(),
-            cluster: self.cluster.clone(),
-            transport: self.transport.clone(),
-            membership: self.membership.clone(),
-            storage: self.storage.clone(),
-            replication: self.replication.clone(),
-            shard: self.shard.clone(),
-        }
-    }
-
-    /// Combines a runtime configuration with defaults for the other sections.
-    #[cfg_attr(not(feature = "http"), expect(clippy::needless_update, reason = "features add the other fields"))]
-    pub(crate) fn of(runtime: quorate_runtime::Config) -> Self {
-        let quorate_runtime::Config { node, cluster, transport, membership, storage, replication, shard } = runtime;
-        Self { node, cluster, transport, membership, storage, replication, shard, ..Self::default() }
     }
 }

@@ -7,9 +7,8 @@ impl Config {
     /// The configuration as TOML, with the source of each value. Secrets are redacted.
     #[must_use]
     pub fn show(&self, sources: &Sources) -> String {
-        let mut rows: Vec<Row> = schema::leaves(self)
+        let mut rows: Vec<Row> = schema::all_leaves(self, &sources.added)
             .into_iter()
-            .chain(sources.later.leaves())
             .map(|(key, value)| Row::new(&key, value, sources))
             .collect();
         // TOML requires a section's own keys before the tables inside it.
@@ -30,9 +29,12 @@ impl Config {
 
     /// The value of each key. Secrets are redacted.
     #[cfg(feature = "http")]
-    pub(crate) fn shown(&self) -> Value {
+    pub(crate) fn shown(&self, added: &quorate_runtime::__private::AddedKeys) -> Value {
         Value::Object(
-            schema::leaves(self).into_iter().map(|(key, value)| (key.clone(), secret::shown(&key, value))).collect(),
+            schema::all_leaves(self, added)
+                .into_iter()
+                .map(|(key, value)| (key.clone(), secret::shown(&key, value)))
+                .collect(),
         )
     }
 
@@ -43,7 +45,7 @@ impl Config {
             let (value, source) = (secret::shown(&key, value), sources.of(&key).to_string());
             (key, serde_json::json!({ "value": value, "source": source }))
         };
-        Value::Object(schema::leaves(self).into_iter().chain(sources.later.leaves()).map(entry).collect())
+        Value::Object(schema::all_leaves(self, &sources.added).into_iter().map(entry).collect())
     }
 }
 

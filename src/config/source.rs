@@ -1,6 +1,7 @@
 //! The sources of configuration values.
 
-use super::{Config, later::LaterNodeKeys};
+use super::Config;
+use quorate_runtime::__private::AddedKeys;
 use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 /// The source of a value, in order of increasing precedence.
@@ -40,7 +41,7 @@ impl fmt::Display for Source {
 pub struct Sources {
     by_key: BTreeMap<String, Source>,
     /// This is the only part of a loaded configuration that can get new fields.
-    pub(super) later: LaterNodeKeys,
+    pub(crate) added: AddedKeys,
 }
 
 impl Sources {

@@ -338,7 +338,7 @@ fn a_gateway_is_checked_as_a_whole_and_its_key_is_never_shown() {
 
 #[test]
 fn owner_priority_is_never_ignored() {
-    let flag = |value| [Override::new(OWNER_PRIORITY, value, "--set")];
+    let flag = |value| [Override::new("node.owner_priority", value, "--set")];
     let loaded = Loaded::load(None, std::iter::empty(), flag("0")).expect("valid");
     assert_eq!(loaded.owner_priority(), 0);
     assert!(loaded.config.show(&loaded.sources).contains("owner_priority = 0"));
@@ -346,4 +346,11 @@ fn owner_priority_is_never_ignored() {
         let error = Config::load(None, std::iter::empty(), flag(value)).expect_err("refused");
         assert!(error.to_string().contains(words), "{error}");
     }
+}
+
+#[test]
+fn added_key_hides_no_released_one() {
+    let released = schema::leaves(&Config::default());
+    let added = schema::leaves(&Sources::default().added);
+    assert!(!added.is_empty() && added.keys().all(|key| !released.contains_key(key)), "{added:?}");
 }

@@ -115,3 +115,11 @@ async fn added_node_takes_only_the_tokens_of_its_cluster() {
     assert!(refused.status == 503 && refused.text().contains("http.tokens"), "{}", refused.text());
     until_differing(&added, &["n2 http.tokens"]).await;
 }
+
+#[tokio::test]
+async fn key_without_a_field_in_config_reaches_the_node() {
+    let _turn = shared_turn().await;
+    let cluster = Cluster::start_with(1, &["--set", "node.owner_priority=7"]).await;
+    let shown = cluster.node(0).http_get("/admin/v1/config").await.json();
+    assert_eq!(shown["node.owner_priority"], 7, "{shown}");
+}

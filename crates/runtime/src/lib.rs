@@ -47,7 +47,7 @@ pub use config::Config;
 pub mod __private {
     pub use crate::{
         catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenRefusal},
-        config::sections::warn_of_loopback,
+        config::{added::AddedKeys, sections::warn_of_loopback},
         features::{Feature, NotUpgraded},
         owner::{
             failures::{ActorKind, ActorQuery, ActorState, ActorStatus},

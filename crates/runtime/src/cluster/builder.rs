@@ -8,7 +8,7 @@ use super::{
 use crate::{
     catalog::Catalog,
     clock::Clock,
-    config::{self, Config, sections::warn_of_loopback},
+    config::{self, AddedKeys, Config, Settings, sections::warn_of_loopback},
     node::{Engines, Node, OpenEmpty, OpenGossip, OpenLinks, faults::FaultSwitch},
     owner::hosted::Lease,
     replica::{
@@ -53,6 +53,7 @@ const ABORT_WARNING: &str = "this program was built with `panic = \"abort\"`: a 
 pub struct Builder {
     registry: Registry,
     kind: Kind,
+    added_keys: AddedKeys,
     changes: Vec<Change>,
     clock: Clock,
     extensions: Vec<Extend>,
@@ -134,6 +135,7 @@ impl Builder {
         Self {
             registry,
             kind,
+            added_keys: AddedKeys::default(),
             changes: Vec::new(),
             clock: Clock::default(),
             extensions: vec![Box::new(feed::register) as Extend],
@@ -253,7 +255,14 @@ impl Builder {
 
     /// Sets `node.owner_priority`, which is 1 by default. The reachable replica with the highest one owns its shard.
     pub fn owner_priority(mut self, priority: u32) -> Self {
-        self.registry.owner_priority = Some(priority);
+        self.added_keys.node.owner_priority = priority;
+        self
+    }
+
+    /// Sets the keys that have no field in [`Config`].
+    #[doc(hidden)]
+    pub fn added_keys(mut self, keys: AddedKeys) -> Self {
+        self.added_keys = keys;
         self
     }
 
@@ -300,9 +309,11 @@ impl Builder {
         }
         // If this future is dropped, the nodes that have started stop again.
         let mut nodes = Nodes { all: Vec::new(), are_owned: true };
-        for (config, engines, extended) in self.prepare()? {
+        let added = self.added_keys.clone();
+        for (released, engines, extended) in self.prepare()? {
+            let settings = Settings { released, added: added.clone() };
             let app = (extended.registry.clone(), extended.owner_services.clone());
-            let node = Node::start(config, app, engines).await.map_err(StartError::Failed)?;
+            let node = Node::start(settings, app, engines).await.map_err(StartError::Failed)?;
             node.attachment.get_or_init(|| attachment.clone());
             extended.begin(&node);
             nodes.all.push(node);

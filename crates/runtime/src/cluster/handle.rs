@@ -182,10 +182,10 @@ impl Cluster {
         self.node().network_warnings()
     }
 
-    /// The value from [`Builder::owner_priority`].
+    /// The values of the keys that have no field in [`Config`].
     #[doc(hidden)]
-    pub fn owner_priority(&self) -> u32 {
-        self.node().registry().owner_priority()
+    pub fn added_keys(&self) -> &crate::config::AddedKeys {
+        &self.node().settings.added
     }
 
     /// The cut links of this node, and of the members that it is linked with.

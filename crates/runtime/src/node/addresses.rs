@@ -150,7 +150,7 @@ impl Node {
             }
             // A seed that has just lost its link may be back with an empty directory at any moment.
             let is_changed = links.borrow_and_update().has_changed();
-            let seeds = &self.config.node.seeds;
+            let seeds = &self.config().node.seeds;
             paused_until.retain(|address, until| *until > Instant::now() && !(is_changed && seeds.contains(address)));
             for address in self.addresses_to_call(reported.values().flatten()) {
                 if !paused_until.contains_key(&address) && in_progress.insert(address.clone()) {
@@ -169,7 +169,7 @@ impl Node {
         let (members, gossip) = (self.known_members(), self.gossip());
         let addresses = self.addresses.lock();
         let mut all: BTreeSet<String> = reported.cloned().collect();
-        all.extend(self.config.node.seeds.iter().cloned());
+        all.extend(self.config().node.seeds.iter().cloned());
         for linked in members.iter().filter(|member| member.instance != self.instance && !unlinked.contains(member)) {
             all.remove(addresses.of(linked));
         }
@@ -177,12 +177,12 @@ impl Node {
             all.extend([member.address.clone(), addresses.of(member).to_owned()]);
             all.extend(gossip.get(&member.node).map(|seen| seen.record.address.clone()));
         }
-        all.remove(self.config.node.advertised());
+        all.remove(self.config().node.advertised());
         all
     }
 
     async fn call(&self, address: String, cluster: ClusterId) -> Call {
-        let is_seed = self.config.node.seeds.contains(&address);
+        let is_seed = self.config().node.seeds.contains(&address);
         let Ok(answer) = bootstrap::greet(&self.transport, &address, &self.hello()).await else {
             return Call { address, is_silent_seed: is_seed, reported: Vec::new() };
         };

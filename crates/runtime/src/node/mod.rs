@@ -61,7 +61,7 @@ use crate::{
         load_instance,
     },
     clock::{Clock, ClusterClock},
-    config::Config,
+    config::{Config, Settings},
     owner::{Services, ShardHost, jobs::queues::Queues},
     replica::Registry,
     replication::{Group, Machine as _, PeerClient, heartbeats, quiet::Quiet},
@@ -115,7 +115,7 @@ pub(super) struct Engines {
 }
 
 pub struct Node {
-    config: Config,
+    pub(crate) settings: Arc<Settings>,
     registry: Arc<Registry>,
     pub(super) clock: ClusterClock,
     /// The last comparison of the members' clocks.
@@ -174,30 +174,29 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn start(
-        config: Config,
+    pub(crate) fn start(
+        settings: Settings,
         (registry, services): (Arc<Registry>, Services),
         engines: Engines,
     ) -> BoxFuture<'static, Result<Arc<Self>, String>> {
         Box::pin(async move {
+            let config = &settings.released;
             let Engines { storage, empty, links, gossip, clock, faults, boot_id } = engines;
             let identity = Identity::load(&*storage).map_err(|e| e.to_string())?;
-            check_name(&config, identity.as_ref())?;
+            check_name(config, identity.as_ref())?;
             if let Some(Identity { node, view, .. }) = &identity {
                 deploy::Stored { storage: &storage, registry: &registry, node: *node, view }.check_restart().await?;
             }
             let handler = Arc::new(PeerRequestHandler::default());
             let transport = links(handler.clone()).await?;
             let (storage, used) = match identity {
-                Some(identity) => {
-                    match restart::begin(&config, &transport, (storage, empty), identity, boot_id).await {
-                        Ok(begun) => begun,
-                        Err(why) => {
-                            transport.close(Duration::ZERO).await;
-                            return Err(why);
-                        }
+                Some(identity) => match restart::begin(config, &transport, (storage, empty), identity, boot_id).await {
+                    Ok(begun) => begun,
+                    Err(why) => {
+                        transport.close(Duration::ZERO).await;
+                        return Err(why);
                     }
-                }
+                },
                 None => (storage, None),
             };
             let directory = storage.space().is_on_disk().then(|| Arc::new(ClosableStorage::new(storage.clone())));
@@ -207,11 +206,11 @@ impl Node {
             if used.is_none() {
                 deploy::note_first(&storage, &registry).await;
             }
-            settings::share(&registry.settings, &config);
+            settings::share(&registry.settings, config);
             registry.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
             let queues = Queues::new(registry.clone(), config.shard.tasks_in_flight);
             let node = Arc::new(Self {
-                config,
+                settings: Arc::new(settings),
                 registry,
                 clock: ClusterClock::new(clock),
                 clocks: Arc::default(),
@@ -286,7 +285,7 @@ impl Node {
     }
 
     fn fail(&self, why: String) {
-        tracing::error!(node = self.config.node.name, why, "this node cannot go on");
+        tracing::error!(node = self.config().node.name, why, "this node cannot go on");
         if self.failure.send_if_modified(|first| first.is_none() && first.replace(why.clone()).is_none()) {
             self.feed.fault_began(Fault::NodeFailed(why));
         }
@@ -316,9 +315,9 @@ impl Node {
         let listen = if has_network { LISTEN_BEFORE_FOUNDING } else { Duration::ZERO };
         let bootstrap = Bootstrap {
             hello: self.hello(),
-            shards: self.config.cluster.shards,
-            replication_factor: self.config.cluster.replication_factor,
-            replace: self.config.node.replace,
+            shards: self.config().cluster.shards,
+            replication_factor: self.config().cluster.replication_factor,
+            replace: self.config().node.replace,
             callers: self.callers.clone(),
             founds_from: tokio::time::Instant::now() + listen,
             transport: self.transport.clone(),
@@ -342,7 +341,7 @@ impl Node {
         self.transport.set_cluster(cluster);
         self.transport.refuse_protocols_below(identity.view.later.protocol.unwrap_or(0));
         let peers = PeerClient { transport: self.transport.clone(), cluster };
-        let measure = growth::measure(&self.config, &self.storage);
+        let measure = growth::measure(self.config(), &self.storage);
         let router = Router::new(me, peers.clone(), self.registry.clone(), Catalog::TYPE, measure);
         router.set_routes(Routes::from(&identity.view));
         self.view.set(identity.view.clone());
@@ -351,9 +350,15 @@ impl Node {
             self.tokens.set_complete();
         }
         self.registry.settings.compare_with(&identity.view);
-        let (view, command_timeout) = (self.view.clone(), self.config.shard.command_timeout);
-        let in_cluster =
-            InCluster { node: me, peers, router, view, processes: self.processes.clone(), command_timeout };
+
+        let in_cluster = InCluster {
+            node: me,
+            peers,
+            router,
+            view: self.view.clone(),
+            processes: self.processes.clone(),
+            settings: self.settings.clone(),
+        };
         if self.member.set(in_cluster.clone()).is_err() {
             return Err("this node entered a cluster twice".into());
         }
@@ -376,13 +381,13 @@ impl Node {
             *self.gossip.lock() = Some(gossip);
         }
         self.start_loops(&in_cluster, &identity);
-        tracing::info!(node = self.config.node.name, number = %me, %cluster, "member of the cluster");
+        tracing::info!(node = self.config().node.name, number = %me, %cluster, "member of the cluster");
         Ok(())
     }
 
     /// Starts the background work of a member.
     fn start_loops(self: &Arc<Self>, member: &InCluster, identity: &Identity) {
-        let (members, config) = (self.member_statuses(), &self.config);
+        let (members, config) = (self.member_statuses(), self.config());
         let router = member.router.clone();
         let groups = move || router.hosts().iter().map(|host| host.group().clone()).collect();
         self.spawn(heartbeats::send(member.peers.clone(), config.replication.clone(), groups));
@@ -451,7 +456,7 @@ impl Node {
         self.phase.send_if_modified(|phase| {
             let recovered = *phase == Phase::Recovering;
             if recovered {
-                tracing::info!(node = self.config.node.name, "ready for requests");
+                tracing::info!(node = self.config().node.name, "ready for requests");
                 *phase = Phase::Ready;
             }
             recovered
@@ -499,7 +504,7 @@ impl Node {
     }
 
     pub fn config(&self) -> &Config {
-        &self.config
+        &self.settings.released
     }
 
     pub fn faults(&self) -> Option<&FaultSwitch> {
@@ -565,7 +570,7 @@ impl Node {
     }
 
     pub fn hello(&self) -> Hello {
-        hello(&self.config, self.instance, self.member.get().map(|m| m.peers.cluster).or(self.stored_cluster))
+        hello(self.config(), self.instance, self.member.get().map(|m| m.peers.cluster).or(self.stored_cluster))
     }
 
     /// Starts draining. The node still serves everything.

@@ -3,6 +3,7 @@
 use super::{peer_requests::decode_view, processes::Processes};
 use crate::{
     catalog::{CATALOG_ID, Catalog, Command, Member, View},
+    config::Settings,
     replication::PeerClient,
     request::{CausalChain, Cause, CommandReply, CommandRequest, Consistency, Query, QueryReply, QueryRequest},
     routing::Router,
@@ -24,8 +25,7 @@ pub struct InCluster {
     pub router: Router,
     pub view: KnownView,
     pub processes: Processes,
-    /// Time limit for requests to the catalog.
-    pub command_timeout: Duration,
+    pub(super) settings: Arc<Settings>,
 }
 
 /// The latest state of the catalog that this node knows.
@@ -33,6 +33,11 @@ pub struct InCluster {
 pub struct KnownView(Arc<RwLock<Option<View>>>);
 
 impl InCluster {
+    /// Time limit for requests to the catalog.
+    pub fn command_timeout(&self) -> Duration {
+        self.settings.released.shard.command_timeout
+    }
+
     pub fn links(&self) -> LinkView {
         self.watch_links().borrow().clone()
     }
@@ -45,7 +50,7 @@ impl InCluster {
         let key = catalog_key().ok_or("no catalog key")?;
         let command = encode_command::<Catalog>(command).map_err(|e| e.to_string())?;
         let request = CommandRequest::new(key, command, Cause::Client, CausalChain::default());
-        Ok(self.router.command(request, self.command_timeout).await)
+        Ok(self.router.command(request, self.command_timeout()).await)
     }
 
     pub async fn read_catalog(&self, consistency: Consistency) -> Option<View> {
@@ -59,7 +64,7 @@ impl InCluster {
 
     async fn query_catalog(&self, query: Query, consistency: Consistency) -> Option<View> {
         let request = QueryRequest { key: catalog_key()?, query, consistency };
-        match self.router.query(request, self.command_timeout).await {
+        match self.router.query(request, self.command_timeout()).await {
             Ok(QueryReply::State(stored)) => decode_view(&stored.state?.bytes, stored.version),
             _ => None,
         }

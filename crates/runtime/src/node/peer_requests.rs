@@ -336,7 +336,13 @@ mod tests {
             let engines =
                 Engines { storage: storage.clone(), empty: None, links, gossip: None, clock, faults: None, boot_id: 1 };
             nodes.push(
-                Node::start(config, (registry.clone(), Services::default()), engines).await.expect("a node starts"),
+                Node::start(
+                    crate::config::Settings { released: config, added: Default::default() },
+                    (registry.clone(), Services::default()),
+                    engines,
+                )
+                .await
+                .expect("a node starts"),
             );
         }
         (Cluster::of(nodes), told.subscribe())

@@ -82,7 +82,7 @@ impl Node {
             let (name, known, counted) = (identity.name.clone(), start.after + 1, latest.number);
             let superseded = Rejection::OldDirectory { name, known, counted };
             self.link_with(identity.node, &[]);
-            return self.fail(restart::blame(&self.config, &superseded.to_string()));
+            return self.fail(restart::blame(self.config(), &superseded.to_string()));
         }
         self.link_with(identity.node, &view.members);
         if let Some(gossip) = self.gossip.lock().as_ref() {

@@ -78,7 +78,7 @@ impl Node {
         let agreements = settings.agreements();
         let mut found = Vec::new();
         for member in self.known_members() {
-            let is_me = member.name == self.config.node.name;
+            let is_me = member.name == self.config().node.name;
             let keys: Vec<&str> =
                 if is_me { settings.differing() } else { agreements.differences(member.node).collect() };
             found.extend(keys.into_iter().map(|key| (member.name.clone(), key.to_owned())));

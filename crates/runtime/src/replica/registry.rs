@@ -428,8 +428,6 @@ pub struct Registry {
     /// The first two types with the same name.
     ambiguous: Option<AmbiguousType>,
     app_version: Option<String>,
-    /// `None` for the default.
-    pub(crate) owner_priority: Option<u32>,
     /// The types whose stored entities never prevent a start.
     pub(crate) misread_accepted: BTreeSet<String>,
     pub(crate) settings: crate::catalog::SharedSettings,
@@ -448,14 +446,7 @@ pub struct AmbiguousType {
     pub second: &'static str,
 }
 
-/// The default of `node.owner_priority`, which is also the priority of nodes before protocol 5.
-pub(crate) const OWNER_PRIORITY_DEFAULT: u32 = 1;
-
 impl Registry {
-    pub(crate) fn owner_priority(&self) -> u32 {
-        self.owner_priority.unwrap_or(OWNER_PRIORITY_DEFAULT)
-    }
-
     /// See [`Entity::IS_PLAIN_VALUE`].
     pub(crate) fn is_plain_value(&self, key: &EntityKey) -> bool {
         self.entity_type(&key.entity_type).is_some_and(|entity_type| entity_type.is_plain_value())

@@ -10,8 +10,8 @@ from .markdown import table
 from .source import Binary, SourceError, comment_text, rust_files
 
 STRUCT = re.compile(r"deny_unknown_fields.*\n(?:#\[.*\n)*pub struct \w+ \{\n((?:.*\n)*?)\}")
-# These keys of `[node]` are in a struct of their own, because the released struct gets no new fields.
-LATER_NODE_KEYS = re.compile(r"struct LaterNodeKeys \{\n((?:.*\n)*?)\}")
+# The released structs get no new fields, so further keys of a section are in a struct of this file.
+ADDED = "crates/runtime/src/config/added.rs"
 FIELD = re.compile(r"((?:^    (?:///|#\[).*\n)*)    (?:pub\S* )?(\w+):", re.MULTILINE)
 # The binary lowers this default on a machine that allows few open files, so the page takes it from the source.
 FITTED_TO_MACHINE = "http.connections_max"
@@ -38,9 +38,10 @@ def render(root: Path, binary: Binary) -> str:
 
 def blocks(root: Path, known: list[Struct], section: Section, prefix: str) -> Iterator[str]:
     """The table of a section's keys, and then its inner sections, all in the order of the source."""
-    struct = struct_of(known, section, prefix)
+    added = added_keys(root, prefix)
+    struct = struct_of(known, {name: value for name, value in section.items() if name not in added}, prefix)
     rows, inner = [], []
-    for name, comment in struct.comments.items():
+    for name, comment in (struct.comments | added).items():
         key, default = prefix + name, section[name]
         if not comment.endswith("."):
             raise SourceError(f"{struct.file}: `{name}` needs a comment of whole sentences, for the key {key}")
@@ -56,13 +57,19 @@ def blocks(root: Path, known: list[Struct], section: Section, prefix: str) -> It
 
 
 def structs(root: Path) -> Iterator[Struct]:
-    files = list(rust_files(root))
-    later = "".join(body for _, text in files for body in LATER_NODE_KEYS.findall(text))
-    for file, text in files:
+    for file, text in rust_files(root):
         for body in STRUCT.findall(text):
-            whole = body + later if f"struct Node {{\n{body}" in text else body
-            fields = [(name, above) for above, name in FIELD.findall(whole) if "#[serde(skip)]" not in above]
-            yield Struct(file, {name: comment_text(above) for name, above in fields})
+            yield Struct(file, comments_of(body))
+
+
+def added_keys(root: Path, prefix: str) -> dict[str, str]:
+    name = "Added" + prefix.title().replace(".", "")
+    found = re.search(rf"struct {name} \{{\n((?:.*\n)*?)\}}", (root / ADDED).read_text())
+    return comments_of(found[1]) if found else {}
+
+
+def comments_of(body: str) -> dict[str, str]:
+    return {name: comment_text(above) for above, name in FIELD.findall(body) if "#[serde(skip)]" not in above}
 
 
 def struct_of(known: list[Struct], section: Section, prefix: str) -> Struct:
