@@ -7,11 +7,33 @@ import subprocess
 import textwrap
 from pathlib import Path
 
+import releases
+
 HERE = Path(__file__).parent
-RELEASES = sorted(folder.parent.name for folder in HERE.glob("*/examples"))
+RELEASES = [release.commit for release in releases.read()]
 RUN = "\npub fn run() -> std::process::ExitCode { std::process::Termination::report(main()) }\n"
 # These measure for a long time, so they are only compiled.
 BENCHMARKS = {"hot_stock", "storage_rate"}
+
+
+def distinct(records: Path, commits: list[str]) -> list[Path]:
+    """Lists the blocks and examples, relative to `records`. Leaves out each exact copy of an earlier one."""
+    first: dict[object, Path] = {}
+    for commit in commits:
+        for path in sorted([*records.glob(f"{commit}/blocks/*"), *records.glob(f"{commit}/examples/*")]):
+            files = (file for file in [path, *path.rglob("*")] if file.is_file())
+            content = frozenset((file.relative_to(path), file.read_bytes()) for file in files)
+            # An example also runs, so a block with the same text does not replace it.
+            first.setdefault((path.parent.name, path.suffix, content), path.relative_to(records))
+    return list(first.values())
+
+
+PROGRAMS = distinct(HERE, RELEASES)
+
+
+def files_to_check(work: Path, pattern: str) -> list[Path]:
+    """Lists the files that match `pattern` and belong to one of `PROGRAMS`."""
+    return sorted(file for file in work.glob(pattern) if Path(*file.relative_to(work).parts[:3]) in PROGRAMS)
 
 
 def prepare(work: Path) -> None:
@@ -43,14 +65,20 @@ def complete(work: Path, contexts: str) -> None:
 def write_main(work: Path) -> None:
     """Writes one program with each Rust file as a module. It runs the example that the variable EXAMPLE names."""
     modules, arms = [], []
-    for file in sorted(work.glob("*/*/*.rs")):
+    for file in files_to_check(work, "*/*/*.rs"):
         release, part, _ = file.relative_to(work).parts
         module = re.sub(r"\W", "_", f"{part}_{release}_{file.stem}").lower()
         modules.append(f'#[path = "{file}"]\nmod {module};\n')
         if part == "examples" and file.stem not in BENCHMARKS:
             file.write_text(file.read_text() + RUN)
             arms.append(f'        Ok("{release}/{file.stem}") => {module}::run(),\n')
-    for file in sorted(work.glob("*/examples/*/src/*.rs")):
+    for file in files_to_check(work, "*/examples/*/*.rs"):
+        # An example with several files becomes one module, such as `auction_279494b1`.
+        release, _, example, _ = file.relative_to(work).parts
+        file.write_text(re.sub(r"\bcrate::", f"crate::{example}_{release}::", file.read_text()))
+        if file.stem == "main":
+            modules.append(f'#[path = "{file}"]\nmod {example}_{release};\n')
+    for file in files_to_check(work, "*/examples/*/src/*.rs"):
         # The library and the program of a package each become a module, such as `booking_1fec3ed8_lib`.
         release, _, package, *_ = file.relative_to(work).parts
         file.write_text(re.sub(r"\bcrate::", f"crate::{package}_{release}_lib::", file.read_text()))

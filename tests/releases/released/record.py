@@ -3,7 +3,7 @@
     record.py COMMIT SOURCES [BINARY]
 
 SOURCES is a checkout of the commit, BINARY its `quorate`. Without BINARY, only the examples are recorded, and those
-Rust names that exist today. Run it with the Python in target/released/venv.
+Rust names that exist today. Run it with the Python in target/checks/venv.
 """
 
 import argparse

@@ -1,35 +1,41 @@
 """Runs rustdoc with JSON output on the libraries of a workspace.
 
-`cargo doc` would replace the fingerprints of its HTML. So Cargo only checks the libraries, with the artifacts that
-`cargo doc --no-deps` uses, too. This module then calls rustdoc itself.
+`cargo doc` would check all dependencies again. So this module calls rustdoc itself, with the libraries of `cargo build`.
+A warning of rustdoc about one of them is an error.
 """
 
 import json
 import os
 import subprocess
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+# JSON is unstable. Cargo must not get this variable: build scripts that see it run again.
+UNSTABLE = {"RUSTC_BOOTSTRAP": "1"}
 
-def run(arguments: list[str], output: Path, environment: dict[str, str]) -> None:
+
+def run(arguments: list[str], output: Path, environment: dict[str, str], lints: str = "--cap-lints=allow") -> None:
     """Writes the JSON of one crate into the folder `output`."""
-    options = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", "--cap-lints=allow"]
-    # JSON is unstable. Cargo must not get this variable: build scripts that see it run again.
-    environment = {**os.environ, **environment, "RUSTC_BOOTSTRAP": "1"}
+    options = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", lints]
+    environment = os.environ | environment | UNSTABLE
     subprocess.run(["rustdoc", "--crate-type=lib", *options, *arguments, "-o", output], env=environment, check=True)
 
 
 class Workspace:
-    """A workspace whose libraries Cargo has checked."""
+    """A workspace whose libraries Cargo has built."""
 
     def __init__(self, root: Path) -> None:
         host = subprocess.check_output(["rustc", "--print=host-tuple"], text=True).strip()
         [self.metadata] = cargo(root, "metadata", "--format-version=1", f"--filter-platform={host}")
         # The benchmarks would add features to the dependencies of all crates.
         packages = ["--workspace", "--exclude=quorate-benches"]
-        messages = cargo(root, "check", *packages, "--lib", "--message-format=json-render-diagnostics")
-        self.libraries = {message["package_id"]: message for message in messages if is_library(message)}
+        messages = cargo(root, "build", *packages, "--lib", "--message-format=json-render-diagnostics")
+        # A package that a build script uses, too, can have two builds.
+        self.libraries: dict[str, list[Any]] = {}
+        for message in filter(is_library, messages):
+            self.libraries.setdefault(message["package_id"], []).append(message)
         self.out_dirs = {message["package_id"]: message["out_dir"] for message in messages if "out_dir" in message}
 
     def document(self) -> list[Path]:
@@ -39,22 +45,29 @@ class Workspace:
             return list(pool.map(self.document_library, members))
 
     def document_library(self, id: str) -> Path:
-        library = self.libraries[id]
-        target, checked = library["target"], Path(library["filenames"][0])
-        file = Path(self.metadata["target_directory"], "released/rustdoc", checked.stem, f"{target['name']}.json")
-        if not file.exists() or file.stat().st_mtime < max(checked.stat().st_mtime, Path(__file__).stat().st_mtime):
+        [library] = self.libraries[id]
+        target, built = library["target"], file_of(library)
+        file = Path(self.metadata["target_directory"], "released/rustdoc", built.stem, f"{target['name']}.json")
+        if not file.exists() or file.stat().st_mtime < max(built.stat().st_mtime, Path(__file__).stat().st_mtime):
             arguments = [target["src_path"], f"--crate-name={target['name']}", f"--edition={target['edition']}"]
             arguments += [f'--cfg=feature="{feature}"' for feature in library["features"]]
-            run([*arguments, f"-Ldependency={checked.parent}", *self.externs(id)], file.parent, self.environment(id))
+            arguments += [f"-Ldependency={built.parent}", *self.externs(id, built)]
+            try:
+                run(arguments, file.parent, self.environment(id), "-Dwarnings")
+            except subprocess.CalledProcessError:
+                file.unlink(missing_ok=True)
+                raise
         return file
 
-    def externs(self, id: str) -> list[str]:
+    def externs(self, id: str, built: Path) -> Iterator[str]:
+        """The arguments for those builds of its dependencies that a library was compiled with."""
         [node] = (node for node in self.metadata["resolve"]["nodes"] if node["id"] == id)
-        return [
-            f"--extern={dependency['name']}={self.libraries[dependency['pkg']]['filenames'][0]}"
-            for dependency in node["deps"]
-            if dependency["pkg"] in self.libraries and any(use["kind"] is None for use in dependency["dep_kinds"])
-        ]
+        used = subprocess.check_output(["rustc", "-Zls=root", built], env=os.environ | UNSTABLE, text=True)
+        for dependency in node["deps"]:
+            files = [file_of(library) for library in self.libraries.get(dependency["pkg"], [])]
+            if files and any(use["kind"] is None for use in dependency["dep_kinds"]):
+                file = next((file for file in files if file.stem.removeprefix("lib") in used), files[0])
+                yield f"--extern={dependency['name']}={file}"
 
     def environment(self, id: str) -> dict[str, str]:
         """The variables of Cargo that the sources and their macros read."""
@@ -72,7 +85,10 @@ def cargo(root: Path, *arguments: str) -> list[Any]:
 
 
 def is_library(message: Any) -> bool:
-    """True for a macro or a checked library. The dependencies of build scripts are compiled to `.rlib` instead."""
-    if message["reason"] != "compiler-artifact":
-        return False
-    return "proc-macro" in message["target"]["kind"] or all(name.endswith(".rmeta") for name in message["filenames"])
+    return bool(message["reason"] == "compiler-artifact" and message["target"]["kind"] != ["custom-build"])
+
+
+def file_of(library: Any) -> Path:
+    """The metadata of a library, or the shared object of a macro."""
+    names = library["filenames"]
+    return Path(next((name for name in names if name.endswith(".rmeta")), names[0]))

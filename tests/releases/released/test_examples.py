@@ -4,6 +4,7 @@ import json
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import httpx
 import pytest
@@ -12,11 +13,21 @@ from harness.processes import started
 from harness.waiting import wait_until
 
 from conftest import ROOT, TARGET
-from examples import HERE
+from examples import HERE, PROGRAMS, RELEASES, files_to_check
 from processes import ENVIRONMENT, answers, first_order
 
-each_release = pytest.mark.parametrize("release", ["4fdab28", "5c24d06", "1fec3ed8", "8cdfad10"])
-since_5c24d06 = pytest.mark.parametrize("release", ["5c24d06", "1fec3ed8", "8cdfad10"])
+
+def each_version_of(example: str) -> pytest.MarkDecorator:
+    """Runs a test for each release that has added or changed an example."""
+    releases = [path.parts[0] for path in PROGRAMS if path.match(f"examples/{example}")]
+    assert releases, f"no release has {example}"
+    return pytest.mark.parametrize("release", releases)
+
+
+def python_files(work: Path, release: str) -> list[Path]:
+    # The block for gRPC needs generated code. buf checks the files that it comes from.
+    blocks = [file for file in files_to_check(work, f"{release}/blocks/*.py") if "import grpc" not in file.read_text()]
+    return blocks + files_to_check(work, f"{release}/examples/python-*/*.py")
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +45,7 @@ def output_of(program, example, **settings):
     )
 
 
-@each_release
+@each_version_of("counter.rs")
 def test_the_counter_counts(program, release):
     assert output_of(program, f"{release}/counter").splitlines() == [
         "asked through node 0: 1",
@@ -44,7 +55,7 @@ def test_the_counter_counts(program, release):
     ]
 
 
-@each_release
+@each_version_of("send_email.rs")
 def test_mails_are_sent_or_given_up(program, release):
     assert output_of(program, f"{release}/send_email").splitlines() == [
         "server: mail to ada@example.org is put off",
@@ -55,7 +66,7 @@ def test_mails_are_sent_or_given_up(program, release):
     ]
 
 
-@each_release
+@each_version_of("embed_axum.rs")
 def test_an_embedded_node_serves_its_own_routes_and_the_shop(program, release, tmp_path):
     address = f"127.0.0.1:{free_ports(1)}"
     with (
@@ -75,7 +86,7 @@ def test_stocks_take_commands_by_their_old_paths(program):
     assert result.split()[0] == "1", "each reservation of the one round has succeeded"
 
 
-@pytest.mark.parametrize("release", ["1fec3ed8", "8cdfad10"])
+@each_version_of("ractor_actors.rs")
 def test_ractor_actors_and_entities_call_each_other(program, release):
     assert output_of(program, f"{release}/ractor_actors").splitlines() == [
         "Ada is admitted: badge 1 for Ada",
@@ -84,22 +95,20 @@ def test_ractor_actors_and_entities_call_each_other(program, release):
     ]
 
 
-@since_5c24d06
+@each_version_of("openapi.rs")
 def test_the_description_is_printed(program, release):
     assert "/v1/orders" in json.loads(output_of(program, f"{release}/openapi"))["paths"]
 
 
-@since_5c24d06
+@pytest.mark.parametrize("release", [release for release in RELEASES if python_files(HERE, release)])
 def test_python_examples_pass_the_type_checker(prepared, release):
-    # The block for gRPC needs generated code. buf checks the files that it comes from.
-    blocks = [file for file in prepared.glob(f"{release}/blocks/*.py") if "import grpc" not in file.read_text()]
     # Fragments leave out bodies and annotations.
     options = ["--strict", "--allow-untyped-defs", "--disable-error-code=empty-body", "--config-file="]
     command = [sys.executable, "-m", "mypy", *options, f"--cache-dir={TARGET}/released/mypy"]
-    subprocess.run([*command, *blocks, *prepared.glob(f"{release}/examples/python-*/*.py")], cwd=prepared, check=True)
+    subprocess.run([*command, *python_files(prepared, release)], cwd=prepared, check=True)
 
 
-@since_5c24d06
+@each_version_of("python-shop")
 def test_the_python_shop_takes_an_order(binary, release, tmp_path):
     first = free_ports(7)
     environment = {

@@ -1,0 +1,1 @@
+TASKS = {"default": {"BACKEND": "quorate_client.django.TaskBackend", "QUEUES": ["default", "mail"]}}

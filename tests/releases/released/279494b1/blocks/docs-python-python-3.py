@@ -1,0 +1,3 @@
+@app.every("0 3 * * *", timezone="Europe/Berlin")
+@app.workflow
+async def close_books(ctx: Workflow) -> None: ...

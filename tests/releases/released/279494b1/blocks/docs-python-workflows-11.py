@@ -1,0 +1,2 @@
+if await ctx.patched("check-address"):
+    await ctx.step(check_address, order_id)

@@ -1,0 +1,1 @@
+reply = await run.ask("approve", {"by": "ada"}, timeout=30)

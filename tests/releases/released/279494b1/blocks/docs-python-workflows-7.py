@@ -1,0 +1,1 @@
+await digest.with_options(key="ada", signal=("item", item), reuse=True).start()

@@ -1,0 +1,2 @@
+if ctx.should_restart:
+    ctx.restart(cursor)

@@ -1,0 +1,23 @@
+from ..errors import NotFoundError as NotFoundError, QuorateError as QuorateError
+from ..transport.http import Caller as Caller, decode as decode, encode as encode
+from ..types import Page as Page
+from ..values.envelopes import TAG as TAG, opened as opened, sealed as sealed, tag_of as tag_of
+from .kinds import path_of as path_of
+from .types import Entry as Entry
+from .values import LARGE_BYTES_MAX as LARGE_BYTES_MAX, VALUE_BYTES_MAX as VALUE_BYTES_MAX
+from _typeshed import Incomplete
+from collections.abc import Mapping
+from typing import Any
+
+PIECE: str
+PIECE_BYTES: Incomplete
+Pieces = dict[str, str]
+
+class LargeValueError(QuorateError, ValueError): ...
+
+async def packed(caller: Caller, what: str, value: Any) -> tuple[Any, Pieces]: ...
+def piece_names(data: Any) -> list[str]: ...
+def pieces_in(entries: Mapping[str, Entry], data: Any) -> Pieces | None: ...
+async def fetch_pieces(caller: Caller, data: Any) -> Pieces: ...
+async def unpacked(caller: Caller, data: Any, pieces: Pieces | None = None) -> Any: ...
+async def read_journal(caller: Caller, kind: str, key: str, known: list[Entry]) -> list[Entry]: ...

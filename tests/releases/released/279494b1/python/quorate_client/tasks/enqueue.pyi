@@ -1,0 +1,16 @@
+from ..transport.batches import fitting as fitting
+from ..transport.http import Caller as Caller, decode as decode, encode as encode, fresh_key as fresh_key
+from ..types import TaskInfo as TaskInfo
+from ..values.envelopes import ValueCodec as ValueCodec, each as each, sealed_call as sealed_call
+from .repeats import in_any_form as in_any_form
+from .task import Signature as Signature, encode_all as encode_all
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+PREFIXES_MAX: int
+
+async def enqueue(caller: Caller, task: bytes, key: str | None = None, *, queue: str = '') -> TaskInfo: ...
+async def enqueue_batch(caller: Caller, tasks: Sequence[bytes], key: str | None = None, *, queue: str = '') -> list[TaskInfo]: ...
+async def enqueue_all(caller: Caller, tasks: Iterable[bytes], key: str | None) -> list[TaskInfo]: ...
+async def enqueue_call(caller: Caller, call: Signature[Any], task: bytes) -> TaskInfo: ...
+async def enqueue_calls(caller: Caller, calls: Sequence[Signature[Any]], tasks: list[bytes], key: str | None) -> list[TaskInfo]: ...

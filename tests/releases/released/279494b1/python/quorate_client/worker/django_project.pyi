@@ -1,0 +1,6 @@
+from _typeshed import Incomplete
+
+log: Incomplete
+ENTRIES: Incomplete
+
+def set_up() -> None: ...

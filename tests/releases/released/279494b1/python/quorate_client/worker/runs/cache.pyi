@@ -1,0 +1,19 @@
+from ...transport.http import Caller as Caller, decode as decode, encode as encode
+from ...values.envelopes import ValueCodec as ValueCodec
+from ..codec_retries import RetryingCodec as RetryingCodec
+from ..leased import Leased as Leased
+from _typeshed import Incomplete
+from typing import Any
+
+BYTES_MAX: Incomplete
+ENTRY_BYTES: int
+
+class RunCache:
+    def __init__(self) -> None: ...
+    def get(self, run: Leased, name: bytes) -> bytes | None: ...
+    def put(self, run: Leased, name: bytes, value: bytes) -> None: ...
+    def caller_for(self, run: Leased, caller: Caller) -> Caller: ...
+
+class _CachingCodec(RetryingCodec):
+    def __init__(self, codec: ValueCodec, cache: RunCache, run: Leased) -> None: ...
+    async def decode(self, json: Any, /) -> Any: ...

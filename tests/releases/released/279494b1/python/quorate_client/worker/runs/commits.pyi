@@ -1,0 +1,29 @@
+from ...errors import InvalidRequestError as InvalidRequestError, NotAllowedError as NotAllowedError, UnavailableError as UnavailableError
+from ...transport.batches import Batches as Batches
+from ...transport.http import Caller as Caller, decode as decode, encode as encode
+from ...transport.retries import Retries as Retries
+from ..leased import Leased as Leased
+from _typeshed import Incomplete
+from typing import Any
+
+Answer = dict[str, Any]
+OPS_BYTES_MAX: Incomplete
+OPS_MAX: int
+ERROR_BYTES_MAX: Incomplete
+LOST: Incomplete
+REFUSED: Incomplete
+
+class LeaseLostError(Exception): ...
+class RefusedError(Exception): ...
+
+class Commits:
+    def __init__(self, caller: Caller) -> None: ...
+    async def send(self, kind: str, commit: dict[str, Any]) -> Answer: ...
+
+class Lease:
+    def __init__(self, commits: Commits, run: Leased, code_version: int) -> None: ...
+    async def commit(self, ops: list[dict[str, Any]], then: Any, **more: Any) -> Answer: ...
+
+async def post(caller: Caller, kind: str, commits: list[bytes], timeout: float | None = None) -> list[Answer]: ...
+def fitting(ops: list[dict[str, Any]]) -> int: ...
+def shortened(error: str) -> str: ...

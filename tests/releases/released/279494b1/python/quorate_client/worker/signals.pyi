@@ -1,0 +1,4 @@
+import functools
+
+@functools.cache
+def reset_in_forks() -> None: ...

@@ -1,0 +1,39 @@
+from ..durable.call_options import NO_OPTIONS as NO_OPTIONS
+from ..durable.errors import WorkflowCancelledError as WorkflowCancelledError, WorkflowFailedError as WorkflowFailedError
+from ..durable.kinds import after_commit as after_commit, at_once as at_once, either as either, path_of as path_of
+from ..durable.large import unpacked as unpacked
+from ..durable.receivers import Inbox as Inbox
+from ..durable.replies import reply_to as reply_to
+from ..durable.targets import op_for as op_for
+from ..durable.turns import send_with_turn as send_with_turn
+from ..durable.types import Entry as Entry, WorkflowInfo as WorkflowInfo
+from ..tasks.result import last_state as last_state
+from ..transport.client import Client as Client
+from ..transport.http import Caller as Caller, conditions as conditions, decode as decode, encode as encode, prefer as prefer, run_blocking as run_blocking
+from ..types import Json as Json
+from ..values.codecs import plain as plain
+from ..values.envelopes import sealed as sealed
+from ..values.parameters import Parameters as Parameters
+from ..values.spans import Span as Span, time_left as time_left
+from .output import Output as Output
+from _typeshed import Incomplete
+from collections.abc import Coroutine
+from typing import Any, Generic, TypeVar
+
+R = TypeVar('R')
+
+class Handle(Generic[R]):
+    kind: Incomplete
+    key: Incomplete
+    def __init__(self, app: Client, kind: str, key: str, parameters: Parameters) -> None: ...
+    def get(self, timeout: float | None = None) -> Coroutine[Any, Any, R]: ...
+    def wait(self, timeout: float | None = None) -> R: ...
+    def info(self) -> Coroutine[Any, Any, WorkflowInfo]: ...
+    def journal(self) -> Coroutine[Any, Any, list[Entry]]: ...
+    def output(self, after: str | None = None, *, events: bool = False) -> Output: ...
+    def signal(self, name: str, data: Json = None) -> Coroutine[Any, Any, None]: ...
+    def ask(self, name: str, data: Json = None, *, timeout: Span | None = None, idempotency_key: str | None = None) -> Coroutine[Any, Any, Any]: ...
+    def inbox(self, name: str) -> Inbox: ...
+    def cancel(self, force: bool = False) -> Coroutine[Any, Any, None]: ...
+    def resume(self) -> Coroutine[Any, Any, None]: ...
+    def delete(self) -> Coroutine[Any, Any, None]: ...

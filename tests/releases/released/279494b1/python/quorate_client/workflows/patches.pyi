@@ -1,0 +1,13 @@
+from ..durable.types import Entry as Entry
+from .journal import fitting_label as fitting_label
+from .markers import PATCH as PATCH
+from .playback import Playback as Playback
+from collections.abc import Generator, Iterable
+from typing import Any, NoReturn
+
+class Patch:
+    def __init__(self, playback: Playback, name: str, version: int) -> None: ...
+    def __await__(self) -> Generator[Any, None, bool]: ...
+    def __bool__(self) -> NoReturn: ...
+
+def patched_version(entries: Iterable[Entry]) -> int: ...

@@ -1,0 +1,3 @@
+Site = tuple[tuple[str, int], ...]
+
+def line_of(site: Site) -> str: ...
