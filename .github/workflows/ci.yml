@@ -1,4 +1,5 @@
-# Runs `.ci/run` for each push, and `.ci/run deep` each night. The release workflow calls it with its stages.
+# Runs the parts of `.ci/run` for each push, and `.ci/run deep` each night.
+# The release workflow calls it with its stages.
 name: ci
 
 on:
@@ -29,7 +30,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: ${{ fromJSON(inputs.stages || github.event_name == 'schedule' && '["deep", "advisories"]' || '[""]') }}
+        stages: ${{ fromJSON(inputs.stages || github.event_name == 'schedule' && '["deep", "advisories"]' || '["debug", "loaded", "simulated"]') }}
     steps:
       - uses: actions/checkout@v4
         with:

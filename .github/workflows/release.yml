@@ -14,7 +14,7 @@ jobs:
   tests:
     uses: ./.github/workflows/ci.yml
     with:
-      stages: '[""]' # the stages of each push
+      stages: '["debug", "loaded", "simulated"]' # the stages of each push
 
   build:
     needs: tests

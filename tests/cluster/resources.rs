@@ -66,7 +66,7 @@ fn more_connections_than_files_are_refused_by_the_check() {
         let file = file.to_str().expect("a path");
         let [program, before @ ..] = with_open_files(limit);
         let mut command = Command::new(program);
-        command.args(before).args([BINARY, "config", "check", file]).output().expect("running the check")
+        command.args(before).args([BINARY.as_str(), "config", "check", file]).output().expect("running the check")
     };
     let refused = check(1024);
     let said = String::from_utf8_lossy(&refused.stderr);

@@ -172,7 +172,10 @@ async fn runbook_restores_the_latest_backup_into_new_nodes_with_the_same_configu
 
     succeed(&["status", "--url", url]).await;
     let said = succeed(&["restore", &store, "--url", url]).await;
-    assert!(said.starts_with("restored backup ") && said.ends_with("B (format 5)\n"), "{said}");
+    assert!(
+        said.starts_with("restored backup ") && said.ends_with(&format!("B (format {})\n", quorate_storage::FORMAT)),
+        "{said}"
+    );
     audit(&cluster, &placed).await;
 
     wait_for_backup(&store).await;

@@ -68,7 +68,7 @@ pub async fn run_plan(plan: &str, arguments: &[&str], dir: &Path) -> (Option<i32
 /// Writes a script for `--binary`, and returns its path. It runs `commands`, and then a node with further `arguments`.
 pub fn node_script(dir: &Path, commands: &str, arguments: &str) -> String {
     let path = dir.join("node.sh");
-    fs::write(&path, format!("#!/bin/sh\n{commands}\nexec '{BINARY}' \"$@\" {arguments}\n")).expect("written");
+    fs::write(&path, format!("#!/bin/sh\n{commands}\nexec '{}' \"$@\" {arguments}\n", *BINARY)).expect("written");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("executable");
     path.display().to_string()
 }
@@ -220,7 +220,7 @@ async fn where_no_namespace_can_be_made_the_reason_is_told_and_the_proxy_is_used
     let chaos = |network: &'static str| {
         let arguments = ["chaos", "--duration", "6s", "--faults", "partition", "--clients", "4", "--seed", "2"];
         let mut command = Command::new(prefix[0]);
-        command.args(&prefix[1..]).arg(BINARY).args(arguments).args(["--network", network, "--report", target_path]);
+        command.args(&prefix[1..]).arg(&*BINARY).args(arguments).args(["--network", network, "--report", target_path]);
         command.stdin(Stdio::null()).output().expect("it runs")
     };
     let refused = chaos("namespace");

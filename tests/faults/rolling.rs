@@ -43,7 +43,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
     let binary = cluster.dir().join("binary");
     let next = |name: &str| fs::write(&binary, name).expect("writing");
     cluster.start_through(&["sh".into(), "-c".into(), format!("exec \"$(cat {})\" \"$@\"", binary.display())]);
-    next(previous.as_deref().unwrap_or(BINARY));
+    next(previous.as_deref().unwrap_or(&BINARY));
     cluster.nodes().iter().for_each(start);
     cluster.wait_ready("after the first start").await;
     shop::stock_up(cluster.node(0)).await;
@@ -60,7 +60,7 @@ async fn no_request_fails_in_five_rolling_restarts_behind_haproxy() {
         for node in cluster.nodes() {
             // An older format has no way back once the last node is upgraded, so that node waits in the first round.
             let is_previous = (round, &*node.name) == (1, "n3") || round == 2 || (round == 4 && has_same_format);
-            next(previous.as_deref().filter(|_| is_previous).unwrap_or(BINARY));
+            next(previous.as_deref().filter(|_| is_previous).unwrap_or(&BINARY));
             let status = node.terminate().await;
             assert!(status.success(), "{}: {status}", node.name);
             start(node);

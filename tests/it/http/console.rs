@@ -42,3 +42,18 @@ async fn a_node_without_the_shop_has_the_pages_of_operators_only() {
     }
     shop.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_route_that_the_pages_call_is_described() {
+    let shop = Shop::start_with_work(quorate::Cluster::in_memory(1), 1).await;
+    let page = shop.get("/console").await_answer().await.is(200).text;
+    let description = shop.get("/openapi.json").await_answer().await.is(200).text;
+    let description: serde_json::Value = serde_json::from_str(&description).expect("JSON");
+    let is_route = |(method, path): &(&str, &str)| !method.is_empty() && path.starts_with("/v1/");
+    let called: Vec<_> = page.split('"').filter_map(|text| text.split_once(' ')).filter(is_route).collect();
+    for (method, path) in &called {
+        assert!(description["paths"][path][method.to_lowercase()].is_object(), "{method} {path} is no route");
+    }
+    assert!(called.len() >= 20 && called.contains(&("GET", "/v1/queues/{queue}")), "{called:?}");
+    shop.stop().await;
+}

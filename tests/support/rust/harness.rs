@@ -17,12 +17,15 @@ use std::{
     ops::Deref,
     path::Path,
     process::{Child, Command, ExitStatus, Output, Stdio},
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-pub const BINARY: &str = env!("CARGO_BIN_EXE_quorate");
+/// The binary under test: `QUORATE_BIN`, or else the one that Cargo has built.
+pub static BINARY: LazyLock<String> =
+    LazyLock::new(|| std::env::var("QUORATE_BIN").unwrap_or_else(|_| env!("CARGO_BIN_EXE_quorate").into()));
 /// The timeout for fast operations. Only a hang exceeds it, even on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Arguments with which gossip gives up a silent node sooner.
@@ -171,10 +174,10 @@ impl Node {
     pub fn start(&self, arguments: &[&str], variables: &[(&str, &OsStr)]) {
         assert!(self.pid().is_none(), "{} is running already", self.name);
         let mut command = match &self.through[..] {
-            [] => Command::new(BINARY),
+            [] => Command::new(&*BINARY),
             [program, before @ ..] => {
                 let mut command = Command::new(program);
-                command.args(before).arg(BINARY);
+                command.args(before).arg(&*BINARY);
                 command
             }
         };
@@ -243,7 +246,7 @@ impl Dev {
         let http = format!("127.0.0.1:{http_port}");
         let mut command = quorate(&["dev", "--http", &http, "--cluster-port", &cluster_port.to_string()]);
         command.arg("--data-dir").arg(data_dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let dev = Self { process: command.spawn().unwrap_or_else(|error| panic!("{BINARY}: {error}")), http_port };
+        let dev = Self { process: command.spawn().unwrap_or_else(|error| panic!("{}: {error}", *BINARY)), http_port };
         for index in 0..3 {
             let client = dev.client(index).with_timeout(local::ASK_TIMEOUT);
             let ready = || async { client.get("/readyz").await.is_ok_and(|answer| answer.status == 200) };
@@ -280,7 +283,7 @@ pub fn with_open_files(limit: u32) -> [String; 3] {
 
 /// A command for the binary that ignores the user's environment settings.
 pub fn quorate(arguments: &[impl AsRef<OsStr>]) -> Command {
-    let mut command = local::without_settings(Command::new(BINARY));
+    let mut command = local::without_settings(Command::new(&*BINARY));
     command.args(arguments);
     command
 }

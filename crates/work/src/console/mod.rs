@@ -20,19 +20,3 @@ const SCRIPT: &str = concat!(
 pub(crate) fn scripts() -> Vec<&'static str> {
     vec![SCRIPT]
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_route_that_the_pages_call_is_described() {
-        let description = serde_json::to_value(crate::openapi::description()).expect("JSON");
-        let is_route = |(method, path): &(&str, &str)| !method.is_empty() && path.starts_with("/v1/");
-        let called: Vec<_> = SCRIPT.split('"').filter_map(|text| text.split_once(' ')).filter(is_route).collect();
-        for (method, path) in &called {
-            assert!(description["paths"][path][method.to_lowercase()].is_object(), "{method} {path} is no route");
-        }
-        assert!(called.len() >= 20, "{called:?}");
-    }
-}
