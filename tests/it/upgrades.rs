@@ -7,45 +7,48 @@ use quorate_net::transport::{PROTOCOLS, memory::Network};
 use quorate_runtime::__private::Feature;
 use quorate_storage::{MemoryStorage, Storage};
 use std::{sync::Arc, time::Duration};
+use tokio::time::timeout;
 
 const OLD: u16 = *PROTOCOLS.start();
 const NEW: u16 = *PROTOCOLS.end();
 const SEEDS: [&str; 3] = ["n1", "n2", "n3"];
-/// Long enough for every background check of a node. The clock is paused.
-const SETTLED: Duration = Duration::from_secs(12);
+/// The time for which a test watches that something does not happen. A node acts within two ticks of a second.
+const WATCH: Duration = Duration::from_secs(3);
 
 /// Uses a feature as its callers do, and returns `true` if that has had its effect. Each new feature needs an arm.
 async fn takes_effect(feature: Feature, node: &Node) -> bool {
     match feature {
-        Feature::StoredProtocol => {
-            tokio::time::sleep(SETTLED).await;
-            node.network.protocols_of(node.name) == Some(NEW..=NEW)
-        }
+        Feature::StoredProtocol => node.accepts_from(NEW),
     }
 }
 
-#[tokio::test(start_paused = true)]
+async fn until_it_works(feature: Feature, node: &Node) {
+    wait_until(&format!("{feature:?} works"), PATIENCE, || takes_effect(feature, node)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_feature_waits_for_the_last_node() {
     let [first, _second, last] = start([NEW, NEW, OLD]).await;
     for &feature in Feature::ALL {
         assert_eq!(feature.since(), NEW, "every member has {feature:?}, so delete its gate");
-        assert!(!takes_effect(feature, &first).await, "{feature:?} is used beside an old node");
+        assert!(
+            timeout(WATCH, until_it_works(feature, &first)).await.is_err(),
+            "{feature:?} is used beside an old node"
+        );
         let refusal = Problem::from(first.cluster.require(feature).unwrap_err());
         assert!(refusal.code == Code::Upgrading && refusal.detail.ends_with(": n3"), "{refusal:?}");
     }
     let _last = last.restart(NEW).await;
-    wait_until("n1 knows of the upgrade", PATIENCE, || async { first.cluster.common_protocol() == NEW }).await;
     for &feature in Feature::ALL {
+        until_it_works(feature, &first).await;
         first.cluster.require(feature).unwrap();
-        assert!(takes_effect(feature, &first).await, "{feature:?} is refused after the upgrade");
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(flavor = "multi_thread")]
 async fn node_that_joins_or_restarts_while_a_member_is_down_knows_the_common_version() {
     for version in [OLD, NEW] {
         let [first, second, last] = start([NEW, NEW, version]).await;
-        tokio::time::sleep(SETTLED).await;
         last.cluster.shutdown().await;
         let first = first.restart(NEW).await;
         let added = Node::empty(&second.network, "n4", NEW).await;
@@ -54,14 +57,14 @@ async fn node_that_joins_or_restarts_while_a_member_is_down_knows_the_common_ver
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(flavor = "multi_thread")]
 async fn old_node_can_join_only_until_the_upgrade_has_ended() {
-    for (version, members) in [(OLD, 4), (NEW, 3)] {
+    for (version, limit) in [(OLD, PATIENCE), (NEW, WATCH)] {
         let nodes = start([NEW, NEW, version]).await;
-        tokio::time::sleep(SETTLED).await;
-        let _added = Node::empty(&nodes[0].network, "n4", OLD).await;
-        tokio::time::sleep(SETTLED).await;
-        assert_eq!((nodes[0].cluster.members().len(), nodes[0].cluster.common_protocol()), (members, version));
+        let added = Node::empty(&nodes[0].network, "n4", OLD).await;
+        assert_eq!(added.cluster.ready(limit).await.is_ok(), version == OLD);
+        assert_eq!(added.cluster.members().is_empty(), version == NEW);
+        assert_eq!(nodes[0].cluster.common_protocol(), version);
     }
 }
 
@@ -88,6 +91,10 @@ impl Node {
         Self { name, network, storage, cluster }
     }
 
+    fn accepts_from(&self, version: u16) -> bool {
+        self.network.protocols_of(self.name).is_some_and(|accepted| *accepted.start() == version)
+    }
+
     async fn restart(self, protocol: u16) -> Self {
         self.cluster.shutdown().await;
         let node = Self::start(self.network, self.name, self.storage, protocol).await;
@@ -100,8 +107,10 @@ async fn start(protocols: [u16; 3]) -> [Node; 3] {
     let network = Network::new();
     let node = |index: usize| Node::empty(&network, SEEDS[index], protocols[index]);
     let nodes = [node(0).await, node(1).await, node(2).await];
+    let common = protocols.into_iter().fold(NEW, u16::min);
     for node in &nodes {
         node.cluster.ready(PATIENCE).await.expect("the cluster is founded");
+        wait_until("the common version is stored", PATIENCE, || async { node.accepts_from(common) }).await;
     }
     nodes
 }

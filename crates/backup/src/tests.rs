@@ -189,7 +189,9 @@ async fn newer_backup_is_named_keeps_its_blocks_and_does_not_stop_further_backup
     let (name, its_block) = ("1970-01-05T00-00-00Z-00000004", dir.path().join("blocks/of-the-newer-one"));
     fs::write(dir.path().join("backups").join(name), &newer).expect("written");
     fs::File::create(&its_block).and_then(|file| file.set_modified(UNIX_EPOCH)).expect("written");
-    assert!(matches!(read(&store, name).await, Err(Error::Newer(why)) if why.contains("format 5")));
+    assert!(
+        matches!(read(&store, name).await, Err(Error::Newer(why)) if why.contains(&format!("format {STATE_FORMAT}")))
+    );
     store.add(pieces(&file(5, 5 * DAY_MS, &[]))).await.expect("added");
     assert!(matches!(store.prune(Duration::ZERO).await, Err(Error::Newer(_))));
     assert!(its_block.exists());

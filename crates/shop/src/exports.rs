@@ -33,7 +33,7 @@ pub fn routes() -> Routes {
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Response, Problem> {
     let mut params = Params::of(&uri)?;
     let (format, consistency) = (Format::of(&mut params)?, reply::consistency(&mut params)?);
-    let search = OrderSearch::of(&api, &mut params)?;
+    let search = OrderSearch::of(&mut params)?;
     params.finish()?;
     let read = move |after| {
         let (api, search) = (api.clone(), search.clone());

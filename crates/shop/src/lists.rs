@@ -50,7 +50,7 @@ pub fn routes() -> Routes {
 pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderView>>, Problem> {
     let mut params = Params::of(&uri)?;
     let asked = Asked::of(&mut params)?;
-    let search = OrderSearch::of(&api, &mut params)?;
+    let search = OrderSearch::of(&mut params)?;
     params.finish()?;
     let after = match asked.starting_after {
         Some(ref id) => Some(place_of(&api, id, asked.consistency).await?),
@@ -64,7 +64,7 @@ pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderV
 pub struct OrderSearch(Vec<Listing>);
 
 impl OrderSearch {
-    pub fn of(api: &Api, params: &mut Params) -> Result<Self, Problem> {
+    pub fn of(params: &mut Params) -> Result<Self, Problem> {
         let customer = text(params, "customer_id", CUSTOMER_ID_CHARS_MAX)?;
         let number =
             text(params, "number", NUMBER_CHARS_MAX)?.map(|number| number.trim_start_matches('#').to_ascii_uppercase());

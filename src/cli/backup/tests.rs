@@ -250,7 +250,9 @@ async fn newer_format_is_named_and_not_called_damaged() {
     let restored = restore_to(&url, &written(&dir(), &newer)).await.map(drop);
     let (taken, names) = backup_from(&node(move || octets(newer.clone())).await, &dir()).await;
     for failed in [restored, taken.map(drop)] {
-        let named = |text: &str| text.contains("format 6, which is newer") && !text.contains("damaged");
+        let named = |text: &str| {
+            text.contains(&format!("format {}, which is newer", STATE_FORMAT + 1)) && !text.contains("damaged")
+        };
         assert!(matches!(&failed, Err(Failure::Operation(text)) if named(text)), "{failed:?}");
     }
     assert!(sent.lock().await.is_empty() && names.is_empty());

@@ -17,7 +17,7 @@ use super::{
     rest::Rest,
     stalls::Stalls,
     state_machine::StateMachine,
-    transfer::{Incoming, Outgoing, SnapshotChunk, decompress},
+    transfer::{Incoming, Outgoing},
     types::{Types, decode, encode},
 };
 use crate::{

@@ -293,7 +293,7 @@ async fn emptied_replica_votes_for_no_log_that_is_older_than_its_own_was() {
     storage.write(Write::Truncate { group, from: 0 }).await.unwrap();
     emptied::note_log_end(&storage, group).await.unwrap();
     let replica = start_on(&Network::new(), NODES[1], storage).await;
-    replica.beat(|_| true);
+    replica.beat();
     assert!(!replica.is_refilled() && !replica.raft.runtime_config().is_elect_enabled());
     for (last, is_granted) in [(None, false), (Some(at(1, 9)), false), (Some(at(2, 6)), false), (Some(at(2, 7)), true)]
     {

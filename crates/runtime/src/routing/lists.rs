@@ -7,7 +7,7 @@ use crate::{
     request::Unavailable,
 };
 use bytes::Bytes;
-use quorate_entity::{NodeId, wire};
+use quorate_entity::wire;
 use tokio::time::Instant;
 
 impl Router {

@@ -12,7 +12,7 @@ use crate::{
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_entity::{NodeId, codec, wire};
+use quorate_entity::{codec, wire};
 use quorate_telemetry::Traceparent;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};

@@ -8,7 +8,7 @@ use crate::{
     gateway::settings,
     openapi::{ConsistencyParam, CreateHeaders, ProblemResponse, SettleHeaders},
     payment::{
-        Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment, is_confirmation_token,
+        Action, Ask, Command, PartOfPayment, Rejection, Reply, VoidPayment,
         request::{CreatePaymentBody, SettlePayment},
     },
     problem::invalid,

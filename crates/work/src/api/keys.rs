@@ -70,11 +70,9 @@ pub fn prefix(queue: &str) -> String {
 }
 
 /// The id of the task that keeps a key, if the key has the prefix of a queue.
-fn keeper(api: &Api, key: &str) -> Result<Option<String>, Problem> {
-    match key.strip_prefix(PREFIX).and_then(|rest| rest.split_once('/')) {
-        Some((queue, _)) if id::is_queue(queue) => Ok(Some(id::derived(queue, "keys", key, 0))),
-        _ => Ok(None),
-    }
+fn keeper(key: &str) -> Option<String> {
+    let (queue, _) = key.strip_prefix(PREFIX)?.split_once('/')?;
+    id::is_queue(queue).then(|| id::derived(queue, "keys", key, 0))
 }
 
 /// Like [`claim`], for a request that creates one task in `queue`. A key with the prefix of that queue is not reserved
@@ -88,7 +86,7 @@ pub async fn claim_for_task(
 ) -> Result<Option<Claim>, Problem> {
     if errors.is_empty()
         && let Some(key) = &conditions.key
-        && let Some(task) = keeper(api, key)?.filter(|task| id::queue_of(task) == Some(queue))
+        && let Some(task) = keeper(key).filter(|task| id::queue_of(task) == Some(queue))
     {
         return Ok(conditions.ask_options(body, &api.options).idempotency.map(|key| Claim::of_task(key, task)));
     }
@@ -112,7 +110,7 @@ pub async fn claim(
     };
     // Only a kept answer passes this condition.
     let options = AskOptions { if_version: (!errors.is_empty()).then_some(Condition::NEVER), ..options };
-    let Some(task) = keeper(api, &idempotency.key)? else {
+    let Some(task) = keeper(&idempotency.key) else {
         let asked =
             api.cluster.entity::<RequestKey>(derived_id("key_", "", &idempotency.key)).ask_with((), options).await;
         let claimed = asked.map_err(|error| refused(error, errors))?;

@@ -25,7 +25,7 @@ pub const READ_ONLY: [&str; 9] = [
 
 /// A queue: its settings and, in a read, its tasks and workers. `version` is that of the settings.
 ///
-/// The members after `version` are absent during a rolling upgrade, and in a local read that the owner does not answer.
+/// The members after `version` are absent in a local read that the owner does not answer.
 #[derive(Debug, Default, Serialize, ToSchema)]
 #[schema(as = Queue)]
 pub struct QueueView {

@@ -64,10 +64,8 @@ function showQueues({ data, has_more }) {
 
 // ---- one queue
 
-async function readQueue(id) {
-  const queue = await call("GET /v1/queues/{queue}", { id });
-  if (queue.counts === undefined) throw new Error("Queues are shown once all nodes are upgraded.");
-  return queue;
+function readQueue(id) {
+  return call("GET /v1/queues/{queue}", { id });
 }
 
 const handedBack = ({ handed_back: tasks, handed_back_reason: reason }) =>

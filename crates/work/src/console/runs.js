@@ -95,9 +95,9 @@ function showRuns(type, { data, has_more, kinds }, query, columns) {
 // ---- blocked runs
 
 async function blockedCases(type, listRoute, resumeRoute) {
-  // There are no runs until all nodes are upgraded, and none in a program that has its own entity type `run`.
+  // There are no runs in a program that has its own entity type `run`.
   const { data } = await callExactly(listRoute, { query: { status: "blocked", limit: LIST_MAX } })
-    .catch((error) => (["upgrading", "route-not-found"].includes(error.code) ? { data: [] } : Promise.reject(error)));
+    .catch((error) => (error.code === "route-not-found" ? { data: [] } : Promise.reject(error)));
   return data.map(({ id, kind, key, error, last_error, updated_at }) => ({
     key: id, what: [key, h("small", {}, `${words(type)} ${kind}`)], why: runErrorLine(error ?? last_error ?? ""), since: updated_at,
     actions: [

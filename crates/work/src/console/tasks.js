@@ -16,7 +16,7 @@ addPage({
   load: async ([id], query) => {
     if (id !== undefined) return callExactly("GET /v1/tasks/{id}", { id });
     const [found, queues] = await Promise.all([findTasks(query), attempt(readQueues())]);
-    // During an upgrade there is no list of queues.
+    // The tasks are shown even if the queues cannot be listed.
     return { ...found, queues: queues.value?.data.map((queue) => queue.name) ?? [] };
   },
   head: (task, [id]) => id !== undefined && {

@@ -12,7 +12,7 @@ use crate::{
     tasks::{self, Lease, State, Task, id, request::JSON_BYTES_MAX, token},
 };
 use quorate_entity::Entity;
-use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use quorate_runtime::cluster::{OwnedShard, Unavailable};
 use std::sync::Arc;
 
 /// An entity that is in the lists `ready`, `running` and `due`, and shares a shard with its queue.

@@ -122,8 +122,7 @@ codes! {
     OutOfStock "out-of-stock" CONFLICT "There is not enough stock"
         "Ask for fewer units of the SKU, or wait for new stock. Send the new request with a new `Idempotency-Key`.";
 
-    /// One example is an adjustment that would leave less stock than is reserved. Another is `PUT /admin/v1/feed` while
-    /// the members that `detail` names run an older release.
+    /// One example is an adjustment that would leave less stock than is reserved.
     ///
     /// For payments and webhook endpoints, the field `reason` names the cause:
     ///

@@ -9,14 +9,10 @@ use super::{BackupHeader, BackupId, ShardHead, file::BackupWriter};
 use crate::{
     catalog::Layout,
     clock::now_ms,
-    cluster::{
-        feed::{StoredCursor, StoredSettings},
-        handle::Cluster,
-    },
+    cluster::handle::Cluster,
     owner::{
         Answer, Ask,
         cut::{CutAnswer, CutAsk, HOLD_MAX},
-        hosted::Lease,
     },
     replica::transfer::backup::Part,
     request::Unavailable,
@@ -28,7 +24,7 @@ use futures::{
     future::{BoxFuture, join_all},
     stream::{self, BoxStream},
 };
-use quorate_entity::{Entity, GroupId, NodeId, ShardId};
+use quorate_entity::{GroupId, NodeId, ShardId};
 use quorate_telemetry::names;
 use std::{future::ready, io, ops::Range, time::Duration};
 use tokio::time::Instant;

@@ -16,7 +16,7 @@ use quorate_entity::{Context, Decision, Entity, EntityKey};
 use quorate_net::transport::memory::Network;
 use quorate_storage::MemoryStorage;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -306,9 +306,9 @@ async fn resting_group_is_handed_over_or_elects_a_leader_if_the_request_is_lost(
 }
 
 #[tokio::test]
-async fn group_does_not_rest_with_leader_leases_or_with_a_follower_of_protocol_2() {
+async fn group_does_not_rest_with_leader_leases() {
     for leader_leases in [true, false] {
-        let [leader, old, _] = start(&Network::new(), &Options { leader_leases, ..Options::default() }).await;
+        let [leader, _follower, _] = start(&Network::new(), &Options { leader_leases, ..Options::default() }).await;
         let group = leader.group();
         let is_idle = || {
             let acknowledged = group.raft.metrics().borrow_watched().last_quorum_acked;
@@ -317,7 +317,6 @@ async fn group_does_not_rest_with_leader_leases_or_with_a_follower_of_protocol_2
         };
         wait_until("the group is idle", || is_idle() && group.lag().applied_index > 0).await;
         assert_eq!(group.beat().is_some(), !leader_leases);
-        assert!(group.beat(|peer| peer != old.me).is_none());
     }
 }
 

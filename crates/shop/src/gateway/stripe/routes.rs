@@ -9,7 +9,7 @@ use super::{
 use crate::{
     Payment,
     gateway::{Error, Options, http::call::escaped, settings},
-    payment::{self, BY_AUTHORIZATION, Command, Dispute, DisputeStatus, History, ID_BYTES_MAX, Notice, Report},
+    payment::{BY_AUTHORIZATION, Command, Dispute, History, ID_BYTES_MAX, Notice, Report},
 };
 use axum::{
     Extension, Json,

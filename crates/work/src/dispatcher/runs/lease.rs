@@ -19,7 +19,7 @@ use crate::{
     tasks::{Lease, token},
 };
 use quorate_entity::Retry;
-use quorate_runtime::cluster::{Cluster, OwnedShard, Unavailable};
+use quorate_runtime::cluster::{OwnedShard, Unavailable};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
