@@ -10,12 +10,3 @@ fn main() -> ExitCode {
     unsafe { std::env::set_var("BUG", "none") };
     quorate::cli::main()
 }
-
-/// # Safety
-/// `buffer` must be valid for `length` bytes. The `getrandom` crate (0.3 and 0.4) calls this.
-#[unsafe(no_mangle)]
-unsafe extern "Rust" fn __getrandom_v03_custom(buffer: *mut u8, length: usize) -> Result<(), getrandom::Error> {
-    // SAFETY: as promised by the caller.
-    let got = unsafe { libc::getrandom(buffer.cast(), length, 0) };
-    if usize::try_from(got) == Ok(length) { Ok(()) } else { Err(getrandom::Error::UNEXPECTED) }
-}

@@ -12,7 +12,7 @@ pub use consumer::FeedBatch;
 pub(super) use consumer::StoredCursor;
 pub use cursor::FeedCursor;
 pub use settings::{FeedPart, FeedSettings, FeedStatus};
-pub(super) use settings::{StoredSettings, register};
+pub(super) use settings::register;
 
 use super::handle::Cluster;
 use crate::{

@@ -86,7 +86,7 @@ impl Default for FeedSettings {
 }
 
 /// Keeps the settings. Its version is their revision.
-pub(in crate::cluster) struct StoredSettings;
+struct StoredSettings;
 
 impl Entity for StoredSettings {
     const TYPE: &'static str = "_feed";
