@@ -6,7 +6,7 @@ use crate::{
     shop,
 };
 use quorate_client::node::Client;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 const NODES: usize = 9;
