@@ -11,6 +11,7 @@ CODES = "crates/http/src/api/problem/codes.rs"
 NAMES = "crates/telemetry/src/names.rs"
 DEFAULTS = {"http.size": "1.0 MiB", "http.connections_max": 512, "http.tls.key_file": None}
 FILES = {
+    "crates/runtime/src/config/added.rs": "",
     **{
         f"docs/reference/{name}.md": f"# {name}\n\nBy hand.\n\n<!-- Generated from here on. -->\nOld.\n"
         for name in ["errors", "configuration", "metrics", "commands"]
