@@ -81,8 +81,11 @@ async fn slow_transfer_stops_no_write_and_continues_after_its_receiver_is_killed
     };
     away.restart();
     wait_until("the transfer begins", PATIENCE, || async { begun() > 0 }).await;
-    // These changes are more than may wait for a checkpoint.
+    // These changes are more than may wait for a checkpoint. A quick node could take them all between two checkpoints.
+    let mut pace = tokio::time::interval(std::time::Duration::from_millis(25));
+    pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for id in 60..180 {
+        pace.tick().await;
         assert_eq!(put(id.to_string()).await.status, 201, "document {id}");
         if id == 120 {
             away.kill9();
