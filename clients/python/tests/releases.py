@@ -1,6 +1,5 @@
 """The recorded releases, and their clients from git's history."""
 
-import functools
 import subprocess
 from pathlib import Path
 
@@ -17,12 +16,13 @@ WITH_MODELS = COMMITS[COMMITS.index("1fec3ed8") :]
 """The releases whose clients convert the models of pydantic."""
 
 
-@functools.cache
 def sources_of(release: str, tmp_path_factory: pytest.TempPathFactory) -> str:
     """The `PYTHONPATH` that selects the client of a commit, or of this checkout."""
     if release == PRESENT:
         return str(ROOT / SOURCES)
-    archive = subprocess.check_output(["git", "archive", release, SOURCES], cwd=ROOT)
-    folder = tmp_path_factory.mktemp(release)
-    subprocess.run(["tar", "-xC", folder], input=archive, check=True)
+    folder = tmp_path_factory.getbasetemp() / f"client-{release}"
+    if not folder.exists():
+        archive = subprocess.check_output(["git", "archive", release, SOURCES], cwd=ROOT)
+        folder.mkdir()
+        subprocess.run(["tar", "-xC", folder], input=archive, check=True)
     return str(folder / SOURCES)

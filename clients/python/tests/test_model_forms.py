@@ -105,7 +105,7 @@ async def test_an_earlier_form_does_not_replace_a_run_that_ends_during_the_start
         try:
             await start(*arguments)
         finally:
-            await first.terminate()
+            await first.cancel(force=True)
 
     monkeypatch.setattr(starts, "start", start_and_end_first_run)
     with pytest.raises(ConflictError):

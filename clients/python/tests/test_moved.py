@@ -44,6 +44,10 @@ def program(tmp_path: Path) -> Path:
     lines = []
     for number, (module, names) in enumerate(released_names().items()):
         package, _, last = module.rpartition(".")
+        if module == "quorate_client.django.default_app":
+            # In its package, the function of the same name has always hidden this module.
+            lines += [f"from {module} import {name} as {name}{number}" for name in sorted(names)]
+            continue
         lines += [f"import {module}", f"from {package} import {last} as m{number}" if package else ""]
         for name in sorted(names):
             lines += [f"from {module} import {name} as {name}{number}", f"{module}.{name}", f"m{number}.{name}"]

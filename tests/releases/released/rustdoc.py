@@ -1,7 +1,7 @@
 """Runs rustdoc with JSON output on the libraries of a workspace.
 
-`cargo doc` would check all dependencies again. So this module calls rustdoc itself, with the libraries of `cargo build`.
-A warning of rustdoc about one of them is an error.
+`cargo doc` would check all dependencies again. So this module calls rustdoc itself, with the libraries of
+`cargo build`. A warning of rustdoc about one of them is an error.
 """
 
 import json
