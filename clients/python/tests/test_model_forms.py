@@ -65,8 +65,11 @@ def test_each_value_that_a_release_accepts_arrives_with_its_unset_fields(cases, 
 
 @pytest.mark.parametrize("release", WITH_MODELS)
 def test_each_released_form_is_read(cases, written_by, release):
-    for name, use, text in written_by(release):
-        assert repr(cases[name].read(use, text)) == repr(cases[name].value), (name, use)
+    forms = written_by(release)
+    misread = {(name, use) for name, use, text in forms if repr(cases[name].read(use, text)) != repr(cases[name].value)}
+    # Since 0.1.3, the same JSON stands for the first member of this union, which takes any field.
+    ambiguous = {("union of lists, extra=allow", "argument")} if release == "1fec3ed8" else set()
+    assert misread == ambiguous
 
 
 @pytest.mark.parametrize("release", WITH_MODELS)
