@@ -67,9 +67,9 @@ def test_each_value_that_a_release_accepts_arrives_with_its_unset_fields(cases, 
 def test_each_released_form_is_read(cases, written_by, release):
     forms = written_by(release)
     misread = {(name, use) for name, use, text in forms if repr(cases[name].read(use, text)) != repr(cases[name].value)}
-    # Since 0.1.3, the same JSON stands for the first member of this union, which takes any field.
-    ambiguous = {("union of lists, extra=allow", "argument")} if release == "1fec3ed8" else set()
-    assert misread == ambiguous
+    # Since 0.1.3, the JSON of four arguments stands for the first member of their union, which takes any field.
+    assert len(misread) == (4 if release == "1fec3ed8" else 0), misread
+    assert all(name.startswith("union") and name.endswith("extra=allow") and use == "argument" for name, use in misread)
 
 
 @pytest.mark.parametrize("release", WITH_MODELS)
