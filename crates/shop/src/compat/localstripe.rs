@@ -84,7 +84,7 @@ async fn read(connection: &Connection, path: &str) -> Result<(StatusCode, Value)
 }
 
 /// A paid intent of localstripe has `charges`, but no `amount_received`. Other objects stay as they are.
-async fn add_amount_received(connection: &Connection, intent: &mut Value) -> Result<(), Error> {
+pub(crate) async fn add_amount_received(connection: &Connection, intent: &mut Value) -> Result<(), Error> {
     if intent["status"] != "succeeded" || intent["charges"].is_null() || !intent["amount_received"].is_null() {
         return Ok(());
     }

@@ -70,6 +70,14 @@ impl Api {
         Ok(Self { may_be_localstripe: localstripe::may_run_at(connection.host()), connection })
     }
 
+    /// Adds the field that an event of localstripe lacks.
+    pub async fn complete_event(&self, event: &mut Value) -> Result<(), Error> {
+        match event.pointer_mut("/data/object") {
+            Some(object) if self.may_be_localstripe => localstripe::add_amount_received(&self.connection, object).await,
+            _ => Ok(()),
+        }
+    }
+
     /// Reads an object or a list.
     pub async fn get(&self, path: String) -> Result<Value, Error> {
         self.try_get(path).await?.map_err(Failure::into_error)

@@ -80,7 +80,11 @@ pub async fn receive(
     signature::check(&header, &body, secret.expose(), api.cluster.now_ms()).map_err(|why| refused(why.to_string()))?;
 
     let ignored = || Json(Received { payment_id: None }).into_response();
-    let Some(event) = Event::read(&parse::<Value>(&body)?) else { return Ok(ignored()) };
+    let mut event = parse::<Value>(&body)?;
+    if let Some(stripe) = super::shared(&api.cluster) {
+        Box::pin(stripe.api.complete_event(&mut event)).await.map_err(unreadable)?;
+    }
+    let Some(event) = Event::read(&event) else { return Ok(ignored()) };
     let Some(id) = payment_of(&api.cluster, &event.intent, event.payment_id.as_deref()).await? else {
         return Ok(ignored());
     };
