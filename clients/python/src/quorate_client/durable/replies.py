@@ -9,6 +9,7 @@ from typing import Any
 from ..errors import InvalidRequestError
 from ..tasks.result import pause, waiting_for
 from ..transport.http import Caller, prefer
+from ..transport.overload import outlasting_overload
 from ..values.envelopes import opened
 from .errors import ActorRejectedError
 
@@ -19,7 +20,7 @@ async def reply_to(
     """`post` sends the call, and waits for the given seconds. `path` is the run's, and `late` a timeout's text."""
     deadline = time.monotonic() + timeout
     try:
-        with waiting_for(caller, timeout) as wait:
+        with waiting_for(caller, timeout) as wait, outlasting_overload(timeout):
             answer = await post(wait)
         path += f"/replies/{answer.json().get('message')}"
         while answer.status_code == 202:
@@ -27,7 +28,7 @@ async def reply_to(
                 raise TimeoutError(f"{late} within {timeout} s")
             if not wait:
                 await pause(caller, left)
-            with waiting_for(caller, left) as wait:
+            with waiting_for(caller, left) as wait, outlasting_overload(left):
                 answer = await caller.request("GET", path, headers=prefer(wait), wait=wait, queue=kind)
     except InvalidRequestError as error:
         if error.code != "actor-rejected":

@@ -14,6 +14,7 @@ from ..api.resources import Tasks
 from ..errors import NodesUnreachableError, TaskCancelledError, TaskFailedError, UnavailableError
 from ..transport.client import Client
 from ..transport.http import AsyncIO, Caller, prefer, run_blocking
+from ..transport.overload import outlasting_overload
 from ..types import TaskInfo, TaskStatus
 from ..values.envelopes import opened
 from ..values.parameters import Parameters
@@ -188,9 +189,10 @@ async def last_state(caller: Caller, path: str, name: str, timeout: float | None
         with waiting_for(caller, min(left, subtasks.PATIENCE_SECONDS) if is_subtask else left) as wait:
             limit = max(left - wait, LAST_ANSWER)
             try:
-                answer = await caller.request(
-                    "GET", path, headers=prefer(wait), wait=wait, timeout=min(limit, caller.timeout), queue=queue
-                )
+                with outlasting_overload(left):
+                    answer = await caller.request(
+                        "GET", path, headers=prefer(wait), wait=wait, timeout=min(limit, caller.timeout), queue=queue
+                    )
             except (NodesUnreachableError, UnavailableError) as error:
                 if caller.timeout < limit:
                     raise

@@ -26,6 +26,7 @@ from ..errors import ApiError, NodesUnreachableError
 from ..values.envelopes import ValueCodec
 from ..values.keys import header_key
 from .direct import Connections, Exchange, origin_of
+from .overload import OVERLOAD_SECONDS, RetryBudget, overload_seconds
 from .retries import RETRIED, Nodes, Retries
 from .wire import Answer, as_response, request_bytes
 
@@ -153,6 +154,10 @@ class AsyncIO:
         async with self._state().places[waits]:
             return await self._connections.send_async(exchange)
 
+    def is_full(self, *, waits: bool) -> bool:
+        """True if a further request would wait for a connection."""
+        return self._state().places[waits].locked()
+
     def _state(self) -> _LoopState:
         loop = asyncio.get_running_loop()
         if loop not in self._loops:
@@ -219,6 +224,7 @@ class Caller:
         self.key_prefixes: dict[str, str] = {}
         """For each queue, the beginning of idempotency keys that the cluster prefers."""
         self._headers = {"authorization": f"Bearer {token}"} if token else {}
+        self._budget = RetryBudget(time.monotonic())
 
     async def read(
         self,
@@ -280,10 +286,12 @@ class Caller:
         wait: float = 0.0,
         timeout: float | None = None,
         queue: str = "",
+        holds_lease: bool = False,
     ) -> Answer | httpx.Response:
         """`timeout` limits all attempts together. `wait` is time that the node waits on purpose; it comes on top.
 
-        A request about a `queue` prefers the node that owns it.
+        A request about a `queue` prefers the node that owns it. A worker's request that `holds_lease` outlasts a
+        rush, and does not wait for the retries of other requests.
         """
         refuse_in_workflow()
         headers = {**self._headers, **(headers or {})}
@@ -293,29 +301,49 @@ class Caller:
             headers["idempotency-key"] = header_key(headers["idempotency-key"])
         target = _target(path, params)
         attempt = ATTEMPT_TIMEOUT if timeout is None else min(ATTEMPT_TIMEOUT, max(timeout, 1.0))
-        deadline = time.monotonic() + (self.timeout if timeout is None else timeout) + wait
+        began = time.monotonic()
+        deadline = began + (self.timeout if timeout is None else timeout) + wait
         retries = None
         while True:
             node = self.nodes.of(queue)
             error: ApiError | NodesUnreachableError
+            is_queued = isinstance(self.io, AsyncIO) and self.io.is_full(waits=wait > 0)
+            queued_at = time.monotonic() if is_queued else None
             try:
                 response = await self._attempt(node, method, target, headers, content, attempt, wait)
                 if 200 <= response.status_code < 300:
                     if queue and FORWARDED in response.headers:
                         self.nodes.forwarded(queue, node, time.monotonic())
+                    self._budget.succeeded()
                     return response
                 error = ApiError.of(as_response(response))
                 if response.status_code not in RETRIED:
                     raise error
             except (httpx.TimeoutException, httpx.NetworkError, httpx.RemoteProtocolError) as failure:
                 error = NodesUnreachableError(f"{node} did not answer: {str(failure) or type(failure).__name__}")
-            self.nodes.leave(node, time.monotonic())
-            retries = retries or Retries(deadline=deadline, nodes=len(self.nodes.urls))
+            if retries is None:
+                seconds = OVERLOAD_SECONDS if holds_lease else overload_seconds(has_timeout=timeout is not None)
+                retries = Retries(deadline=deadline, nodes=len(self.nodes.urls), overload_deadline=began + seconds)
+            is_refused = isinstance(error, ApiError) and error.status == 429
+            if is_refused:
+                self.nodes.pass_over(node)
+            else:
+                self.nodes.leave(node, time.monotonic())
+            if is_refused and queued_at is not None and timeout is None:
+                # The last calls of a large batch wait long for a connection. One refusal must not be their end.
+                retries.deadline += time.monotonic() - queued_at
+            await self._pause(retries, error, needs_budget=is_refused and not holds_lease)
+
+    async def _pause(self, retries: Retries, error: ApiError | NodesUnreachableError, *, needs_budget: bool) -> None:
+        """Waits until the next attempt may be sent. Raises `error` if there is no time left for one."""
+        while True:
             pause = retries.pause(error, time.monotonic())
             if pause is None:
                 raise error
             if pause:
                 await self.io.sleep(pause)
+            if not needs_budget or self._budget.take(time.monotonic()):
+                return
 
     async def _attempt(
         self,

@@ -18,6 +18,9 @@ OF_ONE_NODE = frozenset({"shutting-down", "not-ready", "too-many-connections", "
 PAUSE_MIN = 0.05
 PAUSE_MAX = 2.0
 
+SPREAD_MIN = 0.5
+"""After the first 429, a random time up to this one comes on top of `Retry-After`. It doubles up to `PAUSE_MAX`."""
+
 SEARCH_SECONDS = 60.0
 """In this time, the search for the owner of a queue tries each node at most once."""
 
@@ -75,7 +78,11 @@ class Nodes:
         """Go to the next node, unless another request has done so already."""
         self._avoided_until[failed] = now + AVOID_SECONDS
         self._searches = {queue: search for queue, search in list(self._searches.items()) if search.node != failed}
-        if failed == self.current:
+        self.pass_over(failed)
+
+    def pass_over(self, busy: str) -> None:
+        """Like `leave`, but the node has not failed: it still gets the requests about the queues that it owns."""
+        if busy == self.current:
             self._current = (self._current + 1) % len(self.urls)
 
 
@@ -86,9 +93,14 @@ class Retries:
     deadline: float
     nodes: int
     failures: int = 0
+    overload_deadline: float = 0.0
+    """Replaces an earlier `deadline` while the error is `overloaded`."""
+    refusals: int = 0
 
     def pause(self, error: ApiError | NodesUnreachableError, now: float) -> float | None:
         """Seconds until the next attempt, or `None` if there is no time left for one."""
+        if isinstance(error, ApiError) and error.status == 429:
+            return self._pause_after_refusal(error, now)
         self.failures += 1
         is_of_one_node = isinstance(error, NodesUnreachableError) or error.code in OF_ONE_NODE
         if is_of_one_node and self.failures % self.nodes:
@@ -97,3 +109,17 @@ class Retries:
             backoff = min(PAUSE_MAX, PAUSE_MIN * 2 ** min(self.failures // self.nodes, 10))
             pause = max(backoff * random.uniform(0.5, 1.0), getattr(error, "retry_after", 0.0))
         return pause if now + pause < self.deadline else None
+
+    def _pause_after_refusal(self, error: ApiError, now: float) -> float | None:
+        """The random part keeps requests that were refused together from returning together."""
+        deadline = max(self.deadline, self.overload_deadline) if error.code == "overloaded" else self.deadline
+        least = max(error.retry_after, PAUSE_MIN)
+        if now + least >= deadline:
+            return None
+        spread = min(SPREAD_MIN * 2 ** min(self.refusals, 10), PAUSE_MAX, deadline - now - least)
+        self.refusals += 1
+        pause = least + random.uniform(0.0, spread)
+        if deadline > self.deadline:
+            # Other errors keep their own time for retries.
+            self.deadline = min(self.deadline + pause, deadline)
+        return pause

@@ -8,6 +8,7 @@ from typing import Any
 from ..current.running import RunningTask
 from ..errors import TaskFailedError
 from ..tasks.task import EndHook
+from ..transport.overload import outlasting_overload
 from ..values.envelopes import ValueCodec, opened, opened_call
 
 
@@ -15,7 +16,8 @@ async def hook_arguments(hook: EndHook[...], codec: ValueCodec | None, ended_id:
     """Reads the task that has ended. Returns it and its error or result, as far as the hook takes them."""
     if not hook.takes:
         return []
-    ended = await hook.app.tasks.get(ended_id)
+    with outlasting_overload():
+        ended = await hook.app.tasks.get(ended_id)
     call = await opened_call(codec, ended["payload"])
     args, kwargs = call.get("args") or [], call.get("kwargs") or {}
     # The task may have failed because its arguments do not fit. Then the hook gets their JSON.

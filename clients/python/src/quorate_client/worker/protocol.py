@@ -64,8 +64,9 @@ class Protocol:
     async def complete(self, queue: str, results: list[bytes]) -> list[Completed]:
         """`results` are made by `completion`. A task may be completed again with the same token."""
         content = b'{"tasks":[' + b",".join(results) + b"]}"
+        path = f"/v1/queues/{queue}/complete"
         response = await self._caller.request(
-            "POST", f"/v1/queues/{queue}/complete", content=content, timeout=self.lease_seconds, queue=queue
+            "POST", path, content=content, timeout=self.lease_seconds, queue=queue, holds_lease=True
         )
         return cast("list[Completed]", response.json()["tasks"])
 
@@ -109,7 +110,9 @@ class Protocol:
 
     async def _change(self, task: Leased, action: str, body: object, timeout: float | None = None) -> TaskInfo:
         path = f"/v1/tasks/{task.id}/{action}"
-        response = await self._caller.request("POST", path, content=encode(body), timeout=timeout, queue=task.queue)
+        response = await self._caller.request(
+            "POST", path, content=encode(body), timeout=timeout, queue=task.queue, holds_lease=True
+        )
         return cast(TaskInfo, response.json())
 
 

@@ -25,6 +25,7 @@ from ..app import Quorate
 from ..consumer import served_by
 from ..errors import ApiError, InvalidRequestError, QuorateError
 from ..tasks.names import find
+from ..transport.overload import outlasting_overload
 from . import declarations, former_queues
 from .functions import Failed, HandedBack, Outcome, describe
 from .hook_names import HookNames
@@ -158,13 +159,15 @@ class Worker:
         # `_follow_deploy` tries again, so a worker can start before its cluster.
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(self._register_declarations(), DECLARATIONS_SECONDS)
-        for queue, rate in self.app.rates.items():
-            await _log_refusal(f"the rate of `{queue}`", self.app.queues.configure(queue, rate_per_second=rate))
-        for name, schedule in self.app.declared_schedules.items():
-            body = schedule.with_hooks(self.app.functions)
-            await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, body))
-        for consumer in served_by(self.app, self.queues):
-            await consumer.register()
+        # Further workers often start because of a rush.
+        with outlasting_overload():
+            for queue, rate in self.app.rates.items():
+                await _log_refusal(f"the rate of `{queue}`", self.app.queues.configure(queue, rate_per_second=rate))
+            for name, schedule in self.app.declared_schedules.items():
+                body = schedule.with_hooks(self.app.functions)
+                await _log_refusal(f"the schedule `{name}`", self.app.schedules.put(name, body))
+            for consumer in served_by(self.app, self.queues):
+                await consumer.register()
 
     async def _register_declarations(self) -> None:
         try:

@@ -9,6 +9,7 @@ from typing import Any
 from ...errors import InvalidRequestError, NotAllowedError, UnavailableError
 from ...transport.batches import Batches
 from ...transport.http import Caller, decode, encode
+from ...transport.overload import OVERLOAD_SECONDS
 from ...transport.retries import Retries
 from ..leased import Leased
 
@@ -41,7 +42,7 @@ class Commits:
     async def send(self, kind: str, commit: dict[str, Any]) -> Answer:
         """Repeats the commit while its shard is unavailable. The cluster takes each number once."""
         content = encode(commit)
-        retries = Retries(deadline=time.monotonic() + self._caller.timeout, nodes=1)
+        retries = commit_retries(self._caller.timeout)
         while True:
             try:
                 answer = await self._batches.add(kind, content)
@@ -57,7 +58,7 @@ class Commits:
                 raise LeaseLostError(f"{answer['code']}: {answer.get('detail')}")
             if answer["code"] in REFUSED:
                 raise RefusedError(answer.get("detail") or answer["code"])
-            unavailable = UnavailableError(503, answer)
+            unavailable = unavailable_error(answer)
             if (pause := retries.pause(unavailable, time.monotonic())) is None:
                 raise unavailable
             await asyncio.sleep(pause)
@@ -83,9 +84,22 @@ class Lease:
 
 async def post(caller: Caller, kind: str, commits: list[bytes], timeout: float | None = None) -> list[Answer]:
     content = b'{"commits":[' + b",".join(commits) + b"]}"
-    response = await caller.request("POST", "/v1/runs/commit", content=content, timeout=timeout, queue=kind)
+    response = await caller.request(
+        "POST", "/v1/runs/commit", content=content, timeout=timeout, queue=kind, holds_lease=True
+    )
     answers: list[Answer] = decode(response.content)["results"]
     return answers
+
+
+def commit_retries(timeout: float) -> Retries:
+    """The retries of a commit that is refused inside a successful response."""
+    now = time.monotonic()
+    return Retries(deadline=now + timeout, nodes=1, overload_deadline=now + OVERLOAD_SECONDS)
+
+
+def unavailable_error(answer: Answer) -> UnavailableError:
+    """The answer for one commit has no status of its own."""
+    return UnavailableError(429 if answer["code"] == "overloaded" else 503, answer)
 
 
 def fitting(ops: list[dict[str, Any]]) -> int:

@@ -9,7 +9,7 @@ from ...errors import ApiError, ConflictError
 from ...transport.http import Caller, decode, encode
 from ...values.spans import span_text, time_left
 from ..leased import Leased
-from .commits import LOST, post, shortened
+from .commits import LOST, commit_retries, post, shortened, unavailable_error
 
 HAND_BACK_SECONDS = 1.0
 """Pause of a run that this worker cannot execute. A worker with other code may get it then."""
@@ -49,7 +49,14 @@ class RunProtocol:
     async def _commit(self, run: Leased, then: Any, timeout: float | None = None) -> bool:
         """False if the lease is over."""
         commit = encode({"id": run.id, "lease_token": run.token, "then": then})
-        [answer] = await post(self._caller, run.queue, [commit], timeout)
+        retries = commit_retries(0.0)
+        while True:
+            [answer] = await post(self._caller, run.queue, [commit], timeout)
+            if answer.get("code") != "overloaded":
+                break
+            if (pause := retries.pause(unavailable_error(answer), time.monotonic())) is None:
+                break
+            await self._caller.io.sleep(pause)
         if "code" in answer and answer["code"] not in LOST:
             raise ApiError(503, answer)
         return "code" not in answer
