@@ -65,9 +65,10 @@ pub(super) async fn run(args: args::Chaos, begun: Begun) -> Result<(), Failure> 
     let mut signals = Signals::listen()?;
     let Begun { scenario, way } = begun;
     output::answer(&scenario.render())?;
-    let Scenario { plan, combined, moves, .. } = scenario;
+    let Scenario { plan, combined, moves, overloads, .. } = scenario;
     let mut extras = Extras::default();
     extras.moves = moves;
+    extras.overloads = overloads;
     // A bare file name would be searched in `PATH`.
     (extras.combined, extras.binary) = (combined, args.binary.as_ref().map(|binary| Path::new(".").join(binary)));
     let settings = Settings {

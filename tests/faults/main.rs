@@ -10,6 +10,7 @@ mod chaos;
 mod chaos_combined;
 mod chaos_command;
 mod chaos_load;
+mod chaos_overload;
 mod chaos_wrong_replica;
 mod clocks;
 mod copies;

@@ -118,7 +118,11 @@ impl Serialize for Kind {
 
 impl<'de> Deserialize<'de> for Kind {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        let name = String::deserialize(deserializer)?;
+        if name == crate::overload::NAME {
+            return Err(serde::de::Error::custom("write an overload as a table `[[overload]]`, without `kind`"));
+        }
+        name.parse().map_err(serde::de::Error::custom)
     }
 }
 

@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `fault`, `schedule`, `plan` | the kinds of faults, their times, and the options of a run |
 //! | `combined`, `scenario` | faults that wait for a phase of a node, and a plan together with them |
+//! | `overload` | the times of the floods of requests, which run beside the other faults |
 //! | `local` | node processes on this machine, also for `quorate dev` and tests |
 //! | `cluster`, `network` | the nodes of a run, and the network between them: a namespace with nft, a proxy |
 //! | `faults` | the execution of each fault, from its start until the cluster has recovered |
@@ -38,6 +39,7 @@ mod layouts;
 pub mod load;
 pub mod local;
 pub mod network;
+pub mod overload;
 pub mod plan;
 pub mod progress;
 mod quiet;

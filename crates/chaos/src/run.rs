@@ -2,6 +2,7 @@
 
 mod combined;
 mod growth;
+mod overloads;
 
 use super::{
     check::{self, repairs::Evidence},
@@ -15,6 +16,7 @@ use super::{
     load::{self, Load, Workload},
     local::describe,
     network::{Network, Place, Way},
+    overload::Overload,
     plan::Plan,
     progress::{News, Progress},
     quiet,
@@ -66,6 +68,8 @@ pub struct Extras {
     pub binary: Option<PathBuf>,
     /// The cluster makes these moves to more shards in order, while the faults go on.
     pub moves: Vec<Move>,
+    /// These floods of requests run in order, beside the faults of the plan.
+    pub overloads: Vec<Overload>,
 }
 
 /// The reasons why a run ended without a verdict.
@@ -127,6 +131,8 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     let mut verdicts = check::judge(&history, &seen, Some(&ledger));
     verdicts.push(check::feed::judge(&history, &seen, &readings));
     verdicts.extend(work_verdicts);
+    let mut overloaded = std::mem::take(&mut *run.overloaded.lock());
+    verdicts.extend(run.judge_overloads(&overloaded).await);
     run.note("reading through each node as the owner of its shards");
     let turns = final_round::run(&run.cluster, &seen, run.settings.plan.recover_within).await;
     verdicts.push(check::owned_reads::judge(&seen, &turns));
@@ -135,6 +141,9 @@ pub async fn run_with(settings: Settings, extras: Extras) -> Result<(Report, sup
     let mut records = run.records.lock().clone();
     let writes = timeline::acknowledged_writes(&history);
     report::measure_gaps(&mut records, &writes);
+    // Overloads overlap with other faults, so their gaps are measured separately.
+    report::measure_gaps(&mut overloaded.records, &writes);
+    records.append(&mut overloaded.records);
     if let Some(mut moves) = moves {
         // Moves overlap with faults, so the beginning of one does not end the gap of the other.
         report::measure_gaps(&mut moves.records, &writes);
@@ -157,6 +166,8 @@ struct Run {
     settings: Settings,
     combined: Vec<Combination>,
     moves: Vec<Move>,
+    overloads: Vec<Overload>,
+    overloaded: Mutex<overloads::Overloaded>,
     cluster: Cluster,
     network: Network,
     /// Charges the cards and records the charges.
@@ -210,7 +221,7 @@ impl Own {
 }
 
 impl Run {
-    async fn start(settings: Settings, Extras { combined, binary, moves }: Extras) -> Result<Self, Error> {
+    async fn start(settings: Settings, Extras { combined, binary, moves, overloads }: Extras) -> Result<Self, Error> {
         let environment = |error: std::io::Error| Error::Environment(error.to_string());
         let gateway = Gateway::open(by_card).await.map_err(environment)?;
         let by_proxy = settings.way.needs_proxies(&settings.plan) || combined.iter().any(|one| one.reset);
@@ -247,6 +258,8 @@ impl Run {
             settings,
             combined,
             moves,
+            overloads,
+            overloaded: Mutex::default(),
             cluster,
             network,
             gateway,
@@ -262,7 +275,8 @@ impl Run {
     fn own_verdicts(&self) -> Vec<Verdict> {
         let Own { heals, as_expected, stays_up, hit } = self.own.lock().clone();
         let has_phases = !self.combined.is_empty();
-        let has_faults = has_phases || !self.settings.plan.events.is_empty() || !as_expected.violations.is_empty();
+        let has_timed_faults = !self.settings.plan.events.is_empty() || !self.overloads.is_empty();
+        let has_faults = has_phases || has_timed_faults || !as_expected.violations.is_empty();
         [Some(heals), has_phases.then_some(hit), has_faults.then_some(as_expected), Some(stays_up)]
             .into_iter()
             .flatten()
@@ -310,7 +324,7 @@ impl Run {
                 load.until_first_order().await;
             }
             let ends = Instant::now() + self.settings.plan.duration;
-            self.clone().timed_faults(started).await;
+            futures::future::join(self.clone().timed_faults(started), self.run_overloads(started)).await;
             self.combined_faults(started).await;
             healed.cancel();
             tokio::time::sleep_until(ends.into()).await;
@@ -395,13 +409,25 @@ impl Run {
         self.own.lock().count(&name, outcome);
     }
 
-    /// Runs one fault, announces its beginning and its end, restores the network, and records the fault.
+    /// Runs one fault, and adds its record to those of the run.
     async fn stage(
+        &self,
+        planned: Planned,
+        started: Instant,
+        fault: impl for<'a> FnOnce(&'a Stage<'a>) -> BoxFuture<'a, Result<(), Trouble>>,
+    ) -> Result<(), Trouble> {
+        let (outcome, record) = self.perform(planned, started, fault).await;
+        self.records.lock().push(record);
+        outcome
+    }
+
+    /// Runs one fault, announces its beginning and its end, and restores the network.
+    async fn perform(
         &self,
         Planned { number, name, expectation, at, lasts }: Planned,
         started: Instant,
         fault: impl for<'a> FnOnce(&'a Stage<'a>) -> BoxFuture<'a, Result<(), Trouble>>,
-    ) -> Result<(), Trouble> {
+    ) -> (Result<(), Trouble>, FaultRecord) {
         let (times, hits) = (Mutex::new(Times::default()), OnceLock::new());
         let news = |moment| match moment {
             Moment::Begun => {
@@ -435,7 +461,7 @@ impl Run {
         };
         self.own.lock().hit.checked += u64::from(hits.get().is_some());
         let trouble = outcome.as_ref().err().map(|trouble| trouble.reason().to_owned());
-        self.records.lock().push(FaultRecord::named(name, expectation, at, *times.lock(), started, trouble));
-        outcome
+        let record = FaultRecord::named(name, expectation, at, *times.lock(), started, trouble);
+        (outcome, record)
     }
 }

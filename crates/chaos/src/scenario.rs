@@ -1,7 +1,8 @@
-//! A plan together with its combined faults and its moves to more shards.
+//! A plan together with its combined faults, its overloads and its moves to more shards.
 //!
 //! ```text
 //! the plan's faults, at their times ─▶ the combined faults, one after the other
+//! beside the plan's faults: the overloads, one after the other
 //! meanwhile: the moves, one after the other
 //! ```
 //!
@@ -11,6 +12,7 @@ use crate::{
     combined::{Combination, Phase, WantedCombination},
     fault::Kind,
     growth::{self, Move},
+    overload::{self, Overload, WantedOverload},
     plan::{self, Plan, Wanted, WantedEvent},
     schedule::Event,
 };
@@ -30,9 +32,11 @@ pub struct Scenario {
     pub combined: Vec<Combination>,
     /// They run in this order, beside all faults.
     pub moves: Vec<Move>,
+    /// They run in this order, beside the plan's faults.
+    pub overloads: Vec<Overload>,
 }
 
-/// Like [`Wanted`], with combined faults and moves.
+/// Like [`Wanted`], with combined faults, overloads and moves.
 #[derive(Debug, Clone, Default, PartialEq)]
 #[non_exhaustive]
 pub struct WantedScenario {
@@ -44,9 +48,13 @@ pub struct WantedScenario {
     /// The number of shards at the start.
     shards: Option<u16>,
     moves: Vec<Move>,
+    /// The list of kinds names `overload`.
+    draws_overloads: bool,
+    /// An explicit list, instead of `draws_overloads`.
+    overloads: Vec<WantedOverload>,
 }
 
-/// A plan file: the keys of [`Wanted`], and three more. With a flattened `Wanted`, serde would accept unknown keys.
+/// A plan file: the keys of [`Wanted`], and four more. With a flattened `Wanted`, serde would accept unknown keys.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct File {
@@ -62,6 +70,7 @@ struct File {
     combined: Vec<WantedCombination>,
     shards: Option<u16>,
     grow: Vec<Move>,
+    overload: Vec<WantedOverload>,
 }
 
 /// A name in a list of faults.
@@ -70,6 +79,7 @@ struct File {
 enum AnyKind {
     Timed(Kind),
     Combined(Phase),
+    Overload,
 }
 
 impl Scenario {
@@ -77,7 +87,11 @@ impl Scenario {
     pub fn render(&self) -> String {
         let lines = self.combined.iter().map(|combination| format!("  {:>9}  {:11}  {combination}\n", "then", ""));
         let moves = self.moves.iter().map(|one| format!("  {:>7.1} s  {:11}  {one}\n", one.at.as_secs_f64(), ""));
-        self.plan.render() + &lines.chain(moves).collect::<String>()
+        let overloads = self
+            .overloads
+            .iter()
+            .map(|one| format!("  {:>7.1} s  for {:>5.1} s  {one}\n", one.at.as_secs_f64(), one.lasts.as_secs_f64()));
+        self.plan.render() + &overloads.chain(lines).chain(moves).collect::<String>()
     }
 }
 
@@ -90,7 +104,7 @@ impl WantedScenario {
         plan::read_toml::<File>(path).map(Self::from)
     }
 
-    /// Sets the kinds of faults, from `all` or from names with commas between them.
+    /// Sets the kinds of faults, from `all` or from names with commas between them. `all` leaves out `overload`.
     ///
     /// # Errors
     /// A name is unknown.
@@ -112,6 +126,8 @@ impl WantedScenario {
             combined: if self.combined.is_empty() { other.combined } else { self.combined },
             shards: self.shards.or(other.shards),
             moves: if self.moves.is_empty() { other.moves } else { self.moves },
+            draws_overloads: if self.timed.faults.is_some() { self.draws_overloads } else { other.draws_overloads },
+            overloads: if self.overloads.is_empty() { other.overloads } else { self.overloads },
             timed: self.timed.or(other.timed),
         }
     }
@@ -121,11 +137,15 @@ impl WantedScenario {
     /// # Errors
     /// One line that names the invalid option and the fix.
     pub fn decide(self, seed: u64) -> Result<Scenario, String> {
-        let Self { mut timed, phases, mut combined, shards, moves } = self;
+        let Self { mut timed, phases, mut combined, shards, moves, draws_overloads, overloads } = self;
         if !combined.is_empty() && !phases.is_empty() {
             return Err("`faults` names combined faults, and `[[combined]]` is given; leave one of them out".into());
         }
-        if !combined.is_empty() && timed.fault.is_empty() {
+        if draws_overloads && !overloads.is_empty() {
+            return Err("`faults` names `overload`, and `[[overload]]` is given; leave one of them out".into());
+        }
+        let has_own_tables = !combined.is_empty() || !overloads.is_empty();
+        if has_own_tables && timed.fault.is_empty() {
             // The default faults are for a run that names none.
             timed.faults.get_or_insert_default();
         }
@@ -139,16 +159,19 @@ impl WantedScenario {
             wanted.draw(plan.ground(), &mut dice).map_err(here)
         };
         let combined = (1..).zip(&combined).map(draw).collect::<Result<_, _>>()?;
-        Ok(Scenario { plan, combined, moves })
+        let overloads = if draws_overloads { overload::draw(&plan) } else { overload::written_out(&overloads, &plan)? };
+        Ok(Scenario { plan, combined, moves, overloads })
     }
 
     fn with_kinds(mut self, kinds: Vec<AnyKind>) -> Self {
         let timed = self.timed.faults.insert(Vec::new());
         self.phases.clear();
+        self.draws_overloads = false;
         for kind in kinds {
             match kind {
                 AnyKind::Timed(kind) => timed.push(kind),
                 AnyKind::Combined(phase) => self.phases.push(phase),
+                AnyKind::Overload => self.draws_overloads = true,
             }
         }
         self
@@ -163,10 +186,10 @@ impl From<Wanted> for WantedScenario {
 
 impl From<File> for WantedScenario {
     fn from(
-        File { nodes, duration, clients, seed, faults, recover_within, fault, combined, shards, grow }: File,
+        File { nodes, duration, clients, seed, faults, recover_within, fault, combined, shards, grow, overload }: File,
     ) -> Self {
         let timed = Wanted { nodes, duration, clients, seed, faults: None, recover_within, fault };
-        let wanted = Self { timed, phases: Vec::new(), combined, shards, moves: grow };
+        let wanted = Self { timed, combined, shards, moves: grow, overloads: overload, ..Self::default() };
         match faults {
             Some(kinds) => wanted.with_kinds(kinds),
             None => wanted,
@@ -180,7 +203,11 @@ impl TryFrom<String> for AnyKind {
     fn try_from(name: String) -> Result<Self, String> {
         match Phase::named(&name) {
             Some(phase) => Ok(Self::Combined(phase)),
-            None => name.parse().map(Self::Timed).map_err(|known: String| format!("{known}, {}", Phase::names())),
+            None if name == overload::NAME => Ok(Self::Overload),
+            None => {
+                let with_others = |known: String| format!("{known}, {}, {}", Phase::names(), overload::NAME);
+                name.parse().map(Self::Timed).map_err(with_others)
+            }
         }
     }
 }

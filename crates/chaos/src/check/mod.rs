@@ -14,6 +14,7 @@
 mod acknowledged;
 mod charges;
 pub(crate) mod feed;
+pub(crate) mod flood;
 pub mod idempotency;
 pub mod linearizable;
 mod memory;

@@ -13,6 +13,7 @@ mod cut_link;
 mod directory;
 mod disk;
 mod files;
+pub mod flood;
 mod journal;
 mod members;
 mod network;

@@ -113,3 +113,34 @@ fn invalid_combination_is_refused_with_the_fix() {
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
+
+#[test]
+fn overloads_are_drawn_beside_an_unchanged_schedule() {
+    let scenario = drawn("kill,overload,pause", 7);
+    assert_eq!(scenario.plan, drawn("kill,pause", 7).plan);
+    assert_eq!(scenario.overloads.len(), 3);
+    assert!(scenario.overloads.iter().all(|one| one.at + one.lasts < scenario.plan.duration), "{scenario:?}");
+    assert!(scenario.render().contains("overload n"), "{}", scenario.render());
+    assert_eq!(drawn("overload", 7).plan.events, []);
+    assert_eq!(drawn("all", 7).overloads, []);
+}
+
+#[test]
+fn explicit_overload_is_kept_and_an_invalid_one_is_refused_with_the_fix() {
+    let table = |more: &str| format!("[[overload]]\nat = \"2s\"\nlasts = \"3s\"\n{more}\n");
+    let scenario = read(&table("node = 2")).expect("a scenario");
+    assert_eq!(scenario.plan.events, []);
+    assert_eq!(scenario.overloads, [Overload { at: Duration::from_secs(2), lasts: Duration::from_secs(3), node: 2 }]);
+    let cases = [
+        (table("node = 4"), "overload 1: `node` = 4"),
+        (table("").replace("3s", "59s"), "after the run"),
+        (table("").replace("3s", "0s"), "`lasts`"),
+        (table("").repeat(9), "at most 8"),
+        (format!("faults = [\"overload\"]\n{}", table("")), "leave one of them out"),
+        (table("kind = \"overload\"").replace("[[overload]]", "[[fault]]"), "a table `[[overload]]`"),
+    ];
+    for (text, expected) in cases {
+        let error = read(&text).expect_err(&text);
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}

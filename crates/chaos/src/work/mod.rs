@@ -7,7 +7,7 @@
 //! Each client has its own queue, kind of workflow or collection. It repeats each request until it is decided.
 //! The requests are not in the history, whose checks know only the shop.
 
-mod client;
+pub mod client;
 mod documents;
 mod tasks;
 mod workflows;
