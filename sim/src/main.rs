@@ -32,6 +32,7 @@ mod planned;
 mod points;
 mod replicas;
 mod requests;
+mod rush;
 mod settings;
 mod singleton;
 mod stall;
@@ -253,5 +254,6 @@ async fn live(args: &Args, seed: u64) -> (Summary, Vec<String>) {
     verdicts.abort();
     let (backups, wrong) = taken.check(&world, &history, &loads, seed).await;
     found.extend(wrong);
+    found.extend(rush::check(seed).await);
     (Summary { faults, backups, ..Summary::of(&history) }, found)
 }
