@@ -70,6 +70,8 @@ pub(crate) struct Event {
 pub(crate) struct Feed {
     nodes: Vec<Client>,
     current: usize,
+    /// The number of responses with 429 since the last other response.
+    refusals: u32,
 }
 
 impl Feed {
@@ -78,7 +80,7 @@ impl Feed {
         let nodes = nodes().map_err(Setback::Fatal)?;
         let current = first.checked_rem(nodes.len());
         let current = current.ok_or_else(|| Setback::Fatal(Error::Usage("--url names no node".into())))?;
-        Ok(Self { nodes, current })
+        Ok(Self { nodes, current, refusals: 0 })
     }
 
     pub async fn describe(&mut self) -> Result<Description, Setback> {
@@ -95,7 +97,17 @@ impl Feed {
         loop {
             let client = &self.nodes[self.current];
             let answer = match client.get(path).await {
-                Ok(response) => accept(&client.url(), path, &response),
+                Ok(response) if response.status == 429 => {
+                    // The other nodes are probably as busy, so the next request waits, too.
+                    self.refusals = self.refusals.saturating_add(1);
+                    tokio::time::sleep(response.retry_pause(self.refusals, rand::random())).await;
+                    self.current = (self.current + 1) % self.nodes.len();
+                    return accept(&client.url(), path, &response);
+                }
+                Ok(response) => {
+                    self.refusals = 0;
+                    accept(&client.url(), path, &response)
+                }
                 Err(error @ node::Error::BadRequest(_)) => Err(Setback::refused(error.to_string())),
                 Err(error) => Err(Setback::Down(error.to_string())),
             };

@@ -137,7 +137,11 @@ async fn send_part(collection: &Collection, part: &[(Place, String)], report: &M
     let entries: Vec<&str> = part.iter().map(|(_, entry)| entry.as_str()).collect();
     let body = format!(r#"{{"documents":[{}]}}"#, entries.join(","));
     let is_small = part.len() <= FIRST_REQUEST_DOCUMENTS;
-    let sent = collection.send(Method::PATCH, "", Some(body), if is_small { RETRY_TIME } else { Duration::ZERO }).await;
+    let sent = if is_small {
+        collection.send(Method::PATCH, "", Some(body), RETRY_TIME).await
+    } else {
+        collection.send_once(Method::PATCH, body).await
+    };
     if !is_small && !sent.as_ref().is_ok_and(|response| response.is_success()) {
         return Ok(false);
     }

@@ -26,6 +26,10 @@ use std::{
 /// A request is repeated for this long while the cluster is busy, or has no quorum.
 const RETRY_TIME: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// A request that gets 429 is repeated for this long, so that a command outlasts a rush.
+const OVERLOAD_TIME: Duration = Duration::from_secs(300);
+/// A request that gets 429 this many times tells the user why the command waits.
+const REFUSALS_BEFORE_NOTE: u32 = 4;
 /// Time between two reports of the progress on a terminal, and in a log.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const NOTE_INTERVAL: Duration = Duration::from_secs(2);
@@ -101,23 +105,40 @@ impl Collection {
 
     /// Fails at once if the address, the token or the name is wrong.
     async fn check(&self) -> Result<(), Failure> {
-        let response = self.client.get(&format!("{}?limit=1", self.path)).await.map_err(|error| failure(&error))?;
+        let response = self.send(Method::GET, "?limit=1", None, Duration::ZERO).await?;
         if response.is_success() { Ok(()) } else { Err(self.refusal(&response)) }
     }
 
-    /// Repeats the request for `patience` if its error may pass soon.
+    /// Repeats the request for `retry_time` if its error may pass soon, and for [`OVERLOAD_TIME`] after 429.
     async fn send(
         &self,
         method: Method,
         query: &str,
         body: Option<String>,
-        patience: Duration,
+        retry_time: Duration,
     ) -> Result<Response, Failure> {
-        let (path, deadline) = (format!("{}{query}", self.path), Instant::now() + patience);
+        let path = format!("{}{query}", self.path);
+        let began = Instant::now();
+        let mut deadline = began + retry_time;
+        let mut refusals = 0;
         loop {
             let sent = self.client.send(method.clone(), &path, &[], body.clone()).await;
+            if let Ok(response) = &sent
+                && response.status == 429
+                && began.elapsed() < OVERLOAD_TIME
+            {
+                refusals += 1;
+                if refusals == REFUSALS_BEFORE_NOTE {
+                    output::redraw("");
+                    output::note("waiting: the cluster is overloaded");
+                }
+                let pause = response.retry_pause(refusals, rand::random());
+                deadline += pause;
+                tokio::time::sleep(pause).await;
+                continue;
+            }
             let may_pass = match &sent {
-                Ok(response) => matches!(response.status, 429 | 502..=504) && response.json()["code"] != "upgrading",
+                Ok(response) => matches!(response.status, 502..=504) && response.json()["code"] != "upgrading",
                 Err(error) => !matches!(error, Error::BadUrl { .. } | Error::BadRequest(_)),
             };
             if !may_pass || Instant::now() >= deadline {
@@ -125,6 +146,15 @@ impl Collection {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Sends the request once. After 429 it pauses before it returns, because the caller sends a smaller one next.
+    async fn send_once(&self, method: Method, body: String) -> Result<Response, Failure> {
+        let response = self.client.send(method, &self.path, &[], Some(body)).await.map_err(|error| failure(&error))?;
+        if response.status == 429 {
+            tokio::time::sleep(response.retry_pause(1, rand::random())).await;
+        }
+        Ok(response)
     }
 
     fn refusal(&self, response: &Response) -> Failure {

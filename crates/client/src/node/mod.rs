@@ -110,6 +110,18 @@ impl Response {
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
+
+    /// The pause before a request is sent again that has got 429 `refusals` times in a row.
+    ///
+    /// It is the time in `Retry-After`, at most a minute, and a share of a spread that grows from 1 to 4 seconds.
+    /// `jitter` is that share, from 0 to 1. Pass a random number, so that clients do not return together.
+    #[must_use]
+    pub fn retry_pause(&self, refusals: u32, jitter: f64) -> Duration {
+        let asked_seconds: u64 = self.header("retry-after").and_then(|text| text.parse().ok()).unwrap_or(1);
+        let spread_seconds = f64::from(refusals.clamp(1, 4));
+        let jitter = Duration::try_from_secs_f64(spread_seconds * jitter.clamp(0.0, 1.0)).unwrap_or_default();
+        Duration::from_secs(asked_seconds.min(60)) + jitter
+    }
 }
 
 /// The URL without its path, as `http://host:port` or `https://host:port`.
@@ -427,5 +439,25 @@ pub(crate) mod tests {
         drop(listener);
         let client = Client::new(&silent).expect("a url");
         assert!(matches!(client.get("/").await, Err(Error::Unreachable { .. })));
+    }
+}
+
+#[cfg(test)]
+mod pause_tests {
+    use super::{Bytes, Duration, HeaderMap, Response};
+
+    fn refusal(retry_after: &'static str) -> Response {
+        let mut headers = HeaderMap::new();
+        headers.insert("retry-after", hyper::header::HeaderValue::from_static(retry_after));
+        Response { status: 429, headers, body: Bytes::new() }
+    }
+
+    #[test]
+    fn retry_pause_follows_the_header_and_grows_to_a_limit() {
+        assert_eq!(refusal("2").retry_pause(1, 0.0), Duration::from_secs(2));
+        assert_eq!(refusal("2").retry_pause(1, 1.0), Duration::from_secs(3));
+        assert_eq!(refusal("2").retry_pause(100, 1.0), Duration::from_secs(6));
+        assert_eq!(refusal("tomorrow").retry_pause(1, 0.0), Duration::from_secs(1));
+        assert_eq!(refusal("86400").retry_pause(1, 0.0), Duration::from_secs(60));
     }
 }
