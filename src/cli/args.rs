@@ -619,6 +619,10 @@ pub(super) enum Workload {
     Read,
     /// Checkout of three SKUs, with an e-mail address and a postal address
     Basket,
+    /// Tasks until they are enqueued. Workers in this process lease and complete them meanwhile
+    Task,
+    /// Writes of new documents to the collection `bench`
+    Document,
 }
 
 impl Workload {
@@ -629,6 +633,8 @@ impl Workload {
             Self::HotSku => "hot-sku",
             Self::Read => "read",
             Self::Basket => "basket",
+            Self::Task => "task",
+            Self::Document => "document",
         }
     }
 }
@@ -640,6 +646,7 @@ The connections are spread over all nodes. The stock is created first. If the no
 share its cores with the client, so compare only results from the same machine.
   quorate bench                              complete orders for 10 s
   quorate bench --workload place --concurrency 256 --duration 30s
+  quorate bench --arrivals 500:5s,5000:20s,500:5s --concurrency 9000    a rush between two calm periods
   quorate bench --json result.json           save the results and the options")]
 pub(super) struct Bench {
     #[arg(long, value_enum, default_value = "checkout")]
@@ -650,6 +657,10 @@ pub(super) struct Bench {
     /// Requests per second over all connections, instead of a closed loop. Latency counts from the time a request is due
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
+    /// An open loop: so many requests per second for so long, step by step. Connections are opened as needed, up to --concurrency
+    #[arg(long, value_name = "RATE:DURATION,…", value_delimiter = ',', value_parser = super::bench::Step::parse)]
+    #[arg(conflicts_with_all = ["rate", "duration", "warmup"])]
+    pub arrivals: Vec<super::bench::Step>,
     /// How long to measure
     #[arg(long, default_value = "10s", value_parser = duration)]
     pub duration: Duration,
@@ -659,6 +670,15 @@ pub(super) struct Bench {
     /// Number of SKUs over which the orders are spread
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub skus: u32,
+    /// Number of different SKUs in each order of the workload `basket`
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub lines: u32,
+    /// How long a checkout waits for its confirmation (`Prefer: wait`)
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=30))]
+    pub wait: u64,
+    /// Write the times and the outcome of each request to this file, separated by tabs
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
     /// Write the result to this file as JSON (`-`: to stdout, instead of the table)
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
@@ -719,6 +739,7 @@ Faults: kill kill-owner kill-all pause suspend partition partition-one-way parti
   delay reorder duplicate reset slow-disk full-disk nearly-full-disk failed-fsync torn-write
   flip-bytes wipe restored-copy clock-jump few-files rolling-restart restart-loop leave
   new-addresses stranger-at-seed cut-link during-install during-purge during-leave during-join
+  overload (which `all` leaves out)
   (docs/operate/chaos.md describes each)")]
 pub(super) struct Chaos {
     /// Number of nodes, 3 to 9 [default: 3]

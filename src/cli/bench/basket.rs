@@ -1,12 +1,9 @@
-//! Orders of three SKUs with varied customers, prices and addresses. Equal values would compress too well.
+//! Orders of several SKUs with varied customers, prices and addresses. Equal values would compress too well.
 //!
 //! `benches/peers/postgres` gives PostgreSQL the same values.
 
 use super::workload::sku;
 use rand::{RngExt as _, rngs::StdRng};
-
-/// Number of different SKUs in a basket.
-pub(super) const LINES: u32 = 3;
 
 const FIRST_NAMES: [&str; 8] = ["Amara", "Benjamin", "Chloe", "Diego", "Elizabeth", "Farid", "Grace", "Hiroshi"];
 const LAST_NAMES: [&str; 8] = ["Anderson", "Brown", "Chen", "Dubois", "Evans", "Fernandez", "Gupta", "Hoffmann"];
@@ -15,9 +12,9 @@ const STREETS: [&str; 6] =
 const CITIES: [(&str, &str); 6] =
     [("Austin", "TX"), ("Boston", "MA"), ("Chicago", "IL"), ("Denver", "CO"), ("Portland", "OR"), ("San Diego", "CA")];
 
-/// Returns the JSON of a new order. `skus` must be at least [`LINES`].
-pub(super) fn order(rng: &mut StdRng, skus: u32) -> String {
-    let items = items(rng, skus);
+/// Returns the JSON of a new order. `skus` must be at least `lines`.
+pub(super) fn order(rng: &mut StdRng, skus: u32, lines: u32) -> String {
+    let items = items(rng, skus, lines);
     let customer: u32 = rng.random_range(100_000_000..1_000_000_000);
     let first = pick(rng, &FIRST_NAMES);
     let last = pick(rng, &LAST_NAMES);
@@ -34,11 +31,11 @@ pub(super) fn order(rng: &mut StdRng, skus: u32) -> String {
     )
 }
 
-/// Takes one SKU from each third of the SKUs, so they always differ.
-fn items(rng: &mut StdRng, skus: u32) -> String {
+/// Takes one SKU from each of `lines` equal parts of the SKUs, so they always differ.
+fn items(rng: &mut StdRng, skus: u32, lines: u32) -> String {
     let mut items = Vec::new();
-    for line in 0..LINES {
-        let name = sku(rng.random_range(line * skus / LINES..(line + 1) * skus / LINES));
+    for line in 0..lines {
+        let name = sku(rng.random_range(line * skus / lines..(line + 1) * skus / lines));
         let quantity: u32 = rng.random_range(1..4);
         let price: u32 = rng.random_range(199..20_000);
         items.push(format!(r#"{{"sku":"{name}","quantity":{quantity},"unit_price":{price}}}"#));
@@ -62,8 +59,8 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         let mut emails = BTreeSet::new();
         let mut addresses = BTreeSet::new();
-        for skus in LINES..LINES + 50 {
-            let basket: Value = serde_json::from_str(&order(&mut rng, skus)).expect("JSON");
+        for skus in 3..53 {
+            let basket: Value = serde_json::from_str(&order(&mut rng, skus, 3)).expect("JSON");
             let lines = basket["items"].as_array().expect("a list");
             let is_ordered = |number: &u32| lines.iter().any(|line| line["sku"] == sku(*number));
             assert_eq!((0..skus).filter(is_ordered).count(), 3, "{basket}");

@@ -6,26 +6,34 @@
 //!
 //! In a closed loop a slow cluster gets fewer requests: the measured rate is the one that N clients achieved, not the
 //! capacity of the cluster. So the report always includes the load. With `--rate`, requests are due at fixed times,
-//! so the latencies also include the wait for a free connection during a stall.
+//! so the latencies also include the wait for a free connection during a stall. With `--arrivals`, no request waits for
+//! another one.
 
+mod arrivals;
 mod basket;
+mod consumer;
 mod prepare;
 mod receipts;
 mod report;
 mod schedule;
+mod sender;
 mod stats;
+mod trace;
 mod wire;
 mod worker;
 mod workload;
 
-use super::{Failure, args, output};
-use quorate_runtime::config::Secret;
+pub(super) use arrivals::Step;
+
+use super::{Failure, args, open_files, output};
 use receipts::Receipts;
 use report::Report;
 use schedule::Schedule;
+use sender::{Load, Sender, Target};
 use stats::{Live, Stats};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::Instant};
+use trace::Trace;
 use worker::{Window, Worker};
 
 /// Longest wait for missing answers after the measurement.
@@ -35,18 +43,23 @@ pub(super) async fn run(args: &args::Bench) -> Result<(), Failure> {
     if args.duration.is_zero() {
         return Err(Failure::usage("--duration must be at least 1s"));
     }
-    if args.workload == args::Workload::Basket && args.skus < basket::LINES {
-        return Err(Failure::usage(format!("--skus must be at least {} for --workload basket", basket::LINES)));
+    if args.workload == args::Workload::Basket && args.skus < args.lines {
+        return Err(Failure::usage(format!("--skus must be at least {} for --workload basket", args.lines)));
     }
     let receipts = args.receipts.as_deref().map(Receipts::create).transpose()?;
+    let trace = args.trace.as_deref().map(Trace::create).transpose()?;
+    open_files::raise_limit();
     let nodes = prepare::nodes(args).await?;
     output::note(&format!("preparing {} on {}", args.workload.name(), nodes.join(", ")));
     let run = prepare::run_id();
     let orders = prepare::data(args, &nodes, &run).await?;
-    let token = args.credentials.token()?;
-    let (stats, unanswered) = load(args, token.as_ref(), &nodes, &run, &orders, receipts.as_ref()).await?;
-    receipts.map_or(Ok(()), Receipts::finish)?;
-    let report = Report::new(args, nodes, stats, unanswered);
+    let targets = nodes.iter().map(|url| Target::new(url, args)).collect::<Result<_, _>>()?;
+    let load = Load { args, nodes: targets, run, orders, live: Arc::default(), receipts, trace };
+    let window = window_from_now(args);
+    let (stats, unanswered) = measure(&load, window).await?;
+    load.receipts.map_or(Ok(()), Receipts::finish)?;
+    load.trace.map_or(Ok(()), Trace::finish)?;
+    let report = Report::new(args, nodes, window, stats, unanswered);
     write(args.json.as_deref(), &report)?;
     match report.main_error() {
         _ if report.succeeded > 0 => Ok(()),
@@ -58,41 +71,47 @@ pub(super) async fn run(args: &args::Bench) -> Result<(), Failure> {
     }
 }
 
-/// Runs the workers. Also returns the number of requests without an answer at the end.
-async fn load(
-    args: &args::Bench,
-    token: Option<&Secret>,
-    nodes: &[String],
-    run: &str,
-    orders: &[String],
-    receipts: Option<&Receipts>,
-) -> Result<(Stats, usize), Failure> {
+fn window_from_now(args: &args::Bench) -> Window {
     let start = Instant::now();
-    let schedule = args.rate.map(|rate| Arc::new(Schedule::new(start, rate)));
-    let begin = start + args.warmup;
-    let window = Window { begin, end: begin + args.duration };
-    let live = Arc::new(Live::default());
+    if args.arrivals.is_empty() {
+        let begin = start + args.warmup;
+        return Window { start, begin, end: begin + args.duration };
+    }
+    let duration: Duration = args.arrivals.iter().map(|step| step.duration).sum();
+    Window { start, begin: start, end: start + duration }
+}
+
+/// Runs the load. Also returns the number of requests without an answer at the end.
+async fn measure(load: &Load<'_>, window: Window) -> Result<(Stats, usize), Failure> {
+    if let Some(trace) = &load.trace {
+        trace.begin();
+    }
+    // Dropping the set ends these tasks.
+    let mut background = JoinSet::new();
+    background.spawn(show_progress(load.live.clone(), window));
+    if load.args.workload == args::Workload::Task {
+        for number in 0..consumer::COUNT {
+            background.spawn(consumer::Consumer::new(load, number).run());
+        }
+    }
+    let measured = if load.args.arrivals.is_empty() {
+        run_workers(load, window).await
+    } else {
+        (arrivals::run(load, window).await?, 0)
+    };
+    if let Some(Err(error)) = background.try_join_next() {
+        return Err(Failure::operation(format!("a part of the load failed: {error}")));
+    }
+    Ok(measured)
+}
+
+async fn run_workers(load: &Load<'_>, window: Window) -> (Stats, usize) {
+    let schedule = load.args.rate.map(|rate| Arc::new(Schedule::new(window.start, rate)));
     let mut workers = JoinSet::new();
-    for (number, node) in (0..args.concurrency).zip(nodes.iter().cycle()) {
-        let node = prepare::client(node, args)?;
-        let envelope = workload::Envelope { host: node.host(), token: token.cloned() };
-        let requests = match args.workload {
-            args::Workload::Read => workload::Requests::reads(&envelope, orders, number),
-            args::Workload::Basket => workload::Requests::baskets(&envelope, run, number, args.skus),
-            order => workload::Requests::orders(&envelope, order, run, number, args.skus),
-        };
-        let worker = Worker {
-            node,
-            workload: args.workload,
-            requests,
-            window,
-            schedule: schedule.clone(),
-            live: live.clone(),
-            receipts: receipts.cloned(),
-        };
+    for (number, node) in (0..load.args.concurrency).zip((0..load.nodes.len()).cycle()) {
+        let worker = Worker { sender: Sender::new(load, node, number), window, schedule: schedule.clone() };
         workers.spawn(worker.run());
     }
-    let progress = quorate_net::__private::supervision::spawn(show_progress(live, window));
     let mut total = Stats::new();
     let give_up = window.end + LAST_ANSWERS_MAX;
     while let Ok(Some(done)) = tokio::time::timeout_at(give_up, workers.join_next()).await {
@@ -100,11 +119,10 @@ async fn load(
             total.merge(stats);
         }
     }
-    progress.abort();
     if let Some(schedule) = schedule {
         total.record_unsent(schedule.remaining(window.begin, window.end));
     }
-    Ok((total, workers.len()))
+    (total, workers.len())
 }
 
 async fn show_progress(live: Arc<Live>, window: Window) {

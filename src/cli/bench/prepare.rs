@@ -48,6 +48,9 @@ pub(super) async fn nodes(args: &Bench) -> Result<Vec<String>, Failure> {
 
 /// Creates the stock. For `read`, also creates orders and returns their ids.
 pub(super) async fn data(args: &Bench, nodes: &[String], run: &str) -> Result<Vec<String>, Failure> {
+    if matches!(args.workload, Workload::Task | Workload::Document) {
+        return Ok(Vec::new());
+    }
     let skus = if args.workload == Workload::HotSku { 1 } else { args.skus };
     in_parallel(|share| stock(args, &nodes[share as usize % nodes.len()], share, skus)).await?;
     if args.workload != Workload::Read {
@@ -76,7 +79,7 @@ async fn stock(args: &Bench, node: &str, share: u32, skus: u32) -> Result<(), Fa
 async fn orders(args: &Bench, node: &str, share: u32, run: &str) -> Result<Vec<String>, Failure> {
     let broken = |error: std::io::Error| Failure::unavailable(format!("creating the orders to read: {node}: {error}"));
     let client = client(node, args)?;
-    let envelope = Envelope { host: client.host(), token: args.credentials.token()? };
+    let envelope = Envelope { host: client.host(), token: args.credentials.token()?, wait_seconds: args.wait };
     let mut requests = Requests::orders(&envelope, Workload::Place, run, share, args.skus);
     let mut connection = Connection::open(&client).await.map_err(|error| failure(&error))?;
     let mut ids = Vec::new();

@@ -1,6 +1,6 @@
 //! The result, for people and scripts.
 
-use super::stats::Stats;
+use super::{stats::Stats, worker::Window};
 use crate::cli::args;
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
@@ -13,6 +13,9 @@ pub(super) struct Report {
     concurrency: u32,
     /// The value of `--rate`.
     rate: Option<u32>,
+    /// The steps of `--arrivals`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    arrivals: Vec<String>,
     nodes: Vec<String>,
     skus: u32,
     duration_s: f64,
@@ -40,21 +43,23 @@ struct Latency {
 }
 
 impl Report {
-    pub fn new(args: &args::Bench, nodes: Vec<String>, stats: Stats, unanswered: usize) -> Self {
+    pub fn new(args: &args::Bench, nodes: Vec<String>, window: Window, stats: Stats, unanswered: usize) -> Self {
+        let duration = window.end - window.begin;
         Self {
             version: env!("CARGO_PKG_VERSION"),
             workload: args.workload.name(),
             concurrency: args.concurrency,
             rate: args.rate,
+            arrivals: args.arrivals.iter().map(ToString::to_string).collect(),
             nodes,
             skus: if args.workload == args::Workload::HotSku { 1 } else { args.skus },
-            duration_s: args.duration.as_secs_f64(),
-            warmup_s: args.warmup.as_secs_f64(),
+            duration_s: duration.as_secs_f64(),
+            warmup_s: (window.begin - window.start).as_secs_f64(),
             cores: std::thread::available_parallelism().map_or(1, Into::into),
             succeeded: stats.successes(),
             failed: stats.errors.values().sum(),
             unanswered,
-            per_second: rate(stats.in_window, args.duration),
+            per_second: rate(stats.in_window, duration),
             latency_ms: Latency {
                 mean: stats.millis_mean(),
                 p50: stats.millis_at(0.5),
@@ -90,6 +95,9 @@ impl Report {
         );
         if let Some(due) = self.rate {
             text.push_str(&format!("  {due:>10} per second were due\n"));
+        }
+        if !self.arrivals.is_empty() {
+            text.push_str(&format!("  {:>10} were due\n", self.arrivals.join(",")));
         }
         let rows = [
             ("p50", latency.p50),

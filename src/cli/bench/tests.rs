@@ -132,6 +132,46 @@ async fn overload_shows_as_latency_and_unsent_requests() {
     assert!(count("succeeded") == 0 || report["latency_ms"]["p50"].as_f64() > Some(300.0), "{report}");
 }
 
+/// Runs an open loop. Returns the columns of each line of its trace.
+async fn trace_of(urls: &str, arguments: &[&str]) -> Vec<Vec<String>> {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let file = dir.path().join("trace.tsv");
+    let fixed = ["quorate", "bench", "--url", urls, "--trace", file.to_str().expect("a path")];
+    let args = args::Args::try_parse_from(fixed.iter().chain(arguments).copied()).expect("valid arguments");
+    let args::Command::Bench(args) = args.command else { panic!("not a bench") };
+    assert_eq!(run(&args).await, Ok(()));
+    let text = std::fs::read_to_string(&file).expect("the trace");
+    text.lines().skip(1).map(|line| line.split('\t').map(str::to_owned).collect()).collect()
+}
+
+#[tokio::test]
+async fn every_arrival_is_traced_with_its_status() {
+    let (url, seen) = pretend().await;
+    let lines = trace_of(&url, &["--skus", "1", "--arrivals", "20:500ms,40:500ms"]).await;
+    assert_eq!(lines.len(), 30);
+    let refused = lines.iter().filter(|line| line[5] == "429" && line[6] == "overloaded").count();
+    let keys = seen.keys.lock().expect("lock");
+    assert_eq!(refused, keys.len() / 5);
+    assert_eq!(keys.iter().collect::<BTreeSet<_>>().len(), keys.len(), "no idempotency key twice");
+}
+
+#[tokio::test]
+async fn arrivals_beyond_the_connection_limit_are_not_sent() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let slow = || async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        Json(json!({}))
+    };
+    let router = Router::new().route("/v1/documents/bench/{id}", routing::put(slow));
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    let arguments = ["--workload", "document", "--concurrency", "4", "--arrivals", "20:500ms"];
+    let lines = trace_of(&format!("{url},{url}"), &arguments).await;
+    let unsent = lines.iter().filter(|line| line[6].starts_with("not sent")).count();
+    assert_eq!(lines.len(), 10);
+    assert!(unsent >= 6, "{lines:?}");
+}
+
 #[tokio::test]
 async fn a_hot_sku_is_one_sku() {
     let (url, seen) = pretend().await;

@@ -20,6 +20,8 @@ pub(super) fn sku(number: u32) -> String {
 pub(super) struct Envelope {
     pub host: String,
     pub token: Option<Secret>,
+    /// The `Prefer: wait` of a checkout.
+    pub wait_seconds: u64,
 }
 
 impl Envelope {
@@ -27,6 +29,15 @@ impl Envelope {
         let header = |token: &Secret| format!("authorization: Bearer {}\r\n", token.expose());
         let token = self.token.as_ref().map(header).unwrap_or_default();
         format!("{line} HTTP/1.1\r\nhost: {}\r\n{token}", self.host)
+    }
+
+    /// A complete request with a JSON body.
+    pub fn request(&self, line: &str, body: &str) -> String {
+        format!("{}content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", self.head(line), body.len())
+    }
+
+    fn prefer(&self) -> String {
+        format!("prefer: wait={}\r\n", self.wait_seconds)
     }
 }
 
@@ -39,7 +50,9 @@ pub(super) struct Requests {
 
 enum Kind {
     Order { bytes: Vec<u8>, number_at: usize, sku_at: usize, skus: u32 },
-    Basket { head: String, request: String, rng: Box<StdRng>, skus: u32 },
+    Basket { head: String, request: String, rng: Box<StdRng>, skus: u32, lines: u32 },
+    Task { head: String, request: String, queue: String },
+    Document { envelope: Envelope, request: String },
     Read { requests: Vec<Vec<u8>> },
 }
 
@@ -51,7 +64,7 @@ impl Requests {
             r#"{{"customer_id":"cus_bench_{worker}","items":[{{"sku":"{}","quantity":1,"unit_price":1999}}],"currency":"USD","payment_method":"pm_card_ok"}}"#,
             sku(0)
         );
-        let wait = if workload == Workload::Place { "" } else { "prefer: wait=30\r\n" };
+        let wait = if workload == Workload::Place { String::new() } else { envelope.prefer() };
         let text = format!(
             "{}content-type: application/json\r\n{wait}idempotency-key: {run}-{worker}-{zeros}\r\ncontent-length: {}\r\n\r\n{body}",
             envelope.head("POST /v1/orders"),
@@ -66,15 +79,28 @@ impl Requests {
         Self { kind, next: u64::from(worker) * 7919 }
     }
 
-    /// Baskets of worker `worker` in run `run`. `skus` must be at least [`basket::LINES`].
-    pub fn baskets(envelope: &Envelope, run: &str, worker: u32, skus: u32) -> Self {
+    /// Baskets of worker `worker` in run `run`. `skus` must be at least `lines`.
+    pub fn baskets(envelope: &Envelope, run: &str, worker: u32, skus: u32, lines: u32) -> Self {
         // The head ends where the request's number completes the idempotency key.
         let head = format!(
-            "{}content-type: application/json\r\nprefer: wait=30\r\nidempotency-key: {run}-{worker}-",
-            envelope.head("POST /v1/orders")
+            "{}content-type: application/json\r\n{}idempotency-key: {run}-{worker}-",
+            envelope.head("POST /v1/orders"),
+            envelope.prefer()
         );
         let rng = Box::new(StdRng::seed_from_u64(rand::rng().next_u64()));
-        Self { kind: Kind::Basket { head, request: String::new(), rng, skus }, next: 0 }
+        Self { kind: Kind::Basket { head, request: String::new(), rng, skus, lines }, next: 0 }
+    }
+
+    /// Tasks of worker `worker`. The queue has the name of the run, so it holds no other tasks.
+    pub fn tasks(envelope: &Envelope, run: &str, worker: u32) -> Self {
+        let head = envelope.head("POST /v1/tasks");
+        let head = format!("{head}content-type: application/json\r\nidempotency-key: {run}-{worker}-");
+        Self { kind: Kind::Task { head, request: String::new(), queue: run.to_owned() }, next: 0 }
+    }
+
+    /// Writes of documents with random ids.
+    pub fn documents(envelope: &Envelope) -> Self {
+        Self { kind: Kind::Document { envelope: envelope.clone(), request: String::new() }, next: 0 }
     }
 
     /// Repeated reads of `orders`, which must not be empty.
@@ -83,7 +109,7 @@ impl Requests {
         Self { kind: Kind::Read { requests: orders.iter().map(request).collect() }, next: u64::from(worker) }
     }
 
-    /// The next request. Each has a new idempotency key.
+    /// The next request. Each write has a new idempotency key, or a new id.
     pub fn next(&mut self) -> &[u8] {
         let number = self.next;
         self.next += 1;
@@ -93,9 +119,19 @@ impl Requests {
                 write_digits(&mut bytes[*sku_at..*sku_at + SKU_DIGITS], number % u64::from(*skus));
                 bytes
             }
-            Kind::Basket { head, request, rng, skus } => {
-                let body = basket::order(rng, *skus);
+            Kind::Basket { head, request, rng, skus, lines } => {
+                let body = basket::order(rng, *skus, *lines);
                 *request = format!("{head}{number:0NUMBER_DIGITS$}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                request.as_bytes()
+            }
+            Kind::Task { head, request, queue } => {
+                let body = format!(r#"{{"queue":"{queue}","payload":{}}}"#, customer());
+                *request = format!("{head}{number:0NUMBER_DIGITS$}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                request.as_bytes()
+            }
+            Kind::Document { envelope, request } => {
+                let line = format!("PUT /v1/documents/bench/{:016x}", rand::rng().next_u64());
+                *request = envelope.request(&line, &customer());
                 request.as_bytes()
             }
             Kind::Read { requests } => {
@@ -104,6 +140,15 @@ impl Requests {
             }
         }
     }
+}
+
+/// About 100 bytes of JSON with random values. Equal values would compress too well.
+fn customer() -> String {
+    let mut rng = rand::rng();
+    let name = rng.next_u32();
+    let points = rng.next_u32() % 100_000;
+    let session = format!("{:016x}{:016x}", rng.next_u64(), rng.next_u64());
+    format!(r#"{{"email":"{name:08x}@example.com","points":{points},"session":"{session}"}}"#)
 }
 
 /// Fills `digits` with the decimal digits of `number`, leading zeros included.
@@ -119,7 +164,7 @@ mod tests {
     use super::*;
 
     fn envelope(token: Option<&str>) -> Envelope {
-        Envelope { host: "127.0.0.1:1".into(), token: token.map(Secret::new) }
+        Envelope { host: "127.0.0.1:1".into(), token: token.map(Secret::new), wait_seconds: 30 }
     }
 
     fn text(requests: &mut Requests) -> String {
