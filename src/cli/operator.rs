@@ -18,10 +18,11 @@ use serde_json::Value;
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 /// `quorate status`: after its output, fails if a replica is wrong, if a shard lacks a quorum or replicas, if the disk
-/// is full, if a link is cut, if a member's settings differ, if an invariant is broken, or if the node is not ready.
+/// is full, if a link is cut, if a member's settings differ, if an invariant is broken, if the node is not ready, or if
+/// a replica lags.
 pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
     let client = client(&args.target).await?;
-    let mut answer = get(&client, "/admin/v1/status").await?;
+    let mut answer = status_with_lag(&client).await?;
     let wrong = replicas::wrong(&client).await?;
     let wrong_replicas = replicas::problem(&wrong);
     let mut warnings = list(&answer["warnings"]).to_vec();
@@ -63,12 +64,25 @@ pub(super) async fn status(args: &Operator) -> Result<(), Failure> {
                 "this node is not ready: its phase is `{phase}`, and its log says why"
             )));
         }
+        (0, 0) if count("lagging_replicas") > 0 => {
+            return Err(Failure::operation(format!(
+                "replicas lag: {}; stop no other node until they have caught up, or their shards may lose the quorum",
+                render_lagging(&answer["lagging_replicas"])
+            )));
+        }
         (0, 0) => return Ok(()),
         (0, missing) => format!("{missing} shards are under-replicated"),
         (stopped, _) => format!("{stopped} shards have no quorum and accept no writes"),
     };
     let members = get(&client, "/admin/v1/members").await?;
     Err(Failure::operation(format!("{problem}: {}", advice(&members))))
+}
+
+async fn status_with_lag(client: &Client) -> Result<Value, Failure> {
+    const PATH: &str = "/admin/v1/status";
+    let response = client.get(&format!("{PATH}?lag=true")).await.map_err(|error| failure(&error))?;
+    // An older node does not know the parameter.
+    if response.status == 400 { get(client, PATH).await } else { accept(&client.url(), PATH, &response) }
 }
 
 /// The advice for missing replicas.
@@ -232,6 +246,7 @@ fn render_status(status: &Value) -> String {
         ("without an owner", unowned),
         ("without a quorum", render_problems(&status["shards_without_quorum"])),
         ("under-replicated", render_problems(&status["shards_under_replicated"])),
+        ("lagging replicas", render_lagging(&status["lagging_replicas"])),
         ("cut links", render_cut_links(&status["cut_links"])),
         ("wrong replicas", wrong_replicas),
         ("violations", violations),
@@ -267,6 +282,23 @@ fn render_problems(problems: &Value) -> String {
     match by_age.is_empty() {
         true => "none".into(),
         false => by_age.iter().map(group).collect::<Vec<_>>().join("; "),
+    }
+}
+
+/// `shard 2 on n3 (812 entries behind)`
+fn render_lagging(lagging: &Value) -> String {
+    let render = |replica: &Value| {
+        let place = replicas::place(replica, &replica["node"]);
+        match replica["entries_behind"].as_u64() {
+            Some(1) => format!("{place} (1 entry behind)"),
+            Some(entries) => format!("{place} ({entries} entries behind)"),
+            None => format!("{place} (no answer)"),
+        }
+    };
+    match lagging.as_array() {
+        None => "unknown: this node runs an older release".into(),
+        Some(lagging) if lagging.is_empty() => "none".into(),
+        Some(lagging) => lagging.iter().map(render).collect::<Vec<_>>().join(", "),
     }
 }
 
@@ -430,6 +462,17 @@ mod tests {
         let problems = serde_json::json!([lacking(0, 3_100), lacking(1, 65_000), lacking(2, 3_900)]);
         assert_eq!(render_problems(&problems), "1 for 65s; 0, 2 for 3s");
         assert_eq!(render_problems(&serde_json::json!([])), "none");
+    }
+
+    #[test]
+    fn status_names_the_replicas_that_lag() {
+        let lagging = serde_json::json!([
+            {"shard": 2, "node": "n3", "entries_behind": 812},
+            {"shard": 65535, "node": "n2", "entries_behind": null},
+        ]);
+        assert_eq!(render_lagging(&lagging), "shard 2 on n3 (812 entries behind), the catalog on n2 (no answer)");
+        assert_eq!(render_lagging(&serde_json::json!([])), "none");
+        assert!(render_lagging(&Value::Null).starts_with("unknown"));
     }
 
     #[test]

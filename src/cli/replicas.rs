@@ -70,7 +70,7 @@ fn differing(replica: &Value) -> Vec<String> {
     list(&replica["differs_from"]).iter().map(|node| place(replica, node)).collect()
 }
 
-fn place(replica: &Value, node: &Value) -> String {
+pub(super) fn place(replica: &Value, node: &Value) -> String {
     match replica["shard"].as_u64() {
         Some(CATALOG) => format!("the catalog on {}", text(node)),
         _ => format!("shard {} on {}", replica["shard"], text(node)),

@@ -19,8 +19,11 @@ use axum::{
     http::{StatusCode, Uri},
     response::{IntoResponse, Response},
 };
-use quorate_entity::{EntityKey, GroupId};
-use quorate_runtime::cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus};
+use quorate_entity::{EntityKey, GroupId, NodeId, ShardId};
+use quorate_runtime::{
+    Cluster,
+    cluster::{CutLink, EntityStatus, MemberStatus, NodeStatus, RemoveError, ShardStatus},
+};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -49,6 +52,21 @@ pub struct StatusWithLinks {
     notices: Vec<String>,
     /// The settings in which members differ from the cluster.
     differing_settings: Vec<DifferingSetting>,
+    /// With `?lag=true`: the replicas that lag, on all nodes that this node reaches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lagging_replicas: Option<Vec<LaggingReplica>>,
+}
+
+/// A voting replica that needs more than a second to apply what another replica of its shard has applied.
+#[derive(Serialize, ToSchema)]
+pub struct LaggingReplica {
+    /// The catalog has the number 65535.
+    #[schema(value_type = u16)]
+    shard: ShardId,
+    #[schema(example = "berlin-4")]
+    node: String,
+    /// The number of log entries that it still lacked after that second. No value if it did not answer.
+    entries_behind: Option<u64>,
 }
 
 /// A member serves nothing that depends on this setting.
@@ -63,15 +81,20 @@ pub struct DifferingSetting {
 /// Read the status of this node.
 #[utoipa::path(
     get, operation_id = "read_status", path = "/admin/v1/status", tag = "administration",
+    params(("lag" = Option<bool>, Query, description = "Also find the replicas that lag, which can take a few seconds")),
     responses((status = 200, description = "This node", body = StatusWithLinks))
 )]
 pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithLinks>, Problem> {
-    Params::none(&uri)?;
+    let mut params = Params::of(&uri)?;
+    let wants_lag = params.flag("lag")?;
+    params.finish()?;
     let cluster = &api.cluster;
+    let lagging_replicas = if wants_lag { Some(lagging_replicas(cluster).await) } else { None };
     let hold = cluster.hold_status().await.map(SeenHold::from);
     let nodes = cluster.members().iter().filter(|member| !member.leaving).count();
     let growing_to = cluster.growing_to();
     let mut warnings = cluster.network_warnings();
+    warnings.extend(cluster.refusal_warnings());
     warnings.extend(too_many_nodes(nodes, &cluster.shards()).filter(|_| growing_to.is_none()));
     let notices = cluster.notices().iter().map(ToString::to_string).collect();
     let differences = cluster.setting_differences().into_iter();
@@ -84,7 +107,19 @@ pub async fn status(State(api): State<Api>, uri: Uri) -> Result<Json<StatusWithL
         warnings,
         notices,
         differing_settings,
+        lagging_replicas,
     }))
+}
+
+async fn lagging_replicas(cluster: &Cluster) -> Vec<LaggingReplica> {
+    let lagging = cluster.lagging_replicas().await;
+    let members = cluster.members();
+    let name = |node: NodeId| match members.iter().find(|member| member.node == node) {
+        Some(member) => member.name.clone(),
+        None => node.to_string(),
+    };
+    let named = |(shard, node, entries_behind)| LaggingReplica { shard, node: name(node), entries_behind };
+    lagging.into_iter().map(named).collect()
 }
 
 /// A warning if some nodes can own no shard, and are not needed for the replicas of one.

@@ -4,6 +4,7 @@ use super::{
     Options,
     append::{check_append, decode_append},
     capacity::{Capacity, Replicas},
+    catch_up::complete_commit,
     elections::Rivals,
     emptied,
     log_store::{LogStore, VotedTerm},
@@ -35,7 +36,12 @@ use parking_lot::Mutex;
 use quorate_entity::{GroupId, NodeId};
 use quorate_net::__private::supervision;
 use quorate_storage::Storage;
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::{
     sync::CancellationToken,
@@ -73,6 +79,8 @@ pub struct Group {
     stop: CancellationToken,
     /// The end of the log before a purge emptied this replica.
     pub(super) former_log_end: Option<Position>,
+    /// See [`super::catch_up`].
+    pub(super) catch_up_target: OnceLock<u64>,
     /// True while a new replica leaves the first election to another one.
     pub(super) awaits_turn: Mutex<bool>,
     /// Locked for reading by each peer request while it is answered. False once the replica stops.
@@ -180,6 +188,7 @@ impl Group {
             tasks,
             stop,
             former_log_end,
+            catch_up_target: OnceLock::new(),
             awaits_turn: Mutex::new(false),
             takes_requests: tokio::sync::RwLock::new(true),
         })
@@ -336,9 +345,13 @@ impl Group {
                 let request = decode_append(&body)?;
                 check_append(&request)?;
                 let (term, arrived) = (request.vote.leader_id.term, Instant::now());
+                let commit = complete_commit(&request);
                 let response = self.raft.append_entries(request).await.map_err(io::Error::other)?.into();
                 if !matches!(response, AppendResponse::HigherVote(_)) {
                     self.rest.heard_leader(term, arrived);
+                    if let Some(index) = commit {
+                        self.note_leader_commit(index);
+                    }
                 }
                 encode(&Appended { response, is_full: self.replicas.is_full_here() })
             }

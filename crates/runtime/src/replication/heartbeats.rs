@@ -7,18 +7,24 @@
 //!
 //! A follower confirms a group only if it follows the sender and has applied that log. In every other case, openraft's
 //! own heartbeat finds out what is wrong: a later term, a missing commit, or missing entries.
+//!
+//! When a link returns, the same loop makes all groups send to that peer at once.
 
 use super::{
     Group, Options, PeerClient, Position, Service,
+    pacing::LARGE_REQUESTS_MAX,
     types::{decode, encode},
 };
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_entity::{GroupId, NodeId};
-use quorate_net::transport::{Class, Error};
+use quorate_net::transport::{Class, Error, LinkView, is_up};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, MissedTickBehavior},
+};
 
 /// The resting groups that the sender leads, each with the end of its log.
 pub(super) type Heartbeat = Vec<(GroupId, Position)>;
@@ -40,15 +46,25 @@ pub async fn send(peers: PeerClient, options: Options, groups: impl Fn() -> Vec<
     let mut tick = tokio::time::interval_at(origin, options.heartbeat);
     tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut requests = FuturesUnordered::new();
+    let large_requests = Arc::new(Semaphore::new(LARGE_REQUESTS_MAX));
+    let mut links = peers.transport.links();
+    let mut known_links = links.borrow_and_update().clone();
     loop {
         tokio::select! {
             biased;
             Some(()) = requests.next() => continue,
             _ = tick.tick() => {}
+            Ok(()) = links.changed() => {
+                let before = std::mem::replace(&mut known_links, links.borrow_and_update().clone());
+                for peer in returned(&before, &known_links) {
+                    groups().iter().for_each(|group| group.reset_backoff(peer));
+                }
+                continue;
+            }
         }
         let mut shared: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
         for group in groups() {
-            group.pacing.set_origin(origin);
+            group.pacing.share(origin, &large_requests);
             let Some(resting) = group.beat() else { continue };
             for follower in resting.followers {
                 shared.entry(follower).or_default().push((group.clone(), resting.last));
@@ -68,6 +84,11 @@ pub fn answer(leader: NodeId, body: &[u8], replica: impl Fn(GroupId) -> Option<A
         answer.confirmed.push(group.is_some_and(|group| group.take_heartbeat(leader, last)));
     }
     encode(&answer).map(Bytes::from).map_err(|e| e.to_string())
+}
+
+/// The peers whose links have come up.
+fn returned(before: &LinkView, now: &LinkView) -> Vec<NodeId> {
+    now.keys().copied().filter(|peer| is_up(now, *peer) && !is_up(before, *peer)).collect()
 }
 
 async fn send_to(peers: &PeerClient, follower: NodeId, groups: Vec<(Arc<Group>, Position)>, timeout: Duration) {

@@ -13,6 +13,7 @@
 
 mod append;
 pub(crate) mod capacity;
+mod catch_up;
 mod compaction;
 mod elections;
 pub(crate) mod emptied;

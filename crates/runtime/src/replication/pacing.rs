@@ -9,6 +9,9 @@
 //! get entries at once. If one of them fails, a commit waits for one flush, and the spare follower takes its place.
 //!
 //! The groups of a node flush at the same times. Their requests then share a batch on the link, and an fsync.
+//!
+//! A follower gets one request per round trip. Under full load, the quorum gets a full request each time, so a spare
+//! follower that is behind would never gain on it. That follower gets several requests merged into a large one.
 
 use super::{
     log_store::weight,
@@ -23,12 +26,23 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    time::Instant,
+};
 
 /// Time between two flushes. A follower learns of entries and commits at most this late.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(25);
 /// A larger request does not wait for a flush, so that a follower can catch up at full speed.
 const HELD_BYTES_MAX: usize = 16 << 10;
+/// Maximum number of openraft's requests in one large request.
+const MERGED_REQUESTS_MAX: usize = 4;
+/// Maximum size of a large request. It holds two full requests of the default size, and fits into a frame.
+const LARGE_BYTES_MAX: usize = 1280 << 10;
+/// A large request takes at most this long at the speed of the request before it. So a slow link gets none.
+const LARGE_TIME_MAX: Duration = Duration::from_millis(250);
+/// Maximum number of large requests that a node has in progress. More could fill the window of a link.
+pub(super) const LARGE_REQUESTS_MAX: usize = 2;
 
 type Request = AppendEntriesRequest<Types>;
 
@@ -42,17 +56,26 @@ struct State {
     /// The last entry that each follower has acknowledged.
     acknowledged: BTreeMap<NodeId, LogId>,
     spare: BTreeSet<NodeId>,
+    /// Has a permit for each large request.
+    large_requests: Arc<Semaphore>,
 }
 
 impl Pacing {
     pub fn new() -> Self {
-        let state = State { origin: Instant::now(), acknowledged: BTreeMap::new(), spare: BTreeSet::new() };
+        let state = State {
+            origin: Instant::now(),
+            acknowledged: BTreeMap::new(),
+            spare: BTreeSet::new(),
+            large_requests: Arc::new(Semaphore::new(LARGE_REQUESTS_MAX)),
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// Groups with the same origin flush at the same times.
-    pub fn set_origin(&self, origin: Instant) {
-        self.0.lock().origin = origin;
+    /// Groups with the same arguments flush at the same times, and share the limit of large requests.
+    pub fn share(&self, origin: Instant, large_requests: &Arc<Semaphore>) {
+        let mut state = self.0.lock();
+        state.origin = origin;
+        state.large_requests = large_requests.clone();
     }
 
     /// The next time that is a whole number of intervals after the origin.
@@ -82,7 +105,16 @@ impl Pacing {
     ) -> impl Stream<Item = Request> + Send + use<S> {
         // A new stream searches for the end of the follower's log, or follows an error.
         self.0.lock().spare.remove(&follower);
-        let paced = Paced { pacing: self.clone(), follower, requests: requests.fuse(), appended, had_entries: false };
+        let paced = Paced {
+            pacing: self.clone(),
+            follower,
+            requests: requests.fuse(),
+            appended,
+            had_entries: false,
+            left_over: None,
+            last_sent: None,
+            permit: None,
+        };
         stream::unfold(paced, |mut paced| async move { Some((paced.next().await?, paced)) })
     }
 }
@@ -94,29 +126,78 @@ struct Paced<S> {
     requests: stream::Fuse<S>,
     appended: watch::Receiver<()>,
     had_entries: bool,
+    /// The next request, if it did not fit into the last one.
+    left_over: Option<Request>,
+    /// The size of the last request and its start, if it was a full one for a spare follower.
+    last_sent: Option<(usize, Instant)>,
+    /// Held while a large request is in progress.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl<S: Stream<Item = Request> + Unpin> Paced<S> {
+    /// The caller has the answer to the last request.
     async fn next(&mut self) -> Option<Request> {
+        self.permit = None;
+        let bytes_max = self.last_sent.take().map(|(bytes, at)| large_bytes(bytes, at.elapsed()));
         let is_spare = self.pacing.0.lock().spare.contains(&self.follower);
-        if self.had_entries && !is_spare {
+        if self.had_entries && !is_spare && self.left_over.is_none() {
             // The commit of those entries can travel with the next ones. The log exists as long as its replica.
             let flush = self.pacing.next_multiple(FLUSH_INTERVAL);
             let _ = tokio::time::timeout_at(flush, self.appended.changed()).await;
         }
         self.appended.mark_unchanged();
-        let mut request = self.requests.next().await?;
-        if is_spare && request.entries.iter().map(weight).sum::<usize>() <= HELD_BYTES_MAX {
+        let mut request = match self.left_over.take() {
+            Some(request) => request,
+            None => self.requests.next().await?,
+        };
+        if is_spare && size(&request) <= HELD_BYTES_MAX {
             tokio::time::sleep_until(self.pacing.next_multiple(FLUSH_INTERVAL)).await;
-            // Each request of a stream continues where the one before it ends.
             if let Some(Some(later)) = self.requests.next().now_or_never() {
-                request.entries.extend(later.entries);
-                request.leader_commit = later.leader_commit;
+                merge(&mut request, later);
             }
+        } else if is_spare {
+            if let Some(bytes_max) = bytes_max {
+                self.enlarge(&mut request, bytes_max);
+            }
+            self.last_sent = Some((size(&request), Instant::now()));
         }
         self.had_entries = !request.entries.is_empty();
         Some(request)
     }
+
+    /// Adds the requests that are waiting, up to `bytes_max` in all.
+    fn enlarge(&mut self, request: &mut Request, bytes_max: usize) {
+        let large_requests = self.pacing.0.lock().large_requests.clone();
+        let Ok(permit) = large_requests.try_acquire_owned() else { return };
+        let mut merged = 1;
+        while merged < MERGED_REQUESTS_MAX
+            && let Some(Some(later)) = self.requests.next().now_or_never()
+        {
+            if size(request) + size(&later) > bytes_max {
+                self.left_over = Some(later);
+                break;
+            }
+            merge(request, later);
+            merged += 1;
+        }
+        self.permit = (merged > 1).then_some(permit);
+    }
+}
+
+fn size(request: &Request) -> usize {
+    request.entries.iter().map(weight).sum()
+}
+
+/// Each request of a stream continues where the one before it ends.
+fn merge(request: &mut Request, later: Request) {
+    request.entries.extend(later.entries);
+    request.leader_commit = later.leader_commit;
+}
+
+/// The maximum size of a large request, after a request of `bytes` has taken `time`.
+fn large_bytes(bytes: usize, time: Duration) -> usize {
+    let in_time = bytes as u128 * LARGE_TIME_MAX.as_millis() / time.as_millis().max(1);
+    usize::try_from(in_time).unwrap_or(usize::MAX).min(LARGE_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -104,8 +104,11 @@ impl Rest {
     }
 
     /// True if openraft's heartbeat to this follower counts as answered without being sent.
+    ///
+    /// Such an answer makes openraft's lease last longer than the follower's. So it is never given if reads rely on
+    /// that lease.
     pub fn take_voucher(&self, follower: NodeId) -> bool {
-        self.state.lock().vouched_for.remove(&follower)
+        self.is_allowed && self.state.lock().vouched_for.remove(&follower)
     }
 
     /// True if this follower's lease for the leader of `term` has not been over for `grace`.
@@ -175,6 +178,13 @@ impl Group {
         let _ = tokio::task::unconstrained(trigger.heartbeat()).now_or_never();
     }
 
+    /// Makes a leader send to this follower at once, instead of after the pause that follows a failed request.
+    pub(super) fn reset_backoff(&self, follower: NodeId) {
+        let trigger = self.raft.trigger();
+        // If openraft's queue is full, the pause ends by itself.
+        let _ = tokio::task::unconstrained(trigger.reset_backoff([follower.0])).now_or_never();
+    }
+
     /// Takes a shared heartbeat. Returns `true` if this replica follows that leader and has applied its whole log.
     pub(super) fn take_heartbeat(&self, leader: NodeId, last: Position) -> bool {
         let metrics = self.raft.metrics();
@@ -184,6 +194,8 @@ impl Group {
             && [metrics.current_term, self.voted_term.get()] == [last.term; 2];
         if follows {
             self.rest.heard_leader(last.term, Instant::now());
+            // A follower whose checkpoint has the whole log gets no append while the group rests.
+            self.note_leader_commit(last.index);
         }
         follows && metrics.last_applied.as_ref().map(position) == Some(last)
     }

@@ -334,3 +334,20 @@ async fn purge_waits_for_the_disk_only_if_it_moves_the_end_of_the_log() {
     faults.release();
     after_snapshot.await.unwrap();
 }
+
+#[tokio::test]
+async fn follower_has_caught_up_at_the_first_commit_position_of_its_leaders_term() {
+    let follower = start(&Network::new(), NODES[1]).await;
+    let append = async |prev_log_id: Option<LogId>, last: LogId, commit: LogId| {
+        let (vote, entries) = (Vote::new_committed(2, 1), vec![Entry::new(last, EntryPayload::Blank)]);
+        let request = AppendEntriesRequest::<Types> { vote, prev_log_id, entries, leader_commit: Some(commit) };
+        follower.handle(RpcKind::Append, encode(&request).unwrap().into()).await.unwrap();
+        follower.raft.wait(Some(PATIENCE)).applied_index(Some(last.index()), "the entry").await.unwrap();
+    };
+    append(None, at(1, 0), at(1, 0)).await;
+    assert!(!follower.has_caught_up(), "the leader does not know yet what is committed");
+    append(Some(at(1, 0)), at(2, 1), at(2, 2)).await;
+    assert!(!follower.has_caught_up(), "an entry of the leader's term is not enough");
+    append(Some(at(2, 1)), at(2, 2), at(2, 900)).await;
+    assert!(follower.has_caught_up(), "later commits do not move the target");
+}

@@ -60,3 +60,37 @@ async fn only_small_requests_for_a_spare_follower_are_merged() {
         assert_eq!(sent.entries.last().map(|entry| entry.log_id), Some(at(1 + entries)));
     }
 }
+
+/// The entries of each request for a follower that lacks eight entries of this size.
+async fn requests_for_backlog(pacing: &Pacing, follower: NodeId, bytes: usize) -> Vec<Vec<u64>> {
+    let appended = watch::Sender::new(());
+    let backlog = stream::iter((2..10).map(move |index| append(index, bytes)));
+    let paced = pacing.pace(follower, backlog, appended.subscribe());
+    for follower in [FAST, SLOW] {
+        pacing.acknowledged(follower, at(1), &[[1, 2, 3].into()]);
+    }
+    paced.map(|request| request.entries.iter().map(RaftEntry::index).collect::<Vec<u64>>()).collect().await
+}
+
+#[tokio::test]
+async fn spare_follower_that_is_behind_gets_larger_requests_than_the_quorum() {
+    assert_eq!(requests_for_backlog(&Pacing::new(), FAST, 512 << 10).await.len(), 8);
+    let limited_by_size = requests_for_backlog(&Pacing::new(), SLOW, 512 << 10).await;
+    assert_eq!(limited_by_size, [vec![2], vec![3, 4], vec![5, 6], vec![7, 8], vec![9]]);
+    let limited_by_number = requests_for_backlog(&Pacing::new(), SLOW, 32 << 10).await;
+    assert_eq!(limited_by_number, [vec![2], vec![3, 4, 5, 6], vec![7, 8, 9]]);
+}
+
+#[tokio::test]
+async fn requests_are_not_enlarged_while_other_groups_hold_all_permits() {
+    let pacing = Pacing::new();
+    pacing.share(Instant::now(), &Arc::new(Semaphore::new(0)));
+    assert_eq!(requests_for_backlog(&pacing, SLOW, 512 << 10).await.len(), 8);
+}
+
+#[test]
+fn slow_link_gets_no_large_requests() {
+    let after = |time_ms| large_bytes(512 << 10, Duration::from_millis(time_ms));
+    assert_eq!([0, 40, 100].map(after), [LARGE_BYTES_MAX; 3]);
+    assert_eq!(after(500), 256 << 10);
+}

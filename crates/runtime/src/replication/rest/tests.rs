@@ -395,3 +395,24 @@ async fn replicas_whose_pre_votes_cross_do_not_split_the_vote() {
     join_all(others.iter().map(async |other| other.group().elect().await)).await;
     assert_eq!(another_leads(&others).await.leadership().borrow().term, term + 1);
 }
+
+#[tokio::test]
+async fn restarted_follower_of_a_resting_group_catches_up_although_it_lacks_nothing() {
+    let [leader, restarted, _third] = start_resting(&Network::new()).await;
+    let (group, index) = (restarted.group(), leader.group().lag().applied_index);
+    wait_until("the follower has the whole log", || group.lag().applied_index >= index).await;
+    group.checkpoint().await.unwrap();
+    wait_until("it has a checkpoint", || group.is_checkpointed(index)).await;
+    group.shutdown().await;
+    restarted.open(GROUPS[0]).await;
+    wait_until("it knows that it has caught up", || restarted.group().has_caught_up()).await;
+}
+
+#[tokio::test]
+async fn no_heartbeat_answer_is_invented_with_leader_leases() {
+    for leader_leases in [true, false] {
+        let rest = super::Rest::new(&Options { leader_leases, ..Options::default() });
+        rest.state.lock().vouched_for.insert(NODES[1]);
+        assert_eq!(rest.take_voucher(NODES[1]), !leader_leases);
+    }
+}
