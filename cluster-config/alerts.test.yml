@@ -137,6 +137,15 @@ tests:
       - { expr: *firing, eval_time: 26m, exp_samples: [{ labels: '{alertname="QuorateSlowDisk"}', value: 1 }] }
       - { expr: *firing, eval_time: 40m, exp_samples: [] }
 
+  - name: QuorateOverloaded
+    interval: 1m
+    input_series:
+      - { series: 'quorate_requests_refused_total{job="quorate", instance="a", work="POST /v1/orders", cause="delay"}', values: "0+10x10 100+600x10 6100x20" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 9m, exp_samples: [] }
+      - { expr: *firing, eval_time: 18m, exp_samples: [{ labels: '{alertname="QuorateOverloaded"}', value: 1 }] }
+      - { expr: *firing, eval_time: 30m, exp_samples: [] }
+
   - name: QuorateSlowCommits
     interval: 1m
     input_series:

@@ -105,6 +105,14 @@ groups:
           summary: "Commits take {{ $value | humanizeDuration }}"
           runbook: docs/operate/operations.md#quorateslowcommits
 
+      - alert: QuorateOverloaded
+        expr: sum by (job, work, cause) (rate(quorate_requests_refused_total[2m])) > 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster refuses {{ $value | humanize }} requests per second of {{ $labels.work }}; the cause is {{ $labels.cause }}"
+          runbook: docs/operate/operations.md#quorateoverloaded
+
       - alert: QuorateErrors
         expr: >
           sum by (job) (rate(quorate_http_requests_total{route=~"/v1/.*", status=~"5.."}[5m]))

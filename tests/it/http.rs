@@ -22,6 +22,7 @@ mod members;
 mod mounted;
 mod operations;
 mod orders;
+mod overload;
 mod parcels;
 mod payments;
 mod receiver;

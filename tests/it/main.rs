@@ -15,6 +15,7 @@ mod http;
 mod journal;
 mod local_tells;
 mod options;
+mod overload;
 mod partitions;
 mod patches;
 mod scheduler;

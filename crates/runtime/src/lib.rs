@@ -7,6 +7,7 @@
 //! | module | is |
 //! |---|---|
 //! | `request`, `clock`, `features`, `probe` | messages, time, the features that wait for an upgrade, and named points for the simulation |
+//! | `admission` | the limits on clients' requests in progress, which follow their delay |
 //! | `catalog` | the roster of nodes and the shard map |
 //! | [`replication`] | one Raft group per shard and one for the catalog; the only module that sees openraft |
 //! | [`replica`] | the work of every replica of a shard: applied state, snapshots, audit |
@@ -22,6 +23,7 @@
 #![warn(missing_docs)]
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
+mod admission;
 mod catalog;
 mod clock;
 pub mod cluster;
@@ -46,6 +48,7 @@ pub use config::Config;
 #[doc(hidden)]
 pub mod __private {
     pub use crate::{
+        admission::{as_one_request, begin_long_wait},
         catalog::{KnownTokens, SharedSettings, StoredToken, TokenChange, TokenRefusal},
         config::{added::AddedKeys, sections::warn_of_loopback},
         features::{Feature, NotUpgraded},

@@ -35,6 +35,8 @@ points! {
     WritesCheckpoint,
     /// An owner refuses a command, because too many changes wait for a checkpoint.
     CheckpointsAreBehind,
+    /// A node refuses a request at once, because more arrive than the cluster can serve.
+    RefusedInRush,
     /// A leader begins to send a snapshot.
     SendsSnapshot,
     /// A replica stores a chunk of a snapshot.

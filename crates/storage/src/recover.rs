@@ -136,10 +136,10 @@ pub(super) fn replay(
     let (Replay { meta, live_entries, table, .. }, end) = Replay::run(&mut segments, found, noted)?;
     let index = index(&live_entries, &meta);
     let place = segments.path().to_owned();
-    let mut journal = Journal::new(segments, table.clone(), head, space, end);
+    let mut journal = Journal::new(segments, table.clone(), head, space.clone(), end);
     // All that was found is durable, so the next open must find it again.
     journal.note_durably().map_err(|e| unusable(&place, &e))?;
-    Ok((Engine { journal, meta, live_entries, faults }, index, table))
+    Ok((Engine { journal, meta, live_entries, faults, space }, index, table))
 }
 
 /// Checks that the state store is not behind the epoch that the journal has noted. It may be ahead.

@@ -20,8 +20,9 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 /// Name of the reserve file in the data directory.
@@ -45,6 +46,8 @@ struct Inner {
     reserve_bytes: u64,
     is_read_only: AtomicBool,
     is_low: AtomicBool,
+    /// The duration of the quickest sync since it was last taken, in microseconds; `u64::MAX` without any.
+    quickest_sync_us: AtomicU64,
     faults: Faults,
 }
 
@@ -90,7 +93,19 @@ impl DiskSpace {
 
     fn new(dir: Option<PathBuf>, size_bytes: u64, reserve_bytes: u64, faults: Faults) -> Self {
         let (is_read_only, is_low) = Default::default();
-        Self(Arc::new(Inner { dir, size_bytes, reserve_bytes, is_read_only, is_low, faults }))
+        let quickest_sync_us = AtomicU64::new(u64::MAX);
+        Self(Arc::new(Inner { dir, size_bytes, reserve_bytes, is_read_only, is_low, quickest_sync_us, faults }))
+    }
+
+    pub(super) fn note_sync(&self, took: Duration) {
+        self.0.quickest_sync_us.fetch_min(u64::try_from(took.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// The duration of the journal's quickest sync since the last call, if there was one.
+    #[doc(hidden)]
+    pub fn take_quickest_sync(&self) -> Option<Duration> {
+        let micros = self.0.quickest_sync_us.swap(u64::MAX, Ordering::Relaxed);
+        (micros != u64::MAX).then(|| Duration::from_micros(micros))
     }
 
     /// Returns `true` if the node takes no writes, as of the last check.

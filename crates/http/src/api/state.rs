@@ -36,7 +36,8 @@ pub(crate) struct Texts {
 impl Api {
     pub(crate) fn new(cluster: Cluster, options: Options, body_memory: body::Memory, texts: Texts) -> Self {
         Self {
-            cluster,
+            // The middleware decides which requests need admission.
+            cluster: cluster.past_admission(),
             streams: Arc::new(Semaphore::new(options.event_streams_max.min(Semaphore::MAX_PERMITS))),
             body_memory,
             imports: table::Imports::of(&options),

@@ -25,6 +25,7 @@ const charts = [
     series: [
       { name: "Answered", counter: (name, labels) => name === "quorate_http_requests_total" && isOfApp(labels) },
       { name: "Failed (5xx)", counter: (name, labels) => name === "quorate_http_requests_total" && isOfApp(labels) && labels.status.startsWith("5") },
+      { name: "Refused (429)", counter: (name, labels) => name === "quorate_http_requests_total" && isOfApp(labels) && labels.status === "429" },
     ],
   },
   {

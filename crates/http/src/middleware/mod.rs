@@ -1,5 +1,6 @@
 //! The layer around the routes, and the responses to requests without a route.
 
+pub mod admission;
 pub mod cors;
 pub mod fallback;
 pub mod request;

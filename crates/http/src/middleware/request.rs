@@ -9,7 +9,10 @@
 //! It is one function and not a stack of layers, because each layer of the usual kind costs a boxed
 //! future per request.
 
-use super::cors::{self, Cors, Trusted};
+use super::{
+    admission,
+    cors::{self, Cors, Trusted},
+};
 use crate::{
     api::{
         headers::{IDEMPOTENCY_KEY, REQUEST_ID, TRACE_ID, Trace, traceparent},
@@ -36,7 +39,7 @@ use futures::{
 };
 use metrics::{counter, histogram};
 use quorate_runtime::{
-    __private::SharedSettings,
+    __private::{SharedSettings, as_one_request},
     cluster::{Phase, Unavailable},
 };
 use quorate_telemetry::{Traceparent, names};
@@ -160,8 +163,9 @@ fn wrap(
 
     let cors = Cors::of(&gate.trusted, &request);
     let checked = span.in_scope(|| catch_unwind(AssertUnwindSafe(|| gate.check(&mut request, cors.as_ref()))));
+    let work = admission::work_of(&method, route.as_ref());
     // A route is always ready, and begins its work when it is polled.
-    let call = || next.call(request).map(|Ok(response)| response);
+    let call = || as_one_request(work, next.call(request)).map(|Ok(response)| response);
     let answered = match checked {
         Err(panic) => Either::Left(ready(Err(panic))),
         Ok(Checked::Answered(answer)) => Either::Left(ready(Ok(answer))),

@@ -2,6 +2,7 @@
 
 use super::{Builder, Cluster, Page};
 use crate::{
+    admission,
     owner::{
         Answer, Ask,
         failures::{ActorKind, ActorQuery, ActorStatus},
@@ -48,6 +49,9 @@ impl<A: Hosted> HostedRef<A> {
         let request = hosted::encode("request", &request).map_err(|error| invalid(error.to_string()))?.into();
         let ask = ActorAsk { name: A::NAME.into(), id: self.id.clone(), request, time_left: self.timeout };
         let router = self.cluster.node().router(self.timeout).await?;
+        // `Hosting::waiting_max` limits these requests, because their time is that of the app's own code.
+        admission::note_begun();
+        admission::begin_long_wait();
         let reply = router.ask_actor(ask).await.map_err(|why| self.cluster.explain(A::NAME, why))?;
         codec::decode("reply", &reply).map_err(|error| {
             tracing::error!(actor = A::NAME, %error, "an actor has replied, but this build cannot read the reply");

@@ -11,9 +11,11 @@ pub use settle::Settling;
 
 use super::{
     handle::Cluster,
+    steps::Step,
     types::{Answer, AskError, AskOptions, Recorded, Snapshot},
 };
 use crate::{
+    admission::{self, Work},
     clock::deadline_after,
     request::{
         CausalChain, Cause, CommandReply, CommandRequest, Consistency, HISTORY_CUT_BYTES_MIN, HISTORY_EVENTS_MAX,
@@ -90,11 +92,38 @@ impl<E: Entity> EntityRef<E> {
         let started = tokio::time::Instant::now();
         let router = self.cluster.node().router(timeout).await?;
         let key = request.key.clone();
+        let step = self.begin_step(&router, "ask", &key, timeout.saturating_sub(started.elapsed())).await?;
         let span = tracing::debug_span!("ask", entity = %request.key);
         let asked = command_if(&router, request, condition, timeout.saturating_sub(started.elapsed()));
         let reply = Traceparent::run(None, span, asked).await;
+        if let CommandReply::Unavailable(why) = &reply {
+            step.note_error(why);
+        }
         *is_done = matches!(reply, CommandReply::Done { .. });
         counted::<E>(understand::<E>(reply, &router, &key), started.elapsed())
+    }
+
+    async fn begin_step(
+        &self,
+        router: &Router,
+        verb: &str,
+        key: &EntityKey,
+        timeout: Duration,
+    ) -> Result<Step, Unavailable> {
+        // The step itself reports a `placement` that panics.
+        let work = Work { verb, name: E::TYPE, group: router.group_of(key).ok() };
+        self.cluster.begin_step(router, work, timeout).await
+    }
+
+    /// Sends a query that does not wait for a change.
+    async fn query(&self, query: Query, consistency: Consistency) -> Result<(Router, QueryReply), Unavailable> {
+        let (router, timeout) = self.open().await?;
+        let key = self.key()?;
+        let started = tokio::time::Instant::now();
+        let _step = self.begin_step(&router, "read", &key, timeout).await?;
+        let request = QueryRequest { key, query, consistency };
+        let reply = router.query(request, timeout.saturating_sub(started.elapsed())).await?;
+        Ok((router, reply))
     }
 
     /// The request for a command, and its time limit.
@@ -110,9 +139,8 @@ impl<E: Entity> EntityRef<E> {
 
     /// The entity's state; the default state at version 0 if it has no events.
     pub async fn state(&self, consistency: Consistency) -> Result<Snapshot<E::State>, Unavailable> {
-        let (router, timeout) = self.open().await?;
-        let request = QueryRequest { key: self.key()?, query: Query::State, consistency };
-        match router.query(request, timeout).await? {
+        let (router, reply) = self.query(Query::State, consistency).await?;
+        match reply {
             QueryReply::State(stored) => self.snapshot(&router, stored, consistency).await,
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -136,10 +164,8 @@ impl<E: Entity> EntityRef<E> {
         limit: usize,
         consistency: Consistency,
     ) -> Result<Vec<StoredEvent>, Unavailable> {
-        let (router, timeout) = self.open().await?;
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let request = QueryRequest { key: self.key()?, query: Query::History { after, limit }, consistency };
-        match router.query(request, timeout).await? {
+        match self.query(Query::History { after, limit }, consistency).await?.1 {
             QueryReply::History(stored) => Ok(stored),
             _ => Err(Unavailable::unexpected_reply()),
         }
@@ -206,6 +232,7 @@ impl<E: Entity> EntityRef<E> {
         timeout: Duration,
         query: impl Fn(u64) -> Query,
     ) -> Result<(Router, QueryReply), Unavailable> {
+        admission::begin_long_wait();
         let deadline = deadline_after(timeout);
         let mut seen = 0;
         loop {

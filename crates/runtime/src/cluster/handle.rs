@@ -37,6 +37,8 @@ use tokio::sync::watch;
 pub struct Cluster {
     nodes: Arc<Nodes>,
     index: usize,
+    /// True for the handle of a program, whose requests need admission. Services and job handlers finish admitted work.
+    pub(super) is_client: bool,
 }
 
 /// The nodes behind a handle.
@@ -88,14 +90,14 @@ impl Cluster {
     }
 
     pub(super) fn with(nodes: Nodes) -> Self {
-        Self { nodes: Arc::new(nodes), index: 0 }
+        Self { is_client: nodes.are_owned, nodes: Arc::new(nodes), index: 0 }
     }
 
     /// For a cluster of several nodes in this process: the same handle, on node `index` (0-based, modulo the number
     /// of nodes). [`Builder::start`] returns a handle on node 0.
     #[must_use]
     pub fn on_node(&self, index: usize) -> Cluster {
-        Self { nodes: self.nodes.clone(), index: index % self.nodes.all.len() }
+        Self { index: index % self.nodes.all.len(), ..self.clone() }
     }
 
     /// The number of the cluster's nodes in this process.

@@ -14,6 +14,7 @@ use super::{
     inspection::{OWNERS_ASKED, Page},
 };
 use crate::{
+    admission::Work,
     catalog::Layout,
     replica::lists::{ENTRIES_MAX, ListEntry, ListPart, ListQuery, ListRequest},
     request::{Consistency, Unavailable},
@@ -133,6 +134,7 @@ impl Cluster {
         mut keep: impl Fn(&E::State) -> bool,
     ) -> Result<Page<Listed<E::State>>, Unavailable> {
         let (router, timeout) = self.way().await?;
+        let _step = self.begin_step(&router, Work { verb: "list", name: E::TYPE, group: None }, timeout).await?;
         loop {
             let layout = router.layout();
             let fan = PageRequest {

@@ -20,6 +20,7 @@ mod ownership;
 mod receipt;
 mod replicas;
 mod settings;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod tokens;

@@ -2,6 +2,7 @@
 
 use super::handle::Cluster;
 use crate::{
+    admission,
     owner::{Answer, Ask, services::OwnerService},
     request::Unavailable,
 };
@@ -58,6 +59,7 @@ impl Cluster {
         let invalid = |error: quorate_entity::codec::Error| Unavailable::Invalid { detail: error.to_string() };
         let request = wire::encode("request", request).map_err(invalid)?.into();
         let router = self.node().router(timeout).await?;
+        admission::note_begun();
         let asked = shard(router.shards());
         let ask = Ask::Service { name: S::NAME.to_owned(), request };
         match router.ask_owner(Box::new(move |layout| layout.group(shard(layout.shards))), ask, timeout).await? {

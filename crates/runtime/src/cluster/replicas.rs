@@ -34,6 +34,13 @@ pub enum RefillError {
 }
 
 impl Cluster {
+    /// The voting replicas that lag, on this node and on the members that it reaches. Each has its shard, its node, and
+    /// the number of entries that it lacks, unless it has not answered. Takes a second or more if there are any.
+    #[doc(hidden)]
+    pub async fn lagging_replicas(&self) -> Vec<(ShardId, NodeId, Option<u64>)> {
+        self.node().lagging_replicas().await
+    }
+
     /// The replicas on this node and on the members that answer within a second, by shard and node.
     pub async fn replicas(&self) -> Vec<ReplicaStatus> {
         let Ok(router) = self.node().router(Duration::ZERO).await else { return Vec::new() };

@@ -11,6 +11,7 @@
 //! A cluster of one node has no clock to compare with. It accepts a jump of its system clock that lasts.
 
 use super::{
+    distance::Distance,
     every_second::{every_second, next_check},
     parts::InCluster,
 };
@@ -19,7 +20,7 @@ use crate::{
     replication::Service,
 };
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::{FutureExt as _, future::join_all};
 use parking_lot::RwLock;
 use quorate_entity::NodeId;
 use quorate_net::transport::{Class, is_up};
@@ -100,12 +101,17 @@ fn median(offsets_ms: impl Iterator<Item = i64>) -> Option<i64> {
 }
 
 /// Runs until the node stops. Stores each comparison in `last`.
-pub(super) async fn synchronize(member: InCluster, clock: ClusterClock, last: Arc<RwLock<Comparison>>) {
+pub(super) async fn synchronize(
+    member: InCluster,
+    clock: ClusterClock,
+    last: Arc<RwLock<Comparison>>,
+    mut distance: Distance,
+) {
     let started = Instant::now();
     let (mut single, mut report) = (SingleNodeClock::default(), Report::default());
     let (mut tick, mut links) = (every_second(), member.watch_links());
     while next_check(&mut tick, &mut links).await {
-        let comparison = compare(clock.machine(), &member).await;
+        let comparison = compare(clock.machine(), &member, &mut distance).await;
         let offset_ms = match member.view.members().len() {
             0 | 1 => single.offset_for(clock.machine().system_offset_ms(), clock.offset_ms(), Instant::now()),
             _ => comparison.offset_for(member.node),
@@ -123,10 +129,13 @@ pub(super) async fn synchronize(member: InCluster, clock: ClusterClock, last: Ar
     }
 }
 
-async fn compare(clock: &Clock, member: &InCluster) -> Comparison {
+async fn compare(clock: &Clock, member: &InCluster, distance: &mut Distance) -> Comparison {
     let links = member.links();
     let peers = links.keys().filter(|peer| is_up(&links, **peer));
-    let answers = join_all(peers.map(|peer| read(clock, member, *peer))).await;
+    let asked = Instant::now();
+    let timed = |peer: &NodeId| read(clock, member, *peer).map(|answer| (answer, asked.elapsed()));
+    let (answers, round_trips): (Vec<_>, Vec<_>) = join_all(peers.map(timed)).await.into_iter().unzip();
+    distance.measure(round_trips);
     let own = (member.node, clock.system_offset_ms());
     Comparison::new(answers.into_iter().flatten().chain([own]).collect())
 }

@@ -4,10 +4,7 @@
 //! limit is a time, because a number of entries says nothing about their size or the load.
 
 use super::{Node, parts::InCluster};
-use crate::{
-    cluster::Cluster,
-    owner::{Answer, Ask, ShardRequest},
-};
+use crate::owner::{Answer, Ask, ShardRequest};
 use futures::future::join_all;
 use quorate_entity::{GroupId, NodeId, ShardId};
 use quorate_net::transport::is_up;
@@ -22,15 +19,6 @@ const GROUPS_MAX: usize = 256;
 
 /// A shard, the node of its replica, and the number of entries that it lacks. The number is `None` without an answer.
 pub(crate) type Lagging = (ShardId, NodeId, Option<u64>);
-
-impl Cluster {
-    /// The voting replicas that lag, on this node and on the members that it reaches. Each has its shard, its node, and
-    /// the number of entries that it lacks, unless it has not answered. Takes a second or more if there are any.
-    #[doc(hidden)]
-    pub async fn lagging_replicas(&self) -> Vec<(ShardId, NodeId, Option<u64>)> {
-        self.node().lagging_replicas().await
-    }
-}
 
 impl Node {
     pub(crate) async fn lagging_replicas(&self) -> Vec<Lagging> {
@@ -87,7 +75,7 @@ async fn applied_index(member: &InCluster, group: GroupId, node: NodeId, deadlin
 mod tests {
     use super::*;
     use crate::{
-        Config,
+        Cluster, Config,
         replica::entry::{Pack, Proposal},
         replication::{RpcKind, Service, network::HEADER_BYTES, parse_raft},
     };

@@ -17,6 +17,7 @@ mod common_protocol;
 mod comparison;
 mod deploy;
 mod disk;
+mod distance;
 mod down_members;
 pub mod events;
 mod every_second;
@@ -24,6 +25,7 @@ mod failover;
 pub mod faults;
 pub(crate) mod growth;
 mod health;
+mod lag;
 pub mod last_work;
 mod leadership;
 mod lifetime;
@@ -31,6 +33,7 @@ mod parts;
 mod peer_requests;
 mod processes;
 mod purge;
+mod readiness;
 mod replicas;
 mod restart;
 mod roster;
@@ -55,6 +58,7 @@ use self::{
     types::Phase,
 };
 use crate::{
+    admission::Door,
     catalog::{
         Callers, Catalog, Identity, KnownTokens, Rejection, Start, View,
         bootstrap::{Bootstrap, Hello, LISTEN_BEFORE_FOUNDING, Opinions},
@@ -64,7 +68,7 @@ use crate::{
     config::{Config, Settings},
     owner::{Services, ShardHost, jobs::queues::Queues},
     replica::Registry,
-    replication::{Group, Machine as _, PeerClient, heartbeats, quiet::Quiet},
+    replication::{Group, PeerClient, heartbeats, quiet::Quiet},
     request::Unavailable,
     routing::{Router, Routes},
 };
@@ -88,9 +92,6 @@ use std::{
 use tokio::sync::{OnceCell, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-const READY_TICK: Duration = Duration::from_millis(20);
-/// A node becomes ready after this time even if its settings are not compared yet.
-const SETTINGS_PATIENCE: Duration = Duration::from_secs(3);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Opens the node links, with the handler for requests.
@@ -121,6 +122,7 @@ pub struct Node {
     /// The last comparison of the members' clocks.
     clocks: Arc<RwLock<Comparison>>,
     health: Health,
+    pub(crate) door: Door,
     processes: Processes,
     blocked_gossip: BlockedGossip,
     pub(super) tokens: Arc<KnownTokens>,
@@ -215,6 +217,7 @@ impl Node {
                 clock: ClusterClock::new(clock),
                 clocks: Arc::default(),
                 health: Health::default(),
+                door: Door::default(),
                 processes: Processes::default(),
                 blocked_gossip: BlockedGossip::default(),
                 tokens: Arc::default(),
@@ -392,7 +395,8 @@ impl Node {
         let groups = move || router.hosts().iter().map(|host| host.group().clone()).collect();
         self.spawn(heartbeats::send(member.peers.clone(), config.replication.clone(), groups));
         self.spawn(events::follow_members(self.feed.clone(), members.clone()));
-        self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone()));
+        let distance = distance::Distance::new(self.door.clone(), self.storage.space().clone());
+        self.spawn(clocks::synchronize(member.clone(), self.clock.clone(), self.clocks.clone(), distance));
         self.spawn(health::watch(member.clone(), self.health.clone()));
         self.spawn(self.clone().store_common_protocol(member.clone()));
         self.spawn(processes::learn(member.clone()));
@@ -432,60 +436,6 @@ impl Node {
     /// True unless the replica was closed on purpose.
     fn is_open(&self, group: &Arc<Group>) -> bool {
         self.group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, group))
-    }
-
-    async fn become_ready(self: Arc<Self>) {
-        while !self.is_counted() || !self.is_caught_up() {
-            tokio::time::sleep(READY_TICK).await;
-        }
-        if let Some(member) = self.member.get().filter(|_| self.stored_cluster.is_none()) {
-            let (storage, registry, view) = (&self.storage, &*self.registry, &self.view());
-            if let Err(why) = (deploy::Stored { storage, registry, node: member.node, view }).check_join().await {
-                return self.fail(why);
-            }
-        }
-        // Nodes without gossip are in one process, and have the same settings.
-        let has_gossip = self.gossip.lock().is_some();
-        if has_gossip && let Some(member) = self.member.get() {
-            let began = tokio::time::Instant::now();
-            while self.awaits_settings(member.node) && began.elapsed() < SETTINGS_PATIENCE {
-                tokio::time::sleep(READY_TICK).await;
-            }
-        }
-        self.tokens.set_complete();
-        self.phase.send_if_modified(|phase| {
-            let recovered = *phase == Phase::Recovering;
-            if recovered {
-                tracing::info!(node = self.config().node.name, "ready for requests");
-                *phase = Phase::Ready;
-            }
-            recovered
-        });
-    }
-
-    /// True if every shard has an owner, and if this node's replicas vote and have applied an entry of the owner's
-    /// term. So in a rolling restart that waits for readiness, no shard lacks two replicas at a time.
-    ///
-    /// The node must vote in the new shards of a move, too, or the next lost disk could end their quorum. They need no
-    /// owner, so that a stuck move does not keep a restarted node from serving.
-    fn is_caught_up(&self) -> bool {
-        let Some(member) = self.member.get() else { return false };
-        let routes = member.router.routes();
-        // A barred replica may have lost the list of voters, and its refill may need the next node's upgrade.
-        let votes = |host: &ShardHost| host.group().is_voter() || host.machine().is_barred();
-        let is_here = |group: &GroupId| routes.placements.get(group).is_some_and(|wanted| wanted.is_on(member.node));
-        let votes_in_new_shards = (routes.layouts.next.iter().flat_map(|next| next.to.groups()).filter(is_here))
-            .all(|group| member.router.host(group).is_some_and(|host| votes(&host)));
-        let replicas_fine =
-            member.router.serving_hosts().iter().filter(|host| is_here(&host.group().id())).all(|host| {
-                let leadership = host.leadership();
-                let applied_term = host.machine().progress().borrow().0;
-                let served = !leadership.is_me || host.is_serving() || host.machine().is_restoring();
-                leadership.leader.is_some() && applied_term >= leadership.term && served && votes(host)
-            });
-        // A node without replicas is ready if it reaches another node.
-        let has_use = !member.router.hosts().is_empty() || self.links().values().any(|link| link.up);
-        replicas_fine && votes_in_new_shards && has_use && !routes.placements.is_empty()
     }
 
     /// The router to the entities. Waits until the node has joined, but no longer than `timeout`.

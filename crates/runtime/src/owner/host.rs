@@ -441,7 +441,15 @@ impl ShardHost {
             Some(_) if request.cause == Cause::Client && self.group.is_stalled() => {
                 CommandReply::NotOwner { hint: None }
             }
-            Some(session) => session.command(request).await,
+            Some(session) => {
+                let delay = session.outbox.reply_delay(&request.key.entity_type);
+                let delay = delay.filter(|_| request.cause == Cause::Client);
+                let reply = session.command(request).await;
+                if let (Some(delay), CommandReply::Done { .. }) = (delay, &reply) {
+                    _ = Box::pin(tokio::time::timeout(delay, session.stop.cancelled())).await;
+                }
+                reply
+            }
             // Commands from other shards wait.
             None if self.machine.is_restoring() && request.cause == Cause::Client => {
                 CommandReply::Unavailable(self.restoring())

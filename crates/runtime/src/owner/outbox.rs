@@ -49,12 +49,18 @@ const DONE_MAX: usize = 512;
 const NOTE_AFTER: Duration = Duration::from_millis(200);
 /// Maximum number of effects whose trace context is kept. One more drops the oldest context.
 const TRACES_MAX: usize = 4096;
+/// A shorter wait of tells is no backlog.
+const REPLY_DELAY_MIN: Duration = Duration::from_millis(25);
+/// A reply that is held back must still arrive in time.
+const REPLY_DELAY_MAX: Duration = Duration::from_millis(500);
 
 /// The limits and the bookkeeping of deliveries.
 pub struct Outbox {
     /// One permit for each tell in progress.
     window: Arc<Semaphore>,
     turns: Turns,
+    /// The entity types that have sent tells in this session.
+    senders: Mutex<Vec<Arc<str>>>,
     pub lanes: Lanes,
     pub room: Room,
     pub traces: Traces,
@@ -77,7 +83,16 @@ impl Outbox {
         let window = Arc::new(Semaphore::new(tells_in_flight));
         let turns = Turns::new(tells_in_flight / ROOT_SHARE);
         let (room, traces, room_wanted) = Default::default();
-        (Self { window, lanes: Lanes::new(turns.clone()), turns, room, traces, done, room_wanted }, delivered)
+        let lanes = Lanes::new(turns.clone());
+        (Self { window, lanes, turns, senders: Mutex::default(), room, traces, done, room_wanted }, delivered)
+    }
+
+    /// The time for which the reply to a client's command must be held back, because its tells would wait that long. So
+    /// the delay that the caller's node measures includes the work that a command causes.
+    pub fn reply_delay(&self, entity_type: &str) -> Option<Duration> {
+        let wait = self.turns.wait();
+        let is_sender = || self.senders.lock().iter().any(|sender| **sender == *entity_type);
+        (wait >= REPLY_DELAY_MIN && is_sender()).then(|| wait.min(REPLY_DELAY_MAX))
     }
 
     /// `None` if a tell with this root must wait for its turn.
@@ -174,13 +189,17 @@ async fn next(session: &Session, seen: &mut u64) -> (u64, Turn) {
 
 /// Adds the effects after `seen` to the lanes and the turns. Returns `true` if there may be more.
 fn read_new(session: &Session, seen: &mut u64) -> bool {
-    let Outbox { turns, lanes, .. } = &session.outbox;
+    let Outbox { turns, lanes, senders, .. } = &session.outbox;
     session.machine.look(|state| {
+        let mut senders = senders.lock();
         let mut count = 0;
         for (&number, outgoing) in state.outbox.range(*seen + 1..).take(STEP) {
             let chain = outgoing.chain;
             match &outgoing.delivery {
                 Delivery::Tell { to, .. } => {
+                    if !senders.contains(&outgoing.from.entity_type) {
+                        senders.push(outgoing.from.entity_type.clone());
+                    }
                     lanes.add_committed(&Pair { from: outgoing.from.clone(), to: to.clone() }, number, chain);
                 }
                 Delivery::Task(_) => turns.add(number, chain.root),

@@ -7,8 +7,11 @@
 use foldhash::HashMap;
 use parking_lot::Mutex;
 use quorate_entity::__private::invariant;
-use std::{collections::VecDeque, sync::Arc};
-use tokio::sync::Notify;
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+use tokio::{sync::Notify, time::Instant};
+
+/// The effects stand still if none has had its turn for this long.
+const STILL_AFTER: Duration = Duration::from_millis(500);
 
 /// The numbers of waiting effects. Cheap to clone.
 #[derive(Clone)]
@@ -24,8 +27,10 @@ struct Inner {
 #[derive(Default)]
 struct State {
     roots: HashMap<u32, Root>,
-    /// The roots that have waiting effects and may send one, in order.
-    ready: VecDeque<u32>,
+    /// The roots that have waiting effects and may send one, in order, each with the time since which it may.
+    ready: VecDeque<(u32, Instant)>,
+    /// The time of the last turn, and its wait.
+    last_wait: Option<(Instant, Duration)>,
 }
 
 #[derive(Default)]
@@ -51,20 +56,22 @@ impl Turns {
         let entry = state.roots.entry(root).or_default();
         entry.waiting.push_back(number);
         if entry.waiting.len() == 1 && entry.under_way < self.0.per_root {
-            state.ready.push_back(root);
+            state.ready.push_back((root, Instant::now()));
         }
     }
 
     /// The next effect to send. `None` if no effect waits, or if all their roots are at their limit.
     pub fn next(&self) -> Option<(u64, Turn)> {
         let mut state = self.0.state.lock();
-        let root = state.ready.pop_front()?;
+        let (root, since) = state.ready.pop_front()?;
+        let now = Instant::now();
+        state.last_wait = Some((now, now - since));
         let entry = state.roots.get_mut(&root)?;
         let number = entry.waiting.pop_front()?;
         entry.under_way += 1;
         invariant!(entry.under_way <= self.0.per_root, "BOUNDED-CAUSES: root {root} exceeds its limit");
         if !entry.waiting.is_empty() && entry.under_way < self.0.per_root {
-            state.ready.push_back(root);
+            state.ready.push_back((root, Instant::now()));
         }
         Some((number, Turn { turns: self.clone(), root }))
     }
@@ -80,6 +87,16 @@ impl Turns {
         Some(Turn { turns: self.clone(), root })
     }
 
+    /// The time for which a root now waits for its turn. Effects that do not move at all wait for something else, such as
+    /// a failover.
+    pub fn wait(&self) -> Duration {
+        let state = self.0.state.lock();
+        match state.last_wait {
+            Some((at, wait)) if !state.ready.is_empty() && at.elapsed() < STILL_AFTER => wait,
+            _ => Duration::ZERO,
+        }
+    }
+
     pub async fn freed(&self) {
         self.0.freed.notified().await;
     }
@@ -92,7 +109,7 @@ impl Turns {
         if entry.waiting.is_empty() && entry.under_way == 0 {
             state.roots.remove(&root);
         } else if !entry.waiting.is_empty() && was_full {
-            state.ready.push_back(root);
+            state.ready.push_back((root, Instant::now()));
             self.0.freed.notify_one();
         }
     }

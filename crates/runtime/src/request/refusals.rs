@@ -114,6 +114,11 @@ impl Unavailable {
         Reason::OwnerTooOld.with(&format!(" for the actor `{name}`: {detail}"))
     }
 
+    /// The error for a request that has not been admitted.
+    pub(crate) fn too_much_work() -> Self {
+        Self::Overloaded { limit: "the work that the cluster can do in time".into() }
+    }
+
     pub(crate) fn actor_is_down(name: &str, id: &str) -> Self {
         Reason::ActorIsDown.with(&format!(" {name}/{id}; `quorate actors` shows its state"))
     }

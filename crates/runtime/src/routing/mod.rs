@@ -2,6 +2,7 @@
 
 mod actors;
 mod backup;
+mod deadlines;
 mod inspection;
 mod lists;
 mod router;

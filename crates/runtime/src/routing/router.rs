@@ -4,6 +4,7 @@
 //! A request with an unknown outcome is repeated only if its cause or its idempotency key makes that safe. Otherwise
 //! the caller is told that the outcome is unknown.
 
+use super::deadlines;
 use crate::{
     catalog::{Layout, Layouts, Placement, View},
     clock::deadline_after,
@@ -313,7 +314,7 @@ impl Router {
                 let answer = tokio::time::timeout_at(deadline, host.command(request.clone())).await;
                 answer.unwrap_or(CommandReply::Unknown)
             }
-            Target::Node(node) => match self.send(node, Service::Command, request, deadline).await {
+            Target::Node(node) => match self.send_with_deadline(node, Service::Command, request, deadline).await {
                 Ok(reply) => reply,
                 Err(failure) => self.command_failed(group, failure),
             },
@@ -469,9 +470,9 @@ impl Router {
 
     /// Handles a peer's command. Never forwards it, so requests cannot go in circles.
     pub async fn handle_command(&self, body: Bytes) -> Result<Bytes, String> {
-        let request: CommandRequest = wire::decode("request", &body).map_err(|e| e.to_string())?;
+        let (request, left) = deadlines::decode::<CommandRequest>(&body).map_err(|e| e.to_string())?;
         let reply = match self.host_for_command(&request.key) {
-            Ok(host) => host.command(request).await,
+            Ok(host) => tokio::time::timeout(left, host.command(request)).await.unwrap_or(CommandReply::Unknown),
             Err(reply) => reply,
         };
         wire::encode("reply", &reply).map(Bytes::from).map_err(|e| e.to_string())

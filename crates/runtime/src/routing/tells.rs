@@ -1,7 +1,10 @@
 //! The requests of [`Service::Tells`]: batches of tells, and waits for their effect. Each gets one attempt. After a
 //! failure, the caller goes on with commands and queries, which find the owner and name reasons.
 
-use super::router::{Router, Target};
+use super::{
+    deadlines,
+    router::{Router, Target},
+};
 use crate::{
     clock::deadline_after,
     replication::Service,
@@ -49,7 +52,7 @@ impl Router {
                     Some(reply.unwrap_or_else(|_| CommandReply::Unknown.into()))
                 }
                 Target::Node(node) => {
-                    let reply = self.send(node, Service::Tells, &(SETTLE, &request), deadline).await;
+                    let reply = self.send_with_deadline(node, Service::Tells, &(SETTLE, &request), deadline).await;
                     Some(reply.unwrap_or_else(|failure| self.command_failed(group, failure).into()))
                 }
                 Target::Nobody => None,
@@ -105,14 +108,14 @@ impl Router {
         let host;
         // The block keeps the request out of this future.
         let settled = {
-            let request: SettleRequest = wire::decode("request", request)?;
+            let (request, left) = deadlines::decode::<SettleRequest>(request)?;
             host = match self.host_for_command(&request.command.key) {
                 Ok(host) => host,
                 Err(reply) => return wire::encode("reply", &SettleReply::from(reply)),
             };
-            host.settle(request)
+            tokio::time::timeout(left, host.settle(request))
         };
-        wire::encode("reply", &settled.await)
+        wire::encode("reply", &settled.await.unwrap_or_else(|_| CommandReply::Unknown.into()))
     }
 
     async fn handle_told(&self, request: &[u8]) -> Result<Vec<u8>, codec::Error> {

@@ -18,6 +18,7 @@ use crate::{
     Error,
     faults::Faults,
     pipeline::{Backend, Job, NewSegment, Shared},
+    space::DiskSpace,
 };
 use quorate_entity::GroupId;
 use std::{io, time::Instant};
@@ -28,6 +29,7 @@ pub(crate) struct Engine {
     pub meta: Meta,
     pub live_entries: LiveEntries,
     pub faults: Faults,
+    pub space: DiskSpace,
 }
 
 /// The places of the entries of each append: group, ticket, runs.
@@ -45,7 +47,9 @@ impl Backend for Engine {
         let began = Instant::now();
         self.faults.before_sync()?;
         self.journal.sync().map_err(|e| failed("fdatasync", e))?;
-        metrics::histogram!("quorate_journal_sync_seconds").record(began.elapsed());
+        let took = began.elapsed();
+        metrics::histogram!("quorate_journal_sync_seconds").record(took);
+        self.space.note_sync(took);
         for (_, job) in jobs {
             if let Job::NewSegment(reason) = job {
                 self.new_segment(reason).map_err(|e| failed("a new segment", e))?;

@@ -51,6 +51,7 @@ pub async fn enqueue(cluster: &Cluster, request: Enqueue, timeout: Duration) -> 
         true => Request::Enqueue(request),
         false => Request::EnqueueWith(request, extras),
     };
+    let _step = cluster.begin_service_step("task", Some(&queue)).await?;
     match cluster.ask_owner::<Dispatcher>(&queue, &request, timeout).await? {
         Reply::Enqueued(answer) => answer,
         _ => Err(Unavailable::unexpected_reply().into()),

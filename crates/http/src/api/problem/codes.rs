@@ -232,7 +232,8 @@ codes! {
     IdempotencyKeyReused "idempotency-key-reused" UNPROCESSABLE_ENTITY "The Idempotency-Key belongs to another request"
         "Use a new key for a new operation. For a retry, send exactly the request that you sent first.";
 
-    /// The node or the shard has reached the limit that `detail` names.
+    /// More requests arrive than the cluster can serve in time, or the node or the shard has reached the limit that
+    /// `detail` names.
     Overloaded "overloaded" TOO_MANY_REQUESTS "A limit of the cluster is reached"
         "Nothing happened. Wait for `retry-after` seconds, and then retry with growing pauses. If the error \
          continues, add nodes or raise the limit.";

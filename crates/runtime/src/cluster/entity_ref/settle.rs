@@ -4,7 +4,10 @@ use super::{EntityRef, counted, encode, understand};
 use crate::{
     clock::millis,
     cluster::types::{Answer, AskError, AskOptions, Consistency, Recorded},
-    request::settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
+    request::{
+        CommandReply,
+        settle::{LaterEvent, SettleReply, SettleRequest, ToldRequest},
+    },
 };
 use quorate_entity::{Entity, decode_event_bytes};
 use quorate_net::__private::supervision::guard;
@@ -41,7 +44,9 @@ impl<E: Entity> EntityRef<E> {
         let mut settling = self.ask_and_settle_at_owner(command, options, receivers, wait).await?;
         if settling.events.is_none() && !settling.answer.replayed {
             let (answered, left) = (Instant::now(), wait.saturating_sub(settling.waited));
-            let settled = Box::pin(self.until_settled(settling.answer.version, receivers, left));
+            // These reads belong to a command that is admitted.
+            let admitted = Self::new(self.cluster.clone().past_admission(), self.id.clone());
+            let settled = Box::pin(admitted.until_settled(settling.answer.version, receivers, left));
             settling.events = tokio::time::timeout(left, settled).await.ok().flatten();
             settling.waited += answered.elapsed();
         }
@@ -67,11 +72,17 @@ impl<E: Entity> EntityRef<E> {
         let (command, timeout) = self.request(command, options)?;
         let started = Instant::now();
         let router = self.cluster.node().router(timeout).await?;
-        let (key, timeout) = (command.key.clone(), timeout.saturating_sub(started.elapsed()));
+        let key = command.key.clone();
+        let mut step = self.begin_step(&router, "ask", &key, timeout.saturating_sub(started.elapsed())).await?;
+        let timeout = timeout.saturating_sub(started.elapsed());
         let request =
             SettleRequest { command, receivers: receivers.to_owned(), wait_ms: millis(wait.min(timeout / 2)) };
         let span = tracing::debug_span!("ask", entity = %key);
         let SettleReply { reply, events, waited } = Traceparent::run(None, span, router.settle(request, timeout)).await;
+        step.leave_out(waited);
+        if let CommandReply::Unavailable(why) = &reply {
+            step.note_error(why);
+        }
         let answer = understand::<E>(reply, &router, &key);
         let answer = counted::<E>(answer, started.elapsed().saturating_sub(waited))?;
         Ok(Settling { answer, events: events.and_then(|events| decode_later::<E>(&events)), waited })

@@ -11,8 +11,8 @@ mod settings;
 pub use consumer::FeedBatch;
 pub(super) use consumer::StoredCursor;
 pub use cursor::FeedCursor;
-pub use settings::{FeedPart, FeedSettings, FeedStatus};
 pub(super) use settings::register;
+pub use settings::{FeedPart, FeedSettings, FeedStatus};
 
 use super::handle::Cluster;
 use crate::{

@@ -99,6 +99,7 @@ pub async fn put_many(Path(collection): Path<String>, change: Change<PutDocument
     let Change { api, value: PutDocuments { documents }, .. } = change;
     let given = documents.len();
     let puts = commands(&collection, documents)?;
+    let _step = api.cluster.begin_service_step("document", None).await?;
     let Tally { created, replayed } = store(&api.cluster, puts, idempotency).await.map_err(problem)?;
     let mut response = Json(StoredDocuments { created, replaced: given - created }).into_response();
     if replayed > 0 {

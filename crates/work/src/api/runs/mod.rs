@@ -129,6 +129,7 @@ async fn wait_at_owner<T>(
     request: impl Fn(u64) -> Request,
     outcome: impl Fn(owner::Reply) -> Option<T>,
 ) -> Result<Option<T>, Problem> {
+    quorate_runtime::__private::begin_long_wait();
     let deadline = Instant::now() + wait;
     loop {
         let step = deadline.saturating_duration_since(Instant::now()).min(WAIT_STEP);

@@ -51,6 +51,7 @@ struct Counting<'a> {
 
 /// Every shard must answer within `timeout`, beside the time that it counts.
 pub async fn count(cluster: &Cluster, count: &Count, timeout: Duration) -> Result<u64, Refused> {
+    let _step = cluster.begin_service_step("count", None).await?;
     cluster.ask_owners::<Counter>(count, timeout + COUNT_TIME_MAX).await?.into_iter().sum()
 }
 

@@ -91,6 +91,7 @@ impl From<Unavailable> for Refused {
 
 /// A page of the result. Every shard must answer. A page with a rest is never empty.
 pub async fn find(cluster: &Cluster, mut search: Search, timeout: Duration) -> Result<Part, Refused> {
+    let _step = cluster.begin_service_step("query", None).await?;
     let (limit, deadline) = (search.limit, Instant::now() + SKIP_TIME_MAX);
     // One more document shows whether the result goes on.
     search.limit = limit + 1;

@@ -1,0 +1,36 @@
+//! Admits clients' requests at the node that receives them, before they cause any work.
+//!
+//! ```text
+//! request ─▶ lane of its work and shard ─ within the limit, or from the node's reserve ─▶ the cluster ─┐
+//!                  ▲                    ├ waits for a pass                                             │
+//!                  │                    └ in a rush: refused at once                                   │
+//!                  └──────────────────────────────── the delay of each step ───────────────────────────┘
+//! ```
+//!
+//! REFUSED-MEANS-UNCHANGED: a request is admitted once, before its first step. Its later steps, and the work that the
+//! cluster does by itself, never come here. So work in progress always finishes before new work begins.
+
+mod door;
+mod lanes;
+mod rule;
+mod scope;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use door::{Door, Entry, Pass, Waiting};
+pub(crate) use lanes::Ticket;
+pub(crate) use scope::{Current, current, keep_for_request, note_begun};
+pub use scope::{as_one_request, begin_long_wait};
+
+use quorate_entity::GroupId;
+
+/// A kind of request at one shard. Each has its own limit, so that a flood of one does not stop the others.
+#[derive(Debug, Clone, Copy, Hash)]
+pub(crate) struct Work<'a> {
+    /// An HTTP method, or `ask`, `read` or `list`.
+    pub verb: &'a str,
+    /// The template of a route, or an entity type. Clients cannot invent these names.
+    pub name: &'a str,
+    /// `None` if the request needs all shards.
+    pub group: Option<GroupId>,
+}
