@@ -6,7 +6,7 @@
 //!
 //! The rush runs at the end of a world, so it changes nothing that happens before. It has a cluster of its own, whose
 //! capacity is known: one shard commits [`PACK_COUNT`] writes in each [`ROUND_TRIP`], or 400 in a second. A node admits
-//! about 340 requests at a time, and refuses when further ones have waited for 300 ms. With 1,000 arrivals in a second,
+//! about 340 requests at a time, and refuses when further ones have waited for 200 ms. With 1,000 arrivals in a second,
 //! that happens after about half of the rush.
 
 use crate::{

@@ -193,7 +193,7 @@ impl Interface {
             guard = guard.map(|guard| guard.with_stored(cluster.known_tokens(), routes));
         }
         let shared = shares_access.then(|| cluster.shared_settings().clone());
-        let gate = request::Gate::new(cluster.phase(), &options, guard, shared);
+        let gate = request::Gate::new(cluster.phase(), &options, guard, shared, Some(cluster.clone()));
         let texts = api::Texts {
             config,
             description: LazyLock::new(Box::new(move || openapi::document_of(app.description, has_feed))),

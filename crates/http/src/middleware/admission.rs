@@ -1,6 +1,13 @@
 //! Chooses the requests that a node may refuse in a rush. This is the only place that decides it.
 
-use axum::{extract::MatchedPath, http::Method};
+use crate::api::{body, problem::Problem};
+use axum::{
+    body::{Body, HttpBody as _},
+    extract::MatchedPath,
+    http::{HeaderValue, Method, header},
+    response::Response,
+};
+use quorate_runtime::cluster::Unavailable;
 
 /// The routes that finish work which is in progress. An import has limits of its own, and is too large to repeat.
 const ALWAYS_ADMITTED: &[&str] = &[
@@ -32,6 +39,22 @@ pub fn work_of(method: &Method, route: Option<&MatchedPath>) -> Option<(&'static
         _ => "POST",
     };
     Some((method, Box::new(Template(route.clone()))))
+}
+
+/// The response to a request that is refused before its route. The middleware renders its body.
+pub async fn refuse(request: Body, refusal: impl Future<Output = Unavailable>) -> Response {
+    // An unread body would end the connection.
+    if !request.is_end_stream() {
+        body::discard(request);
+    }
+    let problem = Problem::from(refusal.await);
+    let mut response = Response::default();
+    *response.status_mut() = problem.code.status();
+    if let Some(seconds) = problem.retry_after_s {
+        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+    }
+    response.extensions_mut().insert(problem);
+    response
 }
 
 /// An app can mount the routes below a prefix.

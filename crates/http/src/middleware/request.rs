@@ -40,7 +40,7 @@ use futures::{
 use metrics::{counter, histogram};
 use quorate_runtime::{
     __private::{SharedSettings, as_one_request},
-    cluster::{Phase, Unavailable},
+    cluster::{Cluster, Phase, Unavailable},
 };
 use quorate_telemetry::{Traceparent, names};
 use std::{
@@ -61,6 +61,8 @@ pub struct Gate {
     guard: Option<Guard>,
     /// `None` if the cluster's settings do not apply to these routes.
     shared: Option<SharedSettings>,
+    /// `None` in tests without a node.
+    cluster: Option<Cluster>,
 }
 
 /// The result of the checks before a route.
@@ -77,11 +79,12 @@ impl Gate {
         options: &Options,
         guard: Option<Guard>,
         shared: Option<SharedSettings>,
+        cluster: Option<Cluster>,
     ) -> Arc<Self> {
         if let Some(shared) = &shared {
             agreement::share(shared, guard.as_ref(), &options.trusted_origins);
         }
-        Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard, shared })
+        Arc::new(Self { phase, trusted: Trusted::of(&options.trusted_origins), guard, shared, cluster })
     }
 
     /// Wraps each route of a router; see the module.
@@ -164,14 +167,26 @@ fn wrap(
     let cors = Cors::of(&gate.trusted, &request);
     let checked = span.in_scope(|| catch_unwind(AssertUnwindSafe(|| gate.check(&mut request, cors.as_ref()))));
     let work = admission::work_of(&method, route.as_ref());
+    let refusal = match (&checked, &work, &gate.cluster) {
+        (Ok(Checked::Passed), Some((method, route)), Some(cluster)) => {
+            cluster.early_refusal(method, (**route).as_ref())
+        }
+        _ => None,
+    };
     // A route is always ready, and begins its work when it is polled.
-    let call = || as_one_request(work, next.call(request)).map(|Ok(response)| response);
+    let call = |request| as_one_request(work, next.call(request)).map(|Ok(response)| response);
     let answered = match checked {
         Err(panic) => Either::Left(ready(Err(panic))),
         Ok(Checked::Answered(answer)) => Either::Left(ready(Ok(answer))),
-        Ok(Checked::Passed) => Either::Right(AssertUnwindSafe(Either::Left(call())).catch_unwind()),
+        Ok(Checked::Passed) => {
+            let answer = match refusal {
+                None => Either::Left(call(request)),
+                Some(refusal) => Either::Right(admission::refuse(request.into_body(), refusal).boxed()),
+            };
+            Either::Right(AssertUnwindSafe(answer).catch_unwind())
+        }
         Ok(Checked::BeforeJoin(admission)) => {
-            let answer = gate.clone().answer_across_join(admission, call()).boxed();
+            let answer = gate.clone().answer_across_join(admission, call(request)).boxed();
             Either::Right(AssertUnwindSafe(Either::Right(answer)).catch_unwind())
         }
     };
@@ -284,7 +299,7 @@ mod tests {
             .route("/bare", get(|| async { (StatusCode::IM_A_TEAPOT, "short and stout") }))
             .method_not_allowed_fallback(fallback::method_not_allowed)
             .fallback(fallback::route_not_found);
-        Gate::new(watch::channel(phase).1, &Options::default(), None, None).around(routes).with_state(limits)
+        Gate::new(watch::channel(phase).1, &Options::default(), None, None, None).around(routes).with_state(limits)
     }
 
     fn panic_in_handler() -> &'static str {

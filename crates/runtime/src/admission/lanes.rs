@@ -8,7 +8,7 @@ use foldhash::{HashMap, fast::FixedState};
 use quorate_telemetry::names;
 use std::{
     collections::{BTreeMap, VecDeque},
-    hash::BuildHasher,
+    hash::{BuildHasher, Hash},
     time::Duration,
 };
 use tokio::{sync::oneshot, time::Instant};
@@ -20,6 +20,8 @@ pub(super) const RESERVE: usize = 320;
 pub(super) const WAITING_MAX: usize = 16_384;
 /// The node's status reports a refusal for this long.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
+/// A shard counts as a likely receiver of a kind of work for this long after its last request.
+const IN_USE_FOR: Duration = Duration::from_secs(10);
 /// The cause of a refusal that no owner has made.
 pub(super) const DELAY: &str = "delay";
 
@@ -29,6 +31,8 @@ pub(super) struct Lanes {
     lanes: Vec<Lane>,
     /// By the hash of the work. If two hashes collide, two kinds of work only share a limit.
     indexes: HashMap<u64, usize>,
+    /// The lanes of each kind of work, by the hash of its verb and name.
+    kinds: HashMap<u64, Vec<usize>>,
     reserve_used: usize,
     pub target: Target,
 }
@@ -36,6 +40,7 @@ pub(super) struct Lanes {
 struct Lane {
     work: metrics::SharedString,
     rule: Rule,
+    last_arrival: Instant,
     in_progress: usize,
     waiting: VecDeque<Waiter>,
     /// The time of the last refusal, by its cause.
@@ -72,6 +77,7 @@ pub(super) enum Verdict {
 impl Lanes {
     pub fn enter(&mut self, work: Work<'_>, now: Instant) -> Verdict {
         let index = self.index_of(work, now);
+        self.lanes[index].last_arrival = now;
         // Earlier requests go first, and those that have left do not count as a queue.
         self.admit_waiting(index, now);
         if let Some(ticket) = self.take(index, now) {
@@ -90,6 +96,22 @@ impl Lanes {
         lane.rule.note_refusal(now);
         lane.count_refusal(DELAY, now);
         Verdict::Refused
+    }
+
+    /// Refuses a request whose shard is not known yet, if each shard that gets such requests would refuse it.
+    pub fn refuse_early(&mut self, verb: &str, name: &str, now: Instant) -> bool {
+        let Some(kind) = self.kinds.get(&hash((verb, name))) else { return false };
+        let mut full = Vec::new();
+        for &index in kind.iter().filter(|index| now - self.lanes[**index].last_arrival < IN_USE_FOR) {
+            if !self.lanes[index].is_full(now) {
+                return false;
+            }
+            full.push(index);
+        }
+        let Some(&first) = full.first() else { return false };
+        self.lanes[first].count_refusal(DELAY, now);
+        full.into_iter().for_each(|index| self.lanes[index].rule.note_refusal(now));
+        true
     }
 
     /// Records the delay of one step of an admitted request.
@@ -118,7 +140,8 @@ impl Lanes {
     }
 
     fn index_of(&mut self, work: Work<'_>, now: Instant) -> usize {
-        *self.indexes.entry(FixedState::default().hash_one(work)).or_insert_with(|| {
+        *self.indexes.entry(hash(work)).or_insert_with(|| {
+            self.kinds.entry(hash((work.verb, work.name))).or_default().push(self.lanes.len());
             self.lanes.push(Lane::new(work, now));
             self.lanes.len() - 1
         })
@@ -162,10 +185,15 @@ impl Lane {
             refused_for_delay: metrics::counter!(names::REQUESTS_REFUSED, "work" => work.clone(), "cause" => DELAY),
             work,
             rule: Rule::new(now),
+            last_arrival: now,
             in_progress: 0,
             waiting: VecDeque::new(),
             refusals: BTreeMap::new(),
         }
+    }
+
+    fn is_full(&self, now: Instant) -> bool {
+        self.rule.has_refused_lately(now) && self.waiting.len() >= self.rule.queue_max()
     }
 
     fn is_rush(&self, now: Instant) -> bool {
@@ -180,6 +208,10 @@ impl Lane {
             metrics::counter!(names::REQUESTS_REFUSED, "work" => self.work.clone(), "cause" => cause).increment(1);
         }
     }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    FixedState::default().hash_one(value)
 }
 
 fn warning(cause: &str, mut works: Vec<String>) -> String {

@@ -8,7 +8,7 @@ use std::{collections::VecDeque, time::Duration};
 use tokio::time::Instant;
 
 /// The time that one step of a request may wait inside the cluster. An order has about five steps in a row.
-const WAIT_TARGET: Duration = Duration::from_millis(75);
+const WAIT_TARGET: Duration = Duration::from_millis(50);
 /// A forwarded command waits for the log entry before its own. So it takes this many round trips,
 const ROUND_TRIPS: u32 = 3;
 /// and this many syncs, without any overload.
@@ -26,7 +26,7 @@ const LIMIT_FIRST: usize = 16;
 /// Some requests are always admitted, because their delay shows when the overload ends.
 const LIMIT_MIN: usize = 2;
 /// A queue in which a request has waited this long is no burst.
-const BURST_WAIT_MAX: Duration = Duration::from_millis(300);
+const BURST_WAIT_MAX: Duration = Duration::from_millis(200);
 /// In a rush, the queue holds 1/4 of the limit. That keeps the passes in use, and adds a quarter to the latency.
 const QUEUE_SHARE: usize = 4;
 /// A rush ends this long after its last refusal.
@@ -110,7 +110,11 @@ impl Rule {
     /// True if the lane must refuse the requests beyond [`Rule::queue_max`], and may not use the node's reserve.
     pub fn is_rush(&self, now: Instant, oldest_waiting: Option<Instant>) -> bool {
         let queue_stays = oldest_waiting.is_some_and(|since| now - since >= BURST_WAIT_MAX);
-        (queue_stays && self.is_late) || self.last_refusal.is_some_and(|at| now - at < CALM)
+        (queue_stays && self.is_late) || self.has_refused_lately(now)
+    }
+
+    pub fn has_refused_lately(&self, now: Instant) -> bool {
+        self.last_refusal.is_some_and(|at| now - at < CALM)
     }
 
     pub fn note_refusal(&mut self, now: Instant) {

@@ -30,7 +30,7 @@ struct Model {
 }
 
 struct Request {
-    name: &'static str,
+    work: Work<'static>,
     arrived: Instant,
     took: Duration,
     is_served: bool,
@@ -64,7 +64,10 @@ impl Model {
 
     fn arrive(&mut self, work: Work<'static>) {
         let number = self.requests.len();
-        self.requests.push(Request { name: work.name, arrived: self.now, took: Duration::ZERO, is_served: false });
+        self.requests.push(Request { work, arrived: self.now, took: Duration::ZERO, is_served: false });
+        if self.lanes.refuse_early(work.verb, work.name, self.now) {
+            return;
+        }
         match self.lanes.enter(work, self.now) {
             Verdict::Admitted(ticket) => self.queued.push_back((number, ticket, self.now)),
             Verdict::Waiting { admitted, .. } => self.waiting.push((number, admitted)),
@@ -96,7 +99,7 @@ impl Model {
 }
 
 fn served(requests: &[Request], work: Work<'_>) -> usize {
-    requests.iter().filter(|request| request.is_served && request.name == work.name).count()
+    requests.iter().filter(|request| request.is_served && request.work.name == work.name).count()
 }
 
 #[test]
@@ -131,6 +134,14 @@ fn flood_of_one_kind_does_not_stop_another() {
     let requests = Model::near().run(&[(TASKS, 5000), (ORDERS, 300)], 5000);
     assert_eq!(served(&requests, ORDERS), 1500);
     assert!(served(&requests, TASKS) >= 3400, "{}", served(&requests, TASKS));
+}
+
+#[test]
+fn flood_of_one_shard_does_not_stop_the_same_work_at_another() {
+    let elsewhere = Work { group: Some(GroupId(1)), ..TASKS };
+    let requests = Model::near().run(&[(TASKS, 3000), (elsewhere, 50)], 5000);
+    let at_other_shard = requests.iter().filter(|request| request.work.group == elsewhere.group);
+    assert_eq!(at_other_shard.filter(|request| request.is_served).count(), 250);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::{
     request::Unavailable,
     routing::Router,
 };
+use futures::future::BoxFuture;
 use quorate_entity::{GroupId, NodeId, ShardId};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -61,6 +62,17 @@ impl Cluster {
         self.begin_step(&router, Work { verb: "ask", name, group }, timeout).await
     }
 
+    /// The refusal of a request to this route, if a rush makes it certain before the request is read.
+    #[doc(hidden)]
+    pub fn early_refusal(&self, method: &str, route: &str) -> Option<BoxFuture<'static, Unavailable>> {
+        let door = &self.node().door;
+        let door = door.refuse_early(method, route).then(|| door.clone())?;
+        Some(Box::pin(async move {
+            door.until_refusal_has_its_turn().await;
+            Unavailable::too_much_work()
+        }))
+    }
+
     /// One sentence for each cause for which this node has refused requests lately.
     #[doc(hidden)]
     pub fn refusal_warnings(&self) -> Vec<String> {
@@ -86,6 +98,7 @@ impl Cluster {
             Entry::Waiting(waiting) => Box::pin(wait(waiting, router, work.group, timeout - timeout / 4)).await?,
             Entry::Refused => {
                 probe::reached(Point::RefusedInRush, router.me());
+                Box::pin(door.until_refusal_has_its_turn()).await;
                 return Err(Unavailable::too_much_work());
             }
         };
