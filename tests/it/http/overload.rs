@@ -32,7 +32,9 @@ async fn flooded_queue_is_refused_while_workers_and_the_checkout_go_on() {
     let producer = async |_| {
         let mut statuses = Vec::new();
         while !has_ended.is_cancelled() {
-            let answer = shop.send("POST", "/v1/tasks").json(&json!({"queue": "mail"})).await_answer().await;
+            let answer =
+                shop.send("POST", "/v1/tasks").json(&json!({"queue": "mail", "payload": 1})).await_answer().await;
+            assert!([201, 429, 503, 504].contains(&answer.status.as_u16()), "{}", answer.text);
             statuses.push(answer.status.as_u16());
             if answer.status == 429 {
                 assert_eq!((answer.text("code"), answer.header("retry-after")), ("overloaded", "1"));
@@ -59,7 +61,7 @@ async fn flooded_queue_is_refused_while_workers_and_the_checkout_go_on() {
     assert!((count(201)..=count(201) + count(504)).contains(&stored), "{} created: {queue}", count(201));
     let warnings = shop.get("/admin/v1/cluster").await_answer().await.is(200).body["warnings"].to_string();
     assert!(warnings.contains("could serve in time: POST /v1/tasks."), "{warnings}");
-    shop.send("POST", "/v1/tasks").json(&json!({"queue": "mail"})).await_answer().await.is(201);
+    shop.send("POST", "/v1/tasks").json(&json!({"queue": "mail", "payload": 1})).await_answer().await.is(201);
     shop.stop().await;
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use parking_lot::Mutex;
-use quorate::cluster::{AskError, EffectId, Idempotency, ResolveError, Resolved, TaskContext, TaskError};
+use quorate::cluster::{EffectId, Idempotency, ResolveError, Resolved, TaskContext, TaskError};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// An external service that fails until it is repaired. It records the idempotency keys that it receives.
@@ -166,13 +166,15 @@ async fn a_tell_that_its_receiver_cannot_take_becomes_a_letter_and_can_be_retrie
     assert!(of("unheard_of").error.contains("no entity type `unheard_of` is registered"), "{letters:?}");
     assert!(of("desk").error.contains("failed while deciding"), "{letters:?}");
     PASSING_FAILS.store(false, Ordering::SeqCst);
-    // A failed entity refuses commands briefly, and here a few refusals would create another dead letter.
-    let is_back = async || {
-        let asked = cluster.entity::<Desk>("frail").ask(Command::Unwanted).await;
-        matches!(asked, Err(AskError::Rejected(_))).then_some(())
+    // An entity refuses a command briefly after it has failed, and here a few refusals create another dead letter.
+    let is_taken = async || {
+        for letter in cluster.dead_letters(None, 10).await.ok()?.data.iter().filter(|one| receiver(one) == "desk") {
+            cluster.retry_dead_letter(letter.id, None).await.expect("retried");
+        }
+        let read = cluster.entity::<Desk>("frail").state(Consistency::Linearizable).await.ok()?;
+        (!read.state.is_empty()).then_some(())
     };
-    eventually("the receiver is back", is_back).await;
-    cluster.retry_dead_letter(of("desk").id, None).await.expect("retried");
+    eventually("the receiver is back", is_taken).await;
     assert_eq!(ends(&cluster, "frail", 1, "the mended receiver takes it").await, [("pass".into(), Ok("frail".into()))]);
     cluster.retry_dead_letter(of("unheard_of").id, None).await.expect("retried");
     let again = eventually("given up again", || async {
