@@ -16,6 +16,8 @@ use tokio::{sync::oneshot, time::Instant};
 /// Number of requests that a node admits beyond the limits of their lanes, except in a rush. A burst of this size never
 /// waits, however slow the machine is.
 pub(super) const RESERVE: usize = 320;
+/// See [`Ticket::shorten`].
+const RESERVE_WAIT_MAX: Duration = Duration::from_millis(400);
 /// Maximum number of waiting requests in one lane.
 pub(super) const WAITING_MAX: usize = 16_384;
 /// The node's status reports a refusal for this long.
@@ -42,6 +44,7 @@ struct Lane {
     rule: Rule,
     last_arrival: Instant,
     in_progress: usize,
+    reserve_used: usize,
     waiting: VecDeque<Waiter>,
     /// The time of the last refusal, by its cause.
     refusals: BTreeMap<&'static str, Instant>,
@@ -61,6 +64,15 @@ pub(crate) struct Ticket {
     /// The number of requests in its lane at that time.
     in_progress: usize,
     is_from_reserve: bool,
+    is_late: bool,
+}
+
+impl Ticket {
+    /// Shortens a wait during which the request keeps its place. Otherwise a slow card gateway could use up the reserve,
+    /// before any step has shown that the cluster is idle.
+    pub fn shorten(self, wait: Duration) -> Duration {
+        if self.is_from_reserve && !self.is_late { wait.min(RESERVE_WAIT_MAX) } else { wait }
+    }
 }
 
 /// The result of [`Lanes::enter`].
@@ -83,8 +95,9 @@ impl Lanes {
         if let Some(ticket) = self.take(index, now) {
             return Verdict::Admitted(ticket);
         }
+        let is_rush = self.lanes[index].rule.is_rush(now) || self.causes_rush(index, now);
         let lane = &mut self.lanes[index];
-        let waiting_max = if lane.is_rush(now) { lane.rule.queue_max() } else { WAITING_MAX };
+        let waiting_max = if is_rush { lane.rule.queue_max() } else { WAITING_MAX };
         if lane.waiting.len() < waiting_max {
             let (admit, admitted) = oneshot::channel();
             lane.waiting.push_back(Waiter { since: now, admit });
@@ -147,19 +160,30 @@ impl Lanes {
         })
     }
 
+    /// A flood delays the other lanes, too. They go on waiting, because they get the reserve when the flood is refused.
+    fn causes_rush(&self, index: usize, now: Instant) -> bool {
+        let lane = &self.lanes[index];
+        let has_far_more = |other: &Lane| other.rule.is_late() && other.reserve_used > 2 * lane.reserve_used;
+        lane.waiting.front().is_some_and(|oldest| lane.rule.queue_stays(now, oldest.since))
+            && !self.lanes.iter().any(has_far_more)
+    }
+
     fn take(&mut self, index: usize, now: Instant) -> Option<Ticket> {
         let lane = &mut self.lanes[index];
         let is_from_reserve = lane.in_progress >= lane.rule.limit();
-        if is_from_reserve && (self.reserve_used == RESERVE || lane.is_rush(now)) {
+        if is_from_reserve && (self.reserve_used == RESERVE || lane.rule.is_rush(now)) {
             return None;
         }
         lane.in_progress += 1;
+        lane.reserve_used += usize::from(is_from_reserve);
         self.reserve_used += usize::from(is_from_reserve);
-        Some(Ticket { lane: index, in_progress: lane.in_progress, is_from_reserve })
+        Some(Ticket { lane: index, in_progress: lane.in_progress, is_from_reserve, is_late: lane.rule.is_late() })
     }
 
     fn give_back(&mut self, ticket: Ticket) {
-        self.lanes[ticket.lane].in_progress -= 1;
+        let lane = &mut self.lanes[ticket.lane];
+        lane.in_progress -= 1;
+        lane.reserve_used -= usize::from(ticket.is_from_reserve);
         self.reserve_used -= usize::from(ticket.is_from_reserve);
     }
 
@@ -187,17 +211,14 @@ impl Lane {
             rule: Rule::new(now),
             last_arrival: now,
             in_progress: 0,
+            reserve_used: 0,
             waiting: VecDeque::new(),
             refusals: BTreeMap::new(),
         }
     }
 
     fn is_full(&self, now: Instant) -> bool {
-        self.rule.has_refused_lately(now) && self.waiting.len() >= self.rule.queue_max()
-    }
-
-    fn is_rush(&self, now: Instant) -> bool {
-        self.rule.is_rush(now, self.waiting.front().map(|waiter| waiter.since))
+        self.rule.is_rush(now) && self.waiting.len() >= self.rule.queue_max()
     }
 
     fn count_refusal(&mut self, cause: &'static str, now: Instant) {

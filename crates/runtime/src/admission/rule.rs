@@ -107,13 +107,17 @@ impl Rule {
         self.round = Round::new(now);
     }
 
-    /// True if the lane must refuse the requests beyond [`Rule::queue_max`], and may not use the node's reserve.
-    pub fn is_rush(&self, now: Instant, oldest_waiting: Option<Instant>) -> bool {
-        let queue_stays = oldest_waiting.is_some_and(|since| now - since >= BURST_WAIT_MAX);
-        (queue_stays && self.is_late) || self.has_refused_lately(now)
+    pub fn is_late(&self) -> bool {
+        self.is_late
     }
 
-    pub fn has_refused_lately(&self, now: Instant) -> bool {
+    /// True if the lane's queue is no burst.
+    pub fn queue_stays(&self, now: Instant, oldest_waiting: Instant) -> bool {
+        self.is_late && now - oldest_waiting >= BURST_WAIT_MAX
+    }
+
+    /// True if the lane must refuse the requests beyond [`Rule::queue_max`], and may not use the node's reserve.
+    pub fn is_rush(&self, now: Instant) -> bool {
         self.last_refusal.is_some_and(|at| now - at < CALM)
     }
 

@@ -5,7 +5,10 @@ use super::{
     *,
 };
 use futures::FutureExt as _;
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 use tokio::{
     sync::oneshot::{Receiver, error::TryRecvError},
     time::Instant,
@@ -25,8 +28,8 @@ struct Model {
     waiting: Vec<(usize, Receiver<Ticket>)>,
     /// The admitted requests that wait for their turn, each with the time of its admission.
     queued: VecDeque<(usize, Ticket, Instant)>,
-    /// The served requests, each with its delay and its end.
-    ending: VecDeque<(usize, Ticket, Duration, Instant)>,
+    /// The served requests, by their ends, each with its delay.
+    ending: BTreeMap<(Instant, usize), (Ticket, Duration)>,
 }
 
 struct Request {
@@ -80,10 +83,10 @@ impl Model {
         let now = self.now;
         if let Some((number, ticket, began)) = self.queued.pop_front() {
             let committed = now + self.round_trip * 3;
-            self.ending.push_back((number, ticket, committed - began, committed + self.gateway));
+            self.ending.insert((committed + ticket.shorten(self.gateway), number), (ticket, committed - began));
         }
-        if let Some(&(number, ticket, delay, _)) = self.ending.front().filter(|(.., end)| *end <= now) {
-            self.ending.pop_front();
+        while let Some(first) = self.ending.first_entry().filter(|first| first.key().0 <= now) {
+            let ((_, number), (ticket, delay)) = first.remove_entry();
             self.lanes.observe(ticket, delay, now);
             self.lanes.leave(ticket, now);
             self.requests[number].took = now - self.requests[number].arrived;
@@ -124,8 +127,10 @@ fn burst_is_served_whole() {
 
 #[test]
 fn distance_and_a_slow_gateway_are_no_overload() {
-    for mut model in [Model::new(200 * TICK, Duration::ZERO), Model::new(Duration::ZERO, 2 * SECOND)] {
-        assert_eq!(served(&model.run(&[(ORDERS, 700)], 8000), ORDERS), 5600);
+    // A request waits at the owner for at most half of its timeout.
+    for (round_trip, gateway) in [(200 * TICK, Duration::ZERO), (Duration::ZERO, 1250 * TICK)] {
+        let requests = Model::new(round_trip, gateway).run(&[(ORDERS, 700)], 8000);
+        assert_eq!(served(&requests, ORDERS), 5600, "{round_trip:?}");
     }
 }
 

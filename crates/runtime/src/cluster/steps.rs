@@ -119,6 +119,11 @@ impl Step {
         }))
     }
 
+    /// The part of a wait that belongs into this step. The caller waits for the rest without a place.
+    pub(super) fn shorten(&self, wait: Duration) -> Duration {
+        self.0.as_ref().map_or(wait, |step| step.ticket.shorten(wait))
+    }
+
     /// Leaves out a wait that the caller has asked for, which may include a card gateway.
     pub(super) fn leave_out(&mut self, waited: Duration) {
         if let Some(step) = &mut self.0 {

@@ -75,8 +75,11 @@ impl<E: Entity> EntityRef<E> {
         let key = command.key.clone();
         let mut step = self.begin_step(&router, "ask", &key, timeout.saturating_sub(started.elapsed())).await?;
         let timeout = timeout.saturating_sub(started.elapsed());
-        let request =
-            SettleRequest { command, receivers: receivers.to_owned(), wait_ms: millis(wait.min(timeout / 2)) };
+        let request = SettleRequest {
+            command,
+            receivers: receivers.to_owned(),
+            wait_ms: millis(step.shorten(wait.min(timeout / 2))),
+        };
         let span = tracing::debug_span!("ask", entity = %key);
         let SettleReply { reply, events, waited } = Traceparent::run(None, span, router.settle(request, timeout)).await;
         step.leave_out(waited);
