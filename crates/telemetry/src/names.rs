@@ -41,8 +41,9 @@ declare! {
     /// `type` is the type of the entity. `outcome` is `done`, `rejected`, `key_reused`, `version_mismatch`,
     /// `no_quorum`, `unknown`, `held`, `overloaded` or `unavailable`.
     pub const COMMANDS: &str = "quorate_commands_total", counter(type, outcome);
-    /// Requests that this node has refused because of overload. `work` is a method and a route, or `ask`, `read` or
-    /// `list` and an entity type. `cause` is `delay`, or the configuration key of a limit. See docs/operate/overload.md.
+    /// Requests that this node has refused because of overload.
+    /// `work` is a method and a route, or `ask`, `read` or `list` and an entity type. `cause` is `delay`, or the
+    /// configuration key of a limit. See docs/operate/overload.md.
     pub const REQUESTS_REFUSED: &str = "quorate_requests_refused_total", counter(work, cause);
     /// Time from a command that this node sends to its reply, including replication.
     pub const COMMAND_SECONDS: &str = "quorate_command_seconds", histogram(type);
