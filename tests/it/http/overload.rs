@@ -59,7 +59,7 @@ async fn flooded_queue_is_refused_while_workers_and_the_checkout_go_on() {
     let queue = shop.get("/v1/queues/mail").await_answer().await.is(200).body;
     let stored = ["queued", "running"].map(|status| queue["counts"][status].as_u64().expect("a count")).iter().sum();
     assert!((count(201)..=count(201) + count(504)).contains(&stored), "{} created: {queue}", count(201));
-    let warnings = shop.get("/admin/v1/cluster").await_answer().await.is(200).body["warnings"].to_string();
+    let warnings = shop.get("/admin/v1/status").await_answer().await.is(200).body["warnings"].to_string();
     assert!(warnings.contains("could serve in time: POST /v1/tasks."), "{warnings}");
     shop.send("POST", "/v1/tasks").json(&json!({"queue": "mail", "payload": 1})).await_answer().await.is(201);
     shop.stop().await;
