@@ -25,6 +25,8 @@ use tokio::{sync::watch, time::Instant};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
+/// Number of attempts for which a node trusts a replica that the catalog has moved elsewhere.
+const REMOVED_REPLICA_ATTEMPTS: u32 = 3;
 /// Requests are retried until this long after the catalog has decided a step of a move. That covers the pause of a
 /// switch, and the time in which the shards work off the requests that have waited. An attempt that is already waiting
 /// for its owner keeps its deadline.
@@ -397,6 +399,10 @@ impl Router {
             let leadership = host.leadership();
             return match leadership.leader {
                 Some(_) if leadership.is_me => Target::Here(host),
+                // A replica that has been removed hears of no later leader, and may not know of its removal.
+                _ if attempt >= REMOVED_REPLICA_ATTEMPTS && self.is_moving_away(group) => {
+                    self.remembered(group, attempt)
+                }
                 Some(leader) if leader != self.0.me => Target::Node(leader),
                 _ if host.group().is_voter() => Target::Nobody,
                 // The local replica is still being filled or is being removed, so ask another one.
@@ -404,6 +410,10 @@ impl Router {
             };
         }
         self.remembered(group, attempt)
+    }
+
+    fn is_moving_away(&self, group: GroupId) -> bool {
+        self.0.routes.read().placements.get(&group).is_some_and(|wanted| !wanted.is_on(self.0.me))
     }
 
     /// The last known owner, or any replica if none is known.
