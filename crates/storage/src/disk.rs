@@ -225,6 +225,7 @@ impl Storage for SledStorage {
             PurgeStep::DeleteSegments => self.delete_segments(done),
             PurgeStep::RewriteState => self.rewrite_state(done),
             PurgeStep::DeleteBelow(key) => self.delete_below(key, done),
+            PurgeStep::DeleteRange(_) => done(Err(no_room("the rest of the state"))),
         }
     }
 }

@@ -29,6 +29,8 @@ pub enum PurgeStep {
     /// Deletes a group's pairs below this key, and frees their space. The key begins with the group's number. The time
     /// depends only on the pairs that stay. Nothing may write below the key meanwhile. The engine `sled` refuses it.
     DeleteBelow(Vec<u8>),
+    /// The same for the pairs in a range, whose ends both begin with the group's number.
+    DeleteRange(std::ops::Range<Vec<u8>>),
 }
 
 /// A step for the thread that rewrites the state.
