@@ -15,13 +15,16 @@ use quorate_entity::{EntityKey, newest_first};
 use quorate_http::{
     Api, Routes,
     extract::{Params, invalid},
-    lists::{Asked, Entry, Part, no_place, page, place_by, time},
-    problem::Problem,
+    lists::{Asked, Entry, Part, no_place, page, place_by, time, unavailable},
+    problem::{Code, Problem},
     reply::List,
     resource::Shown,
     routes,
 };
-use quorate_runtime::cluster::{Consistency, Listing, Place};
+use quorate_runtime::{
+    __private::Searched,
+    cluster::{Consistency, Listing, Place},
+};
 use std::ops::RangeInclusive;
 
 /// SKUs that a filter reads at a time.
@@ -38,6 +41,9 @@ pub fn routes() -> Routes {
 /// All filters can be combined. `starting_after` accepts any order, even one that no longer matches the filters. Orders
 /// that are added or changed between two pages never cause another order to be repeated or skipped. The list needs every
 /// shard: if one of them cannot answer, the request fails.
+///
+/// A page with several filters ends early if its time is up. If it has no order by then, the response is 429, and the
+/// problem's member `starting_after` has the value with which the search continues.
 #[utoipa::path(
     get, operation_id = "list_orders", path = "/v1/orders", tag = "orders",
     params(OrderFilters, PageParams, ConsistencyParam),
@@ -56,7 +62,41 @@ pub async fn orders(State(api): State<Api>, uri: Uri) -> Result<Json<List<OrderV
         Some(ref id) => Some(place_of(&api, id, asked.consistency).await?),
         None => None,
     };
-    Ok(search.read(&api, after, asked.limit, asked.consistency).await?.into())
+    match search.read_page(&api, after, asked.limit, asked.consistency).await? {
+        Found::Part(part) => Ok(part.into()),
+        Found::NothingUpTo(place) => {
+            let detail = format!("no order has matched so far; continue with starting_after={}", place.id);
+            Err(Problem::new(Code::Overloaded, detail).with("starting_after", place.id.into()))
+        }
+    }
+}
+
+/// The result of the search for one page.
+enum Found<V> {
+    Part(Part<V>),
+    /// The time has ended, and no entry up to this position matches.
+    NothingUpTo(Place),
+}
+
+impl<V> Found<V> {
+    /// Merges the results of several lists. Nothing is known after the position at which one of them has stopped.
+    fn merge(results: Vec<Self>, limit: usize) -> Self {
+        let mut parts = Vec::new();
+        let mut stops = Vec::new();
+        for result in results {
+            match result {
+                Self::Part(part) => parts.push(part),
+                Self::NothingUpTo(place) => stops.push(place),
+            }
+        }
+        let mut merged = Part::merge(parts, limit);
+        let Some(stop) = stops.into_iter().min() else { return Self::Part(merged) };
+        merged.found.retain(|entry| entry.place <= stop);
+        if merged.found.is_empty() {
+            return Self::NothingUpTo(stop);
+        }
+        Self::Part(Part { has_more: true, ..merged })
+    }
 }
 
 /// The lists that together contain the orders that match all filters.
@@ -77,13 +117,13 @@ impl OrderSearch {
         }
         let statuses = params.choices("status", &Status::ALL.map(|status| (status.name(), status)))?;
         let created = created(params)?;
-        // The first list is read and the others are only searched, so the shortest ones come first.
+        // A shard begins with the first list, so those that are usually short come first.
         let lists = [
             (lists::NUMBER, number),
             (lists::EMAIL, email),
+            (lists::CUSTOMER, customer),
             (lists::METADATA, metadata),
             (lists::SKU, sku),
-            (lists::CUSTOMER, customer),
         ];
         let filters: Vec<_> = lists.into_iter().filter_map(|(list, of)| Some((list, of?))).collect();
         let listing = |status: Option<Status>| {
@@ -98,19 +138,47 @@ impl OrderSearch {
         }))
     }
 
+    /// Searches until it has an order, or until the lists end.
     pub async fn read(
+        &self,
+        api: &Api,
+        mut after: Option<Place>,
+        limit: usize,
+        consistency: Consistency,
+    ) -> Result<Part<OrderView>, Problem> {
+        loop {
+            match self.read_page(api, after, limit, consistency).await? {
+                Found::Part(part) => return Ok(part),
+                Found::NothingUpTo(place) => after = Some(place),
+            }
+        }
+    }
+
+    /// Searches for at most the time that a list has.
+    async fn read_page(
         &self,
         api: &Api,
         after: Option<Place>,
         limit: usize,
         consistency: Consistency,
-    ) -> Result<Part<OrderView>, Problem> {
-        let parts = self.0.iter().map(|listing| {
-            let listing = listing.clone().after(after.clone()).limit(limit);
-            async move { Part::read::<Order>(api, &listing, consistency, Order::view).await }
-        });
-        Ok(Part::merge(try_join_all(parts).await?, limit))
+    ) -> Result<Found<OrderView>, Problem> {
+        let listings = self.0.iter().map(|listing| listing.clone().after(after.clone()).limit(limit));
+        let searches: Vec<_> = listings.map(|listing| search_orders(api, listing, consistency)).collect();
+        Ok(Found::merge(try_join_all(searches).await?, limit))
     }
+}
+
+async fn search_orders(api: &Api, listing: Listing, consistency: Consistency) -> Result<Found<OrderView>, Problem> {
+    let searched = api.cluster.search::<Order>(&listing.consistency(consistency), |_| true).await;
+    let page = match searched.map_err(|error| unavailable(error, consistency))? {
+        Searched::Found(page) => page,
+        Searched::NothingUpTo(place) => return Ok(Found::NothingUpTo(place)),
+    };
+    let entries = page.data.into_iter().filter_map(|order| {
+        let view = Order::view(&order.place.id, &order.state, order.version)?;
+        Some(Entry { place: order.place, version: order.version, view })
+    });
+    Ok(Found::Part(Part { found: entries.collect(), has_more: page.has_more }))
 }
 
 /// List payments, newest first: those of orders and standalone ones.
@@ -283,10 +351,27 @@ async fn place_of(api: &Api, id: &str, consistency: Consistency) -> Result<Place
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_http::problem::Code;
 
     fn params(query: &str) -> Params {
         Params::of(&format!("/x?{query}").parse().expect("a URI")).expect("well-formed")
+    }
+
+    #[test]
+    fn merged_page_ends_where_one_list_has_run_out_of_time() {
+        let place = |order: u64| Place { order, id: format!("ord_{order}") };
+        let merged = |stops: &[u64]| {
+            let found = [3, 8].map(|order| Entry { place: place(order), version: 1, view: order }).into();
+            let mut results = vec![Found::Part(Part { found, has_more: false })];
+            results.extend(stops.iter().map(|stop| Found::NothingUpTo(place(*stop))));
+            match Found::merge(results, 20) {
+                Found::Part(part) => Ok((part.found.iter().map(|entry| entry.view).collect::<Vec<_>>(), part.has_more)),
+                Found::NothingUpTo(place) => Err(place.order),
+            }
+        };
+        assert_eq!(merged(&[]), Ok((vec![3, 8], false)));
+        assert_eq!(merged(&[9]), Ok((vec![3, 8], true)));
+        assert_eq!(merged(&[9, 5]), Ok((vec![3], true)));
+        assert_eq!(merged(&[5, 2]), Err(2));
     }
 
     #[test]

@@ -63,6 +63,8 @@ pub struct ProblemResponse {
     role: Option<String>,
     /// With `feed-reset` after a move to more shards: the `part` and the `cursor` of each place at which the feed goes on.
     successors: Option<Value>,
+    /// With `overloaded` from the list of orders: the value of `starting_after` with which the search continues.
+    starting_after: Option<String>,
     /// From a probe with `verbose`: the result of each check.
     checks: Option<Value>,
 }

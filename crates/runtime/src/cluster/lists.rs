@@ -31,6 +31,7 @@ const LIMIT_MAX: usize = 100;
 const LIMIT_DEFAULT: usize = 20;
 /// Maximum bytes of states in one page. The first entry is always included.
 const PAGE_BYTES_MAX: usize = 4 << 20;
+const TIME_LIMIT: &str = "the time for a list (shard.command_timeout)";
 
 /// A query for a part of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +55,15 @@ pub struct Listed<S> {
     pub version: u64,
 }
 
+/// The result of `Cluster::search`.
+#[derive(Debug)]
+pub enum Searched<S> {
+    /// A page. It has entries unless the list has ended.
+    Found(Page<Listed<S>>),
+    /// The time has ended, and no entry up to this position matches.
+    NothingUpTo(Place),
+}
+
 impl Listing {
     /// The first entries of one list, named as in the entity's rows.
     pub fn of(list: impl Into<String>, of: impl Into<String>) -> Self {
@@ -66,8 +76,8 @@ impl Listing {
         }
     }
 
-    /// Keeps only entries that are in this list, too, with the same order. The first list is read in sequence and
-    /// this one is only searched, so begin with the shorter one.
+    /// Keeps only entries that are in this list, too, with the same order. The cost of the query follows the
+    /// shortest of its lists.
     pub fn and(mut self, list: impl Into<String>, of: impl Into<String>) -> Self {
         self.lists.push((list.into(), of.into()));
         self
@@ -112,8 +122,8 @@ impl Listing {
 
 impl Cluster {
     /// A page of entities of one type, from all shards. Each shard answers at its own moment, so the page is not a
-    /// consistent snapshot. It may be shorter than its limit if its states are large; `has_more` is correct in any
-    /// case.
+    /// consistent snapshot. It may be shorter than its limit if its states are large, or if the time for a list ends
+    /// first. In that last case, `has_more` is true although the next page may be empty.
     ///
     /// Entities that count as absent ([`Entity::exists`]) are left out.
     ///
@@ -131,8 +141,21 @@ impl Cluster {
     pub async fn list_where<E: Entity>(
         &self,
         listing: &Listing,
-        mut keep: impl Fn(&E::State) -> bool,
+        keep: impl Fn(&E::State) -> bool,
     ) -> Result<Page<Listed<E::State>>, Unavailable> {
+        match self.search::<E>(listing, keep).await? {
+            Searched::Found(page) => Ok(page),
+            Searched::NothingUpTo(_) => Err(Unavailable::Overloaded { limit: TIME_LIMIT.into() }),
+        }
+    }
+
+    /// Like [`Cluster::list_where`], for a caller that can continue when the time has ended before the first entry.
+    #[doc(hidden)]
+    pub async fn search<E: Entity>(
+        &self,
+        listing: &Listing,
+        mut keep: impl Fn(&E::State) -> bool,
+    ) -> Result<Searched<E::State>, Unavailable> {
         let (router, timeout) = self.way().await?;
         let _step = self.begin_step(&router, Work { verb: "list", name: E::TYPE, group: None }, timeout).await?;
         loop {
@@ -158,10 +181,16 @@ impl Cluster {
         mut fan: PageRequest,
         listing: &Listing,
         keep: &mut F,
-    ) -> Result<Page<Listed<E::State>>, Unavailable> {
+    ) -> Result<Searched<E::State>, Unavailable> {
         let mut merge = Merge::of(fan.layout.shards, listing.after.as_ref());
         let (mut data, mut bytes, now_ms) = (Vec::new(), 0, self.now_ms());
-        while let Some(ListEntry { place, state }) = fan.next(&mut merge).await? {
+        loop {
+            let ListEntry { place, state } = match fan.next(&mut merge).await {
+                Ok(Some(entry)) => entry,
+                Ok(None) => return Ok(Searched::Found(Page { data, has_more: false })),
+                Err(error) if fan.is_out_of_time(&error, &merge) => return merge.end_early(data).ok_or(error),
+                Err(error) => return Err(error),
+            };
             let (entity, size) = (self.entity::<E>(place.id.clone()), state.bytes());
             let found = entity.snapshot(&fan.router, state, listing.consistency).await?;
             let exists = guard("exists", E::TYPE, || E::exists(&found.state, now_ms));
@@ -172,11 +201,10 @@ impl Cluster {
             }
             bytes += size;
             if data.len() == listing.limit || (bytes > PAGE_BYTES_MAX && !data.is_empty()) {
-                return Ok(Page { data, has_more: true });
+                return Ok(Searched::Found(Page { data, has_more: true }));
             }
             data.push(Listed { place, state: found.state, version: found.version });
         }
-        Ok(Page { data, has_more: false })
     }
 }
 
@@ -210,7 +238,7 @@ impl PageRequest {
             });
             let asked: Vec<_> = asked.collect();
             let parts = stream::iter(asked).buffer_unordered(OWNERS_ASKED).try_collect::<Vec<_>>().await;
-            for (shard, part) in parts.map_err(|error| self.explain(error, merge))? {
+            for (shard, part) in parts.map_err(|error| self.explain(error))? {
                 merge.add(shard, part);
             }
             Ok(())
@@ -218,17 +246,19 @@ impl PageRequest {
     }
 
     /// Names the cause of a shard's error.
-    fn explain(&self, error: Unavailable, merge: &Merge) -> Unavailable {
+    fn explain(&self, error: Unavailable) -> Unavailable {
         match error {
             Unavailable::UnknownType { entity_type } if self.router.registry().entity_type(&entity_type).is_some() => {
                 Unavailable::owner_too_old(format_args!("{entity_type}/*"), "it does not know the type")
             }
-            // A shard that has answered before has a quorum, so the cause is the length of the list.
-            Unavailable::NoQuorum { shard } if Instant::now() >= self.deadline && merge.has_answered(shard.0) => {
-                Unavailable::Overloaded { limit: "the time for a list (shard.command_timeout)".into() }
-            }
             other => other,
         }
+    }
+
+    /// A shard that has answered before has a quorum, so the cause of its error is the length of the list.
+    fn is_out_of_time(&self, error: &Unavailable, merge: &Merge) -> bool {
+        let has_answered = matches!(error, Unavailable::NoQuorum { shard } if merge.has_answered(shard.0));
+        has_answered && Instant::now() >= self.deadline
     }
 }
 
@@ -280,6 +310,14 @@ impl Merge {
             branch.ready.extend(part.entries);
             branch.rest_after = part.rest_after;
         }
+    }
+
+    /// Ends a page that has `data` so far. `None` if a shard that is waited for has not passed any row.
+    fn end_early<S>(&self, data: Vec<Listed<S>>) -> Option<Searched<S>> {
+        if !data.is_empty() {
+            return Some(Searched::Found(Page { data, has_more: true }));
+        }
+        self.empty().map(|(_, after)| after).min()?.map(Searched::NothingUpTo)
     }
 
     /// The next entry of all shards. Call it when every branch is filled.
@@ -344,6 +382,19 @@ mod tests {
         assert_eq!(merge.empty().collect::<Vec<_>>(), [(0, rest_after)], "it looked, and found nothing so far");
         merge.add(0, ListPart { entries: vec![entry(9, 1)], rest_after: None });
         assert!(merge.is_filled() && merge.pop().is_some() && merge.pop().is_none());
+    }
+
+    #[test]
+    fn page_that_runs_out_of_time_ends_with_its_entries_or_at_the_slowest_shard() {
+        let mut merge = Merge::of(4, None);
+        merge.add(0, ListPart { entries: Vec::new(), rest_after: Some(entry(7, 1).place) });
+        merge.add(1, ListPart { entries: Vec::new(), rest_after: Some(entry(5, 2).place) });
+        merge.add(2, ListPart { entries: vec![entry(9, 3)], rest_after: None });
+        assert!(merge.end_early::<()>(Vec::new()).is_none(), "the last shard has not answered");
+        merge.add(3, ListPart::default());
+        assert!(matches!(merge.end_early::<()>(Vec::new()), Some(Searched::NothingUpTo(place)) if place.order == 5));
+        let found = vec![Listed { place: entry(2, 4).place, state: (), version: 1 }];
+        assert!(matches!(merge.end_early(found), Some(Searched::Found(page)) if page.has_more && page.data.len() == 1));
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod handle;
 mod hold;
 mod inspection;
 mod leaving;
-mod lists;
+pub(crate) mod lists;
 mod owner_requests;
 mod ownership;
 mod receipt;

@@ -4,12 +4,9 @@ use super::{
     expiry,
     openapi::{ConsistencyParam, PageParams, TaskFilters},
 };
-use crate::{
-    dispatcher,
-    tasks::{
-        self, Status, Task, TaskView, id,
-        rows::{ALL, QUEUE, QUEUE_STATUS, STATUS, queue_status},
-    },
+use crate::tasks::{
+    self, Status, Task, TaskView, id,
+    rows::{ALL, QUEUE, QUEUE_STATUS, STATUS, queue_status},
 };
 use axum::{Json, extract::State, http::Uri};
 use quorate_entity::Place;
@@ -22,12 +19,6 @@ use quorate_http::{
     routes,
 };
 use quorate_runtime::cluster::{Consistency, Listing};
-use std::time::Duration;
-
-/// Maximum time for which a list waits for the counts of its queue.
-const COUNTS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Number of a queue's tasks that a list may pass without a better way.
-const PASSED_MAX: u64 = 2000;
 
 pub fn routes() -> Routes {
     routes![list]
@@ -59,10 +50,6 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
         (Some(queue), Some(status)) if status != Status::Queued => {
             Listing::of(QUEUE_STATUS, queue_status(&queue, status))
         }
-        (Some(queue), Some(Status::Queued)) if has_mostly_others(&api, &queue).await => {
-            Listing::of(STATUS, Status::Queued.name()).and(QUEUE, queue)
-        }
-        // The list of a queue's tasks is usually shorter than that of a status.
         (Some(queue), Some(status)) => Listing::of(QUEUE, queue).and(STATUS, status.name()),
         (Some(queue), None) => Listing::of(QUEUE, queue),
         (None, Some(status)) => Listing::of(STATUS, status.name()),
@@ -73,14 +60,6 @@ pub async fn list(State(api): State<Api>, uri: Uri) -> Result<Json<List<TaskView
         status.is_none_or(|status| status == view.status).then_some(view)
     };
     expiry::page::<Task, _>(&api, &asked, listing.after(after), view).await
-}
-
-/// True if the queue has many tasks and few of them are queued, as when its workers keep up.
-async fn has_mostly_others(api: &Api, queue: &str) -> bool {
-    dispatcher::activity(&api.cluster, queue, COUNTS_TIMEOUT).await.is_ok_and(|activity| {
-        let all: u64 = Status::ALL.into_iter().map(|status| activity.backlog.count(status)).sum();
-        all > PASSED_MAX && activity.backlog.count(Status::Queued) < all / 20
-    })
 }
 
 /// The position of a task in the lists. It never changes.
