@@ -85,6 +85,25 @@ async fn backorder_outlives_its_age_and_is_deleted_with_its_payment_when_it_has_
     shop.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn owner_stores_its_progress_after_many_redactions() {
+    const ORDERS: usize = 256;
+    let builder = Cluster::in_memory(1).configure(|config| {
+        config.cluster.shards = 1;
+        config.shop.retention.redact_after = Some(DAY);
+    });
+    let shop = Shop::start_on(quorate::shop::register(builder), 1).await;
+    shop.stock("mug", 1000).await;
+    let keys: Vec<String> = (0..ORDERS).map(|number| number.to_string()).collect();
+    let order = marked_order();
+    futures::future::join_all(keys.iter().map(|key| post(&shop, "/v1/orders", key, &order))).await;
+    shop.cluster.advance(2 * DAY).await;
+    let cluster_id = read(&shop, "/admin/v1/status").await["cluster"].as_str().expect("an id").to_owned();
+    let path = format!("/admin/v1/entities/quorate_retention/order-{cluster_id}-0");
+    shop.wait_until(&path, "the progress is stored", |stored| stored["version"] == 1).await;
+    shop.stop().await;
+}
+
 /// The whole audit trail, read in small pages.
 async fn audit_trail(shop: &Shop) -> Vec<Value> {
     let mut all: Vec<Value> = Vec::new();

@@ -69,6 +69,12 @@ impl OwnedShard {
         self.0.shard
     }
 
+    /// A name that no shard with other entities has, also after a move to more shards or a restore.
+    #[doc(hidden)]
+    pub fn unique_name(&self) -> String {
+        format!("{}-{}", self.0.others.cluster(), self.0.group_id.0)
+    }
+
     /// True if the shard was restored from a backup. A session begins after each restore.
     pub fn is_restored(&self) -> bool {
         self.0.machine.look(|state| state.restores.has_past())

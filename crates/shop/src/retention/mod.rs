@@ -1,18 +1,20 @@
 //! Retention: redacts and deletes by age, and limits the histories of stocks.
 //!
-//! The owner of each shard walks the shard's lists `all` again and again. An entity that is in progress is left until it
-//! has settled.
+//! The owner of each shard walks the shard's lists `all` as their entities reach an age. An entity that is in progress
+//! is left until it has settled.
 //!
 //! CONSERVATION: the levels of a stock count deleted orders, too. An order is deleted together with its payment.
 
 mod options;
 mod pass;
+mod progress;
 mod walk;
 
 pub use options::{Options, Retention};
 
 use crate::stock::{archive::ArchivedChange, snapshots};
 use pass::{Pass, Walks};
+use progress::StoredProgress;
 use quorate_runtime::{
     Builder,
     cluster::{Cluster, NodeHandle, OwnedShard, Phase},
@@ -30,7 +32,7 @@ const DELETE_AFTER: &str = "shop.retention.delete_after";
 pub fn register(builder: Builder, retention: &Retention) -> Builder {
     let (redact_ms, delete_ms) = (retention.redact_after.map(millis), retention.delete_after.map(millis));
     let every = retention.stock_snapshot_every;
-    builder.entity::<ArchivedChange>().extend(move |node| {
+    builder.entity::<ArchivedChange>().entity::<StoredProgress>().extend(move |node| {
         let settings = node.shared_settings();
         settings.add_duration(REDACT_AFTER, redact_ms.map(Duration::from_millis));
         settings.add_duration(DELETE_AFTER, delete_ms.map(Duration::from_millis));

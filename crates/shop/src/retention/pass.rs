@@ -1,18 +1,26 @@
 //! One pass of the retention over a shard. An order, its payment and their dead letters are in the same shard.
 
-use super::walk::Walk;
+use super::{
+    progress::StoredProgress,
+    walk::{List, PAGE, Walk},
+};
 use crate::{
     Order, Payment, Reservation,
     erasure::{self, Personal},
-    order::{self, payment_id},
+    order::{self, lists::ALL, payment_id},
     payment, reservation,
     stock::archive::{self, ArchivedChange},
     webhooks::{self, Endpoints, delivery, delivery::Delivery},
 };
-use quorate_entity::{Entity, EntityKey};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, join_all},
+};
+use quorate_entity::{Entity, EntityKey, Place};
 use quorate_erasure::Outcome;
 use quorate_http::problem::Problem;
 use quorate_runtime::{
+    __private::Feature,
     Cluster,
     cluster::{AskError, Consistency, OwnedShard, Unavailable},
 };
@@ -20,10 +28,14 @@ use quorate_runtime::{
 /// Dead letters read at a time.
 const LETTERS_PAGE: usize = 64;
 
+/// Handles the entity with this id. Returns `false` if it must be visited again.
+type Visit = for<'a> fn(&'a Pass, &'a str) -> BoxFuture<'a, Result<bool, Problem>>;
+
+/// Redacted entities stay in their lists, so those walks store their progress. They are `None` until it is read.
 #[derive(Default)]
 pub struct Walks {
-    redacted_orders: Walk,
-    redacted_payments: Walk,
+    redacted_orders: Option<Walk>,
+    redacted_payments: Option<Walk>,
     orders: Walk,
     payments: Walk,
     reservations: Walk,
@@ -39,19 +51,67 @@ impl Pass {
     /// Redacts and deletes the entities that were created up to these times.
     pub async fn make(self, walks: &mut Walks, redact: Option<u64>, delete: Option<u64>) -> Result<(), Unavailable> {
         if let Some(at_ms) = delete {
-            walks.orders.advance::<Order>(&self, at_ms, |pass, id| Box::pin(pass.delete_order(id))).await?;
-            walks.payments.advance::<Payment>(&self, at_ms, |pass, id| Box::pin(pass.delete_payment(id))).await?;
+            self.advance::<Order>(&mut walks.orders, at_ms, |pass, id| Box::pin(pass.delete_order(id))).await?;
+            self.advance::<Payment>(&mut walks.payments, at_ms, |pass, id| Box::pin(pass.delete_payment(id))).await?;
             let reservations = &mut walks.reservations;
-            reservations.advance::<Reservation>(&self, at_ms, |pass, id| Box::pin(pass.delete_reservation(id))).await?;
+            self.advance::<Reservation>(reservations, at_ms, |pass, id| Box::pin(pass.delete_reservation(id))).await?;
             let changes = &mut walks.stock_changes;
-            changes.advance::<ArchivedChange>(&self, at_ms, |pass, id| Box::pin(pass.delete_change(id))).await?;
+            self.advance::<ArchivedChange>(changes, at_ms, |pass, id| Box::pin(pass.delete_change(id))).await?;
         }
         if let Some(at_ms) = redact {
             let (orders, payments) = (&mut walks.redacted_orders, &mut walks.redacted_payments);
-            orders.advance::<Order>(&self, at_ms, |pass, id| Box::pin(pass.redact_order(id))).await?;
-            payments.advance::<Payment>(&self, at_ms, |pass, id| Box::pin(pass.redact::<Payment>(id))).await?;
+            self.advance_stored::<Order>(orders, at_ms, |pass, id| Box::pin(pass.redact_order(id))).await?;
+            self.advance_stored::<Payment>(payments, at_ms, |pass, id| Box::pin(pass.redact::<Payment>(id))).await?;
         }
         self.discard_letters().await
+    }
+
+    async fn advance<E: Entity>(&self, walk: &mut Walk, up_to_ms: u64, visit: Visit) -> Result<(), Unavailable> {
+        let read = |after: &Place, end: u64| self.shard.places_up_to::<E>((ALL, ""), Some(after), end, PAGE);
+        let visit = |places: Vec<Place>| self.visit_all(places, visit).boxed();
+        walk.advance(List { read: &read, visit: &visit }, up_to_ms, self.shard.now_ms()).await
+    }
+
+    /// Like [`Pass::advance`], for a walk that continues from one owner to the next.
+    async fn advance_stored<E: Entity>(
+        &self,
+        walk: &mut Option<Walk>,
+        up_to_ms: u64,
+        visit: Visit,
+    ) -> Result<(), Unavailable> {
+        let stored = self.cluster.entity::<StoredProgress>(format!("{}-{}", E::TYPE, self.shard.unique_name()));
+        let may_store = self.cluster.supports(Feature::RetentionProgress);
+        if walk.is_none() && may_store {
+            *walk = Some(Walk::resume(Box::pin(stored.state(Consistency::Linearizable)).await?.state));
+        }
+        let walk = walk.get_or_insert_default();
+        self.advance::<E>(walk, up_to_ms, visit).await?;
+        if may_store && let Some(progress) = walk.progress_to_store() {
+            match Box::pin(stored.ask(progress)).await {
+                Ok(()) => walk.mark_stored(),
+                Err(error) => tracing::debug!(%error, "the retention stores its progress later"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the entities that must be visited again.
+    async fn visit_all(&self, places: Vec<Place>, visit: Visit) -> Vec<Place> {
+        self.shard.until_not_held().await;
+        let visits: Vec<_> = places.iter().map(|place| visit(self, &place.id)).collect();
+        let results = join_all(visits).await;
+        let mut left = Vec::new();
+        for (place, result) in places.into_iter().zip(results) {
+            if let Err(problem) = &result {
+                tracing::debug!(id = %place.id, problem.detail, "the retention leaves an entity for later");
+            }
+            if result != Ok(true) {
+                left.push(place);
+            }
+        }
+        // A visit that finds nothing to do never waits.
+        tokio::task::yield_now().await;
+        left
     }
 
     /// The payment of a backorder can be much younger than its order.
@@ -60,7 +120,7 @@ impl Pass {
     }
 
     async fn redact<E: Personal>(&self, id: &str) -> Result<bool, Problem> {
-        // A whole walk meets many that are redacted, and they need no request.
+        // Entities that are redacted need no request.
         match self.shard.look::<E, _>(id, |state| (E::redacted_at_ms(state), E::obstacle(state)))? {
             None | Some((Some(_), _)) => Ok(true),
             Some((None, Some(_))) => Ok(false),
