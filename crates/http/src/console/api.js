@@ -5,7 +5,7 @@
 
 // Longer than a node takes to say that there is no quorum.
 const TIMEOUT_MS = 8000;
-// An import or an export of a large table.
+// An import or an export of a large table, or a search through one.
 const FILE_TIMEOUT_MS = 600_000;
 const RECONNECT_MS = 1000;
 const TOKEN = "quorate-token";
@@ -53,8 +53,8 @@ async function call(route, request = {}) {
 }
 
 async function exchange(route, request) {
-  const hasFile = request.isDownload || request.body instanceof Blob;
-  const response = await send(route, { ...request, signal: AbortSignal.timeout(hasFile ? FILE_TIMEOUT_MS : TIMEOUT_MS) });
+  const isLong = request.isLong || request.isDownload || request.body instanceof Blob;
+  const response = await send(route, { ...request, signal: AbortSignal.timeout(isLong ? FILE_TIMEOUT_MS : TIMEOUT_MS) });
   if (request.isDownload && response.ok) return [response, await response.blob()];
   const isJson = (response.headers.get("content-type") ?? "").includes("json");
   const text = await response.text();

@@ -8,11 +8,12 @@
 
 const pages = new Map();
 const of = (id) => document.getElementById(id);
-const frame = { page: null, args: [], query: {}, data: null, error: null, round: 0, timer: 0, following: null };
+const frame = { page: null, args: [], query: {}, data: null, repeated: null, error: null, round: 0, timer: 0, following: null };
 
 /**
  * A page: `path` in the address; `group`, `name` and `icon` (an SVG path of 16 × 16) in the navigation;
- * `load(args, query)` and `show(data, args, query)`. Optional: `badge()`, a number beside its name;
+ * `load(args, query, before)` and `show(data, args, query)`. If the load repeats by itself, `before` is its last result: use
+ * that instead of a request that reads all entities of a type. Optional: `badge()`, a number beside its name;
  * `follow(args)`, the event stream after whose events it loads again, as `{route, id}`;
  * `head(data, args, query)`, what is around the title: `{title, beside, below, above, actions}`.
  */
@@ -63,21 +64,27 @@ function soon(after_ms = 100) {
   frame.timer = setTimeout(refresh, after_ms);
 }
 
-async function refresh() {
+/** Loads the page anew, after something that the user has done. */
+function refresh() {
+  frame.repeated = null;
+  return repeat();
+}
+
+async function repeat() {
   clearTimeout(frame.timer);
   frame.round += 1;
-  const { round, page, args, query } = frame;
+  const { round, page, args, query, repeated } = frame;
   let result;
   try {
-    result = { data: await page.load(args, query), error: null };
+    result = { data: await page.load(args, query, repeated), error: null };
   } catch (error) {
     result = { error };
   }
   // Another page or a later refresh has taken over.
   if (round !== frame.round) return;
-  Object.assign(frame, result);
+  Object.assign(frame, result, { repeated: result.data ?? repeated });
   draw();
-  if (result.error?.status !== 401) frame.timer = setTimeout(refresh, document.hidden ? 30_000 : (page.every_ms ?? 5000));
+  if (result.error?.status !== 401) frame.timer = setTimeout(repeat, document.hidden ? 30_000 : (page.every_ms ?? 5000));
 }
 
 function draw() {
@@ -254,7 +261,7 @@ function start() {
   });
   apply();
   addEventListener("hashchange", visit);
-  document.addEventListener("visibilitychange", () => document.hidden || refresh());
+  document.addEventListener("visibilitychange", () => document.hidden || repeat());
   visit();
   watchMetrics();
   countCases();

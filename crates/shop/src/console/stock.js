@@ -14,8 +14,7 @@ const lowLimit = () => Number(localStorage.getItem(LOW) ?? LOW_DEFAULT);
 
 addPage({
   path: "stock", group: "Shop", name: "Stock", icon: "M8 1.8 14 5v6l-6 3.2L2 11V5l6-3.2ZM2 5l6 3.2L14 5M8 8.2v6",
-  load: (_, { find, only, after }) =>
-    call("GET /v1/inventory", { query: { search: find, available_max: only === "low" ? lowLimit() : null, limit: STOCK_PAGE, starting_after: after } }),
+  load: (_, query, before) => (before?.searched_at ? before : findStock(query)),
   head: ({ data, has_more }, _, { after }) => {
     const low = data.filter((stock) => levelOf(stock) !== null).length;
     return {
@@ -23,15 +22,25 @@ addPage({
       actions: [button("Import", askToImport), button("Export", askToExportStock), button("Add SKU", askForSku, { style: "main" })],
     };
   },
-  show: ({ data, has_more }, _, query) => [
+  show: ({ data, has_more, searched_at }, _, query) => [
     filters(filterStock,
       field("SKU contains", "find", { type: "search", value: query.find ?? "", placeholder: "SKU contains …" }),
       field("Low at or below", "low", { type: "number", min: 0, max: UNITS_MAX, value: lowLimit(), required: true }),
       checkbox("Only low stock", "only", { value: "low", checked: query.only === "low" })),
+    searched_at && h("p", { "data-key": "searched", class: "quiet" },
+      "Searched ", time(searched_at), ". ", button("Search again", () => refresh(), { style: "plain" })),
     h("div", { "data-key": "levels" }, data.length > 0 ? stockTable(data) : empty(noStockText(query))),
     pager("stock", query, has_more && data.at(-1).sku, ["First SKUs", "More SKUs"]),
   ],
 });
+
+/** A search can read all SKUs, so it has a `searched_at` and does not repeat by itself. */
+async function findStock({ find, only, after }) {
+  const isSearch = Boolean(find) || only === "low";
+  const query = { search: find, available_max: only === "low" ? lowLimit() : null, limit: STOCK_PAGE, starting_after: after };
+  const page = await call("GET /v1/inventory", { query, isLong: isSearch });
+  return { ...page, searched_at: isSearch && new Date().toISOString() };
+}
 
 /** Sold units stay on the shelf until they are shipped. For a while after an upgrade, their number can be unknown. */
 const onShelf = (stock) => (typeof stock.unshipped === "number" ? stock.on_hand + stock.unshipped : null);
@@ -130,7 +139,7 @@ async function askToCorrect(shown) {
 /** An earlier release or a program may have created a SKU with the name of a route. The list has its stock. */
 async function readStock(sku) {
   if (!ROUTE_NAMES.includes(sku)) return call("GET /v1/inventory/{sku}", { id: sku });
-  const { data } = await call("GET /v1/inventory", { query: { search: sku, starting_after: sku.slice(0, -1), limit: STOCK_PAGE } });
+  const { data } = await call("GET /v1/inventory", { query: { search: sku, starting_after: sku.slice(0, -1), limit: STOCK_PAGE }, isLong: true });
   return data.find((stock) => stock.sku === sku);
 }
 

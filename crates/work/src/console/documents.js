@@ -5,12 +5,14 @@
 
 /** Maximum number of characters of a document in a list. */
 const EXCERPT_MAX = 200;
+/** The largest result of a query that each refresh counts again. */
+const RECOUNTED_MAX = 1000;
 
 addPage({
   path: "documents", group: "Work", name: "Documents", icon: "M9 2H4.5a1 1 0 0 0-1 1v10a1 1 0 0 0 1 1h7a1 1 0 0 0 1-1V5.5L9 2ZM9 2v3.5h3.5M6 8.5h4M6 11h4",
-  load: async ([collection, id], query) => {
+  load: async ([collection, id], query, before) => {
     if (collection === undefined) return call("GET /v1/documents", { query: { limit: PAGE, starting_after: query.after } });
-    if (id === undefined) return findDocuments(collection, query);
+    if (id === undefined) return findDocuments(collection, query, before);
     // A document can be `null`, which the frame takes for missing data.
     return { value: await callExactly("GET /v1/documents/{collection}/{id}", { id: [collection, id] }) };
   },
@@ -25,13 +27,16 @@ addPage({
 });
 
 /** A page of documents with their number, and the indexes of the collection. A refused query leaves its form in place. */
-async function findDocuments(id, query) {
+async function findDocuments(id, query, before) {
   const declared = await attempt(call("GET /v1/collections/{collection}", { id }));
   const indexes = (declared.value?.indexes ?? []).map((index) => index.fields);
   const index = indexes.find((fields) => fields.join(", ") === query.index) ?? [];
   const conditions = conditionsOf(index, query);
   const find = (more) => attempt(callExactly("GET /v1/documents/{collection}", { id, query: { ...conditions, ...more } }));
-  const [page, counted] = await Promise.all([find({ limit: PAGE, starting_after: query.after, fields: query.fields }), find({ count: true })]);
+  // With conditions, a count reads all matching keys. So it repeats only while that is cheap.
+  const isCostly = Object.values(conditions).some(Boolean) && before !== null && !before.refusal && !(before.count <= RECOUNTED_MAX);
+  const counting = isCostly ? { value: before } : find({ count: true });
+  const [page, counted] = await Promise.all([find({ limit: PAGE, starting_after: query.after, fields: query.fields }), counting]);
   if (page.error && ![400, 409, 422].includes(page.error.status)) throw page.error;
   return { data: [], ...page.value, refusal: page.error, count: counted.value?.count, indexes, index };
 }
