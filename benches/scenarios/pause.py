@@ -2,7 +2,7 @@
 
     benches/run pgo && benches/run pause [--orders 1000000] [--shards 18]
 
-Needs disk space for the data of six nodes, in --folder. `benches/run growth --move-to-shards 18` measures the same after its run."""
+Needs disk space for the data of six nodes, in --folder."""
 
 import argparse
 import json
