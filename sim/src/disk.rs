@@ -29,6 +29,7 @@ const SPARE_LOGS: u16 = 2_000;
 const LOSES_ROW: (f64, Range<u32>) = (0.15, 0..100);
 const ROW_IS_LOST: &str = "disk loses a row of a snapshot";
 const ROW_BY_ROW: &str = "disk deletes old generations row by row";
+const DROPS_STAGED: &str = "disk drops the files of a broken transfer";
 
 /// The time that a flush takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +67,7 @@ pub struct Store {
     state_steps: Weak<Mutex<Steps>>,
     logs: Arc<Mutex<Logs>>,
     purge: Mutex<Purge>,
-    /// False for a store that refuses [`PurgeStep::DeleteBelow`], as sled does.
+    /// False for a store that refuses [`PurgeStep::DeleteBelow`] and [`PurgeStep::DeleteRange`], as sled does.
     drops_files: bool,
     /// Number of chunks of snapshots that are stored whole before one loses a row.
     whole_chunks: Mutex<Option<u32>>,
@@ -92,7 +93,7 @@ struct Purge {
 impl Disk {
     /// Creates an empty disk.
     pub fn new(seed: u64) -> Self {
-        [ROW_IS_LOST, ROW_BY_ROW].into_iter().for_each(counters::declare);
+        [ROW_IS_LOST, ROW_BY_ROW, DROPS_STAGED].into_iter().for_each(counters::declare);
         let (mut random, speeds) = (StdRng::seed_from_u64(seed), watch::Sender::new(Speeds::USUAL));
         let store = Store::open(None, seed.is_multiple_of(2), &speeds, &mut random);
         Self { store, speeds, random }
@@ -159,11 +160,11 @@ impl Store {
         (since.elapsed(), *count)
     }
 
-    /// A chunk is written together with the note `staged`.
+    /// A chunk is written together with the number of stored chunks.
     fn may_lose_row(&self, changes: &mut Vec<StateChange>) {
         let [_, .., (last, _)] = &changes[..] else { return };
         let mut whole_chunks = self.whole_chunks.lock();
-        let Some(left) = whole_chunks.filter(|_| last.ends_with(b"\xff\xff\xff\xffstaged")) else { return };
+        let Some(left) = whole_chunks.filter(|_| last.starts_with(b"staged:")) else { return };
         *whole_chunks = left.checked_sub(1);
         if left == 0 {
             counters::count(ROW_IS_LOST);
@@ -207,6 +208,12 @@ impl Store {
             }
             done(flushed);
         }));
+    }
+
+    /// Deletes the rows of a range in one write.
+    fn drop_files(&self, start: &[u8], end: &[u8], done: Done) {
+        let rows = self.scan(start, end, usize::MAX).unwrap_or_default();
+        self.state.submit(Write::State(rows.into_iter().map(|(key, _)| (key, None)).collect()), done);
     }
 
     fn flush_journal(&self, done: Done) {
@@ -284,13 +291,14 @@ impl Storage for Store {
             }
             PurgeStep::DeleteSegments => *self.purge.lock() = Purge::default(),
             PurgeStep::RewriteState => return self.state.submit(Write::State(Vec::new()), done),
-            PurgeStep::DeleteBelow(_) if !self.drops_files => {
+            PurgeStep::DeleteBelow(_) | PurgeStep::DeleteRange(_) if !self.drops_files => {
                 counters::count(ROW_BY_ROW);
                 return done(Err(Error::Refused { detail: "this store has no files to drop".into() }));
             }
-            PurgeStep::DeleteBelow(key) => {
-                let rows = self.scan(&key[..2], &key, usize::MAX).unwrap_or_default();
-                return self.state.submit(Write::State(rows.into_iter().map(|(key, _)| (key, None)).collect()), done);
+            PurgeStep::DeleteBelow(key) => return self.drop_files(&key[..2], &key, done),
+            PurgeStep::DeleteRange(keys) => {
+                counters::count(DROPS_STAGED);
+                return self.drop_files(&keys.start, &keys.end, done);
             }
             step => panic!("the simulated disk does not know {step:?}"),
         }

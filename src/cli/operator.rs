@@ -91,8 +91,8 @@ fn advice(members: &Value) -> String {
     let down: Vec<String> = down.map(|member| text(&member["name"])).collect();
     match down.is_empty() {
         true => {
-            "all nodes are up, so wait a few seconds and ask again; if this lasts, look for a slow network or slow \
-                 disks; `quorate shards` has the details"
+            "all nodes are up, so wait a few seconds and ask again; if this lasts, a node may be receiving copies of \
+                 shards, or the network or the disks are slow; `quorate shards` has the details"
                 .into()
         }
         false => format!(

@@ -88,6 +88,11 @@ async fn slow_transfer_stops_no_write_and_continues_after_its_receiver_is_killed
         pace.tick().await;
         assert_eq!(put(id.to_string()).await.status, 201, "document {id}");
         if id == 120 {
+            let is_missing = async |node: &Node| {
+                node.http_get("/admin/v1/status").await.json()["shards_under_replicated"][0]["shard"] == 0
+            };
+            assert!(is_missing(away).await, "the receiver reports its replica");
+            assert!(is_missing(&others[0]).await || is_missing(&others[1]).await, "and so does the owner");
             away.kill9();
             away.restart();
         }

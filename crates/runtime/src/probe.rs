@@ -45,6 +45,8 @@ points! {
     RepeatsPiece,
     /// A leader waits for a receiver that still works on an earlier request.
     WaitsForReceiver,
+    /// A replica puts a transfer off, because its node receives another shard.
+    WaitsForTurn,
     /// A replica continues a transfer that an earlier process began.
     ResumesAfterRestart,
     /// A replica has verified a snapshot.

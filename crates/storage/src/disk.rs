@@ -7,6 +7,7 @@ use super::{
     format,
     journal::{
         entry_runs::{At, Run},
+        extension::Extension,
         index::{Index, Place},
         reader::RecordTable,
         record::{Block, corrupt_record},
@@ -50,6 +51,7 @@ pub struct SledStorage {
     segment_bytes: u64,
     segments_kept: usize,
     kept_for: Duration,
+    extension: Extension,
     space: DiskSpace,
     faults: Faults,
     dir: PathBuf,
@@ -88,6 +90,7 @@ impl SledStorage {
             segment_bytes: options.segment_bytes.as_u64(),
             segments_kept,
             kept_for,
+            extension: Extension::new(options, space.size_bytes() / JOURNAL_SHARE),
             space,
             faults,
             dir: dir.to_owned(),
@@ -195,6 +198,14 @@ impl Storage for SledStorage {
     fn outdated(&self, group: GroupId) -> Option<u64> {
         let kept_from = self.table.kept_from(self.segments_kept, self.kept_for)?;
         self.journal_pipeline.view(|index| index.last_before(group, kept_from))
+    }
+
+    fn may_keep_more(&self) -> bool {
+        if self.space.is_low() || self.table.has_expired_segments() {
+            return false;
+        }
+        let runs = self.journal_pipeline.view(|index| index.runs());
+        self.extension.allows(self.table.full_segments() as u64 * self.segment_bytes, runs, self.space.state_bytes())
     }
 
     fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {

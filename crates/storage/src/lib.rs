@@ -238,6 +238,12 @@ pub trait Storage: StateRead {
     /// [`Options::journal_kept_for`]). A segment can be removed only after its entries are purged.
     fn outdated(&self, group: GroupId) -> Option<u64>;
 
+    /// True while outdated entries may stay for a replica that lacks them, because that is cheaper than a snapshot.
+    #[doc(hidden)]
+    fn may_keep_more(&self) -> bool {
+        false
+    }
+
     /// The disk space available to this store.
     fn space(&self) -> &DiskSpace;
 

@@ -18,10 +18,12 @@ pub struct Options {
     /// The size of one file (segment) of the journal, from 1 MiB to 1 GiB. The node allocates each segment in advance.
     pub segment_bytes: ByteSize,
     /// The amount of journal that this node keeps so that other nodes can catch up after an absence. It is rounded up
-    /// to whole segments, and takes at most a tenth of the disk. See docs/operate/monitoring.md#nodes-that-were-away.
+    /// to whole segments, and takes at most a tenth of the disk. While a node is away, the journal may grow to 16 times
+    /// this size, if that is less than a copy of the state. A size below 16 MiB is never exceeded. See
+    /// docs/operate/monitoring.md#nodes-that-were-away.
     pub journal_kept: ByteSize,
     /// The time for which a full segment is kept for other nodes. An older segment is deleted even if `journal_kept`
-    /// has room for it.
+    /// has room for it. Unless you lower this key, segments may stay longer while a node needs them.
     #[serde(with = "humantime_serde")]
     pub journal_kept_for: Duration,
     /// Deleted and overwritten data leaves all files of the node within this time, which is at least `1s`. To achieve

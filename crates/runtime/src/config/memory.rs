@@ -110,6 +110,13 @@ impl Config {
         let Some(bytes) = self.memory_shares().map(|shares| shares.shard_bytes(shards)) else { return (shard, log) };
         // The log's cache can take twice its limit, which is an eighth: a follower's entries hold on to larger buffers.
         MemoryShares::lower(&mut log.log_cache, replication::Options::default().log_cache, ByteSize::b(bytes / 16));
+        // A node stores one chunk at a time. Its small rows take several times their size in memory.
+        let chunk = self.memory_shares().map_or(u64::MAX, |shares| shares.part_bytes / 6);
+        MemoryShares::lower(
+            &mut log.snapshot_chunk,
+            replication::Options::default().snapshot_chunk,
+            ByteSize::b(chunk),
+        );
         let default = replica::Options::default();
         // Changes get three eighths: one set is written while the next one grows, each with its table and its entities.
         MemoryShares::lower(&mut shard.checkpoint_bytes, default.checkpoint_bytes, ByteSize::b(bytes / 16));

@@ -72,6 +72,10 @@ impl Storage for ClosableStorage {
         self.with(|storage| storage.outdated(group)).ok()?
     }
 
+    fn may_keep_more(&self) -> bool {
+        self.with(|storage| storage.may_keep_more()).unwrap_or(false)
+    }
+
     fn space(&self) -> &DiskSpace {
         &self.space
     }

@@ -6,7 +6,10 @@ use crate::{
         Catalog, Command, LogEnd, Member, OLD_DIRECTORY_FIX, Rejection, Reply, Start, View,
         bootstrap::{Hello, Introduction, Restart, Welcome},
     },
-    replication::{Service, heartbeats, parse_raft, transfer::parse_transfer},
+    replication::{
+        Service, heartbeats, parse_raft,
+        transfer::{Turn, parse_transfer},
+    },
     request::CommandReply,
     routing::Router,
 };
@@ -18,16 +21,19 @@ use std::sync::{Arc, OnceLock, Weak};
 
 /// Holds the node once it exists. Requests before that are refused.
 #[derive(Default)]
-pub(super) struct PeerRequestHandler(OnceLock<Weak<Node>>);
+pub(super) struct PeerRequestHandler {
+    node: OnceLock<Weak<Node>>,
+    snapshots: Arc<Turn>,
+}
 
 impl PeerRequestHandler {
     pub fn attach(&self, node: &Arc<Node>) {
         // Set only once, by the code that creates both.
-        let _ = self.0.set(Arc::downgrade(node));
+        let _ = self.node.set(Arc::downgrade(node));
     }
 
     fn node(&self) -> Result<Arc<Node>, String> {
-        self.0.get().and_then(Weak::upgrade).ok_or_else(|| "this node is not running".into())
+        self.node.get().and_then(Weak::upgrade).ok_or_else(|| "this node is not running".into())
     }
 
     /// Each service has its own future, because they differ much in size.
@@ -40,7 +46,9 @@ impl PeerRequestHandler {
                 let replica = |group| node.group(group).ok_or("no replica of that group is here");
                 if let Some((group, body)) = parse_transfer(&body) {
                     let replica = replica(group)?;
-                    return Ok(Box::pin(async move { replica.handle_transfer(body).await }));
+                    let turn = self.snapshots.clone();
+                    let protocol = member.peers.version(from);
+                    return Ok(Box::pin(async move { turn.answer(&replica, body, protocol, || router.hosts()).await }));
                 }
                 let (group, kind, body) = parse_raft(body)?;
                 let replica = replica(group)?;

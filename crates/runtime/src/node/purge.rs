@@ -4,27 +4,27 @@
 //! catch up with the owners ─▶ drop closed replicas and broken transfers ─▶ journal ─▶ state ─▶ note the time
 //! ```
 //!
-//! A purge begins half of that time after the last one began, by the cluster's clock. The other half is for the work,
-//! and for retries. The time is stored only after the last step, so an interrupted purge begins again.
+//! A node purges every half of that time, in its own [slot](schedule) by the cluster's clock. The other half is for the
+//! work, and for retries. The time is stored only after the last step, so an interrupted purge begins again.
+
+mod schedule;
 
 use super::parts::InCluster;
 use crate::{
     clock::{ClusterClock, millis},
     owner::ShardHost,
     probe::{self, Point},
-    replica::{
-        generations,
-        rows::{keys, overlay::read_generation},
-    },
+    replica::{generations, rows::overlay::read_generation},
     replication::emptied,
 };
 use futures::future::join_all;
 use quorate_entity::GroupId;
 use quorate_storage::{Error, Options, PurgeStep, Storage, Write};
 use quorate_telemetry::names::PURGES;
+use schedule::Slot;
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
-    sync::{Mutex, oneshot},
+    sync::Mutex,
     time::{Instant, sleep, timeout},
 };
 
@@ -33,7 +33,7 @@ const KEY: &[u8] = b"identity:purged";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for other nodes. The next purge removes what comes later.
 const PEER_PATIENCE: Duration = Duration::from_secs(5);
-/// Longest wait for the replicas' checkpoints, and for the entries that a replica needs after its snapshot.
+/// Longest wait for the next replica that drops its old entries, and shortest wait for the views of old files.
 const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(150);
 /// The transfer of a snapshot has broken off if no chunk came for a part of `storage.purge_after`, within these bounds.
 const TRANSFER_SILENCE: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(120)];
@@ -78,10 +78,10 @@ impl Purger {
         let mut layouts = self.member.router.layouts();
         let half_ms = millis(purge_after / 2);
         loop {
-            // A last purge far in the future was timed by a wrong clock, so it may be long ago.
-            let waiting = last_ms.saturating_sub(half_ms / 2)..last_ms.saturating_add(half_ms);
-            while waiting.contains(&self.clock.now_ms()) && Box::pin(self.free_retired_rows()).await {
-                let check_ms = waiting.end.min(self.clock.now_ms().saturating_add(millis(CLOCK_CHECK_INTERVAL)));
+            while let Some(due_ms) = self.wait_until_ms(last_ms)
+                && Box::pin(self.free_retired_rows()).await
+            {
+                let check_ms = due_ms.min(self.clock.now_ms().saturating_add(millis(CLOCK_CHECK_INTERVAL)));
                 let interval = if self.storage.space().is_low() { RETRY_PAUSE_MIN } else { CLOCK_CHECK_INTERVAL };
                 tokio::select! {
                     _ = timeout(interval, self.clock.sleep_until(check_ms)) => {}
@@ -104,6 +104,15 @@ impl Purger {
                 }
             }
         }
+    }
+
+    /// The time of the next purge; `None` if it is due.
+    fn wait_until_ms(&self, last_ms: u64) -> Option<u64> {
+        let members = &self.member.view.get().members;
+        let rank = members.iter().filter(|member| member.node < self.member.node).count();
+        let slot =
+            Slot { period_ms: millis(self.options.purge_after / 2), rank: rank as u64, members: members.len() as u64 };
+        slot.wait_until_ms(last_ms, self.clock.now_ms())
     }
 
     /// Frees the space of the old or the unused copy of a move. Returns `false` if that takes a purge, which rewrites the
@@ -134,18 +143,20 @@ impl Purger {
         // A part that fails must not keep the others from being purged.
         let closed = self.empty_closed_replicas().await;
         let unused = self.delete_unused_rows().await;
-        let journal = self.purge_journal(hurry_ms).await;
+        // A transfer or a scan ends by itself if it makes no progress, so it gets this time even in a late purge.
+        let give_up_ms = began_ms.saturating_add(millis(self.options.purge_after / 4));
+        let journal = self.purge_journal(hurry_ms, give_up_ms).await;
         let state = self.step(PurgeStep::RewriteState).await;
-        let views = self.wait_for_views(hurry_ms).await;
+        let views = self.wait_for_views(give_up_ms).await;
         closed.and(unused).and(journal.and(state).map_err(io::Error::other)).and(views)
     }
 
     /// Waits until the transfers and the scans have ended that still read the old files.
-    async fn wait_for_views(&self, hurry_ms: u64) -> io::Result<()> {
+    async fn wait_for_views(&self, give_up_ms: u64) -> io::Result<()> {
         let views: Vec<_> = self.member.router.hosts().iter().flat_map(|host| host.machine().open_views()).collect();
         let deadline = Instant::now() + CHECKPOINT_PATIENCE;
         while views.iter().any(|view| view.strong_count() > 0) {
-            if Instant::now() >= deadline && self.clock.now_ms() >= hurry_ms {
+            if Instant::now() >= deadline && self.clock.now_ms() >= give_up_ms {
                 return Err(io::Error::other("the transfer of a snapshot or a comparison still reads old files"));
             }
             sleep(POLL_INTERVAL).await;
@@ -228,14 +239,14 @@ impl Purger {
 
     /// Deletes the generations before `in_use`.
     async fn delete_generations(&self, group: GroupId, in_use: u32) -> Result<Deleted, Error> {
-        let end = keys::prefix(group, in_use);
-        if self.storage.scan(&keys::prefix(group, 0), &end, 1)?.is_empty() {
+        if !generations::has_rows_in(&*self.storage, group, 0..in_use)? {
             return Ok(Deleted::Files);
         }
-        match self.step(PurgeStep::DeleteBelow(end)).await {
+        probe::pause(Point::Purges, self.member.node).await;
+        match generations::drop_files(&self.storage, group, 0..in_use).await {
             // Deleting single rows takes space before it frees any.
             Err(Error::Refused { .. }) if !self.storage.space().is_read_only() => {
-                generations::delete(&self.storage, group, 0..in_use).await.map(|()| Deleted::RowByRow)
+                generations::delete_rows(&self.storage, group, 0..in_use).await.map(|()| Deleted::RowByRow)
             }
             deleted => deleted.map(|()| Deleted::Files),
         }
@@ -243,12 +254,21 @@ impl Purger {
 
     /// Deletes all segments that exist now. The replicas drop an entry only after a checkpoint, so the state store then
     /// has all their deletions.
-    async fn purge_journal(&self, hurry_ms: u64) -> Result<(), Error> {
+    async fn purge_journal(&self, hurry_ms: u64, give_up_ms: u64) -> Result<(), Error> {
         self.step(PurgeStep::CloseSegment).await?;
         self.wait_for_followers(hurry_ms).await;
         self.step(PurgeStep::ExpireSegments).await?;
-        let deadline = Instant::now() + CHECKPOINT_PATIENCE;
+        let mut deadline = Instant::now() + CHECKPOINT_PATIENCE;
+        let mut fewest_left = usize::MAX;
         loop {
+            let hosts = self.member.router.hosts();
+            let left = hosts.iter().filter(|host| host.machine().outdated_log().is_some()).count();
+            let is_filling = hosts.iter().any(|host| host.group().is_filling());
+            drop(hosts);
+            if left < fewest_left || is_filling && self.clock.now_ms() < give_up_ms {
+                deadline = Instant::now() + CHECKPOINT_PATIENCE;
+            }
+            fewest_left = fewest_left.min(left);
             match self.step(PurgeStep::DeleteSegments).await {
                 Err(Error::Refused { .. }) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
                 outcome => return outcome,
@@ -275,14 +295,7 @@ impl Purger {
         if step != PurgeStep::DeleteSegments {
             probe::pause(Point::Purges, self.member.node).await;
         }
-        let (storage, (tx, rx)) = (self.storage.clone(), oneshot::channel());
-        let begin = move || storage.purge(step, Box::new(move |result| drop(tx.send(result))));
-        // A simulated disk never blocks, and a simulation has no second thread.
-        match self.storage.space().is_on_disk() {
-            true => drop(tokio::task::spawn_blocking(begin)),
-            false => begin(),
-        }
-        rx.await.unwrap_or_else(|_| Err(Error::Poisoned { detail: "the store has closed".into() }))
+        generations::take_purge_step(&self.storage, step).await
     }
 
     fn groups(&self) -> Vec<GroupId> {

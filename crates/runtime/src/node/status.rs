@@ -204,12 +204,16 @@ pub(super) fn shards(member: &InCluster, health: &Health) -> Vec<ShardStatus> {
         let group = placement.group;
         let mut status = shard_status(placement, member.router.owner(group), member.router.host(group));
         let voters = if status.voters.is_empty() { &status.replicas } else { &status.voters };
-        let up = voters.iter().filter(|voter| **voter == member.node || is_up(&links, **voter)).count();
-        let is_stalled = member.router.host(group).is_some_and(|host| host.group().is_stalled());
+        let host = member.router.host(group);
+        let reached = || voters.iter().filter(|voter| **voter == member.node || is_up(&links, **voter));
+        let up = reached().count();
+        let needs_snapshot = |voter: NodeId| host.as_ref().is_some_and(|host| host.group().needs_snapshot(voter));
+        let filled = reached().filter(|voter| !needs_snapshot(**voter)).count();
+        let is_stalled = host.as_ref().is_some_and(|host| host.group().is_stalled());
         let has_quorum = up * 2 > voters.len() && !is_stalled && (status.voters.is_empty() || status.owner.is_some());
         let note = |problem, stands| health.note(status.shard, problem, stands);
         let without_quorum_ms = note(Problem::WithoutQuorum, !has_quorum);
-        let under_replicated_ms = note(Problem::UnderReplicated, up < replicas_wanted);
+        let under_replicated_ms = note(Problem::UnderReplicated, filled < replicas_wanted);
         (status.without_quorum_ms, status.under_replicated_ms) = (without_quorum_ms, under_replicated_ms);
         status
     };

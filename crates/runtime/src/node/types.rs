@@ -67,7 +67,7 @@ pub struct ShardStatus {
     pub active_entities: usize,
     /// The time for which it has had no majority of its voters, or no owner. It accepts no writes.
     pub without_quorum_ms: Option<u64>,
-    /// The time for which some of its replicas have been down.
+    /// The time for which some of its replicas have been down, or have needed a snapshot.
     pub under_replicated_ms: Option<u64>,
 }
 
@@ -117,7 +117,7 @@ pub struct NodeStatus {
     pub shards_without_owner: Vec<ShardId>,
     /// Shards that accept no writes, as seen from this node.
     pub shards_without_quorum: Vec<ShardProblem>,
-    /// Shards with fewer running replicas than intended, as seen from this node.
+    /// Shards with fewer running and filled replicas than intended, as seen from this node.
     pub shards_under_replicated: Vec<ShardProblem>,
     /// Number of shards that this node owns.
     pub shards_owned: usize,

@@ -17,7 +17,7 @@ use crate::{
         entry::{self, Pack, Proposal},
         transfer::moving::Access,
     },
-    replication::{Capacity, Group, Lag, Leadership, Machine as _},
+    replication::{Capacity, Group, Lag, Leadership, Machine as _, transfer},
     request::{
         Cause, CommandReply, CommandRequest, Consistency, HISTORY_EVENTS_MAX, Query, QueryReply, QueryRequest,
         Unavailable,
@@ -44,6 +44,7 @@ const CHECKPOINT_PHASES: u16 = 16;
 const TRANSFER_LAG_MAX: u64 = 64;
 /// Time between two attempts of a barred leader to hand its group over.
 const GIVE_UP_PAUSE: Duration = Duration::from_millis(300);
+const DELETION_RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum time for which a node keeps a shard from its preferred owner.
 const KEPT_MAX: Duration = Duration::from_secs(3600);
 
@@ -398,8 +399,10 @@ impl ShardHost {
         let mut standing = self.machine.watch_standing();
         loop {
             let generation = self.machine.generation();
-            if let Err(error) = self.machine.drop_old_generation().await {
-                tracing::warn!(shard = %self.shard(), %error, "replaced rows stay until the next purge");
+            // The node receives no further snapshot until these rows are gone.
+            while let Err(error) = self.machine.drop_old_generation().await {
+                tracing::warn!(shard = %self.shard(), %error, "replaced rows cannot be deleted yet");
+                tokio::time::sleep(DELETION_RETRY_PAUSE).await;
             }
             // The machine outlives this task, so the watch cannot close.
             let _ = standing.wait_for(|now| now.stored.generation != generation && !now.needs_reopening).await;
@@ -626,6 +629,17 @@ impl ShardHost {
     fn close_session(&self) -> bool {
         let session = self.session.lock().take();
         session.inspect(|session| session.close()).is_some()
+    }
+}
+
+impl transfer::Shard for ShardHost {
+    fn group(&self) -> &Group {
+        &self.group
+    }
+
+    fn has_replaced_rows(&self) -> bool {
+        // Rows that cannot be read must not keep the other shards from their snapshots.
+        self.machine.has_replaced_rows().unwrap_or(false)
     }
 }
 

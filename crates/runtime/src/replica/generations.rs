@@ -4,16 +4,17 @@
 
 use super::rows::{decode, encode, keys, overlay::read_generation, scan::Scan};
 use quorate_entity::GroupId;
-use quorate_storage::{Error, StateChange, Storage, Write};
+use quorate_storage::{Error, PurgeStep, StateChange, Storage, Write};
 use serde::{Deserialize, Serialize};
 use std::{ops::Range, sync::Arc};
+use tokio::sync::oneshot;
 
 /// No rows are ever stored under this generation.
 pub const EMPTY: u32 = keys::NOTES - 1;
 /// Number of rows that one write deletes.
 const DELETIONS_MAX: usize = 4096;
 
-/// The latest transfer that has stored rows. It is written together with each chunk.
+/// The latest transfer that has stored rows. It is written before the first chunk.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Staged {
     /// `None` if the transfer cannot continue.
@@ -26,7 +27,20 @@ impl Staged {
     pub fn load(storage: &dyn Storage, group: GroupId) -> Result<Self, Error> {
         let stored = storage.get(&keys::note(group, keys::STAGED))?;
         // Without the note, a transfer only begins again.
-        Ok(stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default())
+        let mut staged: Self = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
+        let progress = storage.get(&keys::staged_chunks(group))?.and_then(|bytes| decode::<(u32, u32)>(&bytes).ok());
+        if let Some((generation, chunks)) = progress
+            && generation == staged.generation
+        {
+            // Builds before protocol 6 count the chunks in the note itself.
+            staged.chunks = staged.chunks.max(chunks);
+        }
+        Ok(staged)
+    }
+
+    /// The number of stored chunks, which is written together with each chunk.
+    pub fn progress(&self, group: GroupId) -> Result<StateChange, Error> {
+        Ok((keys::staged_chunks(group), Some(encode(&(self.generation, self.chunks))?.into())))
     }
 
     pub fn change(&self, group: GroupId) -> Result<StateChange, Error> {
@@ -47,7 +61,11 @@ pub fn switch(group: GroupId, generation: u32) -> StateChange {
 
 /// True if there are rows in this generation or a later one.
 pub fn has_rows_from(storage: &dyn Storage, group: GroupId, generation: u32) -> Result<bool, Error> {
-    Ok(!storage.scan(&keys::prefix(group, generation), &keys::prefix(group, EMPTY), 1)?.is_empty())
+    has_rows_in(storage, group, generation..EMPTY)
+}
+
+pub fn has_rows_in(storage: &dyn Storage, group: GroupId, generations: Range<u32>) -> Result<bool, Error> {
+    Ok(!storage.scan(&keys::prefix(group, generations.start), &keys::prefix(group, generations.end), 1)?.is_empty())
 }
 
 /// True if a closed replica has state, or a part of a snapshot.
@@ -62,8 +80,42 @@ pub async fn abandon_rows(storage: &Arc<dyn Storage>, group: GroupId) -> Result<
     storage.write(Write::State(vec![switch(group, used + 1)])).await
 }
 
-/// Deletes all rows of these generations, in steps.
+/// Deletes all rows of these generations. Nothing may write to them meanwhile.
 pub async fn delete(storage: &Arc<dyn Storage>, group: GroupId, generations: Range<u32>) -> Result<(), Error> {
+    match drop_files(storage, group, generations.clone()).await {
+        Err(Error::Refused { .. }) => delete_rows(storage, group, generations).await,
+        dropped => dropped,
+    }
+}
+
+/// Deletes the generations with their files, which frees their space at once. Not every store can do that.
+pub async fn drop_files(storage: &Arc<dyn Storage>, group: GroupId, generations: Range<u32>) -> Result<(), Error> {
+    if !has_rows_in(&**storage, group, generations.clone())? {
+        return Ok(());
+    }
+    let end = keys::prefix(group, generations.end);
+    let step = match generations.start {
+        0 => PurgeStep::DeleteBelow(end),
+        start => PurgeStep::DeleteRange(keys::prefix(group, start)..end),
+    };
+    take_purge_step(storage, step).await
+}
+
+/// Takes a step of [`Storage::purge`] without blocking this thread.
+pub async fn take_purge_step(storage: &Arc<dyn Storage>, step: PurgeStep) -> Result<(), Error> {
+    let (store, (tx, rx)) = (storage.clone(), oneshot::channel());
+    let begin = move || store.purge(step, Box::new(move |result| drop(tx.send(result))));
+    // A simulated disk never blocks, and a simulation has no second thread.
+    if storage.space().is_on_disk() {
+        drop(tokio::task::spawn_blocking(begin));
+    } else {
+        begin();
+    }
+    rx.await.unwrap_or_else(|_| Err(Error::Poisoned { detail: "the store has closed".into() }))
+}
+
+/// Deletes the generations row by row. That takes space before it frees any.
+pub async fn delete_rows(storage: &Arc<dyn Storage>, group: GroupId, generations: Range<u32>) -> Result<(), Error> {
     let (mut scan, end) = (Scan::from(&keys::prefix(group, generations.start)), keys::prefix(group, generations.end));
     let mut deletions = Vec::new();
     loop {

@@ -1,10 +1,14 @@
 //! Checkpoints of a group, the entries that its log may drop after them, and the snapshots that replace those entries.
 
-use super::{Group, types::position};
+use super::{Group, Options, transfer::Checkpoint, types::position};
 use crate::probe::{self, Point};
 use openraft::{LogIdOptionExt, async_runtime::watch::WatchReceiver};
 use quorate_entity::NodeId;
-use std::{io, time::Duration};
+use quorate_net::transport::is_up;
+use std::{collections::BTreeMap, io, time::Duration};
+
+/// A leader repeats the offer of a snapshot several times within this time.
+const OFFER_INTERVAL_MAX: Duration = Duration::from_secs(3);
 
 impl Group {
     /// Makes the applied state durable, so that Raft can drop the log before it.
@@ -36,6 +40,8 @@ impl Group {
     /// The entries after a snapshot in transfer stay while the disk has room. Without them, its receiver would need the
     /// next snapshot at once, and a large shard would never be filled.
     ///
+    /// The entries that a replica lacks stay while the store finds them cheaper than a snapshot.
+    ///
     /// A disputed replica sends no snapshot, so it keeps its whole log. The only right replica may be the one that is behind.
     pub(crate) async fn trim_log(&self, outdated: Option<u64>) -> Result<(), String> {
         if !self.machine.may_send() && !self.replicas.is_low_here() {
@@ -47,8 +53,19 @@ impl Group {
             (metrics.snapshot.index(), metrics.purged.index())
         };
         let Some(checkpoint) = checkpoint else { return Ok(()) };
-        let mut upto = checkpoint.checked_sub(self.entries_kept).max(outdated).min(Some(checkpoint));
-        let needed = self.network.outgoing.needed_after(&self.lag().matched, checkpoint, self.network.snapshot_timeout);
+        let too_many = checkpoint.checked_sub(self.entries_kept);
+        let mut upto = too_many.max(outdated).min(Some(checkpoint));
+        let matched = self.lag().matched;
+        let first = purged.map_or(0, |purged| purged + 1);
+        if upto > purged
+            && let Some(lacked) = first_lacked(&matched, first, self.has_absent_voter())
+            && upto >= Some(lacked)
+            && self.storage.may_keep_more()
+        {
+            let is_limited = self.entries_kept < Options::default().entries_kept;
+            upto = lacked.checked_sub(1).max(too_many.filter(|_| is_limited));
+        }
+        let needed = self.network.outgoing.needed_after(&matched, checkpoint, self.network.snapshot_timeout);
         if needed.is_some() && needed < upto && !self.replicas.is_low_here() {
             probe::reached(Point::KeepsEntries, None);
             upto = needed;
@@ -57,6 +74,27 @@ impl Group {
             Some(upto) => self.purge(upto).await,
             None => Ok(()),
         }
+    }
+
+    fn has_absent_voter(&self) -> bool {
+        let voters = self.voters();
+        let links = self.network.peers.transport.links();
+        let links = links.borrow();
+        voters.into_iter().any(|voter| voter != self.me() && !is_up(&links, voter))
+    }
+
+    /// True if the replica waits for a snapshot or receives one. Only that replica and its leader know this.
+    pub(crate) fn needs_snapshot(&self, replica: NodeId) -> bool {
+        if replica == self.me() {
+            return self.offered_snapshot_at.lock().is_some_and(|at| at.elapsed() < OFFER_INTERVAL_MAX);
+        }
+        let is_behind_log = || self.lag().matched.get(&replica).is_some_and(|at| Some(*at) < self.purged_index());
+        self.network.outgoing.is_unfinished(replica) && is_behind_log()
+    }
+
+    /// True while this leader keeps entries for the receiver of a snapshot.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.network.outgoing.is_filling()
     }
 
     /// The index of the last entry that the log has dropped.
@@ -77,8 +115,13 @@ impl Group {
     pub(crate) async fn refill(&self, replica: NodeId) -> io::Result<()> {
         let (mut leadership, vote) = (self.leadership(), self.raft.metrics().borrow_watched().vote);
         let send = async {
-            let after = self.machine.checkpoint().await.map_err(io::Error::other)?.position.map_or(0, |at| at.index);
-            self.network.outgoing.send(&self.network.client(replica), &*self.machine, vote, after).await.map(drop)
+            let after = self.machine.applied().position.map_or(0, |at| at.index);
+            let client = self.network.client(replica);
+            match self.network.outgoing.send(&client, &*self.machine, vote, after, Checkpoint::New).await {
+                // The replica asks again.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+                sent => sent.map(drop),
+            }
         };
         tokio::select! {
             biased;
@@ -93,3 +136,19 @@ impl Group {
         self.incoming.delete_broken_transfer(silence).await
     }
 }
+
+/// The first entry that another replica may still need, of a log that begins at `first`.
+///
+/// `matched` has 0 for a replica that has not answered this leader, and is empty on a follower. A follower keeps its log
+/// for an absent voter, because it may be the leader when that one returns.
+fn first_lacked(matched: &BTreeMap<NodeId, u64>, first: u64, has_absent_voter: bool) -> Option<u64> {
+    if matched.is_empty() {
+        return has_absent_voter.then_some(first);
+    }
+    let next = matched.values().map(|matched| if *matched == 0 { first } else { matched + 1 });
+    // A replica that is further behind needs a snapshot in any case.
+    next.filter(|next| *next >= first).min()
+}
+
+#[cfg(test)]
+mod tests;

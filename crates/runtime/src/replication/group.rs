@@ -72,6 +72,9 @@ pub struct Group {
     read_barrier: ReadBarrier,
     pub(super) network: Factory,
     pub(super) incoming: Incoming,
+    /// The time of the last request of a transfer that has not ended.
+    pub(super) offered_snapshot_at: Mutex<Option<Instant>>,
+    pub(super) storage: Arc<dyn Storage>,
     /// Number of entries that the log keeps behind a checkpoint.
     pub(super) entries_kept: u64,
     /// Tracks everything that may change the machine's stored state.
@@ -138,7 +141,8 @@ impl Group {
         if former_log_end.is_some() {
             probe::reached(Point::OpensEmptiedReplica, me);
         }
-        let log = LogStore::open(id, storage, bytes(options.log_cache), bytes(options.append_bytes_max), alive.clone())
+        let cache_bytes = bytes(options.log_cache);
+        let log = LogStore::open(id, storage.clone(), cache_bytes, bytes(options.append_bytes_max), alive.clone())
             .map_err(|e| format!("log of group {}: {e}", id.0))?;
         let voted_term = log.voted_term();
         let (pacing, rest) = (Pacing::new(), Rest::new(options));
@@ -184,6 +188,8 @@ impl Group {
             rest,
             network: factory,
             incoming,
+            offered_snapshot_at: Mutex::default(),
+            storage,
             entries_kept: options.entries_kept,
             tasks,
             stop,
@@ -321,12 +327,6 @@ impl Group {
     pub(crate) async fn released(&self) {
         self.tasks.close();
         self.tasks.wait().await;
-    }
-
-    /// Answers a request of a snapshot's transfer: see [`super::transfer::parse_transfer`].
-    pub(crate) async fn handle_transfer(&self, body: Bytes) -> Result<Bytes, String> {
-        let reply = self.incoming.answer(decode(&body).map_err(|e| e.to_string())?).await;
-        encode(&reply).map(Bytes::from).map_err(|e| e.to_string())
     }
 
     /// Answers a Raft request of a peer.

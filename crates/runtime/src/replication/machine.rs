@@ -131,6 +131,11 @@ pub trait SnapshotSource: Send + 'static {
     fn applied(&self) -> Applied;
     /// The next chunk of about `bytes_max`, or `None` at the end.
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Bytes>, storage::Error>;
+    /// Reads a part of the next chunk, so that the caller can yield between the parts. False if no part is left.
+    #[doc(hidden)]
+    fn read_ahead(&mut self, _bytes_max: usize) -> Result<bool, storage::Error> {
+        Ok(false)
+    }
     /// The sum over the rows of all chunks so far.
     fn sum(&self) -> Option<RowSum> {
         None

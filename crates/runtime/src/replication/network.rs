@@ -8,7 +8,7 @@ use super::{
     pacing::Pacing,
     rest::Rest,
     stalls::Stalls,
-    transfer::Outgoing,
+    transfer::{Checkpoint, Outgoing},
     types::{SnapshotData, Types, decode, encode_into},
 };
 use bytes::{BufMut, Bytes, BytesMut};
@@ -369,7 +369,7 @@ impl RaftNetworkV2<Types> for Network {
         // The checkpoint may be newer by now. Openraft then sends some entries that the follower does not need.
         let after = snapshot.meta.last_log_id.index().unwrap_or(0);
         tokio::select! {
-            sent = self.factory.outgoing.send(self, &*machine, vote, after) => {
+            sent = self.factory.outgoing.send(self, &*machine, vote, after, Checkpoint::Last) => {
                 sent.map(SnapshotResponse::new).map_err(|error| StreamingError::Unreachable(unreachable(&error)))
             }
             closed = cancel => Err(StreamingError::Closed(closed)),

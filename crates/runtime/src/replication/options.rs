@@ -27,11 +27,13 @@ pub struct Options {
     pub log_cache: ByteSize,
     /// The maximum number of log entries from before its last checkpoint that a shard keeps, so that replicas that were
     /// down can catch up. Usually `storage.journal_kept` is reached first. A replica that needs older entries gets a
-    /// snapshot, which is a copy of the whole shard.
+    /// snapshot, which is a copy of the whole shard. Unless you lower this key, a shard may keep more entries while a
+    /// replica needs them. See docs/operate/monitoring.md#nodes-that-were-away.
     pub entries_kept: u64,
     /// The maximum size of the log entries that an owner sends to a replica in one request.
     pub append_bytes_max: ByteSize,
-    /// The size of the pieces in which a snapshot is sent.
+    /// The size of the chunks in which a snapshot is read and stored. A chunk below 1 MiB is written to the disk several
+    /// times.
     pub snapshot_chunk: ByteSize,
     /// An owner gives up the transfer of a snapshot if the receiver has not responded for this long.
     #[serde(with = "humantime_serde")]
@@ -48,7 +50,7 @@ impl Default for Options {
             log_cache: ByteSize::mib(1),
             entries_kept: 1 << 18,
             append_bytes_max: ByteSize::kib(512),
-            snapshot_chunk: ByteSize::kib(128),
+            snapshot_chunk: ByteSize::mib(4),
             snapshot_timeout: Duration::from_secs(120),
         }
     }

@@ -111,7 +111,12 @@ pub(super) async fn start_on(network: &Network, me: NodeId, storage: Arc<dyn Sto
     start_with(network, me, storage, &Options::default()).await
 }
 
-async fn start_with(network: &Network, me: NodeId, storage: Arc<dyn Storage>, options: &Options) -> Arc<Group> {
+pub(super) async fn start_with(
+    network: &Network,
+    me: NodeId,
+    storage: Arc<dyn Storage>,
+    options: &Options,
+) -> Arc<Group> {
     let peer = |node: NodeId| Peer { node, name: format!("n{node}"), address: format!("n{node}:1") };
     let node = Arc::new(Node::default());
     let transport = network.join(&peer(me).name, &peer(me).address, node.clone());
@@ -311,7 +316,7 @@ async fn rows_of_a_snapshot_are_deleted_only_after_its_transfer_has_broken_off()
     let bytes = compress(&quorate_entity::wire::encode("rows", &rows).unwrap()).unwrap();
     let piece =
         Request::Piece { transfer: TransferId { term: 1, number: 1 }, at: Place::default(), bytes, is_last: true };
-    replica.handle_transfer(encode(&piece).unwrap().into()).await.unwrap();
+    replica.incoming.answer(piece).await;
     assert!(!replica.delete_broken_transfer(Duration::MAX).await.unwrap());
     assert!(has_rows(&*storage, GroupId(3)).unwrap());
     assert!(replica.delete_broken_transfer(Duration::ZERO).await.unwrap());

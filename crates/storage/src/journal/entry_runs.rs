@@ -46,6 +46,10 @@ impl<P: Clone + PartialEq> Runs<P> {
         Some(self.list.front()?.first..self.list.back()?.end)
     }
 
+    pub fn count(&self) -> usize {
+        self.list.len()
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Run<P>> {
         self.list.iter()
     }

@@ -78,6 +78,11 @@ impl Index {
         self.groups.get(&group)?.runs.end_of(is_before).map(|end| end - 1)
     }
 
+    /// The number of runs of all groups. The memory of the index depends on it.
+    pub fn runs(&self) -> usize {
+        self.groups.values().map(|group| group.runs.count()).sum()
+    }
+
     /// A group that has an entry in a record before `seq`.
     pub fn group_before(&self, seq: u64) -> Option<GroupId> {
         self.groups.keys().copied().find(|group| self.last_before(*group, seq).is_some())

@@ -9,11 +9,13 @@
 //! | `index`, `entry_runs` | the record that holds each entry |
 //! | `live_entries` | the records that still hold live entries |
 //! | `votes_and_marks` | votes and purge marks that outlive old segments |
+//! | `extension` | the limits of a journal that is kept longer for an absent node |
 //! | `head_file` | the file that detects a lost tail |
 //! | `replay` | reads and checks the whole journal at open |
 
 pub(super) mod engine;
 pub(super) mod entry_runs;
+pub(super) mod extension;
 pub(super) mod head_file;
 pub(super) mod index;
 pub(super) mod live_entries;

@@ -108,6 +108,17 @@ impl RecordTable {
         segments.get(too_many.max(too_old)).map(|segment| segment.first.max(self.purge.read().kept_from))
     }
 
+    /// The number of segments before the newest one.
+    pub fn full_segments(&self) -> usize {
+        self.segments.read().len().saturating_sub(1)
+    }
+
+    /// True while a purge waits for the removal of segments.
+    pub fn has_expired_segments(&self) -> bool {
+        let kept_from = self.purge.read().kept_from;
+        self.segments.read().front().is_some_and(|oldest| oldest.first < kept_from)
+    }
+
     /// Records that a purge removes all records before `seq`.
     pub(super) fn begin_purge(&self, seq: u64) {
         self.purge.write().from = seq;

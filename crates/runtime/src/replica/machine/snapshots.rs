@@ -30,6 +30,11 @@ impl ShardMachine {
         generations::delete(&self.0.storage, self.0.group, 0..self.generation()).await
     }
 
+    /// True until [`Self::drop_old_generation`] has deleted those rows.
+    pub(crate) fn has_replaced_rows(&self) -> Result<bool, Error> {
+        generations::has_rows_in(&*self.0.storage, self.0.group, 0..self.generation())
+    }
+
     /// The generation of the rows in use.
     pub(crate) fn generation(&self) -> u32 {
         self.0.standing.borrow().stored.generation

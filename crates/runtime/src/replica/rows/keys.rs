@@ -64,6 +64,12 @@ pub fn generation(group: GroupId) -> Vec<u8> {
     key
 }
 
+/// The key that counts the stored chunks of a snapshot. It is outside of the group's keys, like [`generation`]. So the
+/// write of a chunk has only ascending keys of the group, and the store need not merge its file.
+pub fn staged_chunks(group: GroupId) -> Vec<u8> {
+    [&b"staged:"[..], &group.0.to_be_bytes()].concat()
+}
+
 pub fn join(parts: &[&[u8]]) -> Key {
     let bytes = parts.iter().map(|part| part.len()).sum();
     // `Key::from_elem` would write the zeros one by one.

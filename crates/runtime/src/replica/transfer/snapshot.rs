@@ -25,6 +25,7 @@ pub struct Source {
     scan: Scan,
     /// The rows that were read and did not fit into the last chunk.
     ahead: VecDeque<(Vec<u8>, Bytes)>,
+    ahead_bytes: usize,
     sent: RowHasher,
 }
 
@@ -47,7 +48,14 @@ pub struct Verified {
 
 impl Source {
     pub fn new(rows: Overlay, applied: Applied) -> Self {
-        Self { rows, applied, scan: Scan::from(&[]), ahead: VecDeque::new(), sent: RowHasher::default() }
+        Self {
+            rows,
+            applied,
+            scan: Scan::from(&[]),
+            ahead: VecDeque::new(),
+            ahead_bytes: 0,
+            sent: RowHasher::default(),
+        }
     }
 }
 
@@ -56,11 +64,22 @@ impl SnapshotSource for Source {
         self.applied.clone()
     }
 
+    fn read_ahead(&mut self, bytes_max: usize) -> Result<bool, Error> {
+        if self.ahead_bytes > bytes_max {
+            return Ok(false);
+        }
+        let rows = self.scan.step(|start, limit| self.rows.scan(start, keys::END, limit))?;
+        let has_read = !rows.is_empty();
+        self.ahead_bytes += rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        self.ahead.extend(rows);
+        Ok(has_read)
+    }
+
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Bytes>, Error> {
         let (mut chunk, mut bytes) = (Pairs::new(), 0);
         loop {
             if self.ahead.is_empty() {
-                self.ahead = self.scan.step(|start, limit| self.rows.scan(start, keys::END, limit))?.into();
+                self.read_ahead(bytes_max)?;
             }
             let Some((key, value)) = self.ahead.front() else { break };
             bytes += key.len() + value.len();
@@ -68,6 +87,7 @@ impl SnapshotSource for Source {
                 break;
             }
             self.sent.add(key, value);
+            self.ahead_bytes -= key.len() + value.len();
             chunk.extend(self.ahead.pop_front());
         }
         if chunk.is_empty() {
@@ -90,6 +110,9 @@ impl Sink {
 
     async fn store(&mut self, chunk: Bytes) -> Result<(), Error> {
         let pairs: Pairs = wire::decode("snapshot chunk", &chunk).map_err(|e| self.unusable(e.to_string()))?;
+        if self.staged.chunks == 0 {
+            self.storage.write(Write::State(vec![self.staged.change(self.group)?])).await?;
+        }
         let prefix = keys::prefix(self.group, self.staged.generation);
         let mut changes: Vec<StateChange> = Vec::with_capacity(pairs.len() + 1);
         for (key, value) in pairs {
@@ -99,7 +122,7 @@ impl Sink {
             changes.push(([prefix.as_slice(), &key].concat(), Some(value)));
         }
         (self.staged.chunks, self.verified) = (self.staged.chunks + 1, None);
-        changes.push(self.staged.change(self.group)?);
+        changes.push(self.staged.progress(self.group)?);
         self.storage.write(Write::State(changes)).await
     }
 

@@ -98,6 +98,12 @@ impl Incoming {
         }
     }
 
+    /// Like [`Self::delete_broken_transfer`], but does not wait for other work, nor for a long deletion.
+    pub async fn give_way(&self, silence: Duration) -> bool {
+        let is_working = self.receiver.try_lock().is_err();
+        !is_working && matches!(timeout(BUSY_AFTER, self.delete_broken_transfer(silence)).await, Ok(Ok(true)))
+    }
+
     /// Begins work that goes on if its caller is dropped. `None` if earlier work does not end soon.
     async fn begin<T, W>(&self, work: W) -> Option<impl Future<Output = io::Result<T>> + use<T, W>>
     where
@@ -225,7 +231,7 @@ impl Receiver {
 
     async fn delete_broken_transfer(&mut self, silence: Duration) -> io::Result<bool> {
         // After a restart, the stage is idle, and the sender may be about to continue.
-        if self.machine.has_staged().map_err(io::Error::other)? {
+        if matches!(self.stage, Stage::Receiving(_)) || self.machine.has_staged().map_err(io::Error::other)? {
             if self.heard_at.elapsed() < silence {
                 return Ok(false);
             }

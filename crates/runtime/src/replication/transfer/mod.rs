@@ -6,15 +6,17 @@
 //! ```
 //!
 //! Each request may be repeated. Its reply says where the receiver stands, so a transfer continues after a lost request,
-//! a lost reply or a restart of the receiver.
+//! a lost reply or a restart of the receiver. A node receives one shard at a time: see [`Turn`].
 
 mod incoming;
 mod outgoing;
 #[cfg(test)]
 mod tests;
+mod turn;
 
 pub(super) use incoming::Incoming;
-pub(super) use outgoing::Outgoing;
+pub(super) use outgoing::{Checkpoint, Outgoing};
+pub(crate) use turn::{Shard, Turn};
 
 use super::{
     machine::RowSum,
@@ -47,6 +49,13 @@ pub(super) enum Request {
     End { transfer: TransferId, end: SnapshotEnd, sum: Option<RowSum> },
 }
 
+impl Request {
+    /// True for the piece without bytes with which a sender begins. It has not pinned its state yet.
+    fn is_first(&self) -> bool {
+        matches!(self, Self::Piece { bytes, .. } if bytes.is_empty())
+    }
+}
+
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Reply {
     /// The receiver expects the piece that begins here.
@@ -57,6 +66,8 @@ pub(super) enum Reply {
     Ended(VoteOf<Types>),
     /// The transfer cannot continue, with the reason.
     Refused(String),
+    /// The receiver's node takes another shard first. Since protocol 6.
+    NotYet,
 }
 
 /// A place in a transfer: a chunk, and an offset in its compressed bytes.

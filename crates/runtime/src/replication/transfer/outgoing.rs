@@ -13,10 +13,11 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use futures::future::try_join;
 use openraft::alias::VoteOf;
 use parking_lot::Mutex;
 use quorate_entity::NodeId;
-use quorate_net::transport::Class;
+use quorate_net::{transport::Class, yielding::yield_now};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -28,8 +29,11 @@ use tokio::time::{Instant, sleep};
 /// Time limit for one request. The receiver answers `Busy` before that.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// A receiver may be busy for this many times `replication.snapshot_timeout`. It reads a whole snapshot back.
+/// A receiver may be busy with one request for this many times `replication.snapshot_timeout`. At the end it reads the
+/// whole snapshot back, and gets that time once more for each chunk.
 const BUSY_TIMEOUTS: u32 = 10;
+/// A sender lets other tasks run after it has compressed this many bytes.
+const FRAME_BYTES: usize = 256 << 10;
 /// The size of the first piece, and the largest size, in bytes.
 const PIECE_BYTES: [usize; 2] = [32 << 10, 1 << 20];
 
@@ -43,6 +47,8 @@ struct State {
     begun: u64,
     /// Each receiver gets one transfer at a time, because a second one would replace the first.
     receivers: BTreeSet<NodeId>,
+    /// The replicas whose last transfer has not ended well. They may be waiting for their turn.
+    unfinished: BTreeSet<NodeId>,
     /// The replicas that get a snapshot, or catch up after one.
     filled: BTreeMap<NodeId, Filled>,
 }
@@ -51,6 +57,14 @@ struct Filled {
     /// It needs the entries after this one.
     after: u64,
     advanced_at: Instant,
+}
+
+/// The checkpoint that a transfer sends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::replication) enum Checkpoint {
+    Last,
+    /// It is written when the receiver is ready.
+    New,
 }
 
 /// A transfer in progress.
@@ -64,13 +78,17 @@ struct Sender<'a> {
 }
 
 impl Outgoing {
-    /// Sends the last checkpoint, and returns the receiver's vote. Keeps the entries after `after` for the receiver.
+    /// Sends a checkpoint, and returns the receiver's vote. Keeps the entries after `after` for the receiver.
+    ///
+    /// The error is [`io::ErrorKind::WouldBlock`] if the receiver takes another shard first. Waiting here would keep
+    /// entries that a later checkpoint covers, so the caller tries again.
     pub async fn send(
         &self,
         network: &Network,
         machine: &dyn Machine,
         vote: VoteOf<Types>,
         after: u64,
+        checkpoint: Checkpoint,
     ) -> io::Result<VoteOf<Types>> {
         let (target, [first, largest]) = (network.target, PIECE_BYTES);
         let id = {
@@ -79,6 +97,7 @@ impl Outgoing {
                 return Err(io::Error::other("the replica is receiving a snapshot already"));
             }
             state.filled.insert(target, Filled { after, advanced_at: Instant::now() });
+            state.unfinished.insert(target);
             state.begun += 1;
             TransferId { term: vote.leader_id.term, number: state.begun }
         };
@@ -87,7 +106,7 @@ impl Outgoing {
         if !network.factory.peers.was_linked(target) {
             return Err(io::Error::other("there is no link to the replica"));
         }
-        let theirs = sender.send(vote).await?;
+        let theirs = sender.send(vote, checkpoint).await?;
         sender.has_ended = true;
         Ok(theirs)
     }
@@ -98,6 +117,15 @@ impl Outgoing {
 
     pub fn is_sending_to(&self, target: NodeId) -> bool {
         self.0.lock().receivers.contains(&target)
+    }
+
+    pub fn is_unfinished(&self, target: NodeId) -> bool {
+        self.0.lock().unfinished.contains(&target)
+    }
+
+    /// True while a replica gets a snapshot, or catches up after one.
+    pub fn is_filling(&self) -> bool {
+        !self.0.lock().filled.is_empty()
     }
 
     /// The last entry that the log may drop without making a receiver begin again. A receiver counts until it has reached
@@ -116,21 +144,38 @@ impl Outgoing {
 }
 
 impl Sender<'_> {
-    async fn send(&mut self, vote: VoteOf<Types>) -> io::Result<VoteOf<Types>> {
-        // A replica that is away gets no view, because a view keeps old files.
-        self.check()?;
-        self.ask(&self.piece(Place::default(), Bytes::new(), false)).await?;
-        let (mut source, mut chunks) = (self.open(vote).await?, 0);
-        while let Some(chunk) = self.next_chunk(&mut *source)? {
-            self.send_chunk(chunks, chunk).await?;
-            chunks += 1;
+    async fn send(&mut self, vote: VoteOf<Types>, checkpoint: Checkpoint) -> io::Result<VoteOf<Types>> {
+        // A replica that is away or must wait gets no view, because a view keeps old files.
+        match self.insist(|sender| sender.piece(Place::default(), Bytes::new(), false)).await? {
+            Reply::Expects(_) => {}
+            Reply::NotYet => return Err(io::Error::new(io::ErrorKind::WouldBlock, "the replica waits for its turn")),
+            reply => return Err(unexpected(&reply)),
         }
+        if checkpoint == Checkpoint::New {
+            self.machine.checkpoint().await.map_err(io::Error::other)?;
+        }
+        let mut source = self.open(vote).await?;
+        let chunks = self.send_chunks(&mut *source).await.inspect_err(|error| {
+            tracing::info!(group = self.network.factory.group.0, %error, "the transfer of a snapshot must begin again");
+        })?;
         let (end, sum) = (self.end(&*source, chunks, vote)?, source.sum());
         drop(source);
         match self.insist(|sender| Request::End { transfer: sender.id, end: end.clone(), sum }).await? {
             Reply::Ended(theirs) => Ok(theirs),
             reply => Err(unexpected(&reply)),
         }
+    }
+
+    /// Reads each chunk while the one before it is sent. Returns the number of chunks.
+    async fn send_chunks(&mut self, source: &mut dyn SnapshotSource) -> io::Result<u32> {
+        let bytes_max = self.network.factory.snapshot_chunk;
+        let mut next = next_chunk(source, bytes_max).await?;
+        let mut chunks = 0;
+        while let Some(chunk) = next {
+            ((), next) = try_join(self.send_chunk(chunks, chunk), next_chunk(source, bytes_max)).await?;
+            chunks += 1;
+        }
+        Ok(chunks)
     }
 
     async fn send_chunk(&mut self, chunk: u32, bytes: Bytes) -> io::Result<()> {
@@ -167,13 +212,15 @@ impl Sender<'_> {
                     }
                     return Ok(reply);
                 }
+                // The next attempt costs nothing as long as no transfer has begun.
+                Err(error) if request.is_first() => return Err(error),
                 Err(error) => {
                     probe::reached(Point::RepeatsPiece, None);
                     self.piece_bytes.failed();
                     error
                 }
             };
-            if heard_at.elapsed() >= patience || began.elapsed() >= patience.saturating_mul(BUSY_TIMEOUTS) {
+            if heard_at.elapsed() >= patience || began.elapsed() >= busy_time_max(&request, patience) {
                 return Err(error);
             }
             sleep(RETRY_PAUSE).await;
@@ -191,13 +238,6 @@ impl Sender<'_> {
         tracing::info!(group = self.network.factory.group.0, to, "sending a snapshot");
         let source = self.machine.snapshot().await.map_err(io::Error::other)?;
         source.ok_or_else(|| io::Error::other("there is no checkpoint to send"))
-    }
-
-    /// The next chunk, compressed.
-    fn next_chunk(&self, source: &mut dyn SnapshotSource) -> io::Result<Option<Bytes>> {
-        self.check()?;
-        let chunk = source.next_chunk(self.network.factory.snapshot_chunk).map_err(io::Error::other)?;
-        chunk.map(|chunk| compress(&chunk)).transpose()
     }
 
     fn check(&self) -> io::Result<()> {
@@ -224,9 +264,33 @@ impl Drop for Sender<'_> {
     fn drop(&mut self) {
         let mut state = self.outgoing.0.lock();
         state.receivers.remove(&self.network.target);
-        if !self.has_ended {
+        if self.has_ended {
+            state.unfinished.remove(&self.network.target);
+        } else {
             state.filled.remove(&self.network.target);
         }
+    }
+}
+
+/// The next chunk, compressed. A receiver reads consecutive frames like one.
+pub(super) async fn next_chunk(source: &mut dyn SnapshotSource, bytes_max: usize) -> io::Result<Option<Bytes>> {
+    while source.read_ahead(bytes_max).map_err(io::Error::other)? {
+        yield_now().await;
+    }
+    let Some(chunk) = source.next_chunk(bytes_max).map_err(io::Error::other)? else { return Ok(None) };
+    let mut frames = Vec::new();
+    // An empty chunk needs a frame, too.
+    for start in (0..chunk.len().max(1)).step_by(FRAME_BYTES) {
+        frames.extend_from_slice(&compress(&chunk[start..chunk.len().min(start + FRAME_BYTES)])?);
+        yield_now().await;
+    }
+    Ok(Some(frames.into()))
+}
+
+pub(super) fn busy_time_max(request: &Request, timeout: Duration) -> Duration {
+    match request {
+        Request::Piece { .. } => timeout.saturating_mul(BUSY_TIMEOUTS),
+        Request::End { end, .. } => timeout.saturating_mul(BUSY_TIMEOUTS.saturating_add(end.chunks)),
     }
 }
 

@@ -1,5 +1,8 @@
 //! A receiver gets the requests of a transfer from the test, in the orders that faults cause.
 
+mod streaming;
+mod turns;
+
 use super::*;
 use crate::{
     replica::{
@@ -81,7 +84,7 @@ fn blanks(term: u64, indexes: Range<u64>) -> Vec<CommittedEntry> {
 }
 
 async fn ask(replica: &Group, request: Request) -> Reply {
-    decode(&replica.handle_transfer(encode(&request).unwrap().into()).await.unwrap()).unwrap()
+    replica.incoming.answer(request).await
 }
 
 /// Appends blank entries of a term after `prev`, and commits up to `commit`.
