@@ -72,7 +72,7 @@ impl OpenedState {
             .flush_every_ms(None);
         let db = open_sled(&sled_dir, &config)?;
         let tree = db.open_tree("state").map_err(|e| sled_error(&sled_dir, e))?;
-        let store = StateStore::open(tree, &runs_dir, cache_bytes_max, poison)?;
+        let store = StateStore::open(tree, &runs_dir, options, poison)?;
         let open_file = || File::open(sled_dir.join(SLED_FILE)).map_err(|e| unusable(&sled_dir, &e));
         Ok(Self::Runs { db, store, files: [open_file()?, open_file()?], runs_dir })
     }
@@ -82,6 +82,13 @@ impl OpenedState {
         match self {
             Self::Runs { store, .. } => store.epoch(),
             Self::Sled(writer) => writer.epoch(),
+        }
+    }
+
+    /// Allows the stored forms of `format`. Call this before the start, because merges begin at once.
+    pub fn allow_format(&self, format: u16) {
+        if let Self::Runs { store, .. } = self {
+            store.allow_format(format);
         }
     }
 
@@ -108,7 +115,9 @@ impl OpenedState {
         match self {
             Self::Runs { db, store, files, .. } => {
                 let [file, theirs] = files;
-                let work = Work { db, store: store.clone(), file: theirs, space, rewrites, poison: poison.clone() };
+                let closing = Arc::default();
+                let work =
+                    Work { db, store: store.clone(), file: theirs, space, rewrites, poison: poison.clone(), closing };
                 let engine = RunsEngine::start(work, file, faults, journal)?;
                 Ok((AnyState::Runs(store), Pipeline::start(THREAD, Nothing, options, poison, engine)?))
             }
@@ -152,7 +161,7 @@ impl AnyState {
 
     pub fn pin(&self, group: GroupId) -> Arc<dyn StateRead> {
         match self {
-            Self::Runs(store) => Arc::new(store.pin(group)),
+            Self::Runs(store) => store.pin(group),
             Self::Sled(state) => state.pin(group),
         }
     }

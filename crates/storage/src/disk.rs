@@ -34,8 +34,8 @@ use std::{
 
 /// The journal that is kept for other nodes takes at most 1/10 of the disk.
 const JOURNAL_SHARE: u64 = 10;
-/// Maximum number of waiting rewrites of the state.
-const REWRITES_MAX: usize = 1;
+/// Maximum number of waiting rewrites and deletions of the state.
+const REWRITES_MAX: usize = 4096;
 
 /// A journal and a state store in one directory.
 ///
@@ -76,8 +76,8 @@ impl SledStorage {
         let journal_pipeline = Pipeline::start("storage-journal", index, options, poison.clone(), journal)?;
         let journal = journal_pipeline.shared();
         let (rewrites, waiting) = crossbeam_channel::bounded(REWRITES_MAX);
-        let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, waiting, poison)?;
         state.allow_format(format);
+        let (state, state_pipeline) = state.start(options, space.clone(), faults.clone(), journal, waiting, poison)?;
         let kept = options.journal_kept.as_u64().min(space.size_bytes() / JOURNAL_SHARE);
         let segments_kept = kept.div_ceil(options.segment_bytes.as_u64().max(1)) as usize;
         let kept_for = options.journal_kept_for;
@@ -129,18 +129,18 @@ impl SledStorage {
         if let Err(error) = delete_set_aside(&self.dir) {
             return done(Err(Error::Refused { detail: format!("the store that was set aside stays: {error}") }));
         }
-        self.request_rewrite(RewriteRequest { below: None, done });
+        self.request_rewrite(RewriteRequest { deleted: None, done });
     }
 
-    fn delete_below(&self, key: Vec<u8>, done: Done) {
+    fn delete_range(&self, range: Range<Vec<u8>>, done: Done) {
         match self.state.engine() {
-            StateEngine::Runs => self.request_rewrite(RewriteRequest { below: Some(key), done }),
+            StateEngine::Runs => self.request_rewrite(RewriteRequest { deleted: Some(range), done }),
             StateEngine::Sled => done(Err(Error::Refused { detail: "sled deletes only single pairs".into() })),
         }
     }
 
     fn request_rewrite(&self, request: RewriteRequest) {
-        if self.space.is_read_only() && request.below.is_none() {
+        if self.space.is_read_only() && request.deleted.is_none() {
             return (request.done)(Err(no_room("a copy of the state")));
         }
         match self.rewrites.try_send(request) {
@@ -235,8 +235,8 @@ impl Storage for SledStorage {
             }
             PurgeStep::DeleteSegments => self.delete_segments(done),
             PurgeStep::RewriteState => self.rewrite_state(done),
-            PurgeStep::DeleteBelow(key) => self.delete_below(key, done),
-            PurgeStep::DeleteRange(_) => done(Err(no_room("the rest of the state"))),
+            PurgeStep::DeleteBelow(key) => self.delete_range(Vec::new()..key, done),
+            PurgeStep::DeleteRange(range) => self.delete_range(range, done),
         }
     }
 }

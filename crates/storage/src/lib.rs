@@ -252,6 +252,7 @@ pub trait Storage: StateRead {
     ///
     /// A pin delays nobody, but it uses disk space. Data that it reads and that was merged away since (at most the
     /// group's present size) is deleted when the pin is dropped. Drop the pin before the directory is opened again.
+    /// If the disk gets short, the store deletes that data earlier, and the pin's reads return [`Error::Refused`].
     ///
     /// With [`StateEngine::Sled`], a pin keeps the replaced values in memory instead. Beyond 128 MiB, its reads return
     /// [`Error::Refused`].

@@ -9,8 +9,9 @@
 
 use super::{Done, Error};
 use quorate_entity::GroupId;
+use std::ops::Range;
 
-/// A step of [`Storage::purge`](super::Storage::purge). No step uses the disk's reserve.
+/// A step of [`Storage::purge`](super::Storage::purge). Only a step that frees space uses the disk's reserve.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PurgeStep {
@@ -23,20 +24,21 @@ pub enum PurgeStep {
     ExpireSegments,
     /// Deletes all segments before that one. Refused while they have an entry of any group.
     DeleteSegments,
-    /// Writes the state into new files and deletes the old ones, and the store that was set aside. Reads and writes go
-    /// on. A pin keeps its old files until it is dropped.
+    /// Replaces the files of the state that have deleted or overwritten pairs, and deletes the store that was set aside.
+    /// Reads and writes go on. A pin keeps its old files until it is dropped.
     RewriteState,
-    /// Deletes a group's pairs below this key, and frees their space. The key begins with the group's number. The time
-    /// depends only on the pairs that stay. Nothing may write below the key meanwhile. The engine `sled` refuses it.
+    /// Deletes a group's pairs below this key, and frees their space without reading them. A file that also has many
+    /// other pairs stays until its next merge. The key begins with the group's number. Nothing may write below the key
+    /// meanwhile. The engine `sled` refuses it.
     DeleteBelow(Vec<u8>),
     /// The same for the pairs in a range, whose ends both begin with the group's number.
-    DeleteRange(std::ops::Range<Vec<u8>>),
+    DeleteRange(Range<Vec<u8>>),
 }
 
 /// A step for the thread that rewrites the state.
 pub(super) struct RewriteRequest {
-    /// The key of [`PurgeStep::DeleteBelow`]; `None` for [`PurgeStep::RewriteState`].
-    pub below: Option<Vec<u8>>,
+    /// The keys to delete, in the partition of the range's end; `None` for [`PurgeStep::RewriteState`].
+    pub deleted: Option<Range<Vec<u8>>>,
     pub done: Done,
 }
 

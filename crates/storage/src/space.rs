@@ -48,7 +48,24 @@ struct Inner {
     is_low: AtomicBool,
     /// The duration of the quickest sync since it was last taken, in microseconds; `u64::MAX` without any.
     quickest_sync_us: AtomicU64,
+    /// The compactor's last findings.
+    state_bytes: AtomicU64,
+    state_tiers: AtomicU64,
+    missing_room_bytes: AtomicU64,
     faults: Faults,
+}
+
+/// The bytes that can be written now.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Room {
+    /// Before the free space is low.
+    pub spare_bytes: u64,
+    /// Before the node is read-only.
+    pub free_bytes: u64,
+    /// By a step that frees space. It may use up to half of all that is left, which includes the reserve file.
+    pub to_free_bytes: u64,
+    /// The free space that is not low, and at which a read-only node surely takes writes again.
+    pub margin_bytes: u64,
 }
 
 /// The result of a disk check.
@@ -92,9 +109,18 @@ impl DiskSpace {
     }
 
     fn new(dir: Option<PathBuf>, size_bytes: u64, reserve_bytes: u64, faults: Faults) -> Self {
-        let (is_read_only, is_low) = Default::default();
-        let quickest_sync_us = AtomicU64::new(u64::MAX);
-        Self(Arc::new(Inner { dir, size_bytes, reserve_bytes, is_read_only, is_low, quickest_sync_us, faults }))
+        Self(Arc::new(Inner {
+            dir,
+            size_bytes,
+            reserve_bytes,
+            is_read_only: AtomicBool::new(false),
+            is_low: AtomicBool::new(false),
+            quickest_sync_us: AtomicU64::new(u64::MAX),
+            state_bytes: AtomicU64::new(0),
+            state_tiers: AtomicU64::new(0),
+            missing_room_bytes: AtomicU64::new(0),
+            faults,
+        }))
     }
 
     pub(super) fn note_sync(&self, took: Duration) {
@@ -162,8 +188,7 @@ impl DiskSpace {
 
     /// Returns `true` if this many bytes can be written without making the node read-only.
     pub(super) fn has_room(&self, bytes: u64) -> bool {
-        let needed = bytes.saturating_add(self.0.reserve_bytes);
-        self.0.dir.as_ref().is_none_or(|dir| measure(dir).map_or(true, |(free, _)| free >= needed))
+        !self.is_on_disk() || bytes <= self.room().free_bytes
     }
 
     /// Returns `true` if a step that frees space may write this many bytes first, even on a read-only node. The step may
@@ -173,6 +198,48 @@ impl DiskSpace {
         let Some(dir) = &self.0.dir else { return true };
         let reserve_bytes = fs::metadata(dir.join(FILE)).map_or(0, |file| file.len());
         measure(dir).is_ok_and(|(free, _)| bytes <= free.saturating_add(reserve_bytes) / 2)
+    }
+
+    /// Measures the room for merges. A store in memory has the free space that its faults allow.
+    pub(super) fn room(&self) -> Room {
+        let (free, reserve_file) = match &self.0.dir {
+            Some(dir) => {
+                (measure(dir).ok().map(|(free, _)| free), fs::metadata(dir.join(FILE)).map_or(0, |file| file.len()))
+            }
+            None => (self.0.faults.free_bytes(), 0),
+        };
+        let free = free.unwrap_or(u64::MAX / 2);
+        let margin_bytes = self.0.reserve_bytes.saturating_mul(LOW_RESERVES);
+        let free_bytes = free.saturating_sub(self.0.reserve_bytes);
+        let to_free_bytes = free_bytes.max(free.midpoint(reserve_file));
+        Room { spare_bytes: free.saturating_sub(margin_bytes), free_bytes, to_free_bytes, margin_bytes }
+    }
+
+    pub(super) fn set_state(&self, bytes: u64, tiers: usize) {
+        self.0.state_bytes.store(bytes, Ordering::Relaxed);
+        self.0.state_tiers.store(tiers as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_missing_room(&self, bytes: u64) {
+        self.0.missing_room_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Size of the files of the state; 0 with the engine `sled`.
+    #[doc(hidden)]
+    pub fn state_bytes(&self) -> u64 {
+        self.0.state_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The largest number of tiers that the state of a group has.
+    #[doc(hidden)]
+    pub fn state_tiers(&self) -> u64 {
+        self.0.state_tiers.load(Ordering::Relaxed)
+    }
+
+    /// The further space that the store needs once, to free that of deleted and overwritten data. Usually 0.
+    #[doc(hidden)]
+    pub fn missing_room_bytes(&self) -> u64 {
+        self.0.missing_room_bytes.load(Ordering::Relaxed)
     }
 
     fn set_read_only(&self, is_read_only: bool) {

@@ -5,8 +5,8 @@
 //! acknowledged data. See docs/internals/design.md#sled.
 
 use super::{
-    StateStore,
-    compactor::{Compactor, Work},
+    StateStore, Work,
+    compactor::Compactor,
     sorted::{SortedPairs, size_of_pairs},
 };
 use crate::{
@@ -69,6 +69,7 @@ impl Backend for RunsEngine {
             return Ok(());
         }
         self.faults.before_write()?;
+        self.compactor.wait_while_behind();
         let changes: SortedPairs<'_> = state_pairs(jobs).collect();
         self.space.make_room(grown_by(size_of_pairs(changes.as_slice())));
         self.store.apply(changes)?;

@@ -8,17 +8,33 @@
 //! A list with a compressed run begins with [`WITH_PLAIN_BYTES`], and each of its entries ends with the size that the run
 //! would have without compression, as a `u64`.
 //!
+//! From format 6 on, a list begins with [`WITH_PIECES`], and has this for each piece:
+//!
+//! ```text
+//! id u64 | offset of the root block u64 | its bytes u32 | plain bytes u64 | bytes of the piece u64 | flags u8
+//!        | key bytes u16 | first key | key bytes u16 | the key after its last one, or none
+//! ```
+//!
+//! In the earlier forms, each run is a tier with one piece.
+//!
 //! A *partition* is the first two bytes of a key, so pairs of different groups never share a run. The *sum* detects a
 //! missing or outdated list: it is the wrapping sum of 8 bytes of BLAKE3 over each list with its partition. The *epoch*
 //! counts writes. No two runs of a store ever have the same id.
 
-use crate::journal::record::{u32_at, u64_at};
+use crate::journal::record::{u16_at, u32_at, u64_at};
 
 pub(super) const LIST: u8 = b'm';
 pub(super) const ROOT: &[u8] = b"s";
 const ENTRY_BYTES: usize = 8 + Place::BYTES;
 /// No run has this id.
 const WITH_PLAIN_BYTES: [u8; 8] = [0xff; 8];
+/// Nor this one.
+const WITH_PIECES: [u8; 8] = [0xfe; 8];
+/// The flags of a piece.
+const BEGINS_TIER: u8 = 1;
+const IS_CUT: u8 = 2;
+const IS_CLEAN: u8 = 4;
+const IS_LASTING: u8 = 8;
 
 /// The first two bytes of a key, padded with zeros if it is shorter.
 pub(super) type Partition = [u8; 2];
@@ -47,6 +63,26 @@ impl Entry {
         self.plain_bytes != self.bytes()
     }
 }
+
+/// The part of a run that counts.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Extent {
+    /// No key is below this one. It is the first key, unless it is empty.
+    pub from: Vec<u8>,
+    /// All keys are below this one.
+    pub end: Option<Vec<u8>>,
+    /// Size of its blocks in the file.
+    pub bytes: u64,
+    /// True if the file may have pairs outside of the extent.
+    pub is_cut: bool,
+    /// True if it is known to be a whole file without deletions.
+    pub is_clean: bool,
+    /// True if it has the best compression.
+    pub is_lasting: bool,
+}
+
+/// The pieces of each tier, oldest tier first.
+pub(super) type StoredList = Vec<Vec<(Entry, Extent)>>;
 
 /// The place of a block in its file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -83,7 +119,31 @@ pub(super) fn list_key(partition: Partition) -> [u8; 3] {
     [LIST, partition[0], partition[1]]
 }
 
-pub(super) fn encode_list(entries: impl Iterator<Item = Entry> + Clone) -> Vec<u8> {
+/// The form of format 6. Each piece comes with its position in its tier.
+pub(super) fn encode_pieces<'a>(pieces: impl Iterator<Item = (usize, Entry, &'a Extent)>) -> Vec<u8> {
+    let mut bytes = [[0; 4].as_slice(), &WITH_PIECES].concat();
+    for (position, entry, extent) in pieces {
+        bytes.extend_from_slice(&entry.id.to_le_bytes());
+        bytes.extend_from_slice(&entry.root.encode());
+        bytes.extend_from_slice(&entry.plain_bytes.to_le_bytes());
+        bytes.extend_from_slice(&extent.bytes.to_le_bytes());
+        let flags = [
+            (position == 0, BEGINS_TIER),
+            (extent.is_cut, IS_CUT),
+            (extent.is_clean, IS_CLEAN),
+            (extent.is_lasting, IS_LASTING),
+        ];
+        bytes.push(flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum());
+        for key in [&extent.from[..], extent.end.as_deref().unwrap_or_default()] {
+            bytes.extend_from_slice(&(key.len() as u16).to_le_bytes());
+            bytes.extend_from_slice(key);
+        }
+    }
+    seal(bytes)
+}
+
+/// The forms before format 6.
+pub(super) fn encode_runs(entries: impl Iterator<Item = Entry> + Clone) -> Vec<u8> {
     let has_plain_bytes = entries.clone().any(|entry| entry.is_compressed());
     let mut bytes = vec![0; 4];
     if has_plain_bytes {
@@ -100,8 +160,44 @@ pub(super) fn encode_list(entries: impl Iterator<Item = Entry> + Clone) -> Vec<u
 }
 
 /// `None` if the bytes are damaged.
-pub(super) fn decode_list(bytes: &[u8]) -> Option<Vec<Entry>> {
+pub(super) fn decode_list(bytes: &[u8]) -> Option<StoredList> {
     let body = open(bytes)?;
+    if let Some(pieces) = body.strip_prefix(&WITH_PIECES) {
+        return decode_pieces(pieces);
+    }
+    let tier = |entry: Entry| vec![(entry, Extent { bytes: entry.bytes(), ..Extent::default() })];
+    Some(decode_runs(body)?.into_iter().map(tier).collect())
+}
+
+fn decode_pieces(mut bytes: &[u8]) -> Option<StoredList> {
+    let mut tiers = StoredList::new();
+    while !bytes.is_empty() {
+        let fixed = bytes.split_off(..ENTRY_BYTES + 17)?;
+        let (root, rest) = Place::decode(&fixed[8..]);
+        let entry = Entry { id: u64_at(fixed, 0), root, plain_bytes: u64_at(rest, 0) };
+        let has = |flag: u8| rest[16] & flag != 0;
+        let extent = Extent {
+            from: take_key(&mut bytes)?,
+            end: Some(take_key(&mut bytes)?).filter(|end| !end.is_empty()),
+            bytes: u64_at(rest, 8),
+            is_cut: has(IS_CUT),
+            is_clean: has(IS_CLEAN),
+            is_lasting: has(IS_LASTING),
+        };
+        if has(BEGINS_TIER) {
+            tiers.push(Vec::new());
+        }
+        tiers.last_mut()?.push((entry, extent));
+    }
+    Some(tiers)
+}
+
+fn take_key(bytes: &mut &[u8]) -> Option<Vec<u8>> {
+    let length = u16_at(bytes.split_off(..2)?, 0);
+    bytes.split_off(..usize::from(length)).map(<[u8]>::to_vec)
+}
+
+fn decode_runs(body: &[u8]) -> Option<Vec<Entry>> {
     let entries = match body.strip_prefix(&WITH_PLAIN_BYTES) {
         Some(entries) => entries.chunks_exact(ENTRY_BYTES + 8),
         None => body.chunks_exact(ENTRY_BYTES),
@@ -171,13 +267,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn pieces_come_back_in_their_tiers() {
+        let entry = |id| Entry { id, root: Place { offset: 7, bytes: 3 }, plain_bytes: 40 };
+        let cut = Extent { from: b"a".into(), end: Some(b"b".into()), bytes: 5, is_cut: true, ..Extent::default() };
+        let clean = Extent { from: b"b".into(), is_clean: true, is_lasting: true, ..Extent::default() };
+        let tiers = vec![vec![(entry(1), cut), (entry(2), clean)], vec![(entry(3), Extent::default())]];
+        let pieces = tiers.iter().flat_map(|tier| tier.iter().enumerate());
+        let list = encode_pieces(pieces.map(|(position, (entry, extent))| (position, *entry, extent)));
+        assert_eq!(decode_list(&list), Some(tiers));
+        assert_eq!(decode_list(&seal(list[..list.len() - 1].to_vec())), None);
+    }
+
+    #[test]
     fn lists_and_roots_come_back_and_damage_is_noticed() {
         let entry = |id| Entry { id, root: Place { offset: 2 * id, bytes: 3 }, plain_bytes: 2 * id + 3 };
         let mixed = vec![Entry { plain_bytes: 90, ..entry(1) }, entry(2)];
-        assert_eq!(decode_list(&encode_list(mixed.iter().copied())), Some(mixed));
-        let list = encode_list([entry(1), entry(2)].into_iter());
+        let entries = |list: &[u8]| Vec::from_iter(decode_list(list).unwrap().into_iter().map(|tier| tier[0].0));
+        assert_eq!(entries(&encode_runs(mixed.iter().copied())), mixed);
+        let list = encode_runs([entry(1), entry(2)].into_iter());
         assert_eq!(list.len(), 4 + 2 * ENTRY_BYTES, "a list of plain runs has the form of format 2");
-        assert_eq!(decode_list(&list), Some(vec![entry(1), entry(2)]));
+        assert_eq!(entries(&list), [entry(1), entry(2)]);
         let mut root = Root { epoch: 9, next_run: 3, sum: 0 };
         root.replace([0, 1], None, Some(&list));
         assert_eq!(Root::decode(&root.encode()), Some(root));

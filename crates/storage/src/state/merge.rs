@@ -1,36 +1,21 @@
-//! Reads several runs as one, and selects the runs to merge.
+//! Reads several tiers as one.
 
 use super::{
     block::SMALL_BLOCK_BYTES,
-    run::{Compressed, Cursor},
+    piece::Piece,
+    run::{Compressed, Source},
+    tier::{Tier, TierCursor},
 };
 use crate::{Error, state_changes::Pair};
-use std::{cmp::Ordering, ops::Range, time::Duration};
+use std::{cmp::Ordering, sync::Arc};
 
-/// Minimum number of runs for a merge.
-const RUNS_MIN: usize = 4;
-/// The same during a burst of writes. Each pair is then rewritten less often, and a read looks at more filters.
-const BURST_RUNS_MIN: usize = 12;
-/// A partition has a burst while its newest run has at least this size, and the next one is not overdue.
-const BURST_BYTES: u64 = 256 << 10;
-/// The next run is overdue after the time that the last ones took together, within these bounds. With many shards, each
-/// one gets a run only now and then, however busy the node is.
-const BURST_PAUSE: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
-/// A store with more partitions than this rests between merges. Partitions that fill at one rate are all due at once, and
-/// their merges would take a whole processor for minutes.
-const FEW_PARTITIONS: usize = 16;
-/// A rest lasts this many times as long as the merge before it, and at most for `REST_MAX`.
-const REST_FACTOR: u32 = 2;
-const REST_MAX: Duration = Duration::from_secs(5);
-/// There is no rest while a merge of this number of runs is due.
-const OVERDUE_RUNS: usize = 2 * BURST_RUNS_MIN;
-/// A merged run is not lasting if its partition is more than this many times as large.
-const LASTING_SHARE: u64 = 32;
+/// Passing a pair takes about as long as reading this many bytes of its value.
+const PAIR_COST_BYTES: u64 = 128;
 
-/// The pairs of several runs in key order. If several runs have a key, the newest one counts.
+/// The pairs of several tiers in key order. If several tiers have a key, the newest one counts.
 pub(super) struct Merge {
     /// Newest first.
-    cursors: Vec<Cursor>,
+    cursors: Vec<TierCursor>,
     /// The cursors at the lowest key, newest first.
     lowest: Vec<usize>,
     /// A cursor at the next higher key. While one cursor stays below it, the others need no comparison.
@@ -38,16 +23,25 @@ pub(super) struct Merge {
 }
 
 impl Merge {
-    pub fn new(newest_first: Vec<Cursor>) -> Self {
-        let mut merge = Self { lowest: Vec::with_capacity(newest_first.len()), cursors: newest_first, second: None };
+    /// Starts at the first pair whose key is not below `from`. The oldest tier comes first in `tiers`.
+    pub fn seek(tiers: &[Arc<Tier>], from: &[u8], source: Source) -> Result<Self, Error> {
+        let cursors = tiers.iter().rev().map(|tier| TierCursor::seek(tier.clone(), from, source));
+        let cursors = cursors.collect::<Result<Vec<_>, _>>()?;
+        let mut merge = Self { lowest: Vec::with_capacity(cursors.len()), cursors, second: None };
         merge.find_lowest();
-        merge
+        Ok(merge)
     }
 
     /// The current pair; `None` at the end.
     pub fn pair(&self) -> Option<Pair<'_>> {
         let newest = &self.cursors[*self.lowest.first()?];
         Some((newest.key()?, newest.value()))
+    }
+
+    /// The cost of passing the current key, in bytes. It includes the older values that the current pair hides.
+    pub fn cost_bytes(&self) -> u64 {
+        let cursors = self.lowest.iter().map(|at| &self.cursors[*at]);
+        cursors.map(|cursor| PAIR_COST_BYTES + cursor.value().map_or(0, <[u8]>::len) as u64).sum()
     }
 
     pub fn advance(&mut self) -> Result<(), Error> {
@@ -58,7 +52,7 @@ impl Merge {
         Ok(())
     }
 
-    /// The block of zstd that begins at the current pair, if no other run has a key in its range. A block that is
+    /// The block of zstd that begins at the current pair, if no other tier has a key in its range. A block that is
     /// half empty does not count, because it should be joined with its neighbours.
     pub fn whole_block(&self) -> Option<Compressed<'_>> {
         let [only] = self.lowest[..] else { return None };
@@ -70,6 +64,21 @@ impl Merge {
     /// Moves past the block of [`Merge::whole_block`].
     pub fn skip_block(&mut self) -> Result<(), Error> {
         self.lowest.iter().try_for_each(|at| self.cursors[*at].next_block())?;
+        self.find_lowest();
+        Ok(())
+    }
+
+    /// The piece that begins at the current pair, if no other tier has a key in its range.
+    pub fn whole_piece(&self) -> Option<&Arc<Piece>> {
+        let [only] = self.lowest[..] else { return None };
+        let piece = self.cursors[only].unread_piece()?;
+        let second = self.second.and_then(|at| self.cursors[at].key());
+        second.is_none_or(|second| piece.ends_before(second)).then_some(piece)
+    }
+
+    /// Moves past the piece of [`Merge::whole_piece`].
+    pub fn skip_piece(&mut self) -> Result<(), Error> {
+        self.lowest.iter().try_for_each(|at| self.cursors[*at].next_piece())?;
         self.find_lowest();
         Ok(())
     }
@@ -94,113 +103,5 @@ impl Merge {
             }
         }
         self.second = second.map(|(_, at)| at);
-    }
-}
-
-/// Selects the runs to merge next, from their sizes, oldest first (tiered compaction). These are the newest runs, as
-/// long as the next older one is not larger than all of them together. So each pair is rewritten only about as often
-/// as the store's size triples. The first two may differ by a factor of two, or runs that get smaller would pile up.
-pub(super) fn pick(sizes: &[u64]) -> Option<Range<usize>> {
-    let mut sum = 0;
-    let mut start = sizes.len();
-    while let Some(older) = start.checked_sub(1) {
-        let older_max = match sizes.len() - start {
-            0 => u64::MAX,
-            1 => 2 * sum,
-            _ => sum,
-        };
-        if sizes[older] > older_max {
-            break;
-        }
-        sum += sizes[older];
-        start = older;
-    }
-    (sizes.len() - start >= RUNS_MIN).then_some(start..sizes.len())
-}
-
-/// Returns `true` if a merge of this number of runs should wait for more. `ages` are those of the partition's last runs,
-/// oldest first.
-pub(super) fn should_wait(runs: usize, newest_bytes: u64, ages: [Duration; RUNS_MIN]) -> bool {
-    let ([oldest, .., newest], [shortest, longest]) = (ages, BURST_PAUSE);
-    runs < BURST_RUNS_MIN
-        && newest_bytes >= BURST_BYTES
-        && newest <= oldest.saturating_sub(newest).clamp(shortest, longest)
-}
-
-/// The rest after a merge that took this long. `partitions` has the sizes of each partition's runs.
-pub(super) fn rest_after(merge: Duration, partitions: &[Vec<u64>]) -> Duration {
-    let is_overdue = |sizes: &Vec<u64>| pick(sizes).is_some_and(|due| due.len() >= OVERDUE_RUNS);
-    if partitions.len() <= FEW_PARTITIONS || partitions.iter().any(is_overdue) {
-        return Duration::ZERO;
-    }
-    REST_MAX.min(merge * REST_FACTOR)
-}
-
-/// Returns `true` if the merge of these runs is worth the time of zstd. A small run takes little of the disk, and is soon
-/// merged again.
-pub(super) fn is_lasting(sizes: &[u64], merged: Range<usize>) -> bool {
-    sizes[merged].iter().sum::<u64>() >= sizes.iter().sum::<u64>() / LASTING_SHARE
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_small_share_of_a_partition_is_not_lasting() {
-        assert!(is_lasting(&[1, 1, 1, 1], 0..4));
-        assert!(is_lasting(&[100, 1, 1, 1, 1], 1..5));
-        assert!(!is_lasting(&[1000, 1, 1, 1, 1], 1..5));
-    }
-
-    #[test]
-    fn a_merge_waits_only_while_large_runs_keep_coming_and_are_few() {
-        let (large, now, later) = (BURST_BYTES, [Duration::ZERO; 4], [Duration::from_secs(3); 4]);
-        assert!(should_wait(11, large, now));
-        assert!(!should_wait(12, large, now) && !should_wait(4, large - 1, now) && !should_wait(4, large, later));
-    }
-
-    #[test]
-    fn a_merge_waits_longer_for_runs_that_come_slowly_but_not_beyond_a_minute() {
-        let waits = |ages: [u64; 4]| should_wait(4, BURST_BYTES, ages.map(Duration::from_secs));
-        assert!(waits([60, 50, 40, 30]) && !waits([61, 51, 41, 31]));
-        assert!(waits([900, 600, 300, 60]) && !waits([900, 600, 300, 61]));
-    }
-
-    #[test]
-    fn merges_rest_only_with_many_partitions_and_while_none_is_overdue() {
-        let rest_s = |merge_s, partitions: usize, runs_of_last| {
-            let mut sizes = vec![vec![1; 12]; partitions - 1];
-            sizes.push(vec![1; runs_of_last]);
-            rest_after(Duration::from_secs(merge_s), &sizes).as_secs()
-        };
-        assert_eq!([rest_s(1, 17, 23), rest_s(60, 17, 23), rest_s(1, 16, 23), rest_s(1, 17, 24)], [2, 5, 0, 0]);
-    }
-
-    #[test]
-    fn runs_of_a_size_are_merged_and_much_larger_ones_left_alone() {
-        assert_eq!(pick(&[]), None);
-        assert_eq!(pick(&[1, 1, 1]), None);
-        assert_eq!(pick(&[1, 1, 1, 1]), Some(0..4));
-        assert_eq!(pick(&[64, 1, 1, 1, 1]), Some(1..5));
-        assert_eq!(pick(&[64, 7, 1, 1, 1]), None);
-        assert_eq!(pick(&[64, 16, 4, 1, 1, 2]), Some(2..6));
-        assert_eq!(pick(&[13, 12, 11, 10]), Some(0..4));
-    }
-
-    /// Writing `n` runs of one size leaves few runs, and rewrites each pair only a few times.
-    #[test]
-    fn the_number_of_runs_and_the_work_stay_logarithmic() {
-        let (mut sizes, mut written) = (Vec::new(), 0u64);
-        for _ in 0..4096 {
-            sizes.push(1u64);
-            while let Some(range) = pick(&sizes) {
-                let merged = sizes.drain(range).sum();
-                written += merged;
-                sizes.push(merged);
-            }
-            assert!(sizes.len() < 24, "{sizes:?}");
-        }
-        assert!(written < 4096 * 7, "{written} pairs written for 4096");
     }
 }

@@ -1,10 +1,13 @@
-//! The state engine `runs`: sorted runs of pairs, one file each, newest last, merged in the background. sled holds the
-//! lists of runs.
+//! The state engine `runs`: sorted runs of pairs, one file each, merged in the background. sled holds the lists of runs.
+//!
+//! The list of a partition has *tiers*, newest last. A tier is a row of *pieces* whose keys do not overlap, and a piece is
+//! a run or a part of one.
 //!
 //! ```text
-//! apply(changes) ─▶ a new run per partition: its file, then the lists and the root in one batch of sled's
-//! get ─▶ newest run ─▶ … ─▶ oldest run         (filters save reading most of them)
-//! compactor: several runs ─▶ one run           (a log-structured merge tree: O'Neil et al., 1996)
+//! apply(changes) ─▶ a new tier per partition: its file, then the lists and the root in one batch of sled's
+//! get ─▶ newest tier ─▶ … ─▶ oldest tier       (filters save reading most of them)
+//! compactor: several tiers ─▶ one tier         (a log-structured merge tree: O'Neil et al., 1996)
+//!            piece by piece                    (each step frees the input files that it has passed)
 //! scrub: reads all runs, slowly                (finds damage before the data is needed)
 //! pin: keeps a partition's list                (its runs stay readable after they are replaced)
 //! ```
@@ -28,31 +31,42 @@ mod engine;
 mod filter;
 #[cfg(any(test, fuzzing))]
 pub(super) mod fuzzing;
+mod gaps;
+mod garbage;
 mod manifest;
 mod merge;
+mod needs;
+mod piece;
 mod pin;
+mod policy;
 mod run;
 mod run_files;
+mod scheduler;
 mod scrub;
 mod sorted;
+mod step;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod tier;
+mod work;
 mod writer;
 
-pub(super) use compactor::Work;
 pub(super) use engine::{Nothing, RunsEngine};
+pub(super) use work::Work;
 
-use super::{Error, journal::engine::failed, pipeline::Poison, recover::unusable};
+use super::{Error, Options, journal::engine::failed, pipeline::Poison, recover::unusable};
 use crate::__private::lz4;
 use block::Codec;
 use bytes::Bytes;
-use manifest::{Partition, Root, decode_list, encode_list, list_key, partition};
+use gaps::{GAP_BYTES, Gaps};
+use manifest::{Partition, Root, StoredList, decode_list, encode_pieces, encode_runs, list_key, partition};
 use merge::Merge;
 use parking_lot::{Mutex, RwLock};
-use pin::Pin;
-use quorate_entity::GroupId;
-use run::{Cursor, Run, Source};
+use piece::Piece;
+use pin::{Pin, Pins};
+use quorate_entity::{__private::invariant, GroupId};
+use run::{Run, Source};
 use run_files::RunFiles;
 use sled::{Batch, Tree};
 use sorted::{Numbered, SortedPairs, size_of_pairs};
@@ -66,15 +80,20 @@ use std::{
         atomic::{AtomicU16, AtomicU64, Ordering},
     },
 };
+use tier::Tier;
 use writer::Writer;
 
 /// The first format with blocks of zstd.
 const ZSTD_FORMAT: u16 = 3;
+/// The first format whose lists have pieces.
+const PIECES_FORMAT: u16 = 6;
+/// The smallest piece is this part of a segment of the journal. Both bound the room that a small disk must spare.
+const PIECES_PER_SEGMENT: u64 = 4;
 /// A smaller run is not worth compressing with LZ4.
 const LZ4_BYTES_MIN: u64 = 64 << 10;
 
-/// Oldest run first. A reader keeps the list that it started with, and with it the files of its runs.
-type List = Arc<Vec<Arc<Run>>>;
+/// Oldest tier first. A reader keeps the list that it started with, and with it the files of its runs.
+type List = Arc<Vec<Arc<Tier>>>;
 
 type Pairs = Vec<(Vec<u8>, Bytes)>;
 
@@ -90,34 +109,77 @@ struct Inner {
     /// Locked while lists change.
     root: Mutex<Root>,
     next_run: AtomicU64,
+    next_tier: AtomicU64,
+    piece_bytes_min: u64,
+    pins: Pins,
+    gaps: Gaps,
     /// The newest format whose forms new runs may have.
     format: AtomicU16,
 }
 
 impl StateStore {
     /// Opens the store whose lists are in `tree` and whose runs are in `dir`. Checks the lists, and that the file of
-    /// every run is there. `cache_bytes_max` is the memory for blocks. A damaged block closes the store through `poison`.
-    pub fn open(tree: Tree, dir: &Path, cache_bytes_max: u64, poison: Poison) -> Result<Self, Error> {
-        let files = RunFiles::open(dir, cache_bytes_max, poison).map_err(|e| unusable(dir, &e))?;
+    /// every run is there. A damaged block closes the store through `poison`.
+    pub fn open(tree: Tree, dir: &Path, options: &Options, poison: Poison) -> Result<Self, Error> {
+        let files = RunFiles::open(dir, options.cache_bytes_max.as_u64(), poison).map_err(|e| unusable(dir, &e))?;
         let stored = read_lists(&tree)?;
         let root = read_root(&tree)?;
         if !root.covers(stored.iter().map(|(partition, list)| (*partition, list.as_slice()))) {
             return Err(corrupt("the lists of its runs are not those that were written".into()));
         }
-        let (files, mut lists) = (Arc::new(files), BTreeMap::new());
+        let store = Self(Arc::new(Inner {
+            tree,
+            files: Arc::new(files),
+            lists: RwLock::default(),
+            root: Mutex::new(root),
+            next_run: AtomicU64::new(root.next_run.max(1)),
+            next_tier: AtomicU64::new(1),
+            piece_bytes_min: options.segment_bytes.as_u64().div_ceil(PIECES_PER_SEGMENT),
+            pins: Pins::default(),
+            gaps: Gaps::default(),
+            format: AtomicU16::new(0),
+        }));
         for (partition, bytes) in stored {
-            let entries = decode_list(&bytes).ok_or_else(|| corrupt(format!("list {partition:02x?} is damaged")))?;
-            let runs = entries.into_iter().map(|entry| Run::open(entry, files.clone()));
-            lists.insert(partition, Arc::new(runs.collect::<Result<Vec<_>, _>>()?));
+            let tiers = decode_list(&bytes).ok_or_else(|| corrupt(format!("list {partition:02x?} is damaged")))?;
+            let list = store.open_list(tiers)?;
+            store.0.lists.write().insert(partition, list);
         }
-        let next_run = AtomicU64::new(root.next_run.max(1));
-        let (lists, root, format) = (RwLock::new(lists), Mutex::new(root), AtomicU16::new(0));
-        Ok(Self(Arc::new(Inner { tree, files, lists, root, next_run, format })))
+        Ok(store)
+    }
+
+    fn open_list(&self, stored: StoredList) -> Result<List, Error> {
+        let mut tiers = Vec::new();
+        for tier in stored {
+            let mut pieces: Vec<Arc<Piece>> = Vec::new();
+            for (entry, extent) in tier {
+                let run = match pieces.last().filter(|last| last.run.entry.id == entry.id) {
+                    Some(last) => last.run.clone(),
+                    None => Run::open(entry, self.0.files.clone())?,
+                };
+                pieces.push(Arc::new(Piece { run, extent }));
+            }
+            tiers.extend(Tier::new(self.next_tier(), pieces));
+        }
+        Ok(Arc::new(tiers))
     }
 
     /// Allows the forms of `format` in new runs. Call this only when the directory is marked with it.
     pub fn allow_format(&self, format: u16) {
         self.0.format.fetch_max(format, Ordering::Relaxed);
+    }
+
+    fn has_pieces(&self) -> bool {
+        self.0.format.load(Ordering::Relaxed) >= PIECES_FORMAT
+    }
+
+    /// The size of the files that a merge of this partition writes. `None` while the format allows only one file.
+    fn piece_bytes(&self, list: &[Arc<Tier>]) -> Option<u64> {
+        let partition_bytes = list.iter().map(|tier| tier.bytes).sum();
+        self.has_pieces().then(|| policy::piece_bytes(partition_bytes, self.0.piece_bytes_min))
+    }
+
+    fn piece_bytes_min(&self) -> u64 {
+        self.0.piece_bytes_min
     }
 
     /// The compression for a new run of about this size. A lasting run will not be merged again soon.
@@ -154,15 +216,15 @@ impl StateStore {
         let mut found = Vec::new();
         // Partitions are in key order.
         for list in &lists {
-            collect(list, &range, limit, &mut found)?;
+            collect(list, &range, limit, &mut found, Some(&self.0.gaps))?;
         }
         Ok(found)
     }
 
     /// A view of the group's partition as it is now, unaffected by later writes and merges.
-    pub fn pin(&self, group: GroupId) -> Pin {
+    pub fn pin(&self, group: GroupId) -> Arc<Pin> {
         let partition = group.0.to_be_bytes();
-        Pin { partition, list: self.list(partition) }
+        self.0.pins.add(partition, self.list(partition))
     }
 
     /// Applies changes atomically. They are durable after the next sync of sled.
@@ -170,23 +232,38 @@ impl StateStore {
         let partition_of = |((key, _), _): &Numbered<'_>| partition(key);
         let mut fresh = Vec::new();
         for pairs in pairs.as_slice().chunk_by(|one, other| partition_of(one) == partition_of(other)) {
-            fresh.push((partition_of(&pairs[0]), self.write(pairs).map_err(|e| failed("a run of state", e))?));
+            let partition = partition_of(&pairs[0]);
+            let piece = self.write(pairs, &self.list(partition)).map_err(|e| failed("a run of state", e))?;
+            fresh.push((partition, Tier::new(self.next_tier(), Vec::from_iter(piece))));
         }
         self.replace(1, || {
-            let grown = fresh.into_iter().map(|(partition, run)| {
-                let runs = self.list(partition).iter().cloned().chain(run).collect();
-                (partition, Arc::new(runs))
+            let grown = fresh.into_iter().map(|(partition, tier)| {
+                let tiers = self.list(partition).iter().cloned().chain(tier).collect();
+                (partition, Arc::new(tiers))
             });
             grown.collect()
         })
     }
 
-    /// Writes a run of sorted pairs.
-    fn write(&self, pairs: &[Numbered<'_>]) -> io::Result<Option<Arc<Run>>> {
-        let codec = self.codec(size_of_pairs(pairs), false)?;
-        let mut writer = self.writer()?.compressing(codec).filtering(pairs.len());
+    /// Writes a run of sorted pairs, for the end of this list.
+    fn write(&self, pairs: &[Numbered<'_>], list: &[Arc<Tier>]) -> io::Result<Option<Arc<Piece>>> {
+        let plain_bytes = size_of_pairs(pairs);
+        // The large writes of a snapshot come in key order. They overlap nothing, so merges keep their files.
+        let ((first_key, _), _) = pairs[0];
+        let last_piece = list.last().and_then(|tier| tier.pieces.last());
+        let is_lasting = self.has_pieces()
+            && plain_bytes >= self.0.piece_bytes_min / 2
+            && last_piece.is_some_and(|piece| piece.ends_before(first_key));
+        let mut writer = self.writer()?.compressing(self.codec(plain_bytes, is_lasting)?);
+        if !is_lasting {
+            writer = writer.filtering(pairs.len());
+        }
         pairs.iter().try_for_each(|((key, value), _)| writer.push(key, *value))?;
         self.finish(writer)
+    }
+
+    fn next_tier(&self) -> u64 {
+        self.0.next_tier.fetch_add(1, Ordering::Relaxed)
     }
 
     fn writer(&self) -> io::Result<Writer<'_>> {
@@ -194,8 +271,9 @@ impl StateStore {
     }
 
     /// Completes a new run. `None` if it has no pair.
-    fn finish(&self, writer: Writer<'_>) -> io::Result<Option<Arc<Run>>> {
-        Ok(writer.finish()?.map(|(entry, summary)| Run::new(entry, summary, self.0.files.clone())))
+    fn finish(&self, writer: Writer<'_>) -> io::Result<Option<Arc<Piece>>> {
+        let Some((entry, summary, extent)) = writer.finish()? else { return Ok(None) };
+        Ok(Some(Arc::new(Piece { run: Run::new(entry, summary, self.0.files.clone()), extent })))
     }
 
     fn list(&self, partition: Partition) -> List {
@@ -206,9 +284,13 @@ impl StateStore {
         self.0.lists.read().keys().copied().collect()
     }
 
+    fn lists(&self) -> Vec<(Partition, List)> {
+        self.0.lists.read().iter().map(|(partition, list)| (*partition, list.clone())).collect()
+    }
+
     /// All runs that the lists name.
     fn runs(&self) -> Vec<Arc<Run>> {
-        self.0.lists.read().values().flat_map(|list| list.iter().cloned()).collect()
+        self.0.lists.read().values().flat_map(|list| list.iter()).flat_map(|tier| tier.runs()).cloned().collect()
     }
 
     /// Makes the names of new files durable, then replaces lists in memory and in sled, in one batch, and adds `writes`
@@ -220,11 +302,10 @@ impl StateStore {
         let mut new_root = *root;
         new_root.epoch += writes;
         new_root.next_run = self.0.next_run.load(Ordering::Relaxed);
-        let encode = |list: &List| encode_list(list.iter().map(|run| run.entry));
         let mut batch = Batch::default();
         for (partition, list) in &lists {
-            let old = self.0.lists.read().get(partition).map(encode);
-            let new = encode(list);
+            let old = self.0.tree.get(list_key(*partition)).map_err(|e| failed("a list of runs", e))?;
+            let new = self.encode(list);
             new_root.replace(*partition, old.as_deref(), Some(&new));
             batch.insert(&list_key(*partition), new);
         }
@@ -235,40 +316,59 @@ impl StateStore {
         Ok(())
     }
 
+    fn encode(&self, list: &[Arc<Tier>]) -> Vec<u8> {
+        let pieces = list.iter().flat_map(|tier| tier.pieces.iter().enumerate());
+        if self.has_pieces() {
+            return encode_pieces(pieces.map(|(position, piece)| (position, piece.run.entry, &piece.extent)));
+        }
+        invariant!(pieces.clone().all(|(_, piece)| !piece.extent.is_cut));
+        encode_runs(pieces.map(|(_, piece)| piece.run.entry))
+    }
+
     #[cfg(test)]
     pub fn tree(&self) -> &Tree {
         &self.0.tree
     }
 }
 
-/// Looks up a key in the runs of a list.
-fn find(list: &[Arc<Run>], key: &[u8]) -> Result<Option<Bytes>, Error> {
+/// Looks up a key in the tiers of a list.
+fn find(list: &[Arc<Tier>], key: &[u8]) -> Result<Option<Bytes>, Error> {
     let hash = filter::hash(key);
-    for run in list.iter().rev() {
-        if let Some(found) = run.find(key, hash)? {
+    for tier in list.iter().rev() {
+        if let Some(found) = tier.find(key, hash)? {
             return Ok(found);
         }
     }
     Ok(None)
 }
 
-/// Adds the pairs of a list that are in `range` to `found`, until `found` has `limit` pairs.
-fn collect(list: &List, range: &Range<&[u8]>, limit: usize, found: &mut Pairs) -> Result<(), Error> {
-    let mut pairs = merged(list, range.start, Source::Cache)?;
+/// Adds the pairs of a list that are in `range` to `found`, until `found` has `limit` pairs. Notes the gaps that it passes.
+fn collect(
+    list: &List,
+    range: &Range<&[u8]>,
+    limit: usize,
+    found: &mut Pairs,
+    gaps: Option<&Gaps>,
+) -> Result<(), Error> {
+    let mut pairs = Merge::seek(list, range.start, Source::Cache)?;
+    let mut gap_bytes = 0;
     while found.len() < limit
         && let Some((key, value)) = pairs.pair()
         && key < range.end
     {
-        found.extend(value.map(|value| (key.to_vec(), Bytes::copy_from_slice(value))));
+        if let Some(value) = value {
+            found.push((key.to_vec(), Bytes::copy_from_slice(value)));
+            gap_bytes = 0;
+        } else if let Some(gaps) = gaps.filter(|_| gap_bytes < GAP_BYTES) {
+            gap_bytes += pairs.cost_bytes();
+            if gap_bytes >= GAP_BYTES {
+                let after_last = found.last().map(|(last, _)| [&last[..], &[0]].concat());
+                gaps.note(key, after_last.as_deref().unwrap_or(range.start));
+            }
+        }
         pairs.advance()?;
     }
     Ok(())
-}
-
-/// The pairs of some runs, oldest first, from the key `from` on.
-fn merged(runs: &[Arc<Run>], from: &[u8], source: Source) -> Result<Merge, Error> {
-    let newest_first = runs.iter().rev().map(|run| Cursor::seek(run.clone(), from, source));
-    Ok(Merge::new(newest_first.collect::<Result<_, _>>()?))
 }
 
 fn read_lists(tree: &Tree) -> Result<BTreeMap<Partition, Vec<u8>>, Error> {

@@ -16,7 +16,6 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
-    time::Instant,
 };
 
 /// A read of a whole run gets at least this many bytes at once. A compressed block often has only 1 KiB.
@@ -26,20 +25,17 @@ const WINDOW_BYTES: usize = BLOCK_BYTES;
 #[derive(Debug)]
 pub(super) struct Run {
     pub entry: Entry,
-    pub opened_at: Instant,
     summary: Summary,
     files: Arc<RunFiles>,
     /// Every lookup needs it. It has a pair for about 2 MB of the run.
     root: OnceLock<Block>,
     is_merged: AtomicBool,
-    is_clean: AtomicBool,
 }
 
 impl Run {
     /// A run whose file is complete and durable.
     pub fn new(entry: Entry, summary: Summary, files: Arc<RunFiles>) -> Arc<Self> {
-        let (root, is_merged, is_clean) = Default::default();
-        Arc::new(Self { entry, opened_at: Instant::now(), summary, files, root, is_merged, is_clean })
+        Arc::new(Self { entry, summary, files, root: OnceLock::new(), is_merged: AtomicBool::new(false) })
     }
 
     /// Opens a run that the manifest names. Reads it only if damage was found in it before.
@@ -62,13 +58,14 @@ impl Run {
         self.is_merged.store(true, Ordering::Relaxed);
     }
 
-    /// Records that this is the oldest run of its list, and has no deletions.
-    pub fn set_clean(&self) {
-        self.is_clean.store(true, Ordering::Relaxed);
-    }
-
-    pub fn is_clean(&self) -> bool {
-        self.is_clean.load(Ordering::Relaxed)
+    /// The data block at this offset of the file, or one near it.
+    pub fn block_at(&self, offset: u64) -> Result<Block, Error> {
+        let child = |parent: &Block| {
+            let places = (0..parent.len()).map(|at| Place::decode(parent.value(at).unwrap_or_default()).0);
+            places.reduce(|found, next| if found.end() > offset { found } else { next }).unwrap_or_default()
+        };
+        let index = self.files.cached(self.entry.id, child(self.root()?))?;
+        self.files.read(self.entry.id, child(&index))
     }
 
     /// Looks up `key`, which has this hash. `None` if the run does not contain it, `Some(None)` if it is deleted.
@@ -170,6 +167,12 @@ impl Cursor {
     /// Size of the current data block.
     pub fn block_bytes(&self) -> usize {
         self.levels.last().map_or(0, |(block, _)| block.size())
+    }
+
+    /// The place of the current data block; `None` at the end.
+    pub fn place(&self) -> Option<Place> {
+        let [.., (index, at), _] = self.levels.as_slice() else { return None };
+        Some(Place::decode(index.value(*at)?).0)
     }
 
     /// The current data block, if it is compressed with zstd, and the cursor is at its first pair.

@@ -3,7 +3,7 @@
 
 use super::{
     StateStore,
-    run::{Cursor, Source},
+    run::{Cursor, Run, Source},
 };
 use crate::Error;
 use std::sync::atomic::Ordering;
@@ -22,6 +22,18 @@ pub(super) struct Scrub {
 }
 
 impl Scrub {
+    /// The place that a scrub would have reached after this many steps. With the seconds of the wall clock as the steps,
+    /// a scrub continues after a restart, and nothing is stored for that.
+    pub fn after(steps: u64, store: &StateStore) -> Self {
+        let mut runs = store.runs();
+        runs.sort_by_key(|run| run.entry.id);
+        let steps_of = |run: &Run| run.entry.plain_bytes.div_ceil(STEP_BYTES as u64);
+        let mut left = steps.checked_rem(runs.iter().map(|run| steps_of(run)).sum()).unwrap_or(0);
+        let reached = runs.iter().find(|run| left.checked_sub(steps_of(run)).map(|rest| left = rest).is_none());
+        let run = reached.map_or(0, |run| run.entry.id);
+        Self { run, from: Vec::new(), end: store.0.next_run.load(Ordering::Relaxed) }
+    }
+
     /// Checks the next part.
     pub fn step(&mut self, store: &StateStore) -> Result<(), Error> {
         let runs = store.runs().into_iter().filter(|run| (self.run..self.end).contains(&run.entry.id));

@@ -1,10 +1,14 @@
 //! Compares the state store with a map, with merges and reopening in between.
 
+mod pieces;
+
 use super::*;
 use crate::StateChange;
 use crate::{DiskSpace, Options, StateRead as _, faults::Faults, pipeline::Poison, state_changes::borrowed};
-use compactor::{Compactor, Work};
+use bytesize::ByteSize;
+use compactor::Compactor;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
+use scheduler::{Did, Scheduler};
 use std::{
     collections::{BTreeSet, VecDeque},
     fs::{self, File},
@@ -19,8 +23,14 @@ fn open(dir: &Path) -> (sled::Db, StateStore) {
 }
 
 fn try_open(dir: &Path) -> (sled::Db, Result<StateStore, Error>) {
+    try_open_with(dir, Options::default().segment_bytes.as_u64() / PIECES_PER_SEGMENT)
+}
+
+fn try_open_with(dir: &Path, piece_bytes: u64) -> (sled::Db, Result<StateStore, Error>) {
+    let (cache_bytes_max, segment_bytes) = (ByteSize::mib(1), ByteSize::b(piece_bytes * PIECES_PER_SEGMENT));
+    let options = Options { cache_bytes_max, segment_bytes, ..Options::default() };
     let db = crate::recover::open_sled(dir, &sled::Config::new().path(dir).flush_every_ms(None)).unwrap();
-    let store = StateStore::open(db.open_tree("state").unwrap(), &dir.join("runs"), 1 << 20, Poison::default());
+    let store = StateStore::open(db.open_tree("state").unwrap(), &dir.join("runs"), &options, Poison::default());
     (db, store)
 }
 
@@ -28,7 +38,15 @@ fn work(dir: &Path, db: &sled::Db, store: &StateStore) -> Work {
     let file = File::open(dir.join("db")).unwrap();
     let space = DiskSpace::in_memory(&Options::default(), Faults::none());
     let rewrites = crossbeam_channel::never();
-    Work { db: db.clone(), store: store.clone(), file, space, rewrites, poison: Poison::default() }
+    Work {
+        db: db.clone(),
+        store: store.clone(),
+        file,
+        space,
+        rewrites,
+        poison: Poison::default(),
+        closing: Arc::default(),
+    }
 }
 
 fn compactor(dir: &Path, db: &sled::Db, store: &StateStore) -> (Compactor, Poison) {
@@ -49,10 +67,12 @@ fn random_writes_read_back_through_merges_and_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let mut random = StdRng::seed_from_u64(11);
     let mut model = BTreeMap::new();
-    for life in 0..4 {
-        let (db, store) = open(dir.path());
+    for life in 0..6 {
+        let (db, store) = try_open_with(dir.path(), 4 << 10);
+        let store = store.unwrap();
+        store.delete_unnamed().unwrap();
         // Later lives merge runs of several formats.
-        store.allow_format([2, 2, 3, 4][life]);
+        store.allow_format([2, 2, 3, 4, 6, 6][life]);
         let (compactor, poison) = compactor(dir.path(), &db, &store);
         let mut pins = VecDeque::new();
         for round in 0..60 {
@@ -93,6 +113,10 @@ fn random_writes_read_back_through_merges_and_reopening() {
     assert_eq!(store.scan(b""..b"~", usize::MAX).unwrap(), all);
 }
 
+fn tier_of(store: &StateStore, writer: Writer<'_>) -> Arc<Tier> {
+    Tier::new(0, Vec::from_iter(store.finish(writer).unwrap())).unwrap()
+}
+
 fn rising(n: usize) -> Vec<u8> {
     format!("0:rising {n:06}").into_bytes()
 }
@@ -100,7 +124,7 @@ fn rising(n: usize) -> Vec<u8> {
 fn wait_for_merges(compactor: &Compactor, store: &StateStore) {
     compactor.wake();
     crate::conformance::wait_until("no merge is due", || {
-        merge::pick(&store.list(*b"0:").iter().map(|run| run.entry.plain_bytes).collect::<Vec<_>>()).is_none()
+        policy::pick(&work::plain_sizes(&store.list(*b"0:"))).is_none()
     });
 }
 
@@ -123,7 +147,7 @@ fn rising_keys_with_a_few_changes_of_old_ones_read_back_through_merges() {
     assert!(model.iter().all(|(key, value)| store.get(key).unwrap() == *value));
     let pairs: Vec<_> = model.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
     assert_eq!(store.scan(b""..b"~", usize::MAX).unwrap(), pairs);
-    let mut oldest = merged(&store.list(*b"0:")[..1], b"", Source::File).unwrap();
+    let mut oldest = Merge::seek(&store.list(*b"0:")[..1], b"", Source::File).unwrap();
     while let Some((_, value)) = oldest.pair() {
         assert!(value.is_some(), "the oldest run has no deletions");
         oldest.advance().unwrap();
@@ -138,10 +162,10 @@ fn a_merge_copies_a_compressed_block_unless_another_run_has_a_key_in_its_range()
     let run = |keys: &[usize]| {
         let mut writer = store.writer().unwrap().compressing(Codec::zstd().unwrap());
         keys.iter().for_each(|n| writer.push(&rising(*n), Some(&[7; 2000])).unwrap());
-        store.finish(writer).unwrap().unwrap()
+        tier_of(&store, writer)
     };
     let runs = [run(&[10, 11, 12, 13, 20, 21, 22, 24, 30, 31, 32, 33, 40, 41, 42, 43, 50]), run(&[23]), run(&[33])];
-    let (mut pairs, mut copied) = (merged(&runs, b"", Source::File).unwrap(), Vec::new());
+    let (mut pairs, mut copied) = (Merge::seek(&runs, b"", Source::File).unwrap(), Vec::new());
     while let Some((key, _)) = pairs.pair() {
         copied.extend(pairs.whole_block().map(|_| key.to_vec()));
         pairs.advance().unwrap();
@@ -193,7 +217,7 @@ fn named(store: &StateStore) -> BTreeSet<u64> {
 }
 
 fn ids(list: &List) -> BTreeSet<u64> {
-    list.iter().map(|run| run.entry.id).collect()
+    list.iter().flat_map(|tier| tier.runs()).map(|run| run.entry.id).collect()
 }
 
 /// The runs that have a file.
@@ -212,7 +236,7 @@ fn numbered(n: usize, fill: u8) -> StateChange {
 fn merge_all_of(compactor: &Compactor, store: &StateStore, pin: &Pin) {
     crate::conformance::wait_until("every run of the pin is merged away", || {
         compactor.wake();
-        ids(&pin.list).is_disjoint(&named(store))
+        ids(&pin.list().unwrap()).is_disjoint(&named(store))
     });
 }
 
@@ -222,7 +246,7 @@ fn a_pin_outlives_the_merges_of_all_that_it_reads_and_its_files_go_after_it() {
     let (db, store) = open(dir.path());
     (0..20).for_each(|n| store.apply(borrowed(&[numbered(n, 1), numbered(n + 1, 1)]).collect()).unwrap());
     let (pin, then) = (store.pin(K0), store.scan(b"k0"..b"k1", 100).unwrap());
-    assert_eq!((ids(&pin.list).len(), then.len()), (20, 21));
+    assert_eq!((ids(&pin.list().unwrap()).len(), then.len()), (20, 21));
     let (compactor, poison) = compactor(dir.path(), &db, &store);
     merge_all_of(&compactor, &store, &pin);
     // Runs written after the pin are merged again and again, and deleted without waiting for the pin.
@@ -232,7 +256,7 @@ fn a_pin_outlives_the_merges_of_all_that_it_reads_and_its_files_go_after_it() {
     }
     crate::conformance::wait_until("the pin keeps its own runs and no other", || {
         compactor.wake();
-        store.list(*b"k0").len() < 8 && stored(dir.path()) == &named(&store) | &ids(&pin.list)
+        store.list(*b"k0").len() < 8 && stored(dir.path()) == &named(&store) | &ids(&pin.list().unwrap())
     });
     assert_eq!(pin.scan(b"", b"~", 100).unwrap(), then);
     for (key, value) in &then {
@@ -256,7 +280,7 @@ fn a_run_that_is_still_pinned_when_the_process_ends_is_deleted_at_the_next_open(
         merge_all_of(&compactor, &store, &pin);
         drop(compactor);
         assert!(poison.lock().is_none());
-        assert_eq!(stored(dir.path()), &named(&store) | &ids(&pin.list));
+        assert_eq!(stored(dir.path()), &named(&store) | &ids(&pin.list().unwrap()));
         assert_eq!(pin.scan(b"", b"~", 100).unwrap(), then);
         db.flush().unwrap();
         std::mem::forget(pin);
@@ -324,7 +348,7 @@ fn a_read_from_a_compressed_run_decompresses_at_most_8_kib() {
     let (_db, store) = open(dir.path());
     let mut writer = store.writer().unwrap().compressing(Codec::zstd().unwrap());
     (0..2000).map(|n| numbered(n, 1)).for_each(|(key, value)| writer.push(&key, value.as_deref()).unwrap());
-    let list = Arc::new(vec![store.finish(writer).unwrap().unwrap()]);
+    let list = Arc::new(vec![tier_of(&store, writer)]);
     let cached_after_reading = |n| {
         let (key, value) = numbered(n, 1);
         assert_eq!(find(&list, &key).unwrap(), value);
@@ -380,7 +404,7 @@ fn a_scrub_finds_damage_that_nobody_reads_and_the_next_open_refuses_it() {
 
 /// The number of deletions that a scan of all keys with this prefix passes.
 fn deletions_passed(store: &StateStore, prefix: &[u8]) -> usize {
-    let mut pairs = merged(&store.list(partition(prefix)), prefix, Source::File).unwrap();
+    let mut pairs = Merge::seek(&store.list(partition(prefix)), prefix, Source::File).unwrap();
     let mut deletions = 0;
     while let Some((_, value)) = pairs.pair().filter(|(key, _)| key.starts_with(prefix)) {
         deletions += usize::from(value.is_none());
@@ -396,7 +420,7 @@ fn deletions_that_a_scan_passes_do_not_pile_up_with_the_age_of_the_store() {
     const ORDERS: usize = 20;
     let dir = tempfile::tempdir().unwrap();
     let (db, store) = open(dir.path());
-    let work = work(dir.path(), &db, &store);
+    let mut scheduler = Scheduler::new(work(dir.path(), &db, &store));
     let rows = |kind: char, checkpoint: usize, bytes: Option<usize>| -> Vec<StateChange> {
         let key = |order| format!("0:{kind}{checkpoint:04}{order:02}").into_bytes();
         (0..ORDERS).map(|order| (key(order), bytes.map(|bytes| vec![7; bytes].into()))).collect()
@@ -408,7 +432,7 @@ fn deletions_that_a_scan_passes_do_not_pile_up_with_the_age_of_the_store() {
         let written = [rows('h', now, Some(40)), rows('l', now, Some(0)), rows('x', now, Some(8))];
         let deleted = [rows('l', now - 1, None), rows('x', now - CHECKPOINTS_PER_DAY, None)];
         store.apply(borrowed(&[written.concat(), deleted.concat()].concat()).collect()).unwrap();
-        work.merge_all(&false.into(), |_| ()).unwrap();
+        while scheduler.step().unwrap() != Did::Nothing {}
         for (most, prefix) in most[now / CHECKPOINTS_PER_DAY].iter_mut().zip([b"0:l", b"0:x"]) {
             *most = deletions_passed(&store, prefix).max(*most);
         }

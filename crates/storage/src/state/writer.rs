@@ -12,7 +12,7 @@
 use super::{
     block::{BLOCK_BYTES, Builder, Codec, seal},
     filter,
-    manifest::{Entry, Place},
+    manifest::{Entry, Extent, Place},
     run::Compressed,
     run_files::RunFiles,
     summary::Summary,
@@ -51,18 +51,41 @@ pub(super) struct Writer<'a> {
     synced: u64,
     plain_bytes: u64,
     codec: Codec,
+    /// `None` before the first pair.
+    first_key: Option<Vec<u8>>,
+    last_key: Vec<u8>,
+    has_deletions: bool,
     is_complete: bool,
 }
 
 impl<'a> Writer<'a> {
     /// Creates run `id`.
     pub fn new(files: &'a RunFiles, id: u64) -> io::Result<Self> {
-        let ((levels, hashes), last) = (BUFFERS.take(), Place::default());
         // The buffer joins compressed blocks. Full plain ones bypass it.
         let file = BufWriter::with_capacity(BLOCK_BYTES / 2, files.create(id)?);
-        let (summary, index_pair, codec) = (Summary::empty(None), Vec::new(), Codec::Plain);
-        let (synced, plain_bytes, is_complete) = (0, 0, false);
-        Ok(Self { files, id, file, levels, hashes, summary, index_pair, last, synced, plain_bytes, codec, is_complete })
+        let (levels, hashes) = BUFFERS.take();
+        Ok(Self {
+            files,
+            id,
+            file,
+            levels,
+            hashes,
+            summary: Summary::empty(None),
+            index_pair: Vec::new(),
+            last: Place::default(),
+            synced: 0,
+            plain_bytes: 0,
+            codec: Codec::Plain,
+            first_key: None,
+            last_key: Vec::new(),
+            has_deletions: false,
+            is_complete: false,
+        })
+    }
+
+    /// Size of the blocks that are written so far.
+    pub fn bytes(&self) -> u64 {
+        self.last.end()
     }
 
     /// Makes the writer compress its data blocks.
@@ -83,13 +106,21 @@ impl<'a> Writer<'a> {
         let hash = filter::hash(key);
         self.hashes.push(hash);
         self.summary.push(key, || hash);
+        self.note_keys(key, key);
+        self.has_deletions |= value.is_none();
         Ok(())
     }
 
-    /// Adds the next pairs in key order, without compressing them again.
+    fn note_keys(&mut self, first: &[u8], last: &[u8]) {
+        self.first_key.get_or_insert_with(|| first.to_vec());
+        last.clone_into(&mut self.last_key);
+    }
+
+    /// Adds the next pairs in key order, without compressing them again. None of them may be a deletion.
     pub fn push_block(&mut self, Compressed { block, stored, filter }: &Compressed<'_>) -> io::Result<()> {
         self.end_data_block()?;
         (0..block.len()).map(|at| block.key(at)).for_each(|key| self.summary.push(key, || filter::hash(key)));
+        self.note_keys(block.key(0), block.key(block.len() - 1));
         self.plain_bytes += block.size() as u64;
         self.file.write_all(&seal(self.id, self.last.end(), stored.to_vec()))?;
         block.key(0).clone_into(&mut self.index_pair);
@@ -101,21 +132,25 @@ impl<'a> Writer<'a> {
     }
 
     /// Makes the content of the run durable, but not the name of its file. `None` if it has no pair.
-    pub fn finish(mut self) -> io::Result<Option<(Entry, Summary)>> {
+    pub fn finish(mut self) -> io::Result<Option<(Entry, Summary, Extent)>> {
+        let Some(from) = self.first_key.take() else { return Ok(None) };
         self.end_data_block()?;
-        if self.plain_bytes == 0 {
-            return Ok(None);
-        }
         (1..LEVELS).try_for_each(|level| self.write_block(level))?;
         self.flushed()?.sync_all()?;
         self.is_complete = true;
         if self.levels.iter().map(Builder::capacity).sum::<usize>() <= KEPT_BYTES_MAX {
             BUFFERS.set((std::mem::take(&mut self.levels), std::mem::take(&mut self.hashes)));
         }
-        Ok(Some((
-            Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes },
-            std::mem::take(&mut self.summary),
-        )))
+        let entry = Entry { id: self.id, root: self.last, plain_bytes: self.plain_bytes };
+        let extent = Extent {
+            from,
+            end: Some([&self.last_key[..], &[0]].concat()),
+            bytes: entry.bytes(),
+            is_cut: false,
+            is_clean: !self.has_deletions,
+            is_lasting: matches!(self.codec, Codec::Zstd(_)),
+        };
+        Ok(Some((entry, std::mem::take(&mut self.summary), extent)))
     }
 
     fn flushed(&mut self) -> io::Result<&File> {

@@ -4,6 +4,8 @@
 //! a directory in its environment. The child writes and prints what was acknowledged; the parent
 //! kills it (or cuts its power: power_cut.c), opens the store and compares.
 
+mod churn;
+
 use super::*;
 use std::{
     collections::BTreeMap,
@@ -37,12 +39,15 @@ fn the_child_writes_until_it_is_killed() {
     let options = Options { state_engine, segment_bytes: bytesize::ByteSize::kib(32), ..Options::default() };
     let store = Arc::new(SledStorage::open(Path::new(&dir), &options).unwrap());
     let (tx, rx) = mpsc::channel();
-    let threads: Vec<_> = (0..GROUPS)
+    let mut threads: Vec<_> = (0..GROUPS)
         .map(|group| {
             let (store, tx) = (store.clone(), tx.clone());
             std::thread::spawn(move || write_forever(store.as_ref(), GroupId(group), &tx))
         })
         .collect();
+    if state_engine == StateEngine::Runs {
+        threads.push(std::thread::spawn(move || churn::write_forever(store.as_ref(), &tx)));
+    }
     let mut out = std::io::stderr();
     rx.iter().for_each(|line: String| out.write_all(line.as_bytes()).unwrap());
     threads.into_iter().for_each(|thread| thread.join().unwrap());
@@ -147,6 +152,9 @@ fn losses(dir: &Path, engine: StateEngine, acked: &Acked) -> Vec<String> {
 }
 
 fn check(store: &SledStorage, group: GroupId, acked: u64) -> Result<(), String> {
+    if group == churn::GROUP {
+        return churn::check(store, acked);
+    }
     let state = store.group(group);
     let number = |bytes: Option<Bytes>| String::from_utf8_lossy(&bytes.unwrap_or_default()).parse::<u64>().unwrap_or(0);
     let value = number(store.get(&[group.0 as u8]).map_err(|error| error.to_string())?);

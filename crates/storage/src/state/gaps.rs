@@ -1,0 +1,59 @@
+//! Finds gaps: long ranges of keys that are all deleted.
+//!
+//! A scan must pass each deletion, and the values that it hides. Queues leave many of them in one place, which can be a
+//! small share of the partition. So the compactor cuts a gap out of all tiers, and the next scan passes nothing there.
+
+use super::{
+    manifest::{Partition, partition},
+    merge::Merge,
+    run::Source,
+    tier::Tier,
+};
+use crate::Error;
+use parking_lot::Mutex;
+use std::{collections::BTreeSet, sync::Arc};
+
+/// Deletions in a row are a gap if passing them costs this much: see [`Merge::cost_bytes`].
+pub(super) const GAP_BYTES: u64 = 256 << 10;
+/// A longer gap is cut in several steps.
+const STEP_BYTES_MAX: u64 = 64 << 20;
+/// Further keys are dropped. The next scan notes them again.
+const NOTED_MAX: usize = 64;
+
+/// The keys at which a gap may begin.
+#[derive(Debug, Default)]
+pub(super) struct Gaps(Mutex<BTreeSet<(Partition, Vec<u8>)>>);
+
+/// The end of a gap, or of its first part.
+pub(super) struct End {
+    /// The first key after it; `None` if the partition has none.
+    pub key: Option<Vec<u8>>,
+    /// True if that key is deleted, too.
+    pub continues: bool,
+}
+
+impl Gaps {
+    /// Notes that a gap may begin at `from`, in the partition of the `deleted` key.
+    pub fn note(&self, deleted: &[u8], from: &[u8]) {
+        let mut noted = self.0.lock();
+        if noted.len() < NOTED_MAX {
+            noted.insert((partition(deleted), from.to_vec()));
+        }
+    }
+
+    pub fn take(&self) -> Option<(Partition, Vec<u8>)> {
+        self.0.lock().pop_first()
+    }
+}
+
+/// The end of the gap that begins at `from`; `None` if no gap begins there.
+pub(super) fn find_end(tiers: &[Arc<Tier>], from: &[u8]) -> Result<Option<End>, Error> {
+    let mut pairs = Merge::seek(tiers, from, Source::File)?;
+    let mut passed_bytes = 0;
+    while passed_bytes < STEP_BYTES_MAX && matches!(pairs.pair(), Some((_, None))) {
+        passed_bytes += pairs.cost_bytes();
+        pairs.advance()?;
+    }
+    let key = pairs.pair().map(|(key, _)| key.to_vec());
+    Ok((passed_bytes >= GAP_BYTES).then(|| End { key, continues: matches!(pairs.pair(), Some((_, None))) }))
+}

@@ -1,0 +1,358 @@
+//! Takes the compactor's steps one by one, with tiny pieces, on a disk of a chosen size.
+
+use super::*;
+use crate::purge::RewriteRequest;
+use crossbeam_channel::Sender;
+use std::sync::mpsc;
+
+const PIECE_BYTES: u64 = 8 << 10;
+const VALUE_BYTES: usize = 1000;
+/// The room that every change of a list asks for.
+const LIST_BYTES: u64 = 1 << 20;
+
+/// A store with the map that it must equal.
+struct Lab {
+    scheduler: Scheduler,
+    store: StateStore,
+    requests: Sender<RewriteRequest>,
+    faults: Faults,
+    model: BTreeMap<Vec<u8>, Bytes>,
+    random: StdRng,
+    /// The space for the runs.
+    disk_bytes: u64,
+    peak_bytes: u64,
+    dir: tempfile::TempDir,
+}
+
+fn key(number: usize) -> Vec<u8> {
+    format!("k0{number:06}").into_bytes()
+}
+
+impl Lab {
+    fn new(format: u16) -> Self {
+        Self::open(tempfile::tempdir().unwrap(), format, BTreeMap::new())
+    }
+
+    fn open(dir: tempfile::TempDir, format: u16, model: BTreeMap<Vec<u8>, Bytes>) -> Self {
+        let (db, store) = try_open_with(dir.path(), PIECE_BYTES);
+        let store = store.unwrap();
+        store.delete_unnamed().unwrap();
+        store.allow_format(format);
+        let faults = Faults::armed();
+        let space =
+            DiskSpace::in_memory(&Options { reserve_bytes: ByteSize::kib(16), ..Options::default() }, faults.clone());
+        let (requests, rewrites) = crossbeam_channel::unbounded();
+        let scheduler = Scheduler::new(Work { space, rewrites, ..work(dir.path(), &db, &store) });
+        let random = StdRng::seed_from_u64(store.epoch());
+        Self { scheduler, store, requests, faults, model, random, disk_bytes: 1 << 40, peak_bytes: 0, dir }
+    }
+
+    fn reopen(self, format: u16) -> Self {
+        let Self { scheduler, store, dir, model, .. } = self;
+        scheduler.work.db.flush().unwrap();
+        drop((scheduler, store));
+        Self::open(dir, format, model)
+    }
+
+    fn apply(&mut self, changes: Vec<StateChange>) {
+        self.store.apply(borrowed(&changes).collect()).unwrap();
+        for (key, value) in changes {
+            match value {
+                Some(value) => self.model.insert(key, value),
+                None => self.model.remove(&key),
+            };
+        }
+    }
+
+    /// Writes values that do not compress.
+    fn put(&mut self, numbers: impl IntoIterator<Item = usize>) {
+        let mut value = || {
+            let mut value = vec![0; VALUE_BYTES];
+            blake3::Hasher::new().update(&self.random.random::<[u8; 8]>()).finalize_xof().fill(&mut value);
+            Some(Bytes::from(value))
+        };
+        let changes = numbers.into_iter().map(|number| (key(number), value())).collect();
+        self.apply(changes);
+    }
+
+    fn delete(&mut self, numbers: impl IntoIterator<Item = usize>) {
+        self.apply(numbers.into_iter().map(|number| (key(number), None)).collect());
+    }
+
+    /// Writes the keys below `count` in several tiers that overlap, and merges them into one.
+    fn fill(&mut self, count: usize) {
+        (0..4).for_each(|first| self.put((first..count).step_by(4)));
+        self.request(None).unwrap();
+        self.peak_bytes = 0;
+    }
+
+    fn used_bytes(&self) -> u64 {
+        fs::read_dir(self.dir.path().join("runs")).unwrap().map(|file| file.unwrap().metadata().unwrap().len()).sum()
+    }
+
+    fn step(&mut self) -> bool {
+        self.peak_bytes = self.peak_bytes.max(self.used_bytes());
+        self.faults.limit_free_space(Some(self.disk_bytes.saturating_sub(self.used_bytes())));
+        self.scheduler.step().unwrap() != Did::Nothing
+    }
+
+    fn settle(&mut self) {
+        assert!((0..10_000).any(|_| !self.step()), "the steps never end");
+    }
+
+    fn begin(&self, deleted: Option<Range<Vec<u8>>>) -> mpsc::Receiver<Result<(), Error>> {
+        let (tx, rx) = mpsc::channel();
+        let done = Box::new(move |outcome| drop(tx.send(outcome)));
+        assert!(self.requests.send(RewriteRequest { deleted, done }).is_ok());
+        rx
+    }
+
+    fn request(&mut self, deleted: Option<Range<Vec<u8>>>) -> Result<(), Error> {
+        let outcome = self.begin(deleted);
+        self.settle();
+        outcome.try_recv().unwrap()
+    }
+
+    fn list(&self) -> List {
+        self.store.list(*b"k0")
+    }
+
+    #[track_caller]
+    fn check(&self) {
+        let pairs = self.store.scan(b"k0"..b"k1", usize::MAX).unwrap();
+        assert!(pairs.iter().map(|(key, value)| (key, value)).eq(&self.model), "the store differs from the map");
+        for number in (0..1000).step_by(7) {
+            assert_eq!(self.store.get(&key(number)).unwrap().as_ref(), self.model.get(&key(number)), "key {number}");
+        }
+        assert_eq!(stored(self.dir.path()), named(&self.store));
+    }
+}
+
+#[test]
+fn overwritten_data_takes_at_most_half_as_much_again() {
+    let mut lab = Lab::new(6);
+    lab.fill(1000);
+    let live_bytes = lab.used_bytes();
+    for _ in 0..40 {
+        let numbers: Vec<usize> = (0..40).map(|_| lab.random.random_range(0..1000)).collect();
+        lab.put(numbers);
+        lab.settle();
+    }
+    lab.check();
+    assert!(lab.peak_bytes <= live_bytes * 3 / 2, "{} bytes for {live_bytes}", lab.peak_bytes);
+}
+
+#[test]
+fn store_reopens_after_each_step_of_a_merge_and_no_deleted_pair_returns() {
+    let mut lab = Lab::new(6);
+    lab.fill(200);
+    lab.delete((0..200).filter(|number| number % 3 > 0));
+    lab.put((0..200).step_by(5));
+    let mut steps = 0;
+    // A purge after a restart keeps the pieces that are merged already.
+    while lab.list().len() > 1 {
+        drop(lab.begin(None));
+        assert!(lab.step() && lab.step());
+        lab = lab.reopen(6);
+        lab.check();
+        steps += 1;
+    }
+    assert!((5..40).contains(&steps), "{steps} steps");
+}
+
+#[test]
+fn disk_that_fills_at_any_step_of_a_merge_loses_nothing_and_the_merge_ends_later() {
+    for steps in 1..6 {
+        let mut lab = Lab::new(6);
+        lab.fill(200);
+        lab.delete((0..200).step_by(3));
+        let purged = lab.begin(None);
+        (0..steps).for_each(|_| assert!(lab.step()));
+        lab.disk_bytes = 0;
+        lab.settle();
+        assert!(matches!(purged.try_recv().unwrap(), Err(Error::Refused { .. })));
+        lab.check();
+        lab.disk_bytes = 1 << 40;
+        lab.request(None).unwrap();
+        lab.check();
+        assert_eq!((lab.list().len(), deletions_passed(&lab.store, b"k0")), (1, 0));
+    }
+}
+
+#[test]
+fn purge_needs_room_for_a_few_pieces_and_keeps_the_files_without_changes() {
+    let mut lab = Lab::new(6);
+    lab.fill(2000);
+    let (before, live_bytes) = (named(&lab.store), lab.used_bytes());
+    lab.disk_bytes = live_bytes + LIST_BYTES + live_bytes / 8;
+    lab.delete([3, 1500]);
+    lab.request(None).unwrap();
+    lab.check();
+    let replaced = before.difference(&named(&lab.store)).count();
+    assert!(before.len() > 30 && (2..=3).contains(&replaced), "{replaced} of {} files", before.len());
+    assert!(lab.peak_bytes < live_bytes + live_bytes / 16);
+}
+
+#[test]
+fn deletions_alone_start_a_merge() {
+    let mut lab = Lab::new(6);
+    lab.fill(1000);
+    let full_bytes = lab.used_bytes();
+    lab.delete((0..1000).filter(|number| number % 10 > 0));
+    lab = lab.reopen(6);
+    lab.settle();
+    lab.check();
+    assert!(lab.used_bytes() < full_bytes / 8, "{} of {full_bytes} bytes are left", lab.used_bytes());
+}
+
+#[test]
+fn gap_that_a_scan_has_passed_is_cut_out_without_a_merge() {
+    let mut lab = Lab::new(6);
+    lab.fill(3000);
+    lab.delete(100..400);
+    lab.put([350]);
+    assert_eq!(lab.store.scan(&key(99)..&key(999), 2).unwrap()[1].0, key(350));
+    let before = named(&lab.store);
+    assert!(lab.step());
+    assert_eq!(deletions_passed(&lab.store, b"k0"), 49);
+    assert!(named(&lab.store).is_subset(&before) && named(&lab.store).len() < before.len() - 2);
+    lab.put([200]);
+    lab.reopen(6).check();
+}
+
+#[test]
+fn small_tiers_are_merged_during_a_large_merge() {
+    let mut lab = Lab::new(6);
+    lab.fill(1000);
+    lab.put((0..1000).step_by(9));
+    let purged = lab.begin(None);
+    let mut writes = 0;
+    while purged.try_recv().is_err() {
+        assert!(lab.step());
+        lab.put([writes]);
+        writes += 1;
+        assert!(lab.list().len() < 16);
+    }
+    assert!(writes > 50);
+    lab.check();
+}
+
+#[test]
+fn writes_wait_while_very_many_tiers_are_due() {
+    let mut lab = Lab::new(6);
+    (0..policy::BEHIND_TIERS).for_each(|number| lab.put([number]));
+    assert!(lab.step() && lab.scheduler.is_behind);
+    lab.settle();
+    assert!(!lab.scheduler.is_behind);
+}
+
+#[test]
+fn large_writes_in_key_order_are_not_written_again_and_the_old_range_goes_on_a_full_disk() {
+    let mut lab = Lab::new(6);
+    lab.fill(100);
+    let mut written = BTreeSet::new();
+    for first in (100..900).step_by(20) {
+        lab.put(first..first + 20);
+        written.insert(named(&lab.store).pop_last().unwrap());
+        lab.settle();
+    }
+    assert!(lab.list().len() < 10 && written.is_subset(&named(&lab.store)));
+    lab.disk_bytes = 0;
+    lab.request(Some(key(0)..key(100))).unwrap();
+    assert_eq!(named(&lab.store), written);
+    lab.request(Some(key(410)..key(555))).unwrap();
+    lab.model.retain(|kept, _| *kept >= key(100) && !(key(410)..key(555)).contains(kept));
+    lab.reopen(6).check();
+}
+
+#[test]
+fn pin_holds_back_large_merges_and_gives_way_when_the_disk_gets_short() {
+    let mut lab = Lab::new(6);
+    lab.fill(1000);
+    let live_bytes = lab.used_bytes();
+    let pin = lab.store.pin(K0);
+    lab.put((0..1000).step_by(3));
+    lab.settle();
+    assert!(ids(&pin.list().unwrap()).is_subset(&named(&lab.store)));
+
+    lab.disk_bytes = lab.used_bytes() + LIST_BYTES + live_bytes;
+    assert!(matches!(lab.request(None), Err(Error::Refused { .. })), "a purge waits for the pin");
+    assert!(pin.get(&key(1)).unwrap().is_some());
+
+    lab.disk_bytes = lab.used_bytes() + LIST_BYTES + live_bytes / 2;
+    lab.settle();
+    assert!(matches!(pin.get(&key(1)), Err(Error::Refused { .. })));
+    assert!(lab.used_bytes() < live_bytes + live_bytes / 16);
+    lab.check();
+}
+
+#[test]
+fn full_disk_of_format_5_recovers_if_its_oldest_file_is_overwritten() {
+    let mut lab = Lab::new(5);
+    lab.put(0..1000);
+    let live_bytes = lab.used_bytes();
+    lab.put(5..1000);
+    lab = lab.reopen(5);
+    lab.disk_bytes = lab.used_bytes() + (64 << 10);
+    lab.settle();
+    assert!(lab.used_bytes() < live_bytes + live_bytes / 16);
+    assert_eq!(lab.scheduler.work.space.missing_room_bytes(), 0);
+    lab.reopen(5).check();
+}
+
+#[test]
+fn full_disk_of_format_5_names_the_room_that_it_needs_once() {
+    let mut lab = Lab::new(5);
+    lab.put(0..1000);
+    let live_bytes = lab.used_bytes();
+    lab.put((0..1000).step_by(2));
+    lab = lab.reopen(6);
+    lab.disk_bytes = lab.used_bytes();
+    lab.settle();
+    let missing_bytes = lab.scheduler.work.space.missing_room_bytes();
+    assert!((live_bytes..LIST_BYTES + 2 * live_bytes).contains(&missing_bytes), "{missing_bytes}");
+    lab.disk_bytes += missing_bytes;
+    lab.settle();
+    assert!(lab.used_bytes() < live_bytes + live_bytes / 16);
+    assert_eq!(lab.scheduler.work.space.missing_room_bytes(), 0);
+    lab.check();
+}
+
+#[test]
+fn random_writes_cuts_and_purges_read_back_between_any_two_steps() {
+    for seed in 0..3 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut lab = Lab::new(5);
+        for round in 0..80 {
+            let start = random.random_range(0..600);
+            let range = start..start + random.random_range(1..300);
+            match random.random_range(0..12) {
+                0 => lab = lab.reopen(if round < 10 { 5 } else { 6 }),
+                1 => drop(lab.begin(None)),
+                2 => {
+                    let deleted = lab.begin(Some(key(range.start)..key(range.end)));
+                    while deleted.try_recv().map(Result::unwrap).is_err() {
+                        lab.step();
+                    }
+                    range.for_each(|number| drop(lab.model.remove(&key(number))));
+                }
+                3..6 => lab.delete(range.step_by(random.random_range(1..3))),
+                _ => lab.put(range.step_by(random.random_range(1..6))),
+            }
+            for _ in 0..random.random_range(0..6) {
+                lab.step();
+            }
+            lab.check();
+        }
+    }
+}
+
+#[test]
+fn scrub_continues_at_the_place_that_the_clock_gives() {
+    let mut lab = Lab::new(6);
+    (0..3).for_each(|number| lab.put([number]));
+    let damaged = lab.dir.path().join("runs/3.run");
+    fs::write(&damaged, vec![0; fs::read(&damaged).unwrap().len()]).unwrap();
+    let finds = |steps| scrub::Scrub::after(steps, &lab.store).step(&lab.store).is_err();
+    assert_eq!([0, 1, 2, 3, 5].map(finds), [false, false, true, false, true]);
+}
