@@ -57,6 +57,9 @@ impl ShardMachine {
             }
         };
         report(group, &reason);
+        if stored.bar.is_none() {
+            probe::reached(Point::IsBarred, None);
+        }
         probe::reached(Point::OpensBarred, None);
         stored.bar.get_or_insert(Bar { since_ms: now_ms(), reason, hash: Mark { index: 0, hash: 0 } });
         let mut state = AppliedState::on(Overlay::at(storage, group, generations::EMPTY), registry)?;
@@ -106,6 +109,7 @@ impl ShardMachine {
         let begin =
             |standing: &mut Standing| standing.stored.bar.is_none() && standing.stored.bar.replace(bar).is_none();
         if self.change_standing(generation, begin) {
+            probe::reached(Point::IsBarred, None);
             report(self.0.group, &reason);
         }
     }
@@ -150,6 +154,5 @@ pub(super) fn skip_entry(state: &mut AppliedState, entry: CommittedEntry) {
 }
 
 fn report(group: GroupId, reason: &str) {
-    probe::reached(Point::IsBarred, None);
     tracing::error!(group = group.0, reason, "this node's replica is barred: it serves nothing until it is refilled");
 }
