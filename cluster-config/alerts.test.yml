@@ -250,10 +250,19 @@ tests:
   - name: QuorateDiskSpace
     interval: 1m
     input_series:
-      - { series: 'quorate_disk_free_ratio{job="quorate", instance="a"}', values: "0.11x9 0.09x20 0.11x10" }
+      - { series: 'quorate_disk_free_ratio{job="quorate", instance="a"}', values: "0.21x9 0.19x20 0.21x10" }
     promql_expr_test:
       - { expr: *firing, eval_time: 14m, exp_samples: [] }
       - { expr: *firing, eval_time: 16m, exp_samples: [{ labels: '{alertname="QuorateDiskSpace"}', value: 1 }] }
+      - { expr: *firing, eval_time: 31m, exp_samples: [] }
+
+  - name: QuorateMergesNeedRoom
+    interval: 1m
+    input_series:
+      - { series: 'quorate_disk_missing_bytes{job="quorate", instance="a"}', values: "0x9 5000000x20 0x10" }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - { expr: *firing, eval_time: 12m, exp_samples: [{ labels: '{alertname="QuorateMergesNeedRoom"}', value: 1 }] }
       - { expr: *firing, eval_time: 31m, exp_samples: [] }
 
   - name: QuorateDiskFull

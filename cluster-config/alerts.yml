@@ -190,12 +190,20 @@ groups:
           runbook: docs/operate/operations.md#quoraterunsblocked
 
       - alert: QuorateDiskSpace
-        expr: quorate_disk_free_ratio < 0.1
+        expr: quorate_disk_free_ratio < 0.2
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} are free"
           runbook: docs/operate/operations.md#quoratediskspace
+
+      - alert: QuorateMergesNeedRoom
+        expr: quorate_disk_missing_bytes > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} needs {{ $value | humanize1024 }}B more disk space once, to free old data"
+          runbook: docs/operate/operations.md#quoratemergesneedroom
 
       - alert: QuorateDiskFull
         expr: quorate_disk_read_only > 0

@@ -208,6 +208,15 @@ declare! {
     /// 1 while this node accepts no writes because its disk is full, and otherwise 0.
     /// See docs/operate/operations.md#a-full-disk.
     pub const DISK_READ_ONLY: &str = "quorate_disk_read_only", gauge();
+    /// Further disk space that this node needs once, to free the space of deleted and overwritten data.
+    /// It is usually 0. See docs/operate/operations.md#a-full-disk.
+    pub const DISK_MISSING_BYTES: &str = "quorate_disk_missing_bytes", gauge();
+    /// Size of this node's state files, without the journal.
+    /// It is 0 with the engine `sled`.
+    pub const STATE_BYTES: &str = "quorate_state_bytes", gauge();
+    /// The largest number of tiers in the state of one shard on this node.
+    /// A read may look at each tier. Above 48, merges do not keep up, and writes are slowed down.
+    pub const STATE_TIERS: &str = "quorate_state_tiers", gauge();
     /// Attempts to rewrite this node's files without the data that was deleted.
     /// `outcome` is `done` or `failed`. While attempts fail, erased data stays on this disk, and the log has the
     /// reason. See docs/internals/storage-format.md#purges.

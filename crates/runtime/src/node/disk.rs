@@ -2,8 +2,10 @@
 
 use super::{every_second::every_second, leadership, parts::InCluster};
 use bytesize::ByteSize;
-use quorate_storage::{DiskUsage, Storage};
-use quorate_telemetry::names::{DISK_FREE_BYTES, DISK_FREE_RATIO, DISK_READ_ONLY};
+use quorate_storage::{DiskSpace, DiskUsage, Storage};
+use quorate_telemetry::names::{
+    DISK_FREE_BYTES, DISK_FREE_RATIO, DISK_MISSING_BYTES, DISK_READ_ONLY, STATE_BYTES, STATE_TIERS,
+};
 use std::{
     io,
     sync::{Arc, OnceLock},
@@ -34,6 +36,7 @@ impl Level {
 pub(super) async fn watch(storage: Arc<dyn Storage>, member: Arc<OnceLock<InCluster>>) {
     let mut tick = every_second();
     let mut logged = Level::Enough;
+    let mut has_missed_room = false;
     loop {
         tick.tick().await;
         let usage = match check(&storage).await {
@@ -52,11 +55,30 @@ pub(super) async fn watch(storage: Arc<dyn Storage>, member: Arc<OnceLock<InClus
         if storage.space().is_on_disk() {
             metrics::gauge!(DISK_FREE_BYTES).set(usage.free_bytes as f64);
             metrics::gauge!(DISK_FREE_RATIO).set(usage.free_ratio());
+            metrics::gauge!(DISK_MISSING_BYTES).set(storage.space().missing_room_bytes() as f64);
+            metrics::gauge!(STATE_BYTES).set(storage.space().state_bytes() as f64);
+            metrics::gauge!(STATE_TIERS).set(storage.space().state_tiers() as f64);
         }
+        let missing_room = missing_room(storage.space());
+        if !has_missed_room && let Some(warning) = &missing_room {
+            tracing::error!("{warning}");
+        }
+        has_missed_room = missing_room.is_some();
         if let Some(member) = member.get().filter(|_| usage.is_read_only) {
             leadership::move_to_free_disks(member).await;
         }
     }
+}
+
+/// The warning of a node whose disk has no room for the merges that would free space.
+pub(crate) fn missing_room(space: &DiskSpace) -> Option<String> {
+    let missing_mib = space.missing_room_bytes().div_ceil(1 << 20);
+    (missing_mib > 0).then(|| {
+        format!(
+            "this node needs {missing_mib} MiB more disk space once, to free the space of deleted and overwritten data; \
+             you can take that space back afterwards"
+        )
+    })
 }
 
 async fn check(storage: &Arc<dyn Storage>) -> io::Result<DiskUsage> {
