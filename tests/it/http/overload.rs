@@ -2,8 +2,14 @@
 
 use super::{Shop, order};
 use futures::future::join_all;
-use quorate::Cluster;
+use quorate::{
+    Cluster,
+    config::Secret,
+    shop::gateway::{Kind, Options},
+};
+use quorate_client::outbound;
 use quorate_net::transport::memory::Network;
+use quorate_test_gateway::{API_KEY, Fault, Gateway};
 use serde_json::json;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -67,12 +73,30 @@ async fn flooded_queue_is_refused_while_workers_and_the_checkout_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn distant_cluster_refuses_none_of_a_burst_of_orders() {
-    let shop = start(Duration::from_millis(80), 512).await;
+    takes_a_burst(start(Duration::from_millis(80), 512).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_with_a_slow_gateway_refuses_none_of_a_burst_of_orders() {
+    let gateway = Gateway::open(|_, _| Fault::Slow(Duration::from_secs(2))).await.expect("a port");
+    let options = Options {
+        kind: Kind::Http,
+        base_url: Some(gateway.url.clone()),
+        api_key: Some(Secret::new(API_KEY)),
+        ..Options::default()
+    };
+    let builder = quorate::shop::register_configured(Cluster::in_memory(3), &options, &outbound::Options::default());
+    let shop = Shop::start_on(builder.expect("valid options"), 3).await;
+    shop.stock("tea", 1000).await;
+    takes_a_burst(shop).await;
+}
+
+async fn takes_a_burst(shop: Shop) {
     let place = async |number: usize| {
         let request = shop.send("POST", "/v1/orders").key(&format!("k{number}")).header("prefer", "wait=1");
         request.json(&order("tea", 1)).await_answer().await.status.as_u16()
     };
     let statuses = join_all((0..300).map(place)).await;
-    assert!(statuses.contains(&201) && !statuses.contains(&429), "{statuses:?}");
+    assert!(statuses.iter().any(|status| [201, 202].contains(status)) && !statuses.contains(&429), "{statuses:?}");
     shop.stop().await;
 }
