@@ -245,11 +245,6 @@ impl DiskSpace {
     fn set_read_only(&self, is_read_only: bool) {
         self.0.is_read_only.store(is_read_only, Ordering::Relaxed);
     }
-
-    /// The size of all files of the state; 0 if it is unknown.
-    pub(super) fn state_bytes(&self) -> u64 {
-        0
-    }
 }
 
 /// Free bytes, and the size of the disk.
