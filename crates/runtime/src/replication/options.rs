@@ -32,8 +32,8 @@ pub struct Options {
     pub entries_kept: u64,
     /// The maximum size of the log entries that an owner sends to a replica in one request.
     pub append_bytes_max: ByteSize,
-    /// The size of the chunks in which a snapshot is read and stored. A chunk below 1 MiB is written to the disk several
-    /// times.
+    /// The size of the chunks in which a snapshot is read and stored, at most 4 MiB. A chunk below 1 MiB is written to
+    /// the disk several times.
     pub snapshot_chunk: ByteSize,
     /// An owner gives up the transfer of a snapshot if the receiver has not responded for this long.
     #[serde(with = "humantime_serde")]

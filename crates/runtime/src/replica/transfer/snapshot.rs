@@ -18,6 +18,9 @@ use quorate_entity::{GroupId, NodeId, wire};
 use quorate_storage::{Error, StateChange, Storage, Write};
 use std::{collections::VecDeque, sync::Arc};
 
+/// A receiver decodes at most 16 MiB, and counts 16 bytes more for each row.
+const CHUNK_BYTES_MAX: usize = 4 << 20;
+
 /// Reads a pinned checkpoint.
 pub struct Source {
     rows: Overlay,
@@ -65,7 +68,7 @@ impl SnapshotSource for Source {
     }
 
     fn read_ahead(&mut self, bytes_max: usize) -> Result<bool, Error> {
-        if self.ahead_bytes > bytes_max {
+        if self.ahead_bytes > bytes_max.min(CHUNK_BYTES_MAX) {
             return Ok(false);
         }
         let rows = self.scan.step(|start, limit| self.rows.scan(start, keys::END, limit))?;
@@ -83,7 +86,7 @@ impl SnapshotSource for Source {
             }
             let Some((key, value)) = self.ahead.front() else { break };
             bytes += key.len() + value.len();
-            if bytes > bytes_max && !chunk.is_empty() {
+            if bytes > bytes_max.min(CHUNK_BYTES_MAX) && !chunk.is_empty() {
                 break;
             }
             self.sent.add(key, value);
@@ -93,7 +96,7 @@ impl SnapshotSource for Source {
         if chunk.is_empty() {
             return Ok(None);
         }
-        let encoded = wire::encode("snapshot chunk", &chunk);
+        let encoded = wire::encode_any_size("snapshot chunk", &chunk);
         let encoded = encoded.map_err(|e| Error::Corrupt { place: "snapshot".into(), detail: e.to_string() })?;
         Ok(Some(encoded.into()))
     }
